@@ -13,8 +13,8 @@ import { completeHead } from "./hand-written.ts";
 import type { Page, PageRequest, PageResponse } from "./page.ts";
 import { notFound, redirect, refuseWithoutHost, sendError } from "./responses.ts";
 
-/** etcd's `ReadHeaderTimeout`. */
-const defaultHeadTimeoutMs = 5 * 60_000;
+/** From the first byte of a request to the end of its head: etcd's `ReadHeaderTimeout`. */
+const headTimeoutMs = 5 * 60_000;
 /** Largest header of a request, Go's default. */
 const headerBytesMax = 1024 * 1024;
 
@@ -39,8 +39,6 @@ export interface Site {
 
 export interface HttpServerOptions extends Site {
   readonly clock: Clock;
-  /** From the first byte of a request to the end of its head; default five minutes. */
-  readonly headTimeoutMs?: number;
   /** True: more pages come with {@link HttpServer.show}, and requests for what is not there wait for them. Default false. */
   readonly isOpening?: boolean;
   /** Undefined: no host or origin checks (metrics and peer listeners). */
@@ -65,7 +63,7 @@ export class HttpServer {
     this.#site = options;
     this.#access = options.access;
     this.#isOpening = options.isOpening ?? false;
-    this.#connections = new HttpConnections(options.clock, options.headTimeoutMs ?? defaultHeadTimeoutMs);
+    this.#connections = new HttpConnections(options.clock, headTimeoutMs);
     this.#clock = options.clock;
     const settings = { maxHeaderSize: headerBytesMax, keepAliveTimeout: 0, requireHostHeader: false };
     this.#server = createServer(settings, (request, response) => {

@@ -154,7 +154,8 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 3 * patienc
   test("a handshake that never ends, silent or dripping, is cut off at every listener (GHSA-6vch-q96h-7gc3)", async () => {
     const drip = (port: number, first: Uint8Array): Promise<void> =>
       new Promise((resolve) => {
-        const socket = connectPlain(port, "127.0.0.1", () => socket.write(first));
+        const socket = connectPlain(port, "127.0.0.1");
+        socket.write(first);
         const dripping = setInterval(() => socket.write(Uint8Array.of(0)), 500);
         if (first.length === 0) clearInterval(dripping);
         socket.on("error", () => undefined);
