@@ -1,5 +1,5 @@
 import { spawn } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
@@ -36,6 +36,16 @@ test("writes at a position, of one and of many buffers, are read back, and a rea
   file.close();
   file.close();
   expect(disk.stat(join(directory, "f"))).toMatchObject({ size: 3, isDirectory: false, permissions: 0o600 });
+});
+
+test.each(["a/b/", "a/b/.", "a/./b", "a//b", "missing/../a/b"])("a directory written as %s is made", (path) => {
+  disk.makeDirectory(`${directory}/${path}`);
+  expect(disk.stat(join(directory, "a", "b"))).toMatchObject({ isDirectory: true, permissions: 0o700 });
+});
+
+test("a link to nothing does not count as a directory that is made already", () => {
+  symlinkSync("nothing", join(directory, "link"));
+  expect(() => disk.makeDirectory(join(directory, "link"))).toThrow("file already exists");
 });
 
 /** Asks for the same write until it is taken: the thread that does it starts behind the first ones. */

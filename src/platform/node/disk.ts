@@ -78,7 +78,14 @@ export class NodeDisk implements Disk {
     // Not Node's own recursion: it never returns where a parent exists and still ENOENT is the answer, as below /proc.
     const missing: string[] = [];
     for (let at = path; !fs.existsSync(at); at = dirname(at)) missing.push(at);
-    for (const at of missing.reverse()) translate(at, () => fs.mkdirSync(at, { mode: permissions }));
+    for (const at of missing.reverse()) {
+      try {
+        fs.mkdirSync(at, { mode: permissions });
+      } catch (error) {
+        // It may be there by now: made by another process, or by this loop under another name (`a/.` is `a`).
+        if (!this.exists(at) || !this.stat(at).isDirectory) throw diskError(at, error);
+      }
+    }
   }
 
   rename(from: string, to: string): void {
