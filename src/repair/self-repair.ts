@@ -6,7 +6,7 @@
  *
  * The second only when the operator has allowed it before (`--quorate-repair`). Each at most once a day.
  */
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { CorruptionError } from "../base/corruption.ts";
 import { messageOf } from "../base/errors.ts";
 import { downloadSnapshot } from "../client/snapshot-download.ts";
@@ -72,7 +72,7 @@ function damageIn(error: unknown, config: MemberConfig): "database" | "log" | un
   // The database holds what the log has lost.
   if (error instanceof MismatchedDataError) return "log";
   if (!(error instanceof CorruptionError)) return undefined;
-  return error.path.startsWith(walDirOf(config)) ? "log" : "database";
+  return [error.path, dirname(error.path)].includes(walDirOf(config)) ? "log" : "database";
 }
 
 function walDirOf({ walDir, dataDir }: MemberConfig): string {

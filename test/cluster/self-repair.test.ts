@@ -31,8 +31,7 @@ function overwrite(name: string, path: string, position: number, size: number): 
   file.close();
 }
 
-function logOf(name: string): string {
-  const directory = "/etcd/member/wal";
+function logOf(name: string, directory = "/etcd/member/wal"): string {
   const [segment] = fleet
     .diskOf(name)
     .list(directory)
@@ -100,6 +99,32 @@ test("a damaged log: the member leaves and joins again as a learner, when that w
   expect(member.memberId).not.toBe(memberId);
   expect(member.membership.member(member.memberId)?.isLearner).toBe(true);
   await fleet.scheduler.runUntil(() => member.membership.voters().length === 3);
+  await expectEqualData("m1", "m2", "m3");
+});
+
+test.each(["/logs/wal/", "/logs/./wal"])("a damaged log is repaired also with --wal-dir=%s", async (walDir) => {
+  fleet = await VirtualFleet.found(3, ["--quorate-repair", `--wal-dir=${walDir}`]);
+  await write(20);
+  fleet.kill("m2");
+  const path = logOf("m2", "/logs/wal");
+  const bytes = Buffer.alloc(8192);
+  const file = fleet.diskOf("m2").open(path, "read");
+  file.readSync(bytes, 0);
+  file.close();
+  overwrite("m2", path, bytes.indexOf("value-5"), 1);
+  await fleet.run(fleet.restart("m2"));
+  expect(fleet.diskOf("m2").list("/logs")).toEqual(["wal", expect.stringMatching(/^wal\.\w+\.broken$/)]);
+  await expectEqualData("m1", "m2", "m3");
+});
+
+test("a damaged database is not taken for the log because their paths begin alike", async () => {
+  fleet = await VirtualFleet.found(3, ["--quorate-repair", "--wal-dir=/et"]);
+  await write(20);
+  const { memberId } = fleet.machine("m2").running!.member;
+  fleet.kill("m2");
+  overwrite("m2", database, 0, 8192);
+  await fleet.run(fleet.restart("m2"));
+  expect(fleet.machine("m2").running!.member.memberId).toBe(memberId);
   await expectEqualData("m1", "m2", "m3");
 });
 

@@ -14,7 +14,7 @@ type Fields = Record<string, unknown>;
 export function effectiveConfiguration(settings: Settings, localAddress: string | undefined, disk: Disk): Fields {
   return {
     ...program(settings.member),
-    ...storage(settings.member, disk),
+    ...storage(settings, disk),
     ...addresses(settings, localAddress),
     ...behaviour(settings),
     ...discovery(settings),
@@ -37,14 +37,14 @@ function program({ askedVersion }: MemberConfig): Fields {
   };
 }
 
-function storage(member: MemberConfig, disk: Disk): Fields {
+function storage({ member, values }: Settings, disk: Disk): Fields {
   const memberDir = join(member.dataDir, "member");
   return {
     "member-initialized": disk.exists(member.walDir ?? join(memberDir, "wal")),
     name: member.name,
     "data-dir": member.dataDir,
-    "wal-dir": member.walDir ?? "",
-    "wal-dir-dedicated": member.walDir ?? "",
+    "wal-dir": values["wal-dir"],
+    "wal-dir-dedicated": values["wal-dir"],
     "member-dir": memberDir,
     "force-new-cluster": member.forceNewCluster,
     "heartbeat-interval": formatDuration(member.heartbeatIntervalMs),

@@ -9,6 +9,7 @@ import type { AutoCompaction, MemberConfig } from "../../server/contract/config.
 import { memberConfig } from "../../server/contract/config.ts";
 import { parseDuration } from "../../base/duration.ts";
 import { oddCharacterHint } from "../../base/odd-characters.ts";
+import { tidyPath } from "../../base/tidy-path.ts";
 import { variableText } from "../../base/user-text.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { backupSettings, type BackupSettings } from "../../backup/backup-settings.ts";
@@ -142,7 +143,7 @@ function toMemberConfig(values: FlagValues, gates: GateValues): MemberConfig {
   return memberConfig({
     name: values.name,
     dataDir: values["data-dir"],
-    walDir: values["wal-dir"] === "" ? undefined : values["wal-dir"],
+    walDir: values["wal-dir"] === "" ? undefined : tidyPath(values["wal-dir"]),
     snapshotCount: values["snapshot-count"],
     snapshotCatchUpEntries: Math.max(values["snapshot-catchup-entries"], 1),
     maxSnapshots: values["max-snapshots"],
