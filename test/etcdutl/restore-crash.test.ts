@@ -17,8 +17,13 @@ import { VirtualMachine } from "../support/virtual-machine.ts";
 const path = join(import.meta.dirname, "../fixtures/snapshots/with-members/snapshot.db.gz");
 const snapshot = new Uint8Array(gunzipSync(readFileSync(path)));
 
-/** With the log inside the data directory, and elsewhere. */
-const places = { inside: undefined, elsewhere: "/logs/wal" };
+/** Where the log is. */
+const places = {
+  "in its usual place": undefined,
+  "deep in the member": "/lib/data/member/logs/of/wal",
+  "beside the member": "/lib/data/wal",
+  elsewhere: "/logs/wal",
+};
 
 async function keepSnapshot({ disk }: VirtualPlatform): Promise<void> {
   const file = disk.open("/snapshot.db", "createNew");

@@ -245,6 +245,40 @@ test.each(["dangling", "file/wal"])(
   },
 );
 
+test.each([
+  ["data/", "wal/"],
+  ["data/.", "logs//wal/."],
+  ["lib/./data", "missing/../wal"],
+  ["missing/../data", "data/member/wal/"],
+  ["data", "data/member/logs/wal"],
+  ["data", "data/member-wal"],
+])("a member is restored into %s with its log in %s", async (dataDir, walDir) => {
+  unpack("plain", join(work, "good.db"));
+  const flags = [`--data-dir=${work}/${dataDir}`, `--wal-dir=${work}/${walDir}`];
+  expect(await run(["snapshot", "restore", join(work, "good.db"), ...flags])).toMatchObject({ exit: 0 });
+  expect(readdirSync(join(work, dataDir, "member", "snap"))).toContain("db");
+  expect(readdirSync(join(work, walDir))).toEqual(["0000000000000000-0000000000000000.wal"]);
+  expect(readdirSync(work, { recursive: true }).join()).not.toMatch(/restoring|missing/);
+});
+
+test.each([
+  ["missing/../full", "wal", "not empty or could not be read"],
+  ["data", "missing/../full", "exists"],
+  ["data", "data/", "the log needs a directory of its own"],
+  ["lib/data", "lib", "the log needs a directory of its own"],
+  ["data", "data/member", "the log needs a directory of its own"],
+  ["data", "data/member/snap", "the log needs a directory of its own"],
+])("a restore into %s with its log in %s is refused, and changes nothing", async (dataDir, walDir, reason) => {
+  unpack("plain", join(work, "good.db"));
+  mkdirSync(join(work, "full", "x"), { recursive: true });
+  const before = readdirSync(work, { recursive: true });
+  const flags = [`--data-dir=${work}/${dataDir}`, `--wal-dir=${work}/${walDir}`];
+  const { exit, stderr } = await run(["snapshot", "restore", join(work, "good.db"), ...flags]);
+  expect(exit).toBe(1);
+  expect(stderr).toContain(reason);
+  expect(readdirSync(work, { recursive: true })).toEqual(before);
+});
+
 test("an empty directory that is there already, such as a mounted volume, is used and keeps its place", async () => {
   unpack("with-auth", join(work, "good.db"));
   const dataDir = join(work, "volume");

@@ -6,24 +6,24 @@
  *     member/wal/                         their n additions, committed, and the record of that .snap
  *
  * All is built below `member.restoring` and gets its name when everything in it is synced, so that a restore that is
- * cut off at any point leaves no member behind, and the next one starts over. (etcd builds in place.) A log outside of the
- * data directory gets its name last; when that is cut off, the member's start does it: server/start/interrupted-restore.ts.
+ * cut off at any point leaves no member behind, and the next one starts over. (etcd builds in place.) A log outside of
+ * `member` gets its name last; when that is cut off, the member's start does it: server/start/interrupted-restore.ts.
  * Source: etcdutl/snapshot/v3_snapshot.go.
  */
-import { basename, dirname, join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import type { Disk } from "../../../platform/disk.ts";
 import { tryRemove } from "../../../platform/try-remove.ts";
 import { verifyPersistedState } from "../../../server/start/persisted-state.ts";
 import { checkDatabase } from "../../../storage/bbolt/check.ts";
 import { BoltDb } from "../../../storage/bbolt/db.ts";
 import { Backend } from "../../../storage/backend/backend.ts";
-import { nameRestoredLog, unfinishedMember, unfinishedWalDir } from "../../../server/start/interrupted-restore.ts";
+import { nameRestoredLog } from "../../../server/start/interrupted-restore.ts";
 import { decodeKeyValue } from "../../../wire/hot/key-value.ts";
 import { describingFailure } from "../../shared/file-error.ts";
-import { quote } from "../../../base/quote.ts";
 import { copySnapshot } from "./copy-snapshot.ts";
 import { type ClusterFlags, type NewCluster, newCluster } from "./new-cluster.ts";
 import { addMembers, bumpRevision, type RestoreHost, trimMembers, writeLog } from "./new-member.ts";
+import { freePlaces } from "./places.ts";
 
 export type { RestoreHost } from "./new-member.ts";
 
@@ -55,31 +55,27 @@ const batchIntervalMs = 3_600_000;
  */
 export async function restoreSnapshot(host: RestoreHost, options: RestoreOptions): Promise<void> {
   const { disk, log } = host;
-  const { dataDir } = options;
   const cluster = newCluster(options);
-  checkTargets(disk, options);
-  const walDir = separateWalDir(options);
+  const { dataDir, memberDir, newWalDir, walDir, isLogApart } = freePlaces(disk, options);
   const fields = {
     path: options.snapshotPath,
-    "wal-dir": options.walDir ?? join(dataDir, "member", "wal"),
-    "data-dir": dataDir,
+    "wal-dir": options.walDir ?? walDir,
+    "data-dir": options.dataDir,
     "snap-dir": join(dataDir, "member", "snap"),
     "initial-memory-map-size": options.initialMmapSize,
   };
   log.info("restoring snapshot", fields);
-  const made = makeDirectories(disk, [dataDir, ...(walDir === undefined ? [] : [dirname(walDir)])]);
-  const memberDir = join(dataDir, unfinishedMember);
-  const newWalDir = walDir === undefined ? join(memberDir, "wal") : unfinishedWalDir(walDir);
+  const made = makeDirectories(disk, [dataDir, ...(isLogApart ? [dirname(walDir)] : [])]);
   const unfinished = [memberDir, newWalDir];
   try {
     for (const remains of unfinished) disk.remove(remains, { recursive: true });
     const snapDir = join(memberDir, "snap");
-    disk.makeDirectory(snapDir);
+    const inner = makeDirectories(disk, [snapDir, dirname(newWalDir)]);
     await writeDatabase(host, options, cluster, join(snapDir, "db"));
     await writeLog(host, cluster, { walDir: newWalDir, snapDir });
-    for (const directory of [snapDir, memberDir]) await disk.syncDirectory(directory);
+    for (const directory of inner.reverse()) await disk.syncDirectory(directory);
     for (const directory of made) await disk.syncDirectory(dirname(directory));
-    if (walDir !== undefined) await disk.syncDirectory(dirname(walDir));
+    if (isLogApart) await disk.syncDirectory(dirname(walDir));
     disk.rename(memberDir, join(dataDir, "member"));
   } catch (error) {
     for (const remains of unfinished) tryRemove(disk, remains, log, { recursive: true });
@@ -91,30 +87,9 @@ export async function restoreSnapshot(host: RestoreHost, options: RestoreOptions
   }
   // From here on there is a member.
   await disk.syncDirectory(dataDir);
-  if (walDir !== undefined) await nameRestoredLog(disk, walDir);
+  if (isLogApart) await nameRestoredLog(disk, walDir);
   log.info("restored snapshot", fields);
   verifyPersistedState({ disk, log, dataDir, walDir, isExact: true });
-}
-
-/** What was there before must stay as it is. The remains of a restore that was cut off may be there. */
-function checkTargets(disk: Disk, { dataDir, walDir }: RestoreOptions): void {
-  if (disk.exists(dataDir)) {
-    const isUsable = disk.stat(dataDir).isDirectory && disk.list(dataDir).every((name) => name === unfinishedMember);
-    if (!isUsable) throw new Error(`data-dir ${quote(dataDir)} not empty or could not be read`);
-  }
-  if (walDir === undefined) return;
-  if (disk.exists(walDir)) throw new Error(`wal-dir ${quote(walDir)} exists`);
-  const parent = dirname(resolve(walDir));
-  if (!disk.exists(parent)) return;
-  if (!disk.stat(parent).isDirectory) throw new Error(`mkdir ${walDir}: not a directory`);
-  // A link to nothing does not exist for `exists`, but no directory can get its name.
-  if (disk.list(parent).includes(basename(resolve(walDir)))) throw new Error(`mkdir ${walDir}: file exists`);
-}
-
-/** `--wal-dir`, unless it names the usual place. */
-function separateWalDir({ dataDir, walDir }: RestoreOptions): string | undefined {
-  if (walDir === undefined || resolve(walDir) === resolve(dataDir, "member", "wal")) return undefined;
-  return walDir;
 }
 
 /** @returns those that were missing, parents first. */
