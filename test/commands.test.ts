@@ -109,6 +109,7 @@ test("scripts of Go's program, and aliases with its function, complete with ours
   expect(ask("get", "--write-out=t")).toBe("table\n:0\n");
   expect(ask("get", "--cacert", "")).toBe(":0\n");
   expect(ask("get", "")).toBe(":0\n");
+  expect(runToEnd(program("etcdctl"), ["__completeNoDesc", "get", "--pre"]).stdout).toBe("--prefix\n:4\n");
   expect(ask("xx")).toBe(":4\n");
   expect(runToEnd(program("etcdctl"), ["completion", "bash"]).stdout).toContain("\n__start_etcdctl() {\n");
 });

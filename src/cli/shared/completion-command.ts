@@ -36,11 +36,19 @@ interface Completion {
 /**
  * The hidden command: `__complete WORD... PARTIAL` prints a candidate a line, with a description behind a tab, and then a colon with
  * one of {@link offers}. Scripts that Go's program has made understand it too.
+ *
+ * @param describes - false for `__completeNoDesc`, which prints the words alone.
  */
-export function complete(program: Program, { args, terminal }: Pick<Invocation, "args" | "terminal">): void {
+export function complete(
+  program: Program,
+  { args, terminal }: Pick<Invocation, "args" | "terminal">,
+  describes: boolean,
+): void {
   const partial = args.at(-1) ?? "";
   const { candidates, otherwise } = completionOf(program, args.slice(0, -1), partial);
-  for (const [word, text] of candidates) terminal.output.write(text === undefined ? `${word}\n` : `${word}\t${text}\n`);
+  for (const [word, text] of candidates) {
+    terminal.output.write(describes && text !== undefined ? `${word}\t${text}\n` : `${word}\n`);
+  }
   terminal.output.write(`:${offers[otherwise]}\n`);
 }
 

@@ -27,8 +27,9 @@ export async function runProgram(program: Program, cleanUp: () => void): Promise
 /** Failures are told on the terminal. @returns the exit code. */
 export async function runCommandLine(program: Program, args: readonly string[], terminal: Terminal): Promise<number> {
   try {
-    if (args[0] !== "__complete") return await execute(program, args, terminal);
-    complete(program, { args: args.slice(args[1] === "--" ? 2 : 1), terminal });
+    const describes = args[0] === "__complete";
+    if (!describes && args[0] !== "__completeNoDesc") return await execute(program, args, terminal);
+    complete(program, { args: args.slice(args[1] === "--" ? 2 : 1), terminal }, describes);
     return ExitCode.Success;
   } catch (error) {
     const isSaid = error instanceof CommandFailure && error.message === "";
