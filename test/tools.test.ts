@@ -142,6 +142,14 @@ test("a member keeps its peer URLs when others would make Go members end", async
   expect(etcdctl("member", "list").stdout).toBe(before);
 });
 
+test("the member's log says why a downgrade is refused", async () => {
+  expect(etcdctl("downgrade", "enable", "3.1").code).toBe(1);
+  await server.waitForLine("reject downgrade request");
+  expect(server.lines.find((line) => line.includes("reject downgrade request"))).toContain(
+    "invalid downgrade target version",
+  );
+});
+
 test("a job under a lock that a signal ended has Go's words and exit code", () => {
   expect(etcdctl("lock", "job", "--", "sh", "-c", "kill -KILL $$")).toMatchObject({
     code: 255,

@@ -109,6 +109,7 @@ export class ClusterSide {
     });
     this.changes = new MemberChanges({
       memberId,
+      clusterId,
       strict: config.strictReconfigCheck,
       node,
       membership,

@@ -48,8 +48,10 @@ function clusterOf(letters: string, { strict = true, isLeader = true } = {}) {
   const clock = new ManualClock();
   clock.advance(nowMs);
   const changes: Omit<ConfChange, "id">[] = [];
+  const warnings: unknown[] = [];
   const member = new MemberChanges({
     memberId: 1n,
+    clusterId: 0xc1n,
     strict,
     node: {
       id: 1n,
@@ -71,7 +73,7 @@ function clusterOf(letters: string, { strict = true, isLeader = true } = {}) {
     client: { promoteMember: () => Promise.reject(new EtcdError("noLeader")) },
     leaderRequests: { send: ({ answerHere }) => answerHere() ?? Promise.reject(new EtcdError("noLeader")) },
     clock,
-    log: createStderrLogger("fatal"),
+    log: createStderrLogger("warn", (line) => void warnings.push(JSON.parse(line))),
     requestTimeoutMs: 7_000,
     waitApplied: () => Promise.resolve(),
     propose: (change, callback) => {
@@ -90,7 +92,7 @@ function clusterOf(letters: string, { strict = true, isLeader = true } = {}) {
     expect(changes).toHaveLength(1);
     return "proposed";
   };
-  return { member, changes, outcome };
+  return { member, changes, warnings, outcome };
 }
 
 type Cluster = ReturnType<typeof clusterOf>;
@@ -188,3 +190,22 @@ test.each(rows)("%s: %s is %s when strict, else %s", async (members, text, stric
   const open = clusterOf(members, { strict: false });
   expect(await open.outcome(request(open, text))).toBe(reasons[lenient]);
 });
+
+test.each([
+  ["M++??", "add", 3, 4],
+  ["M+?", "remove 2", 1, 2],
+  ["M??l", "promote 4", 2, 3],
+])(
+  "%s: the log says that after %s there would be %i started of a quorum of %i",
+  async (members, text, started, quorum) => {
+    const cluster = clusterOf(members);
+    await cluster.outcome(request(cluster, text));
+    expect(cluster.warnings[0]).toMatchObject({
+      msg: `rejecting member ${text.split(" ")[0]}; started member will be less than quorum`,
+      "number-of-started-member": started,
+      quorum,
+      "cluster-id": "c1",
+      "local-member-id": "1",
+    });
+  },
+);

@@ -35,6 +35,7 @@ export interface RaftMembers {
 
 export interface MemberChangesParts {
   readonly memberId: bigint;
+  readonly clusterId: bigint;
   readonly strict: boolean;
   readonly node: RaftMembers;
   readonly membership: Pick<Membership, "member" | "members" | "voters">;
@@ -124,7 +125,13 @@ export class MemberChanges implements MembershipChanges {
     const { membership, peers, log, memberId } = this.#parts;
     const voters = membership.voters();
     const fields = { "local-member-id": formatId(memberId), "requested-member-add": memberToJson(member) };
-    if (!member.isLearner && !isReady(voters, { voters: 1, started: 0 })) {
+    // A group of one may always grow.
+    const isAlone = voters.length === 1 && started(voters) === 1;
+    if (
+      !member.isLearner &&
+      !isAlone &&
+      this.#tooFewStarted("add", { voters: voters.length + 1, started: started(voters) })
+    ) {
       log.warn("rejecting member add request; not enough healthy members", fields);
       throw new EtcdError("notEnoughStartedMembers");
     }
@@ -146,7 +153,7 @@ export class MemberChanges implements MembershipChanges {
     const voters = membership.voters();
     const rest = voters.filter((voter) => voter.id !== id);
     const fields = { "local-member-id": formatId(memberId), "requested-member-remove-id": formatId(id) };
-    if (started(rest) < quorum(rest.length)) {
+    if (this.#tooFewStarted("remove", { voters: rest.length, started: started(rest) })) {
       log.warn("rejecting member remove request; not enough healthy members", fields);
       throw new EtcdError("notEnoughStartedMembers");
     }
@@ -176,13 +183,27 @@ export class MemberChanges implements MembershipChanges {
       });
       throw new EtcdError("learnerNotReady");
     }
-    if (strict && !isReady(membership.voters(), { voters: 1, started: 1 })) {
+    const voters = membership.voters();
+    if (strict && this.#tooFewStarted("promote", { voters: voters.length + 1, started: started(voters) + 1 })) {
       log.warn("rejecting member promote request; not enough healthy members", {
         "local-member-id": formatId(memberId),
         "requested-member-remove-id": formatId(id),
       });
       throw new EtcdError("notEnoughStartedMembers");
     }
+  }
+
+  /** Whether those who have ever run would be no quorum after a change; then the log gets the figures. */
+  #tooFewStarted(change: "add" | "remove" | "promote", after: { voters: number; started: number }): boolean {
+    if (after.started >= quorum(after.voters)) return false;
+    const { log, clusterId, memberId } = this.#parts;
+    log.warn(`rejecting member ${change}; started member will be less than quorum`, {
+      "number-of-started-member": after.started,
+      quorum: quorum(after.voters),
+      "cluster-id": formatId(clusterId),
+      "local-member-id": formatId(memberId),
+    });
+    return true;
   }
 
   #configure(type: ConfChange["type"], nodeId: bigint, context: string): Promise<void> {
@@ -215,10 +236,4 @@ function quorum(count: number): number {
 /** A member has a name from its first start on. */
 function started(members: readonly ClusterMember[]): number {
   return members.filter((member) => member.name !== "").length;
-}
-
-/** Whether enough members have been started for a group that is larger by `more`; a group of one may always grow. */
-function isReady(voters: readonly ClusterMember[], more: { voters: number; started: number }): boolean {
-  if (started(voters) === 1 && voters.length === 1) return true;
-  return started(voters) + more.started >= quorum(voters.length + more.voters);
 }

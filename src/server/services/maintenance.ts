@@ -13,6 +13,7 @@ import {
   DefragmentRequest,
   DefragmentResponse,
   DowngradeRequest,
+  DowngradeRequest_DowngradeAction,
   DowngradeResponse,
   HashKVRequest,
   HashKVResponse,
@@ -87,7 +88,11 @@ export class MaintenanceService {
     server.unary(
       path("Downgrade"),
       context.unary(DowngradeRequest, DowngradeResponse, (request, reply, call) =>
-        downgrade(context, request, reply, call),
+        downgrade(context, request, reply, call).catch((error: unknown) => {
+          if (request.action === DowngradeRequest_DowngradeAction.ENABLE)
+            this.#log.warn("reject downgrade request", { error });
+          throw error;
+        }),
       ),
     );
     server.serverStream(path("Snapshot"), (call) => {
