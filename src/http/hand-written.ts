@@ -9,7 +9,7 @@
  */
 import type { Duplex } from "node:stream";
 
-/** More than anybody writes by hand: what is longer goes to Node as it is. */
+/** More than anybody writes by hand: the rest of a longer head is not waited for. */
 const headBytesMax = 8 * 1024;
 const lineFeed = 0x0a;
 const carriageReturn = 0x0d;

@@ -116,11 +116,19 @@ function bytesField(name: string, bytes: Uint8Array): string {
 const escapes: Readonly<Record<number, string>> = { 0x0a: "\\n", 0x0d: "\\r", 0x09: "\\t", 0x22: '\\"', 0x5c: "\\\\" };
 
 /** Bytes that are no printable ASCII as three octal digits. */
+const spellings = Array.from({ length: 256 }, (_, byte) => {
+  const isPlain = byte >= 0x20 && byte < 0x7f;
+  return escapes[byte] ?? (isPlain ? String.fromCharCode(byte) : `\\${byte.toString(8).padStart(3, "0")}`);
+});
+const spellingLengthMax = 4;
+
+/** In a buffer: a key may have a megabyte, and a text that grows letter by letter would hold up the member. */
 function quoted(bytes: Uint8Array): string {
-  let text = "";
-  for (const byte of bytes) {
-    const isPlain = byte >= 0x20 && byte < 0x7f;
-    text += escapes[byte] ?? (isPlain ? String.fromCharCode(byte) : `\\${byte.toString(8).padStart(3, "0")}`);
+  const text = Buffer.allocUnsafe(bytes.length * spellingLengthMax);
+  let length = 0;
+  for (let index = 0; index < bytes.length; index++) {
+    const spelling = spellings[bytes[index]];
+    for (let at = 0; at < spelling.length; at++) text[length++] = spelling.charCodeAt(at);
   }
-  return text;
+  return text.toString("latin1", 0, length);
 }
