@@ -27,6 +27,9 @@ const streams = ["/raft/stream/message/ID", "/raft/stream/msgapp/ID"];
 /** Asked over connections of its own; others share one, of which only the first request is read here. */
 const pages = ["/raft/probing"];
 
+/** A recording goes on until it holds these. An idle stream says `Heartbeat` too: only `HeartbeatResp` tells of a leader's. */
+const awaited = ["App", "AppResp", "entries", "Heartbeat", "HeartbeatResp", "link", "Prop"];
+
 let members: ServerProcess[] = [];
 let relays: Server[] = [];
 let folder = "";
@@ -58,7 +61,7 @@ async function relayTo(port: number, from: number, recordings: Recording[]): Pro
 }
 
 /** Runs two members for a while, with requests to each. */
-async function record(command: string | undefined, flags: readonly string[] = []): Promise<Recording[]> {
+async function record(command: string | undefined, flags: readonly string[] = []): Promise<Said> {
   const recordings: Recording[] = [];
   folder = temporaryFolder();
   const ports = await freePorts(6);
@@ -85,13 +88,15 @@ async function record(command: string | undefined, flags: readonly string[] = []
         await withClient(other.endpoint, (via) => patient(via).call(methods.leaseTimeToLive, { ID }));
     });
   }
-  await eventually("everything was said once, and each stream that its link lives", async () => {
-    const { heads, messages } = summary(recordings);
-    expect(Object.keys(heads)).toEqual(expect.arrayContaining([...streams, ...pages]));
-    expect(messages["Heartbeat"]).toBeDefined();
-    expect(messages["link"]).toEqual(["link heartbeat"]);
-  });
-  return recordings;
+  const everything = async (): Promise<Said> => {
+    // What was sent before its stream was open took another way.
+    for (const { endpoint } of members) await withClient(endpoint, (client) => put(patient(client), "k", "again"));
+    const said = summary(recordings);
+    expect(Object.keys(said.heads)).toEqual(expect.arrayContaining([...streams, ...pages]));
+    expect(Object.keys(said.messages)).toEqual(expect.arrayContaining(awaited));
+    return said;
+  };
+  return eventually("everything was said once", everything, { pauseMs: 200 });
 }
 
 const hidden = (text: string): string =>
@@ -139,7 +144,10 @@ function messagesOf(path: string, answer: Buffer): Set<string> {
     const kind = isAppend ? body[offset++] : 2;
     if (kind === 0) found.add("link heartbeat");
     else if (kind === 1) {
-      for (let count = uint64(); count > 0 && offset < body.length; count--) offset += uint64();
+      for (let count = uint64(); count > 0 && offset < body.length; count--) {
+        const size = uint64();
+        offset += size;
+      }
       uint64();
       if (offset <= body.length) found.add("entries");
     } else {
@@ -164,7 +172,7 @@ function shapeOf(message: Buffer): string {
       : `${field}`;
   });
   // How many entries, and whether a context: chance decides.
-  return `${type} ${fields.join()}`.replace(/(?:,7\(1,2,3\))+/, "").replace(",11,12,13", ",11,13");
+  return `${type} ${fields.join()}`.replace(/(?:,7\(1,2,3\))+/, "").replace(/,12(?=,13$|$)/, "");
 }
 
 function fieldsOf(bytes: Buffer, name: (field: number, value: number | Buffer) => string): string[] {
@@ -224,18 +232,11 @@ describe.each(["3.6", "3.7"] as const)("%s", (release) => {
   const title = titleFor(release, "what members say");
   describe.skipIf(goEtcd(release) === undefined)(title, { timeout: 6 * patienceMs }, () => {
     test("two of ours say it as two of Go's do", async () => {
-      const go = summary(await record(theGoEtcd(release).etcd));
+      const go = await record(theGoEtcd(release).etcd);
       await Promise.all(members.map((member) => member.kill()));
       removeFolder(folder);
-      const ours = summary(await record(undefined, [`--quorate-etcd-version=${release}`]));
-      for (const path of [...streams, ...pages]) {
-        expect(ours.heads[path], path).toEqual(go.heads[path]);
-        expect(ours.heads[path], path).toBeDefined();
-      }
-      for (const type of ["Heartbeat", "HeartbeatResp", "link"]) {
-        expect(go.messages[type], type).toBeDefined();
-        expect(ours.messages[type], type).toBeDefined();
-      }
+      const ours = await record(undefined, [`--quorate-etcd-version=${release}`]);
+      for (const path of [...streams, ...pages]) expect(ours.heads[path], path).toEqual(go.heads[path]);
       for (const [type, shapes] of Object.entries(ours.messages)) {
         const theirs = go.messages[type];
         if (theirs === undefined) continue; // a vote or two more or less
