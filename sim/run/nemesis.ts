@@ -266,10 +266,7 @@ export class Nemesis {
     this.#cureAfter(forMs, () => (drive.fault = undefined));
   }
 
-  /**
-   * One bit of the data of a record in the log, or of a snapshot file. Lengths are left alone: a record whose length is
-   * damaged cannot be told from one that was cut short by a crash, in etcd's format.
-   */
+  /** One bit of the data of a record in the log: that is what its checksum covers. */
   #flipBit(machine: Machine, where: number, forMs: number): void {
     if (!this.#othersAreWell(machine) || !machine.isServing) return;
     machine.kill();

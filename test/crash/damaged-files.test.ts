@@ -7,6 +7,7 @@ import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Member } from "../../src/server/contract/member.ts";
 import { readLog } from "../../src/storage/wal/log-reader.ts";
+import { FRAME_SIZE, readFrame } from "../../src/storage/wal/record.ts";
 import { dumpSha256, put, startReadyMember, testPlatform } from "../support/member.ts";
 import { removeFolder, temporaryFolder } from "../support/process.ts";
 
@@ -68,6 +69,17 @@ function flip(path: string, position: number): void {
   writeFileSync(path, bytes);
 }
 
+/** Where the first record at `position` or behind it begins. */
+function recordBehind(wal: string, position: number): number {
+  const bytes = readFileSync(wal);
+  let offset = 0;
+  while (offset < position) {
+    const { size, padding } = readFrame(bytes, offset);
+    offset += FRAME_SIZE + size + padding;
+  }
+  return offset;
+}
+
 interface Damage {
   readonly what: string;
   readonly damage: (files: Files) => void;
@@ -85,6 +97,11 @@ const table: Damage[] = [
     what: "log: a byte flipped in the last record",
     damage: ({ wal, walEnd }) => flip(wal, walEnd - 2),
     refusal: ({ wal }) => [new RegExp(wal), advice],
+  },
+  {
+    what: "log: the length of a record in the middle is damaged",
+    damage: ({ wal, walEnd }) => flip(wal, recordBehind(wal, walEnd / 2) + 4),
+    refusal: ({ wal }) => [new RegExp(wal), /offset \d+/, /length field/, advice],
   },
   {
     what: "log: the file is gone",
@@ -170,10 +187,7 @@ test.each(table)("$what", async ({ damage, refusal }) => {
   for (const line of before) expect(kept).toContain(line);
 });
 
-/**
- * A flipped length can look like a write that a crash has torn, after which nothing can follow: there the log ends, as in
- * etcd, and the start is refused when the database has applied more than is left.
- */
+/** The last record, or one that has only zeros in some sector, can look like a write that a crash has torn. */
 test("log: wherever a bit is flipped it is refused with the place and what to do, or looks torn there", () => {
   const files = copyOfSound();
   const { disk, log } = testPlatform([]);

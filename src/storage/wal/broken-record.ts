@@ -55,23 +55,29 @@ export function decodeAsEtcd(bytes: Uint8Array, start: number, end: number): Dec
   }
 }
 
-/**
- * Whether a whole record as etcd writes it lies in `[start, end)`: type, checksum and data, and nothing else. Bytes that were
- * never a log do not look like it.
- */
+/** Whether a whole record as etcd writes it lies in `[start, end)`, and nothing else. */
 export function isWrittenRecord(bytes: Uint8Array, start: number, end: number): boolean {
+  return sizeByHead(bytes, start, end) === end - start;
+}
+
+/**
+ * The size that the record at `start` has by its own head, which must lie before `end`.
+ *
+ * @returns undefined unless it begins as etcd writes it: type, checksum, data. Bytes that were never a log do not look like it.
+ */
+export function sizeByHead(bytes: Uint8Array, start: number, end: number): number | undefined {
   const fields = new Fields(bytes, start, end);
   try {
-    if (fields.varint() !== 0x08n) return false;
+    if (fields.varint() !== 0x08n) return undefined;
     const type = fields.varint();
-    if (type < BigInt(RecordType.Metadata) || type > BigInt(RecordType.Snapshot)) return false;
-    if (fields.varint() !== 0x10n || fields.varint() > 0xffff_ffffn) return false;
-    if (type === BigInt(RecordType.Crc)) return fields.position === end;
-    if (fields.varint() !== 0x1an) return false;
-    const length = fields.varint();
-    return BigInt(fields.position) + length === BigInt(end);
+    if (type < BigInt(RecordType.Metadata) || type > BigInt(RecordType.Snapshot)) return undefined;
+    if (fields.varint() !== 0x10n || fields.varint() > 0xffff_ffffn) return undefined;
+    if (type === BigInt(RecordType.Crc)) return fields.position - start;
+    if (fields.varint() !== 0x1an) return undefined;
+    const length = Number(fields.varint());
+    return fields.position - start + length;
   } catch (error) {
-    if (error instanceof Short || error instanceof Wrong) return false;
+    if (error instanceof Short || error instanceof Wrong) return undefined;
     throw error;
   }
 }

@@ -5,13 +5,27 @@
  * How the stream ends tells what happened. A zero length field, or the end of a file at a record's border, is the end
  * of that segment. A record that does not fit the file, that ends in the middle of a field, or (in the last segment) is
  * broken and contains a sector of zeros, was cut short by a crash: `torn`. Everything else is corruption.
+ *
+ * No checksum covers a length field, and a damaged one can look like any of these ends. But a record tells its size itself too:
+ * where it is sound by that size, the field is wrong, and no crash did it.
  */
 import { CorruptionError } from "../../base/corruption.ts";
 import { updateCrc32c } from "../../base/crc32c.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { RaftDecodeError } from "../../wire/raft/reader.ts";
-import { decodeAsEtcd, isWrittenRecord } from "./broken-record.ts";
-import { FRAME_SIZE, isEndMark, isTorn, parseRecord, readFrame, RecordType, type RecordView } from "./record.ts";
+import { decodeAsEtcd, isWrittenRecord, sizeByHead } from "./broken-record.ts";
+import {
+  FRAME_SIZE,
+  isEndMark,
+  isTorn,
+  paddingOf,
+  parseRecord,
+  readFrame,
+  RECORD_HEAD_SIZE_MAX,
+  RecordType,
+  type RecordView,
+  SECTOR_SIZE,
+} from "./record.ts";
 
 /** Bytes read at a time; the window grows for a record that is longer. */
 const WINDOW_SIZE = 1 << 20;
@@ -66,6 +80,8 @@ export class RecordReader {
       if (this.#file === undefined && !this.#openNext()) return this.#stop("end");
       const available = this.#fill(FRAME_SIZE);
       if (available === 0 || (available >= FRAME_SIZE && isEndMark(this.#window, this.#start))) {
+        // Where a sector ends with the field, a crash can keep it from the disk and let its record through.
+        if ((this.lastValidOffset + FRAME_SIZE) % SECTOR_SIZE !== 0) this.#checkLength();
         if (this.#fileIndex === this.#paths.length - 1) return this.#stop("end");
         this.#closeFile();
       } else if (available < FRAME_SIZE) return this.#stop("torn");
@@ -81,19 +97,39 @@ export class RecordReader {
   #read(): boolean {
     const { size, padding } = readFrame(this.#window, this.#start);
     const total = FRAME_SIZE + size + padding;
-    if (total > this.#fileSize - this.lastValidOffset) return this.#stop("torn");
-    if (this.#fill(total) < total) return this.#stop("torn");
+    if (total % FRAME_SIZE !== 0) this.#checkLength();
+    const fits = this.#has(total);
+    if (!fits || !this.#takeRecord(size)) {
+      this.#checkLength();
+      return fits ? this.#endAtBroken(size, total) : this.#stop("torn");
+    }
+    this.#start += total;
+    this.lastValidOffset += total;
+    return true;
+  }
+
+  /** Whether the `size` bytes behind the length field are a sound record; it is the current one then. */
+  #takeRecord(size: number): boolean {
     const start = this.#start + FRAME_SIZE;
     try {
       parseRecord(this.#window, start, start + size, this.record);
     } catch (error) {
-      if (!(error instanceof RaftDecodeError)) throw error;
-      return this.#endAtBroken(size, total);
+      if (error instanceof RaftDecodeError) return false;
+      throw error;
     }
-    if (!this.#checkCrc()) return this.#endAtBroken(size, total);
-    this.#start += total;
-    this.lastValidOffset += total;
-    return true;
+    return this.#checkCrc();
+  }
+
+  /**
+   * For a length field that does not lead to a sound record and its border. That of the last entry ends the log, as in etcd.
+   *
+   * @throws {CorruptionError} when the record is sound by its own size, and entries follow it.
+   */
+  #checkLength(): void {
+    this.#fill(FRAME_SIZE + RECORD_HEAD_SIZE_MAX);
+    const size = sizeByHead(this.#window, this.#start + FRAME_SIZE, this.#end);
+    if (size === undefined || !this.#hasEntryFrom(FRAME_SIZE + size + paddingOf(size))) return;
+    if (this.#takeRecord(size)) throw this.corruption("wal: the length field does not match its record");
   }
 
   /** The record that begins here is not sound. @throws {CorruptionError} unless it was cut short by a crash. */
@@ -104,19 +140,26 @@ export class RecordReader {
     const canBeTorn = decoded.kind !== "whole" || decoded.type !== BigInt(RecordType.Crc);
     if (canBeTorn && this.#isTorn(start, this.#start + total)) return this.#stop("torn");
     // etcd gives up everything behind such a record; where there is more it was no crash, and that may not be lost.
-    if (decoded.kind === "short" && !this.#isFollowed(total)) return this.#stop("torn");
+    if (decoded.kind === "short" && this.#recordAt(total) === undefined) return this.#stop("torn");
     throw this.corruption(decoded.kind === "wrong" ? `not a WAL record: ${decoded.why}` : "wal: crc mismatch");
   }
 
-  /** Whether another record lies behind the one of `total` bytes that begins here. */
-  #isFollowed(total: number): boolean {
-    const frameEnd = total + FRAME_SIZE;
-    if (this.#fill(frameEnd) < frameEnd) return false;
-    const { size, padding } = readFrame(this.#window, this.#start + total);
+  /** Whether there is an entry among the whole records that begin `distance` bytes from here. */
+  #hasEntryFrom(distance: number): boolean {
+    let found = this.#recordAt(distance);
+    while (found !== undefined && found.type !== RecordType.Entry) found = this.#recordAt(found.end);
+    return found !== undefined;
+  }
+
+  /** The whole record that begins `distance` bytes from here, if there is one, and how far it is to its end. */
+  #recordAt(distance: number): { type: number; end: number } | undefined {
+    const frameEnd = distance + FRAME_SIZE;
+    if (!this.#has(frameEnd)) return undefined;
+    const { size, padding } = readFrame(this.#window, this.#start + distance);
     const end = frameEnd + size + padding;
-    if (end > this.#fileSize - this.lastValidOffset || this.#fill(end) < end) return false;
+    if (!this.#has(end)) return undefined;
     const start = this.#start + frameEnd;
-    return isWrittenRecord(this.#window, start, start + size);
+    return isWrittenRecord(this.#window, start, start + size) ? { type: this.#window[start + 1], end } : undefined;
   }
 
   /** A crc record says what the sum is; a reader that began in a later segment, at 0, takes it from there. */
@@ -165,6 +208,11 @@ export class RecordReader {
   #closeFile(): void {
     this.#file?.close();
     this.#file = undefined;
+  }
+
+  /** Whether the file has `count` bytes from here on; they are in the window then. */
+  #has(count: number): boolean {
+    return count <= this.#fileSize - this.lastValidOffset && this.#fill(count) >= count;
   }
 
   /** Brings at least `count` bytes into the window if the file has them; returns how many are there. */

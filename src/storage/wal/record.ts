@@ -29,7 +29,7 @@ export const FRAME_SIZE = 8;
 /** Type, checksum and the data's key and length at their longest: 2 + 6 + 6. */
 export const RECORD_HEAD_SIZE_MAX = 14;
 /** A disk writes sectors of this size as a whole or not at all. */
-const SECTOR_SIZE = 512;
+export const SECTOR_SIZE = 512;
 
 /** Largest data of one record: its length must fit a 32-bit varint comfortably; raft's entries are far smaller. */
 export const RECORD_DATA_SIZE_MAX = 0x3fff_ffff;
@@ -40,13 +40,18 @@ export const RECORD_DATA_SIZE_MAX = 0x3fff_ffff;
  * @returns the offset of the next record.
  */
 export function writeFrame(target: Uint8Array, offset: number, size: number): number {
-  const padding = -size & 7;
+  const padding = paddingOf(size);
   writeUint32(target, offset, size);
   writeUint32(target, offset + 4, 0);
   if (padding !== 0) target[offset + 7] = 0x80 | padding;
   const end = offset + FRAME_SIZE + size;
   target.fill(0, end, end + padding);
   return end + padding;
+}
+
+/** Zeros behind a record of `size` bytes. */
+export function paddingOf(size: number): number {
+  return -size & 7;
 }
 
 function writeUint32(target: Uint8Array, offset: number, value: number): void {
