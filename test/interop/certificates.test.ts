@@ -2,7 +2,6 @@
  * What etcd's own TLS code says of some hundred certificates, and what ours says: the same, for clients, servers and peers, in
  * the verifier alone and on sockets. `UPDATE=1` writes Go's verdicts down for the tests that need nothing but npm.
  */
-import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -13,9 +12,9 @@ import { handshakeWith } from "../support/certificate-handshake.ts";
 import { type CertificateCase, certificateMatrix } from "../support/certificate-matrix.ts";
 import { comparable, judgeCase, verdictLines, verdictsFile } from "../support/certificate-verdicts.ts";
 import { alternativeNames, makeCertificate } from "../support/made-certificates.ts";
-import { patienceMs, removeFolder, root, runToEnd, temporaryFolder } from "../support/process.ts";
+import { patienceMs, removeFolder, runToEnd, temporaryFolder } from "../support/process.ts";
+import { buildGo, buildMs, hasGo } from "./go-build.ts";
 
-const hasGo = spawnSync("go", ["version"]).status === 0;
 const title = `certificates as Go judges them${hasGo ? "" : " (skipped: Go is not here)"}`;
 
 describe.skipIf(!hasGo)(title, { timeout: 5 * patienceMs }, () => {
@@ -28,9 +27,7 @@ describe.skipIf(!hasGo)(title, { timeout: 5 * patienceMs }, () => {
   beforeAll(() => {
     folder = temporaryFolder();
     program = join(folder, "verdicts");
-    const env = Object.fromEntries(["HOME", "GOPROXY"].map((name) => [name, process.env[name] ?? ""]));
-    const cwd = join(root, "test", "interop", "go-client");
-    expect(runToEnd("go", ["build", "-o", program, "./verdicts"], { cwd, env })).toMatchObject({ code: 0 });
+    buildGo("go-client/verdicts", program);
     const listener = makeCertificate({ extensions: [alternativeNames("DNS:localhost")] });
     writeFileSync(join(folder, "server.crt"), listener.pem);
     writeFileSync(join(folder, "server.key"), listener.key.export({ type: "pkcs8", format: "pem" }));
@@ -44,7 +41,7 @@ describe.skipIf(!hasGo)(title, { timeout: 5 * patienceMs }, () => {
     }));
     verdicts = (ask("judge", "cases.json", described) as string[]).map(comparable);
     if (process.env["UPDATE"] !== undefined) writeFileSync(verdictsFile, verdictLines(cases, verdicts));
-  }, 5 * patienceMs);
+  }, buildMs);
   afterAll(() => removeFolder(folder));
 
   function ask(mode: string, file: string, question: unknown): unknown {

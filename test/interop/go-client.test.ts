@@ -2,22 +2,14 @@
  * A program with etcd's own client for Go (clientv3 3.6.17, `go-client/main.go`) against Go etcd and against ours: what
  * kube-apiserver and controllers do comes out the same, line by line.
  */
-import { spawn, spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { TestCluster } from "../support/cluster.ts";
-import {
-  patienceMs,
-  removeFolder,
-  root,
-  runBeside,
-  runToEnd,
-  ServerProcess,
-  temporaryFolder,
-} from "../support/process.ts";
+import { patienceMs, removeFolder, runBeside, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { buildGo, buildMs, hasGo } from "./go-build.ts";
 import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
 
-const hasGo = spawnSync("go", ["version"]).status === 0;
 const isSkipped = goEtcd("3.6") === undefined || !hasGo;
 const title = titleFor("3.6", `its client for Go${hasGo ? "" : " (skipped: Go is not here to build the program)"}`);
 
@@ -30,11 +22,8 @@ describe.skipIf(isSkipped)(title, { timeout: 5 * patienceMs }, () => {
   beforeAll(() => {
     folder = temporaryFolder();
     client = join(folder, "go-client");
-    const env = Object.fromEntries(["HOME", "GOPROXY"].map((name) => [name, process.env[name] ?? ""]));
-    const cwd = join(root, "test", "interop", "go-client");
-    const built = runToEnd("go", ["build", "-o", client, "."], { cwd, env });
-    expect(built).toMatchObject({ code: 0 });
-  }, 5 * patienceMs);
+    buildGo("go-client", client);
+  }, buildMs);
   afterEach(async () => {
     await Promise.all(servers.splice(0).map((server) => server.kill()));
     await cluster?.close();

@@ -3,8 +3,8 @@
  *
  *     npm run test:interop -- test/interop/bbolt
  */
-import { execFileSync, spawnSync } from "node:child_process";
-import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { createNodePlatform, createStderrLogger } from "../../../src/platform/node/index.ts";
@@ -14,9 +14,9 @@ import { BoltDb } from "../../../src/storage/bbolt/db.ts";
 import { removeDirectory, temporaryDirectory } from "../../support/fixture.ts";
 import { RecordedDisk } from "../../support/recorded-disk.ts";
 import { shrinkStep } from "../../support/shrink-step.ts";
+import { buildGo, buildMs, hasGo } from "../go-build.ts";
 
 const { disk } = createNodePlatform({ log: createStderrLogger("fatal") });
-const hasGo = spawnSync("go", ["version"]).status === 0;
 if (!hasGo) console.warn("bbolt interop: skipped, the go command is missing");
 
 let directory: string;
@@ -25,12 +25,8 @@ let tool: string;
 beforeAll(() => {
   directory = temporaryDirectory();
   tool = join(directory, "bbolt");
-  if (!hasGo) return;
-  for (const name of ["go.mod", "go.sum", "main.go"]) {
-    copyFileSync(join(import.meta.dirname, name), join(directory, name));
-  }
-  execFileSync("go", ["build", "-o", tool, "."], { cwd: directory, stdio: "inherit" });
-}, 300_000);
+  if (hasGo) buildGo("bbolt", tool);
+}, buildMs);
 afterAll(() => removeDirectory(directory));
 
 function run(...parameters: string[]): string {

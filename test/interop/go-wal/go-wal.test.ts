@@ -3,13 +3,14 @@
  *
  *     npm run test:interop -- test/interop/go-wal
  */
-import { execFileSync, spawnSync } from "node:child_process";
-import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { segmentName } from "../../../src/storage/wal/segment.ts";
 import { drawBrokenLog } from "../../support/broken-logs.ts";
 import { removeDirectory, temporaryDirectory } from "../../support/fixture.ts";
+import { buildGo, buildMs, hasGo } from "../go-build.ts";
 
 const recordedPath = join(
   import.meta.dirname,
@@ -22,19 +23,14 @@ const recordedPath = join(
   "testdata",
   "broken-logs.txt",
 );
-const hasGo = spawnSync("go", ["version"]).status === 0;
 if (!hasGo) console.warn("wal interop: skipped, the go command is missing");
 
 let directory: string;
 
 beforeAll(() => {
   directory = temporaryDirectory();
-  if (!hasGo) return;
-  for (const name of ["go.mod", "go.sum", "main.go"]) {
-    copyFileSync(join(import.meta.dirname, name), join(directory, name));
-  }
-  execFileSync("go", ["build", "-o", join(directory, "open-logs"), "."], { cwd: directory, stdio: "inherit" });
-}, 300_000);
+  if (hasGo) buildGo("go-wal", join(directory, "open-logs"));
+}, buildMs);
 afterAll(() => removeDirectory(directory));
 
 test.skipIf(!hasGo)(
