@@ -1,13 +1,51 @@
 /**
- * Long work that may be interrupted: a generator that yields wherever others may have their turn, after a millisecond or
- * two of work. Between two steps anything may happen to the world, except to what the work owns.
+ * Interruptible work: a generator that yields after a bounded amount of work. Between two steps any state that the work
+ * does not own may change. `platform/slicer.ts` runs the steps on the event loop.
  */
 export type Steps<T> = Generator<undefined, T, undefined>;
 
-/** Does all of it without a pause. */
+/** Runs all steps without a pause: for tools, tests, and work that is known to be small. */
 export function runAtOnce<T>(steps: Steps<T>): T {
   for (;;) {
     const { done, value } = steps.next();
     if (done === true) return value;
+  }
+}
+
+/**
+ * Counts work and decides where a step ends: `if (meter.spend()) yield;`. A unit is one key, row, watcher or comparison, or
+ * one KiB copied: a few microseconds at most. Counting keeps algorithms free of clocks and lets tests assert exact bounds.
+ */
+export class WorkMeter {
+  /** The simulator lowers this to interrupt small operations too. */
+  unitsPerStep: number;
+  #total = 0;
+  #stepStart = 0;
+
+  constructor(unitsPerStep = 512) {
+    this.unitsPerStep = unitsPerStep;
+  }
+
+  /** All units spent so far. */
+  get total(): number {
+    return this.#total;
+  }
+
+  /** Starts a step with a full allowance. */
+  beginStep(): void {
+    this.#stepStart = this.#total;
+  }
+
+  /** @returns whether the step is over and the caller must yield. */
+  spend(units = 1): boolean {
+    this.#total += units;
+    if (this.#total - this.#stepStart < this.unitsPerStep) return false;
+    this.beginStep();
+    return true;
+  }
+
+  /** As {@link spend}, for one item of `length` bytes. */
+  spendBytes(length: number): boolean {
+    return this.spend(1 + (length >>> 10));
   }
 }

@@ -12,7 +12,7 @@ import { timeText } from "../../x509/verify.ts";
 import type { Address } from "../address.ts";
 import type { TlsIdentity } from "../network.ts";
 import { RefusedCertificate, type ServerTls } from "../tls.ts";
-import { runInTurns } from "../turns.ts";
+import { slicerOf } from "../slicer.ts";
 import { checkAllowed, checkClientAddress, checkRevoked } from "./certificate-checks.ts";
 import { NodeClock } from "./clock.ts";
 import type { NodeResolver } from "./resolver.ts";
@@ -123,7 +123,7 @@ export class TlsAcceptor {
     if (!this.#tls.requiresClientCertificate) return [];
     const presented = presentedCertificates(socket);
     if (presented.length === 0) throw new Error("tls: client didn't provide a certificate");
-    return runInTurns(clock, trust.judge(presented, { name: "client" }, clock.now()));
+    return slicerOf(clock).run("certificate verification", trust.judge(presented, { name: "client" }, clock.now()));
   }
 
   #fail(attempt: Attempt, error: Error): void {

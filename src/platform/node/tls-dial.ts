@@ -6,7 +6,7 @@ import type { Certificate } from "../../x509/certificate.ts";
 import { CertificateError } from "../../x509/certificate-error.ts";
 import { NetworkError, type TlsIdentity } from "../network.ts";
 import { type ClientTls, RefusedCertificate } from "../tls.ts";
-import { runInTurns } from "../turns.ts";
+import { slicerOf } from "../slicer.ts";
 import { checkAllowed } from "./certificate-checks.ts";
 import { NodeClock } from "./clock.ts";
 import { networkError, timedOut } from "./network-errors.ts";
@@ -87,7 +87,7 @@ async function judge(socket: TLSSocket, tls: ClientTls, trust: Trust): Promise<C
   if (presented.length === 0) throw new Error("tls: server presented no certificate");
   const role = { name: "server", host: tls.serverName } as const;
   const judged = tls.verifiesServer ? trust.judge(presented, role, clock.now()) : readWithoutTrust(presented, role);
-  const [certificate] = await runInTurns(clock, judged);
+  const [certificate] = await slicerOf(clock).run("certificate verification", judged);
   // As in Go, a name that nobody vouches for is not an allowed one.
   checkAllowed(tls.verifiesServer ? certificate : undefined, tls);
   return certificate;

@@ -16,7 +16,7 @@ import { failpointsOff } from "../../base/failpoints.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import type { PreparedLeases } from "../../lease/lessor.ts";
 import type { PreparedStore } from "../../mvcc/store.ts";
-import { runInTurns } from "../../platform/turns.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import type { BackendReader } from "../../storage/backend/bucket.ts";
 import { readConsistentIndex } from "../../storage/backend/schema.ts";
 import { saveSnapshot, snapshotDatabaseName } from "../../storage/snap/snap-files.ts";
@@ -138,7 +138,7 @@ export class SnapshotInstall {
     log.info("restoring mvcc store");
     const leases = state.lessor.prepare(reader);
     const { clock, failpoints } = platform;
-    const store = await runInTurns(clock, state.store.prepare(reader, leases));
+    const store = await slicerOf(clock).run("snapshot installation", state.store.prepare(reader, leases));
     log.info("restored mvcc store", { "consistent-index": held });
     // The change itself is one piece of work.
     await failpoints?.applyAfterOpenSnapshot?.ahead();

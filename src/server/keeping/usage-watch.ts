@@ -4,7 +4,7 @@ import { Growth } from "../../mvcc/usage/growth.ts";
 import type { UsageReport } from "../../mvcc/usage/usage.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
-import { runInTurns } from "../../platform/turns.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import type { SpaceUse } from "../contract/member.ts";
 
@@ -51,7 +51,7 @@ export class UsageWatch implements SpaceUse {
   async #look(): Promise<UsageReport> {
     const { store, clock } = this.#parts;
     try {
-      const report = await runInTurns(clock, store.largestPrefixes());
+      const report = await slicerOf(clock).run("usage report", store.largestPrefixes());
       this.latest = report;
       const nowMs = clock.monotonic();
       if (nowMs - this.#notedMs >= noteIntervalMinMs) {

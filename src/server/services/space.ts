@@ -1,7 +1,7 @@
 /** `quoratepb.Space`: what fills this member's database, for `quorate space`. Ours alone, so etcd's clients never ask. */
 import type { Usage } from "../../mvcc/usage/usage.ts";
 import { DiskError, type VolumeSpace } from "../../platform/disk.ts";
-import { runInTurns } from "../../platform/turns.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import { type Rows, UsageRequest, UsageResponse } from "../../wire/gen/quoratepb/space.ts";
 import type { Member } from "../contract/member.ts";
 import type { ServiceContext } from "./service-context.ts";
@@ -23,7 +23,7 @@ export function registerSpaceService(server: MethodRegistry, context: ServiceCon
 async function usageOf(context: ServiceContext, count: number): Promise<UsageResponse> {
   const { spaceUse, store, platform } = context.member;
   const { total, prefixes } = await spaceUse.look();
-  const { largest, mostRevised } = await runInTurns(platform.clock, store.topKeys(count));
+  const { largest, mostRevised } = await slicerOf(platform.clock).run("usage report", store.topKeys(count));
   const volume = await volumeOf(context.member);
   const { growth } = spaceUse;
   return {

@@ -18,7 +18,7 @@ import { humanSize } from "../../base/human-size.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
-import { runInTurns } from "../../platform/turns.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import { BoltDb } from "../bbolt/db.ts";
 import { BackendMetrics } from "./backend-metrics.ts";
 import type { BackendOptions } from "./backend-options.ts";
@@ -37,7 +37,6 @@ import { snapshotImage, type SnapshotImage } from "./copy.ts";
 import { replaceByDenseCopy } from "./dense-copy.ts";
 import { hashBuckets } from "./file-hash.ts";
 import { LayeredReader } from "./layered-reader.ts";
-import { LoopPace } from "./loop-pace.ts";
 import { boltOptions, createBuckets, openWaiting } from "./open-database.ts";
 import { BackendView } from "./pinned-view.ts";
 import type { Stage } from "./stage.ts";
@@ -242,7 +241,7 @@ export class Backend implements BackendReader {
     const tx = this.#file.db.begin(false);
     this.#pins++;
     try {
-      return await hashBuckets(tx, new LoopPace(this.#clock), ignore);
+      return await hashBuckets(tx, slicerOf(this.#clock).pace("database hash"), ignore);
     } finally {
       this.#pins--;
       tx.rollback();
@@ -314,7 +313,7 @@ export class Backend implements BackendReader {
     this.#commits.begin({ kind: "replacement" });
     try {
       const options = boltOptions(this.#options, 0);
-      const next = await runInTurns(this.#clock, BoltDb.openInSteps(this.#disk, path, options));
+      const next = await slicerOf(this.#clock).run("database open", BoltDb.openInSteps(this.#disk, path, options));
       await createBuckets(next);
       let prepared: T;
       try {

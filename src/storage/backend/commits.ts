@@ -10,8 +10,8 @@ import type { Logger } from "../../platform/logger.ts";
 import type { BoltDb } from "../bbolt/db.ts";
 import type { BackendMetrics } from "./backend-metrics.ts";
 import type { BackendOptions } from "./backend-options.ts";
-import type { Pace, Tx } from "../bbolt/tx.ts";
-import { LoopPace } from "./loop-pace.ts";
+import type { Tx } from "../bbolt/tx.ts";
+import { type Pace, slicerOf } from "../../platform/slicer.ts";
 import { mergeStage } from "./merge.ts";
 import type { Stage } from "./stage.ts";
 import type { Stages } from "./stages.ts";
@@ -219,7 +219,7 @@ export class Commits {
 
   async #commitStages(stages: readonly Stage[], rider: Rider | undefined): Promise<void> {
     const started = this.#parts.clock.monotonic();
-    const pace = new LoopPace(this.#parts.clock);
+    const pace = slicerOf(this.#parts.clock).pace("backend commit");
     // Let the turn that closed the batch end first.
     await pace.turn();
     const { beforeStartDBTxn, afterStartDBTxn } = this.#failpoints;

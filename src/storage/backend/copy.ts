@@ -4,7 +4,7 @@ import type { Bucket as TreeBucket } from "../bbolt/bucket.ts";
 import type { Cursor } from "../bbolt/cursor.ts";
 import type { BoltDb } from "../bbolt/db.ts";
 import { encodeMetaPage } from "../bbolt/format.ts";
-import type { Pace } from "../bbolt/tx.ts";
+import type { Pace } from "../../platform/slicer.ts";
 import type { Bucket, PairVisitor, RowPosition } from "./bucket.ts";
 import { LayeredReader } from "./layered-reader.ts";
 import { sequentialFill } from "./merge.ts";

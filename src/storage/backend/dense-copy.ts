@@ -7,7 +7,7 @@ import type { Logger } from "../../platform/logger.ts";
 import { tryRemove } from "../../platform/try-remove.ts";
 import { BoltDb, type BoltOptions } from "../bbolt/db.ts";
 import { copyDatabase } from "./copy.ts";
-import { LoopPace } from "./loop-pace.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 
 export interface DenseCopyParts {
   readonly disk: Disk;
@@ -31,7 +31,7 @@ export async function replaceByDenseCopy(db: BoltDb, parts: DenseCopyParts): Pro
   try {
     await failAt(defragBeforeCopy, temporary);
     await failAt(defragdbFail, temporary);
-    await copyDatabase(db, copy, new LoopPace(clock), options.noSync !== true);
+    await copyDatabase(db, copy, slicerOf(clock).pace("defragmentation"), options.noSync !== true);
     if (options.noSync !== true) await copy.startSyncing();
     await failAt(defragBeforeRename, temporary);
     disk.rename(temporary, path);

@@ -1,7 +1,7 @@
 /** etcd's `Hash`: CRC-32C over all buckets, for each its name, then every key and value. Sliced. */
 import { updateCrc32c } from "../../base/crc32c.ts";
 import type { Tx } from "../bbolt/tx.ts";
-import type { LoopPace } from "./loop-pace.ts";
+import type { Pace } from "../../platform/slicer.ts";
 
 /** Rows between two looks at the clock. */
 const rowsPerLook = 64;
@@ -9,7 +9,7 @@ const rowsPerLook = 64;
 /** @param ignore - names pairs that do not count. */
 export async function hashBuckets(
   tx: Tx,
-  pace: LoopPace,
+  pace: Pace,
   ignore: (bucket: string, key: Uint8Array) => boolean,
 ): Promise<number> {
   let hash = 0;

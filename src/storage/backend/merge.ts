@@ -2,7 +2,8 @@
 import { verify } from "../../base/assert.ts";
 import type { Bucket as TreeBucket } from "../bbolt/bucket.ts";
 import { LeafSweeper } from "../bbolt/sweep.ts";
-import type { Pace, Tx } from "../bbolt/tx.ts";
+import type { Pace } from "../../platform/slicer.ts";
+import type { Tx } from "../bbolt/tx.ts";
 import { allBuckets, buckets } from "./bucket.ts";
 import { encodeRowKey, rowKeySize, tombstoneKeySize, writeRowKey } from "./row-key.ts";
 import type { RowColumns, Stage } from "./stage.ts";

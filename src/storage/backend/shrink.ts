@@ -5,7 +5,7 @@
  * the place where the file is to end, and needs no room; but it leaves half-full pages as they are.
  */
 import type { Clock } from "../../platform/clock.ts";
-import { runInTurns } from "../../platform/turns.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import type { BoltDb } from "../bbolt/db.ts";
 import { findTail, moveTail, type TailPage } from "../bbolt/tail.ts";
 import type { Commits } from "./commits.ts";
@@ -137,7 +137,7 @@ export class Shrinking {
     if (from === db.meta.highWater) return;
     const tx = db.begin(false);
     try {
-      this.#tail = await runInTurns(this.#clock, findTail(tx, from));
+      this.#tail = await slicerOf(this.#clock).run("database shrink", findTail(tx, from));
     } finally {
       tx.rollback();
     }

@@ -14,7 +14,8 @@ import type { Bucket } from "./bucket.ts";
 import type { PageSource } from "./cursor.ts";
 import { treeDepthMax } from "./format.ts";
 import { childIndexFor } from "./page.ts";
-import type { Pace, Tx } from "./tx.ts";
+import type { Pace } from "../../platform/slicer.ts";
+import type { Tx } from "./tx.ts";
 
 export interface TailPage {
   readonly id: number;

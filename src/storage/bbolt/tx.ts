@@ -9,19 +9,12 @@
  * See etcd-io/bbolt tx.go.
  */
 import { assert } from "../../base/assert.ts";
+import type { Pace } from "../../platform/slicer.ts";
 import { Bucket } from "./bucket.ts";
 import type { Cursor, PageSource, ScanSource } from "./cursor.ts";
 import { elementCountMax, encodeMetaPage, type Meta, PageFlag, pageHeaderSize, writePageHeader } from "./format.ts";
 import { Page } from "./page.ts";
 import type { TxHost } from "./tx-host.ts";
-
-/** Lets long work be cut into slices that leave the event loop to others in between. */
-export interface Pace {
-  /** True when the current slice has lasted long enough. */
-  due(): boolean;
-  /** Resolves in a later turn of the loop; a new slice starts. */
-  turn(): Promise<void>;
-}
 
 /** Pages allocated at once. The page cache moves a page out that outlives its neighbours, so a sheet is not pinned for long. */
 const sheetPages = 16;

@@ -1,0 +1,201 @@
+/**
+ * Runs long work in slices, so that the length of an event-loop iteration depends neither on the size of a job nor on the
+ * number of jobs. Each iteration has one budget for the first steps of new jobs and one for all waiting jobs together.
+ *
+ * Scheduling is round-robin between operations, then between the jobs of an operation: a thousand large ranges delay
+ * an apply no more than one does. See docs/internals/isolation.md.
+ */
+import { asError } from "../base/errors.ts";
+import { type Steps, WorkMeter } from "../base/steps.ts";
+import type { Clock } from "./clock.ts";
+
+export interface Job {
+  /** Runs the job's `finally` blocks and no further step or callback. Idempotent; may be called from the job's own step. */
+  cancel(): void;
+}
+
+/** Slicing for `async` code that also waits for I/O: `if (pace.due()) await pace.turn()`. */
+export interface Pace {
+  /** Whether the current slice is over. */
+  due(): boolean;
+  /** Resolves when the next slice starts, in a later iteration. */
+  turn(): Promise<void>;
+}
+
+/** Does one step. @returns whether more remain. */
+type Advance = () => boolean;
+
+const budgetMs = 2;
+const paceSliceMs = 1;
+const slicers = new WeakMap<Clock, Slicer>();
+
+/** The slicer shared by everything that runs on `clock`. */
+export function slicerOf(clock: Clock): Slicer {
+  let slicer = slicers.get(clock);
+  if (slicer === undefined) slicers.set(clock, (slicer = new Slicer(clock)));
+  return slicer;
+}
+
+export class Slicer {
+  readonly meter = new WorkMeter();
+  /** The budget in full steps. It also holds in virtual time, where work takes no time. */
+  stepsPerIteration = 8;
+  /** Called after every step, for the stall log. */
+  onStep: ((operation: string, durationMs: number) => void) | undefined;
+  readonly #clock: Clock;
+  /** Waiting jobs by operation. Insertion order is the round-robin order at both levels. */
+  readonly #waiting = new Map<string, Set<Advance>>();
+  #spentMs = 0;
+  #spentSteps = 0;
+  #isScheduled = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /**
+   * Starts a job. If the budget allows, its first step runs immediately, so a callback may be called before this returns.
+   *
+   * @param operation - a constant name such as "range"; never user data.
+   * @param failed - receives what a step throws. Without it the error is uncaught.
+   */
+  start<T>(operation: string, steps: Steps<T>, done: (value: T) => void, failed?: (error: unknown) => void): Job {
+    const job = new SteppedJob(steps, done, failed);
+    const advance = (): boolean => this.#step(operation, job);
+    this.#schedule();
+    if (!this.#hasBudget() || advance()) this.#enqueue(operation, advance);
+    return job;
+  }
+
+  /** As {@link start}, but no step runs before this returns. */
+  defer<T>(operation: string, steps: Steps<T>, done: (value: T) => void, failed?: (error: unknown) => void): Job {
+    const job = new SteppedJob(steps, done, failed);
+    this.#enqueue(operation, () => this.#step(operation, job));
+    return job;
+  }
+
+  /** As {@link start}, with a promise. */
+  run<T>(operation: string, steps: Steps<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      this.start(operation, steps, resolve, (error) => reject(asError(error)));
+    });
+  }
+
+  pace(operation: string): Pace {
+    let startMs = this.#clock.monotonic();
+    const resume = (resolve: () => void): boolean => {
+      // The slice runs in a microtask after the other jobs, so it is charged in advance and timed from then.
+      this.#spentMs += paceSliceMs;
+      this.#spentSteps++;
+      resolve();
+      return false;
+    };
+    return {
+      due: () => this.#clock.monotonic() - startMs >= paceSliceMs,
+      turn: async () => {
+        await new Promise<void>((resolve) => this.#enqueue(operation, () => resume(resolve)));
+        startMs = this.#clock.monotonic();
+        // Its real duration is unknown: it may include waiting for I/O.
+        this.onStep?.(operation, paceSliceMs);
+      },
+    };
+  }
+
+  #step<T>(operation: string, job: SteppedJob<T>): boolean {
+    const { meter } = this;
+    const startMs = this.#clock.monotonic();
+    const startUnits = meter.total;
+    meter.beginStep();
+    const hasMore = job.step();
+    const durationMs = this.#clock.monotonic() - startMs;
+    const units = meter.total - startUnits;
+    this.#spentMs += durationMs;
+    // A job that yields without using the meter has steps of unknown size.
+    this.#spentSteps += hasMore && units === 0 ? this.stepsPerIteration : Math.max(units, 1) / meter.unitsPerStep;
+    this.onStep?.(operation, durationMs);
+    return hasMore;
+  }
+
+  #hasBudget(): boolean {
+    return this.#spentMs < budgetMs && this.#spentSteps < this.stepsPerIteration;
+  }
+
+  #resetBudget(): void {
+    this.#spentMs = 0;
+    this.#spentSteps = 0;
+  }
+
+  #enqueue(operation: string, advance: Advance): void {
+    this.#waiting.set(operation, (this.#waiting.get(operation) ?? new Set<Advance>()).add(advance));
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#clock.nextTurn(() => this.#runWaiting());
+  }
+
+  #runWaiting(): void {
+    this.#resetBudget();
+    try {
+      while (this.#waiting.size > 0 && this.#hasBudget()) this.#runNext();
+    } finally {
+      this.#resetBudget();
+      this.#isScheduled = false;
+      if (this.#waiting.size > 0) this.#schedule();
+    }
+  }
+
+  #runNext(): void {
+    const [[operation, jobs]] = this.#waiting;
+    const [advance] = jobs;
+    jobs.delete(advance);
+    this.#waiting.delete(operation);
+    if (jobs.size > 0) this.#waiting.set(operation, jobs);
+    if (advance()) this.#enqueue(operation, advance);
+  }
+}
+
+class SteppedJob<T> implements Job {
+  readonly #steps: Steps<T>;
+  readonly #done: (value: T) => void;
+  readonly #failed: ((error: unknown) => void) | undefined;
+  #isCancelled = false;
+  #isInStep = false;
+
+  constructor(steps: Steps<T>, done: (value: T) => void, failed: ((error: unknown) => void) | undefined) {
+    this.#steps = steps;
+    this.#done = done;
+    this.#failed = failed;
+  }
+
+  /** @returns whether more steps remain. */
+  step(): boolean {
+    const result = this.#isCancelled ? undefined : this.#next();
+    if (result === undefined) return false;
+    if (this.#isCancelled) this.cancel();
+    else if (result.done === true) this.#done(result.value);
+    else return true;
+    return false;
+  }
+
+  cancel(): void {
+    this.#isCancelled = true;
+    const steps: Steps<T | undefined> = this.#steps;
+    if (!this.#isInStep) steps.return(undefined);
+  }
+
+  #next(): IteratorResult<undefined, T> | undefined {
+    this.#isInStep = true;
+    try {
+      return this.#steps.next();
+    } catch (error) {
+      if (this.#failed === undefined) throw error;
+      this.#failed(error);
+      return undefined;
+    } finally {
+      this.#isInStep = false;
+    }
+  }
+}
