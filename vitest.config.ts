@@ -1,20 +1,47 @@
+/** One project per test suite. `vitest run` runs `unit`; select another with `--project NAME`. */
 import { availableParallelism } from "node:os";
-import { defineConfig } from "vitest/config";
+import { join } from "node:path";
+import { defineConfig, type TestUserConfig } from "vitest/config";
 
-// Unit tests stand beside the code; tests across layers live in test/. Suites that need a real etcd or minutes have a
-// configuration and a command of their own.
-export default defineConfig({
-  test: {
-    include: ["src/**/*.test.ts", "test/**/*.test.ts", "sim/**/*.test.ts", "bench/**/*.test.ts"],
-    exclude: ["test/interop/**", "test/kubernetes/**", "**/*.long.test.ts", "node_modules/**", "dist/**"],
-    setupFiles: ["test/support/verify.ts", "test/support/equal-bytes.ts", "test/support/fixed-seed.ts"],
-    pool: "forks",
-    // Files share a process and its modules: to load them anew for each file takes longer than most files do.
+const program = (name: string): string => join(import.meta.dirname, "bin", name);
+
+const common = {
+  setupFiles: ["test/support/verify.ts", "test/support/equal-bytes.ts", "test/support/fixed-seed.ts"],
+  testTimeout: 300_000,
+  hookTimeout: 120_000,
+};
+
+/** For suites in which a single file uses every processor. */
+const sequential = { fileParallelism: false, testTimeout: 1_800_000, hookTimeout: 600_000 };
+
+const suites = [
+  {
+    ...common,
+    name: "unit",
+    include: ["{src,test,sim,bench}/**/*.test.ts"],
+    exclude: ["test/{interop,kubernetes,installation}/**", "**/*.long.test.ts"],
+    // Reloading the modules for each file takes longer than running most files.
     isolate: false,
-    // One more than there are processors, as many tests wait for other processes.
-    maxWorkers: availableParallelism() + 1,
     testTimeout: 120_000,
-    hookTimeout: 120_000,
-    passWithNoTests: true,
   },
-});
+  {
+    ...common,
+    name: "long",
+    maxWorkers: availableParallelism(),
+    include: ["{src,test}/**/*.long.test.ts", "test/etcdctl-transcripts/replay.test.ts"],
+    isolate: false,
+    // Replays each command of the transcripts in its own process.
+    env: { QUORATE_TEST_ETCDCTL: program("etcdctl"), QUORATE_TEST_ETCDUTL: program("etcdutl") },
+  },
+  { ...common, name: "interop", maxWorkers: availableParallelism(), include: ["test/interop/**/*.test.ts"] },
+  { ...sequential, name: "kubernetes", include: ["test/kubernetes/**/*.test.ts"] },
+];
+
+const test: TestUserConfig = {
+  project: "unit",
+  // Many tests wait for other processes.
+  maxWorkers: availableParallelism() + 1,
+  projects: suites.map((suite, groupOrder) => ({ test: { ...suite, sequence: { groupOrder } } })),
+};
+
+export default defineConfig({ test });

@@ -1,4 +1,4 @@
-// npm run test:interop and test:long: builds, then runs the suite of that name (vitest.NAME.config.ts).
+// npm test, npm run test:NAME [-- VITEST ARGUMENTS]: installs, builds and runs one project of vitest.config.ts.
 import { join } from "node:path";
 import { build, install, root, run } from "./setup.mjs";
 
@@ -6,4 +6,4 @@ const [name, ...rest] = process.argv.slice(2);
 install();
 build();
 const vitest = join(root, "node_modules", "vitest", "vitest.mjs");
-run(process.execPath, [vitest, "run", "--config", join(root, `vitest.${name}.config.ts`), ...rest]);
+run(process.execPath, [vitest, "run", "--project", name, ...rest]);
