@@ -105,7 +105,7 @@ function useInTests(folder) {
 function useWithRunners(folder) {
   const tools = ["jest", "mocha", "vitest", "etcd3", "typescript@5", "@types/node@20"];
   execute("npm", ["install", "--no-audit", "--no-fund", ...tools], { cwd: folder });
-  runPage(join(root, "docs", "testing-with-quorate.md"), folder);
+  runPage(join(root, "docs", "reference", "testing-library.md"), folder);
   writeFileSync(
     join(folder, "types.ts"),
     `import { startEtcd } from "quorate/testing";\nvoid (async () => {${inATest}})();\n`,

@@ -29,7 +29,7 @@ function node(...args: string[]): Promise<Finished> {
 }
 
 test("every example of its page works as it stands", { timeout: examplesMs }, async () => {
-  const page = join(root, "docs", "testing-with-quorate.md");
+  const page = join(root, "docs", "reference", "testing-library.md");
   const { code, stdout, stderr } = await node(join(root, "scripts", "page-examples.mjs"), page, project);
   expect(stderr).toBe("");
   expect(code).toBe(0);

@@ -115,7 +115,7 @@ test("an impossible size is refused", async () => {
 });
 
 /**
- * The example of docs/testing-with-quorate.md: a lock that is a key with a lease. Its holder works on a counter, and is
+ * The example of docs/reference/testing-library.md: a lock that is a key with a lease. Its holder works on a counter, and is
  * paused for longer than the lease in the middle of it.
  */
 async function paused(cluster: TestCluster, work: Work): Promise<string | undefined> {

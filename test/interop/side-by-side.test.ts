@@ -382,7 +382,7 @@ function comparable(text: string): string {
     .replace(/"ttl":\d+|"TTL" : \d+|remaining\(\d+s\)/g, "ttl");
 }
 
-/** Our help is that of 3.6, and the version 3.6's: see docs/differences.md. */
+/** Our help is that of 3.6, and the version 3.6's: see docs/reference/compatibility.md. */
 function withoutHelp(text: string): string {
   return text
     .replace(/^NAME:\n[^]*/, "")

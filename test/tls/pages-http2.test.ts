@@ -1,6 +1,6 @@
 /**
  * Pages and calls on one HTTP/2 connection under TLS. What is expected was compared with Go's etcd 3.6.14 by `curl --http2`:
- * status, fields and bodies, but for what its gateway adds (docs/differences.md).
+ * status, fields and bodies, but for what its gateway adds (docs/reference/compatibility.md).
  */
 import { connect, type ClientHttp2Session, type IncomingHttpHeaders, type OutgoingHttpHeaders } from "node:http2";
 import { readFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** The certificates that docs/operating.md makes, with the commands of the Kubernetes page as they are written there. */
+/** The certificates that docs/operations/tls.md makes, with the commands of the Kubernetes page as they are written there. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -14,8 +14,8 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
 
   beforeAll(async () => {
     folder = temporaryFolder();
-    const guide = readFileSync(join(root, "docs", "operating.md"), "utf8");
-    const recipe = /\n## TLS\n.*?\n```bash\n(.*?)\n```/s.exec(guide)?.[1] ?? "exit 1";
+    const guide = readFileSync(join(root, "docs", "operations", "tls.md"), "utf8");
+    const recipe = /\n## Create certificates\n.*?\n```bash\n(.*?)\n```/s.exec(guide)?.[1] ?? "exit 1";
     const made = runToEnd("bash", ["-eu", "-c", recipe], { cwd: folder });
     expect(made.code, made.stderr).toBe(0);
     const flags = [
