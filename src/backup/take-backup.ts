@@ -211,7 +211,8 @@ async function hashMember(member: Member, revision: number, signal: AbortSignal)
   // Asked for a revision at which it was compacted the store gives the hash of before; asked for the present, it computes.
   const asked = revision === store.currentRevision ? 0 : revision;
   if (asked !== 0 && asked < store.compactRevision) return undefined;
-  const job = store.hashKv(asked);
+  // The copy is read from the file, so a hash of the file would match even when the file is corrupt.
+  const job = store.hashKv(asked, "cache");
   try {
     for (;;) {
       signal.throwIfAborted();

@@ -198,7 +198,7 @@ export class Compaction {
       if (this.#counts(job, main, isTombstone, isKept)) this.#hasher.add(main, sub, isTombstone, value);
       return true;
     };
-    rows.scanRows(this.#nextRow, { main: job.revision + 1, sub: 0 }, visit, true);
+    rows.scanRows(this.#nextRow, { main: job.revision + 1, sub: 0 }, visit, "uncached");
     for (const { main, sub, isTombstone } of dropped) rows.deleteRow(main, sub, isTombstone);
     this.#core.counters.compactedRows += dropped.length;
     if (isOver) {

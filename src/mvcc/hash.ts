@@ -13,7 +13,8 @@
  */
 import { assert } from "../base/assert.ts";
 import { updateCrc32c } from "../base/crc32c.ts";
-import type { PinnedView, RowPosition, RowVisitor } from "../storage/backend/bucket.ts";
+import type { Steps, WorkMeter } from "../base/steps.ts";
+import type { PinnedView, RowPosition, RowVisitor, ScanMode } from "../storage/backend/bucket.ts";
 import { tombstoneKeySize, rowKeySize, writeRowKey } from "../storage/backend/row-key.ts";
 import type { Core } from "./core.ts";
 import { PairReader } from "./stored-pair.ts";
@@ -24,6 +25,9 @@ export interface KeyValueHash {
   /** -1 when nothing was ever compacted. */
   readonly compactRevision: number;
 }
+
+/** `file` reads committed rows from disk. `cache` prefers cached pages, as a range request does. */
+export type HashSource = "file" | "cache";
 
 /** Hashes of compactions kept, as etcd does. */
 const rememberedMax = 10;
@@ -73,6 +77,7 @@ export class HashJob {
   readonly #compactRevision: number;
   /** Of the rows that may be compacted, those count that hold at this revision. */
   readonly #keptRevision: number;
+  readonly #scanMode: ScanMode;
   readonly #hasher = new RowHasher();
   readonly #pair = new PairReader();
   #view: PinnedView | undefined;
@@ -80,8 +85,9 @@ export class HashJob {
   #result: KeyValueHash | undefined;
 
   /** @param known - a remembered hash: the job is done at once. @throws {EtcdError} `compacted`, `futureRevision`. */
-  constructor(core: Core, revision: number, known: KeyValueHash | undefined) {
+  constructor(core: Core, revision: number, known: KeyValueHash | undefined, source: HashSource = "file") {
     this.#core = core;
+    this.#scanMode = source === "file" ? "uncached" : "transient";
     this.#compactRevision = core.compactRevision;
     this.#result = known;
     // A negative revision (only 0 means now) is accepted by etcd, and lies below every row.
@@ -102,23 +108,38 @@ export class HashJob {
 
   /** Looks at up to `maxRows` more rows, fewer when they are big; true when the hash is known. */
   step(maxRows: number): boolean {
+    let rows = 0;
+    let bytes = 0;
+    return this.#scan((length) => ++rows >= maxRows || (bytes += length) >= stepBytesMax);
+  }
+
+  /** Runs the job to its end and closes it. @throws {CorruptionError} when a page or row cannot be decoded. */
+  *run(meter: WorkMeter): Steps<KeyValueHash> {
+    try {
+      while (!this.#scan((length) => meter.spendBytes(length))) yield;
+      return this.result;
+    } finally {
+      this.close();
+    }
+  }
+
+  /** @param spend - called with the size of each row; returns true to end the step after that row. */
+  #scan(spend: (length: number) => boolean): boolean {
     if (this.#result !== undefined) return true;
     assert(this.#view !== undefined, "step of a closed hash job");
-    let looked = 0;
-    let bytes = 0;
+    let isSpent = false;
     let stopped = false;
     const visit: RowVisitor = (main, sub, isTombstone, value) => {
-      if (looked === maxRows || bytes >= stepBytesMax) {
+      if (isSpent) {
         this.#next = { main, sub };
         stopped = true;
         return false;
       }
-      looked++;
-      bytes += value.length;
+      isSpent = spend(value.length);
       if (this.#counts(main, sub, isTombstone, value)) this.#hasher.add(main, sub, isTombstone, value);
       return true;
     };
-    this.#view.scanRows(this.#next, { main: this.#revision + 1, sub: 0 }, visit, true);
+    this.#view.scanRows(this.#next, { main: this.#revision + 1, sub: 0 }, visit, this.#scanMode);
     if (stopped) return false;
     this.#result = { hash: this.#hasher.sum, revision: this.#revision, compactRevision: this.#compactRevision };
     this.close();

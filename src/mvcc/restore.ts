@@ -76,7 +76,7 @@ function* loadRows({ index, pair: reader }: Core, { rows, rowsPerStep }: Restore
       newest = main;
       return true;
     };
-    rows.scanRows(from, undefined, visit, true);
+    rows.scanRows(from, undefined, visit, "transient");
     yield;
   }
   return { newest, leased };

@@ -26,7 +26,7 @@ import type { BackendReader } from "../storage/backend/bucket.ts";
 import type { Change, Revision } from "./change.ts";
 import { Compaction, type StepResult } from "./compaction.ts";
 import { Core, type StoreCounters } from "./core.ts";
-import { CompactionHashes, HashJob, type KeyValueHash } from "./hash.ts";
+import { CompactionHashes, HashJob, type HashSource, type KeyValueHash } from "./hash.ts";
 import { eventsSince } from "./history.ts";
 import type { HashSeed } from "./index/key-hash.ts";
 import { KeyIndex } from "./index/key-index.ts";
@@ -315,8 +315,8 @@ export class Store {
    *
    * @throws {EtcdError} `compacted`, `futureRevision`.
    */
-  hashKv(revision: number): HashJob {
-    return new HashJob(this.#core, revision, this.#hashes.find(revision));
+  hashKv(revision: number, source?: HashSource): HashJob {
+    return new HashJob(this.#core, revision, this.#hashes.find(revision), source);
   }
 
   /** Hashes remembered from the last 10 compactions, oldest revision first. */

@@ -76,14 +76,14 @@ export class SnapshotFile {
    * @param check - throws when it is not a database that can be used.
    * @throws {DiskError} by rejection, or what `check` threw; nothing is left behind.
    */
-  async finish(index: number, check: (path: string, index: number) => void): Promise<void> {
+  async finish(index: number, check: (path: string, index: number) => void | Promise<void>): Promise<void> {
     try {
       await this.#idle();
       if (this.#error !== undefined) throw this.#error;
       const syncedMs = this.#clock.monotonic();
       await this.#file.sync();
       this.#metrics.fsyncSeconds.observe((this.#clock.monotonic() - syncedMs) / 1000);
-      check(this.#file.path, index);
+      await check(this.#file.path, index);
     } catch (error) {
       this.#remove();
       throw error;

@@ -28,7 +28,7 @@ export interface SnapshotReceiverParts {
   readonly localId: bigint;
   readonly directory: string;
   /** Throws when a received database cannot be used: see {@link PeerTransportOptions}. */
-  readonly checkDatabase: (path: string, index: number) => void;
+  readonly checkDatabase: (path: string, index: number, senderId: bigint) => void | Promise<void>;
   readonly metrics: PeerMetrics;
   /** Answers for a refused message itself and returns false. */
   readonly process: (exchange: Exchange, message: Message, dropped: (reason: string) => void) => boolean;
@@ -143,7 +143,7 @@ export class SnapshotReceiver {
       return this.#refuseFront(this.#front.length === 0 ? "EOF" : "unexpected EOF");
     }
     try {
-      await file.finish(this.#index, checkDatabase);
+      await file.finish(this.#index, (path, index) => checkDatabase(path, index, message.from));
     } catch (error) {
       return this.#notSaved(error as Error);
     }

@@ -40,7 +40,7 @@ export class PeerTransport {
   readonly #local: LocalMember;
   readonly #handlers: PeerHandlers;
   readonly #snapshotDirectory: string;
-  readonly #checkDatabase: (path: string, index: number) => void;
+  readonly #checkDatabase: (path: string, index: number, senderId: bigint) => void | Promise<void>;
   readonly #dialer: HttpDialer;
   readonly #causes: CauseLog;
   readonly #peers = new Map<bigint, Peer>();

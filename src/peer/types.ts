@@ -44,7 +44,7 @@ export interface PeerTransportOptions {
    * Looks at a received database before raft hears of it; `index` is the snapshot's. Throws when it is none, or not whole:
    * then it is refused, and nothing has changed. Default: anything is taken.
    */
-  readonly checkDatabase?: (path: string, index: number) => void;
+  readonly checkDatabase?: (path: string, index: number, senderId: bigint) => void | Promise<void>;
   /** etcd: one second more than the election timeout. */
   readonly dialTimeoutMs: number;
   /** Default: plain connections of the platform. */

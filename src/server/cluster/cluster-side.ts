@@ -20,6 +20,7 @@ import { peerDial } from "./peer-dial.ts";
 import { peerServices } from "./peer-services.ts";
 import { OwnVersion } from "./own-version.ts";
 import { Peers, peerDialTimeoutMs } from "./peers.ts";
+import { checkReceivedDatabase } from "./received-database.ts";
 import { serverVersionsOf } from "./server-versions.ts";
 import { SnapshotSource } from "./snapshot-source.ts";
 import { storageVersion, VersionMonitor } from "./version-monitor.ts";
@@ -61,6 +62,7 @@ export class ClusterSide {
       clusterId,
       membership,
       snapshotDirectory: bootstrapped.dirs.snapDir,
+      checkDatabase: (path, index) => checkReceivedDatabase(platform.disk, path, index),
       ownVersion: () => this.ownVersion.current,
       snapshots: this.snapshots,
       handlers: {

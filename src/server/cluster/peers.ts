@@ -16,7 +16,6 @@ import type { Platform } from "../../platform/platform.ts";
 import { type ConfChange, ConfChangeType, type Message, MessageType } from "../../wire/raft/types.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import { peerDial } from "./peer-dial.ts";
-import { checkReceivedDatabase } from "./received-database.ts";
 import type { SnapshotSource } from "./snapshot-source.ts";
 
 /** Longest time beyond the election timeout that a connection to a peer may take to open; etcd's. */
@@ -29,6 +28,8 @@ export interface PeersParts {
   readonly clusterId: bigint;
   readonly membership: Membership;
   readonly snapshotDirectory: string;
+  /** Rejects when the database of a received snapshot must not be installed. */
+  readonly checkDatabase: (path: string, index: number, senderId: bigint) => void | Promise<void>;
   readonly ownVersion: () => Version;
   readonly snapshots: SnapshotSource;
   readonly handlers: PeerHandlers;
@@ -54,7 +55,7 @@ export class Peers {
       },
       handlers,
       snapshotDirectory,
-      checkDatabase: (path, index) => checkReceivedDatabase(platform.disk, path, index),
+      checkDatabase: parts.checkDatabase,
       dialTimeoutMs: peerDialTimeoutMs(config),
       dial: peerDial(config, platform),
     });

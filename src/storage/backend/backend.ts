@@ -31,6 +31,7 @@ import {
   type RowPosition,
   type RowUse,
   type RowVisitor,
+  type ScanMode,
 } from "./bucket.ts";
 import { batchLimitDefault, Commits, sealedStagesMax } from "./commits.ts";
 import { snapshotImage, type SnapshotImage } from "./copy.ts";
@@ -140,8 +141,8 @@ export class Backend implements BackendReader {
     return this.#stages.reader.sizeOfRow(main, sub);
   }
 
-  scanRows(from: RowPosition, to: RowPosition | undefined, visit: RowVisitor, isTransient = false): void {
-    this.#stages.reader.scanRows(from, to, visit, isTransient);
+  scanRows(from: RowPosition, to: RowPosition | undefined, visit: RowVisitor, mode?: ScanMode): void {
+    this.#stages.reader.scanRows(from, to, visit, mode);
   }
 
   lastRow(): RowPosition | undefined {
@@ -241,7 +242,7 @@ export class Backend implements BackendReader {
     const tx = this.#file.db.begin(false);
     this.#pins++;
     try {
-      return await hashBuckets(tx, slicerOf(this.#clock).pace("database hash"), ignore);
+      return await hashBuckets(tx.uncached(), slicerOf(this.#clock).pace("database hash"), ignore);
     } finally {
       this.#pins--;
       tx.rollback();

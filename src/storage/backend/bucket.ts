@@ -52,6 +52,12 @@ export type PairVisitor = (key: Uint8Array, value: Uint8Array) => boolean;
  */
 export type RowUse = "kept" | "transient" | "last";
 
+/**
+ * `transient`: the visitor keeps no view, so the scan may reuse its buffers. `uncached`: transient, and committed rows are
+ * read from the file, never from the page cache, so that a hash detects corruption on disk.
+ */
+export type ScanMode = "transient" | "uncached";
+
 /** What can be read of a database: as it is now (the backend itself) or as it was (a pinned view). */
 export interface BackendReader {
   /**
@@ -65,10 +71,8 @@ export interface BackendReader {
   sizeOfRow(main: number, sub: number): number | undefined;
   /**
    * Visits the rows of `[from, to)` in order; `to` undefined = to the end. The visitor must not write to the backend.
-   *
-   * @param isTransient - the visitor keeps no view: a long scan may then use the same memory again and again.
    */
-  scanRows(from: RowPosition, to: RowPosition | undefined, visit: RowVisitor, isTransient?: boolean): void;
+  scanRows(from: RowPosition, to: RowPosition | undefined, visit: RowVisitor, mode?: ScanMode): void;
   /** The position of the newest row, or undefined when there is none. */
   lastRow(): RowPosition | undefined;
   /** A pair of a bucket other than `key`. A view. */

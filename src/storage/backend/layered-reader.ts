@@ -12,6 +12,7 @@ import {
   type RowPosition,
   type RowUse,
   type RowVisitor,
+  type ScanMode,
 } from "./bucket.ts";
 import { nameOf, type Stage, type StagedPair } from "./stage.ts";
 import type { TreeReader, TreeRows } from "./tree-reader.ts";
@@ -72,11 +73,11 @@ export class LayeredReader implements BackendReader {
     return this.#tree.getRow(main, sub, tombstone, use);
   }
 
-  scanRows(from: RowPosition, to: RowPosition | undefined, visitor: RowVisitor, isTransient = false): void {
+  scanRows(from: RowPosition, to: RowPosition | undefined, visitor: RowVisitor, mode?: ScanMode): void {
     const visit = isVerified("assert") ? inOrder(from, visitor) : visitor;
     const endMain = to?.main ?? Number.MAX_SAFE_INTEGER;
     const endSub = to?.sub ?? Number.MAX_SAFE_INTEGER;
-    const tree = this.#tree.rows(isTransient);
+    const tree = this.#tree.rows(mode);
     let treeRow = tree !== undefined && tree.seek(from.main, from.sub);
     const next = this.#layers.map(({ stage, rows }) => stage.puts.lowerBound(from.main, from.sub, rows));
     for (;;) {

@@ -3,7 +3,7 @@ import { Page } from "../bbolt/page.ts";
 import type { Bucket as TreeBucket } from "../bbolt/bucket.ts";
 import type { Cursor, ScanSource } from "../bbolt/cursor.ts";
 import type { Tx } from "../bbolt/tx.ts";
-import { buckets, type Bucket, type RowUse } from "./bucket.ts";
+import { buckets, type Bucket, type RowUse, type ScanMode } from "./bucket.ts";
 import { isRowKey, readRowCounter, rowKeySize, tombstoneKeySize, writeRowKey } from "./row-key.ts";
 import { RowFinder } from "./row-finder.ts";
 
@@ -14,6 +14,7 @@ export class TreeReader {
   /** null = the tree has no pages to search. */
   #finder: RowFinder | null | undefined;
   #scan: ScanSource | undefined;
+  #uncached: TreeReader | undefined;
   readonly #key = new Uint8Array(tombstoneKeySize);
   readonly #plainKey = this.#key.subarray(0, rowKeySize);
 
@@ -31,6 +32,8 @@ export class TreeReader {
     this.#finder = undefined;
     this.#scan?.close();
     this.#scan = undefined;
+    this.#uncached?.close();
+    this.#uncached = undefined;
   }
 
   bucket(bucket: Bucket): TreeBucket | undefined {
@@ -69,9 +72,10 @@ export class TreeReader {
     return tree.get(this.#key);
   }
 
-  /** @param isTransient - values are looked at only until the next move. */
-  rows(isTransient = false): TreeRows | undefined {
-    const scan = isTransient ? (this.#scan ??= this.#tx.openTransientScan()) : undefined;
+  /** With a `mode`, a value is valid only until the next move. */
+  rows(mode?: ScanMode): TreeRows | undefined {
+    if (mode === "uncached") return (this.#uncached ??= new TreeReader(this.#tx.uncached())).rows("transient");
+    const scan = mode === "transient" ? (this.#scan ??= this.#tx.openTransientScan()) : undefined;
     const cursor = this.bucket(buckets.key)?.cursor(scan);
     return cursor && new TreeRows(this.#tx, cursor);
   }

@@ -232,6 +232,10 @@ export class BoltDb {
       freelist: new Freelist(),
       page: (id, highWater, head) => this.#page(id, highWater, head),
       readAhead: (highWater, isTransient) => this.#readAhead(highWater, isTransient),
+      uncached: {
+        page: (id, highWater, head) => this.#load(id, highWater, head),
+        readAhead: (highWater, isTransient) => this.#readAhead(highWater, isTransient, false),
+      },
       freelistRun: (id) => this.#freelistHeader(id).run,
       growFile: (highWater) => this.#growFile(highWater),
       shortenFile: (highWater) => this.#shortenFile(highWater),
@@ -266,13 +270,13 @@ export class BoltDb {
     return page;
   }
 
-  #readAhead(highWater: number, isTransient: boolean): ScanSource {
+  #readAhead(highWater: number, isTransient: boolean, usesCache = true): ScanSource {
     return new ReadAhead({
       file: this.#file,
       pageSize: this.#host.meta.pageSize,
       highWater,
-      cached: (id) => this.#cache.get(id),
-      load: (id) => this.#loadPastCache(id, highWater),
+      cached: (id) => (usesCache ? this.#cache.get(id) : undefined),
+      load: (id) => (usesCache ? this.#loadPastCache(id, highWater) : this.#load(id, highWater)),
       isTransient,
     });
   }

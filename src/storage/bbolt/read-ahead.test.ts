@@ -26,7 +26,7 @@ test("a transient scan shows the same rows as any other, and its views are not k
     kept.push(value);
     return true;
   };
-  backend.scanRows({ main: 1, sub: 0 }, undefined, visit, true);
+  backend.scanRows({ main: 1, sub: 0 }, undefined, visit, "transient");
   const memory = new Set(kept.map(({ buffer }) => buffer)).size;
   const ofTransient = seen.splice(0);
   kept.length = 0;

@@ -19,6 +19,8 @@ export interface TxHost {
   page(id: number, highWater: number, head?: Uint8Array): Page;
   /** @param isTransient - leaves it gives are good only until some more were asked for. */
   readAhead(highWater: number, isTransient: boolean): ScanSource;
+  /** Equivalents of the two readers above that neither read nor fill the page cache. */
+  readonly uncached: Pick<TxHost, "page" | "readAhead">;
   /** Pages in the stored free list's run. @throws {CorruptionError} */
   freelistRun(id: number): number;
   growFile(highWater: number): Promise<void>;

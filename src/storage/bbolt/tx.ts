@@ -87,6 +87,12 @@ export class Tx {
     return this.root.cursor();
   }
 
+  /** The same snapshot, with every page read from the file. Valid while this read transaction is; do not roll it back. */
+  uncached(): Tx {
+    assert(!this.writable, "bbolt: only a read transaction bypasses the page cache");
+    return new Tx({ ...this.#host, ...this.#host.uncached, meta: this.#meta }, false);
+  }
+
   assertWritable(): void {
     assert(this.writable && this.#open, "bbolt: the transaction is not open for writing");
   }
