@@ -133,14 +133,16 @@ function confChangeProblem(raft: Raft, leavesJoint: boolean): string | undefined
 
 // ------------------------------------------------------------------------------------------------------------ reads
 
+/**
+ * Stricter than etcd-io/raft, which responds immediately whenever there is one voter. That voter may be another member, and
+ * a new leader's commit index may lag behind acknowledged writes until it commits an entry of its own term.
+ */
 function readIndex(raft: Raft, message: Message): void {
   if (message.entries.length !== 1) {
     raft.logger.error(
       `${hex(raft.id)} invalid format of MsgReadIndex from ${hex(message.from)}, ` +
         `entries count: ${message.entries.length}`,
     );
-  } else if (raft.tracker.isSingleton) {
-    answerRead(raft, message, raft.log.committed);
   } else if (raft.committedInTerm()) {
     confirmRead(raft, message);
   } else if (raft.postponedReads.length < PENDING_READS_MAX) {
@@ -151,7 +153,7 @@ function readIndex(raft: Raft, message: Message): void {
 }
 
 function confirmRead(raft: Raft, message: Message): void {
-  if (raft.config.readOnly === "leaseBased") {
+  if (raft.config.readOnly === "leaseBased" || raft.tracker.isSoleVoter(raft.id)) {
     answerRead(raft, message, raft.log.committed);
     return;
   }

@@ -61,6 +61,35 @@ function singleLeader(options: Partial<RaftConfig> = {}): { node: RawNode; stora
   return { node, storage };
 }
 
+test("a single voter confirms a read only after it has committed an entry of its term", () => {
+  const storage = storageWith([1n]);
+  // Acknowledged before a crash that lost the commit index.
+  storage.append([{ type: EntryType.Normal, term: 1, index: 6, data: text("a") }]);
+  storage.setHardState({ term: 1, vote: 1n, commit: 5 });
+  const node = new RawNode(configWith(storage));
+  node.campaign();
+  node.ready();
+  node.advance();
+  expect([node.isLeader, node.committed]).toEqual([true, 5]);
+  node.readIndex(text("read"));
+  expect(drain(node, storage).flatMap(({ readStates }) => readStates)).toEqual([{ index: 7, context: text("read") }]);
+});
+
+test.each(["RemoveNode", "AddLearnerNode"] as const)(
+  "after its own %s a leader needs the last voter to confirm a read",
+  (type) => {
+    const { node, storage } = singleLeader();
+    const change = { id: 0n, context: text("") };
+    node.applyConfChange({ ...change, type: ConfChangeType.AddNode, nodeId: 2n });
+    node.applyConfChange({ ...change, type: ConfChangeType[type], nodeId: 1n });
+    const context = text("read");
+    node.readIndex(context);
+    expect(drain(node, storage).flatMap(({ readStates }) => readStates)).toEqual([]);
+    node.step({ ...createMessage(MessageType.HeartbeatResp, 1n), from: 2n, term: node.term, context });
+    expect(drain(node, storage).flatMap(({ readStates }) => readStates)).toEqual([{ index: 6, context }]);
+  },
+);
+
 test("a single voter elects itself after its election timeout and commits what it is given", () => {
   const storage = storageWith([1n]);
   const node = new RawNode(configWith(storage));

@@ -200,7 +200,7 @@ export class RawNode {
     this.#stepAbout(MessageType.SnapStatus, id, !ok);
   }
 
-  /** The next campaign comes after this many ticks, until the role changes: for tests that must know. */
+  /** The next campaign comes after this many ticks, until the role changes. */
   setRandomizedElectionTicks(ticks: number): void {
     this.#raft.randomizedElectionTicks = ticks;
   }
@@ -316,7 +316,7 @@ export class RawNode {
     const raft = this.#raft;
     if (ready.softState !== undefined) this.#softState = ready.softState;
     if (ready.hardState !== undefined) this.#hardState = ready.hardState;
-    if (ready.readStates.length > 0) raft.readStates = [];
+    raft.readStates = [];
     raft.messages = [];
     raft.messagesAfterAppend = [];
     raft.log.unstable.acceptInProgress();

@@ -114,9 +114,10 @@ export class Tracker {
     };
   }
 
-  /** True if one node decides alone. */
-  get isSingleton(): boolean {
-    return this.#config.voters.incoming.size === 1 && !this.#config.voters.joint;
+  /** Whether `id` is a quorum by itself. The one voter need not be the leader, which may have been removed or demoted. */
+  isSoleVoter(id: bigint): boolean {
+    const { incoming, joint } = this.#config.voters;
+    return incoming.size === 1 && !joint && incoming.has(id);
   }
 
   /** The highest index that a quorum is known to hold. */

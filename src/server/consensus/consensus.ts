@@ -17,7 +17,14 @@ import type { Platform } from "../../platform/platform.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { EtcdError, type ReasonName } from "../../wire/errors.ts";
 import type { DecodedRequest, RequestKind } from "../../wire/hot/raft-request.ts";
-import { type ConfChange, type ConfState, type Message, MessageType, NONE } from "../../wire/raft/types.ts";
+import {
+  type ConfChange,
+  ConfChangeType,
+  type ConfState,
+  type Message,
+  MessageType,
+  NONE,
+} from "../../wire/raft/types.ts";
 import { type MemberConfig, requestTimeoutMs } from "../contract/config.ts";
 import type { MemberLife } from "../contract/life.ts";
 import type { ProposalCallback, ReadCallback } from "../contract/member.ts";
@@ -30,6 +37,7 @@ import { LoopTurns } from "./loop-turns.ts";
 import { Proposals } from "./proposals.ts";
 import { createRaftNode } from "./raft-node.ts";
 import { ReadIndex } from "./read-index.ts";
+import { SoleVoter } from "./sole-voter.ts";
 
 /** So many bytes of proposals that raft has no room for slow clients down. */
 const CONGESTED_BYTES = 8 << 20;
@@ -57,9 +65,9 @@ export class Consensus {
   readonly turns: LoopTurns;
   readonly #parts: ConsensusParts;
   readonly #leaderLease: LeaderLease;
+  readonly #soleVoter: SoleVoter;
   readonly #heldProposals = new HeldProposals();
   #isCongested = false;
-  #hasCampaigned = false;
 
   constructor(parts: ConsensusParts) {
     const { config, platform, log, memberId, storage, backend } = parts;
@@ -68,6 +76,7 @@ export class Consensus {
     this.#parts = parts;
     this.turns = new LoopTurns(clock);
     this.node = createRaftNode({ config, memberId, storage, random, log: platform.log.withCaller("raft") });
+    this.#soleVoter = new SoleVoter(config, this.node, parts.applied);
     this.ids = new RequestIds(memberId, clock.now());
     this.proposals = new Proposals({
       ids: this.ids,
@@ -200,18 +209,14 @@ export class Consensus {
     this.reads.start(nowMs);
   }
 
-  /** The only voter need not wait for an election timeout: nobody else can lead. */
+  /** @see SoleVoter.check */
   campaignIfAlone(): void {
-    const { applied, memberId } = this.#parts;
-    if (this.#hasCampaigned || applied.index < this.node.committed) return;
-    const { voters } = applied.confState;
-    if (voters.length !== 1 || voters[0] !== memberId) return;
-    this.#hasCampaigned = true;
-    this.node.campaign();
+    this.#soleVoter.check();
   }
 
   applyConfChange(change: ConfChange): ConfState {
     this.#leaderLease.configurationChanged();
+    if (change.type === ConfChangeType.RemoveNode && change.nodeId !== NONE) this.#soleVoter.memberRemoved();
     return this.node.applyConfChange(change);
   }
 

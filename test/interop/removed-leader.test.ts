@@ -1,0 +1,33 @@
+/** A mixed cluster of two loses its leader by removal. Upstream then serves reads without a quorum check until it exits. */
+import { describe, expect, onTestFinished, test } from "vitest";
+import { methods } from "../../src/client/methods.ts";
+import { bytes, connect } from "../support/client.ts";
+import { eventually, TestCluster } from "../support/cluster.ts";
+import { goEtcd, titleFor } from "./go-etcd.ts";
+import { commandOf } from "./mixed-cluster.ts";
+
+const key = bytes("key");
+const briefly = { timeoutMs: 300 };
+
+describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "the leader of two members is removed"), () => {
+  test.each([
+    ["3.6", "ours"],
+    ["ours", "3.6"],
+  ] as const)("%s serves no stale read after %s has acknowledged a write", async (...kinds) => {
+    const cluster = await TestCluster.found(kinds.map(commandOf), ["--strict-reconfig-check=false"]);
+    const [leader] = cluster.members;
+    const [removed, last] = cluster.members.map(({ endpoint }) => connect([endpoint]));
+    onTestFinished(async () => {
+      for (const client of [removed, last]) client.close();
+      await Promise.all([leader.kill(), cluster.close()]);
+    });
+    await cluster.moveLeader(leader);
+    await removed.call(methods.put, { key, value: bytes("old") });
+
+    await cluster.remove(leader);
+    await eventually("the last member accepts a write", () =>
+      last.call(methods.put, { key, value: bytes("new") }, briefly),
+    );
+    await expect(removed.call(methods.range, { key }, briefly)).rejects.toThrow();
+  });
+});
