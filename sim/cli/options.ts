@@ -11,7 +11,7 @@ observers saw. Exit code 0: nothing found; 1: something found; 2: wrong options.
   --seed N            the first (or only) seed; default 1
   --seeds COUNT       how many seeds, from --seed on; default 1. More than one run in worker processes
   --minutes M         simulated minutes of faults in each run; default 1
-  --members 3|5       size of the cluster; default: drawn from the seed
+  --members N         initial size of the cluster; default: 1 to 5, drawn from the seed
   --workers K         worker processes; default: one per core
   --time-limit S      start no run after so many real seconds
   --mutation NAME     plant this bug

@@ -26,7 +26,9 @@ export interface Summary extends Task {
 
 export function planOf({ seed, minutes, members, mutation }: Task): Plan {
   const planted: Mutation | undefined = mutation === undefined ? undefined : mutations[mutation];
-  return drawPlan({ ...planted?.hints, seed, minutes, members });
+  // Most mutations only show where a minority can fail.
+  const hinted = planted === undefined ? undefined : (planted.hints?.members ?? (seed % 4 === 0 ? 5 : 3));
+  return drawPlan({ ...planted?.hints, seed, minutes, members: members ?? hinted });
 }
 
 export async function runPlan(

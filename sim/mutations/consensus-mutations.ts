@@ -5,6 +5,7 @@ import { RaftLog } from "../../src/raft/log.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
 import { Tracker } from "../../src/raft/tracker.ts";
 import { ReadIndex } from "../../src/server/consensus/read-index.ts";
+import { SoleVoter } from "../../src/server/consensus/sole-voter.ts";
 import { ConfChangeType, type Message, MessageType, NONE } from "../../src/wire/raft/types.ts";
 import { wrap } from "../world/wrap.ts";
 import { every, type Mutation, partitions } from "./mutation.ts";
@@ -88,6 +89,19 @@ export const consensusMutations = {
       wrap(ReadIndex.prototype, "confirm", function (this: ReadIndex, confirm, context) {
         confirm.call(this, context, 0);
       }),
+  },
+  "removed-leader-reads": {
+    what: "the removed leader of two members serves reads without a quorum, and the other member campaigns immediately",
+    hints: { members: 2, faults: ["shrink", "grow"], fills: false },
+    plant: () => {
+      const undos = [
+        wrap(Tracker.prototype, "isSoleVoter", function (this: Tracker) {
+          return this.config.voters.incoming.size === 1;
+        }),
+        wrap(SoleVoter.prototype, "mayHaveRemovedLeader", () => false),
+      ];
+      return () => undos.forEach((undo) => undo());
+    },
   },
 } as const satisfies Record<string, Mutation>;
 

@@ -8,7 +8,7 @@ import type { DrawOptions } from "../plan/draw.ts";
 import type { FaultKind } from "../plan/plan.ts";
 import { type Undo, wrap } from "../world/wrap.ts";
 
-export type PlanHints = Pick<DrawOptions, "faults" | "flags" | "failpoints" | "pace">;
+export type PlanHints = Partial<Omit<DrawOptions, "seed" | "minutes">>;
 
 export interface Mutation {
   readonly what: string;

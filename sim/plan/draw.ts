@@ -49,8 +49,8 @@ const weights: Readonly<Record<FaultKind, number>> = {
   defragment: 3,
   compact: 3,
   snapshot: 2,
-  grow: 2,
-  shrink: 1,
+  grow: 3,
+  shrink: 3,
   replace: 2,
   compareHashes: 5,
   downgrade: 0.5,
@@ -115,13 +115,15 @@ const slowPoints: readonly FailpointName[] = [
 
 /** Mean time between two faults while the storm lasts: of one run this, of another that. */
 const faultMeansMs = [700, 1_500, 2_500];
+/** A small cluster may grow, and faults should reach its new members too. */
+const targetsMin = 3;
 /** Before it nothing goes wrong. */
 const calmStartMs = 1_500;
 
 export function drawPlan(options: DrawOptions): Plan {
   const { seed, minutes, members, flags = [] } = options;
   const random = new SeededRandom(seed);
-  const size = members ?? pick(random, [3, 3, 3, 5]);
+  const size = members ?? pick(random, [1, 2, 2, 3, 3, 3, 4, 5]);
   const durationMs = Math.round(minutes * 60_000);
   const filling = drawFilling(seed, options.fills);
   return {
@@ -130,7 +132,7 @@ export function drawPlan(options: DrawOptions): Plan {
     durationMs,
     clients: seeds(random, 3 + random.below(5)),
     watchers: seeds(random, 2 + random.below(3)),
-    faults: drawFaults(random, durationMs, size, options),
+    faults: drawFaults(random, durationMs, Math.max(size, targetsMin), options),
     flags: [...drawFlags(random), ...filling.flags, ...flags],
     segmentSize: pick(random, [64 << 10, 256 << 10, 64 << 20]),
     keepers: seeds(random, 1 + random.below(2)),

@@ -16,6 +16,7 @@ import type { RecordingClient } from "../history/recorder.ts";
 import { corruptCheckMs } from "../plan/draw.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
+import { ensureQuorum } from "./last-member.ts";
 import { restoreBackup } from "./restored-backup.ts";
 import { goOnAlone } from "./survivor.ts";
 import { checkImage } from "./storage-checks.ts";
@@ -25,7 +26,8 @@ const callMs = 4_000;
 const patienceMs = 40_000;
 /** Keeps a majority within reach. */
 const membersMax = 7;
-const membersMin = 3;
+/** The fewest voters that survive the loss of one. */
+const tolerantVoters = 3;
 /** By a compaction of the operator. */
 const revisionsKept = 10;
 
@@ -38,6 +40,8 @@ export interface OperatorParts {
   readonly onRestored: (result: RangeResult, times: { readonly call: number; readonly return: number }) => void;
   /** A client that writes down what it does, for what changes what others see. */
   readonly recorderOf: (machine: Machine) => RecordingClient;
+  /** The removal of this member is about to be requested. */
+  readonly onRemoving: (machine: Machine) => void;
   readonly isOver: () => boolean;
 }
 
@@ -51,6 +55,10 @@ export class Operator {
   /** Machines whose disk is damaged or gone: they may refuse to start, until they are replaced. */
   readonly #lost = new Set<Machine>();
   readonly #beingReplaced = new Set<Machine>();
+  /** Members that may have no vote: their promotion is unconfirmed, or their removal has been requested. */
+  readonly #nonVoters = new Set<Machine>();
+  /** Members that exited because they were removed. */
+  readonly #exited = new Set<Machine>();
   #queue: Promise<unknown> = Promise.resolve();
   #pending = 0;
 
@@ -131,6 +139,7 @@ export class Operator {
     const cluster = members.map(({ name, peerURLs: [url] }) => `${name || names.get(url)}=${url}`).join(",");
     machine.flags = flagsOf(machine, cluster, "existing");
     this.machines.push(machine);
+    this.#nonVoters.add(machine);
     void machine.boot();
     await world.sleep(learnsForMs);
     await this.#ask(async (client) => {
@@ -138,28 +147,50 @@ export class Operator {
       if (member?.isLearner !== true) return;
       await client.call(methods.memberPromote, { ID: member.ID }, { timeoutMs: callMs });
     });
+    this.#nonVoters.delete(machine);
   }
 
   /** Removes a member; its process ends by itself, or is ended. */
   async remove(machine: Machine): Promise<void> {
     if (!this.machines.includes(machine)) return;
-    await this.#ask(async (client) => {
+    this.#nonVoters.add(machine);
+    const request = async (client: Client): Promise<void> => {
       const member = await this.#memberOf(machine);
       if (member === undefined) return;
+      this.#parts.onRemoving(machine);
       await client.call(methods.memberRemove, { ID: member.ID }, { timeoutMs: callMs });
+    };
+    await this.#ask(request).catch((error: unknown) => {
+      if (!this.#exited.has(machine)) throw error;
     });
     this.machines.splice(this.machines.indexOf(machine), 1);
     await this.#parts.world.sleep(3_000);
     if (machine.isUp) machine.kill();
+    if (this.machines.length === 1) await ensureQuorum(this.#parts, this.machines[0]);
   }
 
+  /** The member has exited because it was removed. */
+  noteRemoved(machine: Machine): void {
+    this.#exited.add(machine);
+  }
+
+  /** Goes below three voters only if every member votes and has intact data. */
   async shrink(machine: Machine): Promise<void> {
-    if (this.machines.length > membersMin) await this.remove(machine);
+    if (this.#voterCount > tolerantVoters) return this.remove(machine);
+    if (this.machines.length === 1 || this.#voterCount < this.machines.length || !this.#isIntact) return;
+    // Never given up: the request may still commit, and the quorum depends on whether it does.
+    while (this.machines.includes(machine) && !this.#parts.isOver()) {
+      await this.remove(machine).catch(() => undefined);
+    }
   }
 
   /** The member of this machine is lost, or to be lost: another takes its place. */
   async replace(machine: Machine, isLost: boolean): Promise<void> {
     if (!this.machines.includes(machine)) return;
+    if (!isLost && this.#voterCount < tolerantVoters) {
+      await this.grow();
+      return this.shrink(machine);
+    }
     if (isLost && machine.isUp) machine.kill();
     await this.remove(machine);
     if (!this.machines.includes(machine)) await this.grow();
@@ -176,11 +207,15 @@ export class Operator {
 
   /** Whether the loss of one more member's data is survivable: nobody else's is damaged, lost, or being replaced. */
   get isWhole(): boolean {
-    return (
-      this.machines.length >= membersMin &&
-      this.#beingReplaced.size === 0 &&
-      !this.machines.some((one) => this.#lost.has(one))
-    );
+    return this.#voterCount >= tolerantVoters && this.#isIntact;
+  }
+
+  get #isIntact(): boolean {
+    return this.#beingReplaced.size === 0 && !this.machines.some((one) => this.#lost.has(one));
+  }
+
+  get #voterCount(): number {
+    return this.machines.filter((one) => !this.#nonVoters.has(one)).length;
   }
 
   /** It does not start any more: tries to replace it until that works. */

@@ -20,6 +20,7 @@ import { fillDatabase } from "../workload/filler.ts";
 import { KvClient } from "../workload/kv-client.ts";
 import { keepLeases } from "../workload/lease-keeper.ts";
 import { useLibrary } from "../workload/library-user.ts";
+import { probeRemoval } from "../workload/removal-probe.ts";
 import { runWatcher } from "../workload/watcher.ts";
 import { dataDir, type Ending, type Machine } from "../world/machine.ts";
 import { observeRaft } from "../world/observe-raft.ts";
@@ -39,6 +40,9 @@ const leaseSlackMs = 8_000;
 const ttlLongestMs = 10_000;
 /** Clocks of members run at most so much faster or slower than those of clients; see the fault `drift`. */
 const clockDrift = 0.021;
+/** Clients keep using a member this long after its removal was requested. */
+const probeMs = 3_000;
+const probeTimeoutMs = 400;
 const sliceMs = 500;
 /** An alarm that came back ends after ten minutes at the latest; see server/space/disarm-rule.ts. */
 const spaceMs = 720_000;
@@ -80,6 +84,7 @@ class Simulation {
   readonly #chronicle: string[] = [];
   readonly #random: SeededRandom;
   readonly #clients = new Map<string, RecordingClient>();
+  readonly #probeEndsMs = new Map<Machine, number>();
   #phase: "storm" | "quiet" | "over" = "storm";
   #failedAtMs: number | undefined;
   #quietSinceMs = Infinity;
@@ -112,6 +117,7 @@ class Simulation {
           operations.push({ client: 901, request: everything, ...times, outcome, endpoint: "a backup" });
         },
         recorderOf: (machine) => this.#clientOf(machine, 902),
+        onRemoving: (machine) => this.#probeRemoval(machine),
         isOver: () => this.#phase === "over",
       },
       founders,
@@ -327,6 +333,7 @@ class Simulation {
     this.#chronicle.push(`[${this.#world.nowMs.toFixed(1)}] ${machine.name} ended (${ending.kind}) ${what}`);
     this.#world.note(`${machine.name} ${ending.kind}`);
     const isOurs = this.#operator.machines.includes(machine);
+    if (ending.kind === "removed") this.#operator.noteRemoved(machine);
     if (ending.kind === "bug") {
       const { error } = ending;
       const story = error instanceof Error ? (error.stack ?? error.message).split("\n").slice(0, 10) : [String(error)];
@@ -358,12 +365,29 @@ class Simulation {
     });
   }
 
-  #clientOf(machine: Machine, id: number): RecordingClient {
+  /** Starts the probe of a member, or extends it. */
+  #probeRemoval(machine: Machine): void {
+    const world = this.#world;
+    const other = this.#operator.machines.find((one) => one !== machine);
+    if (other === undefined) return;
+    const isRunning = this.#probeEndsMs.has(machine);
+    this.#probeEndsMs.set(machine, world.nowMs + probeMs);
+    if (isRunning) return;
+    void probeRemoval({
+      name: `${machine.name}-${world.nowMs}`,
+      removed: this.#clientOf(machine, 910, probeTimeoutMs),
+      remaining: this.#clientOf(other, 911, probeTimeoutMs),
+      sleep: (ms) => world.sleep(ms),
+      isOver: () => world.nowMs >= (this.#probeEndsMs.get(machine) ?? 0),
+    }).then(() => this.#probeEndsMs.delete(machine));
+  }
+
+  #clientOf(machine: Machine, id: number, timeoutMs = 5_000): RecordingClient {
     const name = `${machine.name} ${id}`;
     let recorder = this.#clients.get(name);
     if (recorder === undefined) {
       const { client } = this.#world.connect([machine.clientUrl]);
-      recorder = this.#recorder(client, id, 5_000);
+      recorder = this.#recorder(client, id, timeoutMs);
       this.#clients.set(name, recorder);
     }
     return recorder;
