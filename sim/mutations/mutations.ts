@@ -35,10 +35,11 @@ export const mutations = {
   },
   "ack-before-sync": {
     what: "the log says that entries are durable when they are only written",
-    hints: { faults: restarts },
+    hints: { faults: [...restarts, "slowDisk"] },
     plant: () =>
-      wrap(Wal.prototype, "save", function (this: Wal, save, hardState, entries, _mustSync, done) {
-        save.call(this, hardState, entries, false, done);
+      wrap(Wal.prototype, "save", function (this: Wal, save, hardState, entries, mustSync, done) {
+        save.call(this, hardState, entries, mustSync, () => undefined);
+        queueMicrotask(done);
       }),
   },
   "vote-not-durable": {

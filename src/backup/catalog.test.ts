@@ -104,6 +104,6 @@ test("what killed backups left a day ago is removed; what is younger, or a backu
   }
   writeFileSync(join(directory, ".saving-2.part"), "");
   utimesSync(join(directory, ".saving-2.part"), now / 1000, now / 1000);
-  removeRemains(platform, directory, now);
+  await removeRemains(platform, directory, now);
   expect(readdirSync(directory).sort()).toEqual([".saving-2.part", name, `${name}.json`]);
 });

@@ -7,9 +7,9 @@
  * Names of one cluster sort by time. Files with other names are never touched.
  */
 import { join } from "node:path";
-import { type Disk, DiskError } from "../platform/disk.ts";
+import type { Disk } from "../platform/disk.ts";
 import type { Platform } from "../platform/platform.ts";
-import { tryRemove } from "../platform/try-remove.ts";
+import { tryRemoveAsync } from "../platform/try-remove.ts";
 
 export interface BackupFacts {
   /** Hex. */
@@ -64,15 +64,15 @@ export function listBackups(disk: Disk, directory: string): Backup[] {
 /** Complete, or not there. */
 export async function writeFacts(disk: Disk, path: string, facts: BackupFacts): Promise<void> {
   const part = `${path}.part`;
-  const file = disk.open(part, "create", 0o600);
+  const file = await disk.openAsync(part, "create", 0o600);
   try {
-    file.truncate(0);
+    await file.truncateAsync(0);
     await file.write(Buffer.from(`${JSON.stringify(facts, undefined, 2)}\n`, "utf8"), 0);
     await file.sync();
   } finally {
-    file.close();
+    await file.closeAsync();
   }
-  disk.rename(part, path);
+  await disk.renameAsync(part, path);
 }
 
 /** Which backups stay. Both limits hold at once; what breaks one of them goes. */
@@ -97,18 +97,20 @@ export async function removeOld(
   retention: Retention,
   now: number,
 ): Promise<string[]> {
-  const backups = listBackups(disk, directory).filter((backup) => backup.clusterId === clusterId);
-  const verified = backups.filter(({ facts }) => facts !== undefined);
-  const newest = verified.at(-1)?.name;
+  const names = (await disk.listAsync(directory)).filter((name) => namePattern.exec(name)?.[1] === clusterId);
+  const verified: string[] = [];
+  for (const name of names) if (await hasFacts(disk, join(directory, `${name}.json`))) verified.push(name);
+  const newest = verified.at(-1);
   if (newest === undefined) return [];
-  const oldestByCount = retention.count === 0 ? "" : (verified.at(-retention.count)?.name ?? "");
+  const oldestByCount = retention.count === 0 ? "" : (verified.at(-retention.count) ?? "");
   const oldestByAge = retention.ageMs === 0 ? "" : nameStem(clusterId, new Date(now - retention.ageMs).toISOString());
-  const removed = backups
-    .map(({ name }) => name)
-    .filter((name) => name < newest && (name < oldestByCount || name < oldestByAge))
-    .filter(
-      (name) => tryRemove(disk, join(directory, name), log) && tryRemove(disk, join(directory, `${name}.json`), log),
-    );
+  const removed: string[] = [];
+  for (const name of names) {
+    if (name >= newest || (name >= oldestByCount && name >= oldestByAge)) continue;
+    const path = join(directory, name);
+    if ((await tryRemoveAsync(disk, path, log)) && (await tryRemoveAsync(disk, `${path}.json`, log)))
+      removed.push(name);
+  }
   if (removed.length > 0) await disk.syncDirectory(directory);
   return removed;
 }
@@ -120,16 +122,16 @@ const remainsAgeMs = 24 * 3_600_000;
  * Removes what a backup or a drill that was killed has left in the directory more than a day ago: it may be a copy of every
  * secret in the clear. Younger ones may be somebody's work, on another machine perhaps.
  */
-export function removeRemains({ disk, log }: Pick<Platform, "disk" | "log">, directory: string, now: number): void {
-  for (const name of disk.list(directory)) {
+export async function removeRemains(
+  { disk, log }: Pick<Platform, "disk" | "log">,
+  directory: string,
+  now: number,
+): Promise<void> {
+  for (const name of await disk.listAsync(directory)) {
     if (!/^\.(saving|verifying)-/.test(name)) continue;
     const path = join(directory, name);
-    try {
-      if (now - disk.stat(path).modifiedMs > remainsAgeMs) tryRemove(disk, path, log, { recursive: true });
-    } catch (error) {
-      // Its owner was faster.
-      if (!(error instanceof DiskError) || error.code !== "ENOENT") throw error;
-    }
+    const modifiedMs = (await disk.statAsync(path))?.modifiedMs ?? now;
+    if (now - modifiedMs > remainsAgeMs) await tryRemoveAsync(disk, path, log, { recursive: true });
   }
 }
 
@@ -140,14 +142,34 @@ export function readFacts(disk: Disk, path: string): BackupFacts | undefined {
   try {
     const bytes = new Uint8Array(Math.min(file.size(), factsBytesMax));
     file.readSync(bytes, 0);
+    return parseFacts(bytes);
+  } finally {
+    file.close();
+  }
+}
+
+/** Whether {@link readFacts} would find any, without blocking a serving member. */
+async function hasFacts(disk: Disk, path: string): Promise<boolean> {
+  const status = await disk.statAsync(path);
+  if (status === undefined) return false;
+  const file = await disk.openAsync(path, "read");
+  try {
+    const bytes = new Uint8Array(Math.min(status.size, factsBytesMax));
+    await file.read(bytes, 0);
+    return parseFacts(bytes) !== undefined;
+  } finally {
+    await file.closeAsync();
+  }
+}
+
+function parseFacts(bytes: Uint8Array): BackupFacts | undefined {
+  try {
     const facts: unknown = JSON.parse(Buffer.from(bytes).toString("utf8"));
     return isFacts(facts) ? facts : undefined;
   } catch (error) {
-    // Somebody else's file, or half of one: the backup is listed as not verified.
+    // A foreign or incomplete file: the backup is listed as not verified.
     if (error instanceof SyntaxError) return undefined;
     throw error;
-  } finally {
-    file.close();
   }
 }
 

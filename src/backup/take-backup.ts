@@ -14,7 +14,7 @@ import { join } from "node:path";
 import { formatId } from "../membership/member.ts";
 import type { KeyValueHash } from "../mvcc/hash.ts";
 import { formatTimestamp } from "../platform/node/stderr-logger.ts";
-import { tryRemove } from "../platform/try-remove.ts";
+import { tryRemoveAsync } from "../platform/try-remove.ts";
 import type { Member } from "../server/contract/member.ts";
 import type { SnapshotImage } from "../storage/backend/backend.ts";
 import { EtcdError } from "../wire/errors.ts";
@@ -56,14 +56,14 @@ const attemptsMax = 3;
 export async function takeBackup(job: BackupJob): Promise<TakenBackup> {
   const { member, directory, recipients, tool, signal } = job;
   const { disk, clock, log } = member.platform;
-  disk.makeDirectory(directory);
+  await disk.makeDirectoryAsync(directory);
   // Of this member alone, which takes one at a time: what lies there is left from one that was killed.
   const part = join(directory, `.saving-${formatId(member.memberId)}.part`);
   const sealed = `${part}.age`;
   const scratch = `${part}.scratch`;
   const remains = [part, sealed, scratch];
-  for (const path of remains) disk.remove(path, { recursive: true });
-  removeRemains(member.platform, directory, clock.now());
+  for (const path of remains) await disk.removeAsync(path, { recursive: true });
+  await removeRemains(member.platform, directory, clock.now());
   try {
     const { hash, digest: plain } = await writeVerified(job, part, scratch);
     job.onVerified();
@@ -72,7 +72,7 @@ export async function takeBackup(job: BackupJob): Promise<TakenBackup> {
     const now = clock.now();
     const verifiedAt = formatTimestamp(now);
     const clusterId = formatId(member.clusterId);
-    const name = freeName(job, hash.revision, now);
+    const name = await freeName(job, hash.revision, now);
     const facts: BackupFacts = {
       clusterId,
       createdAt: verifiedAt,
@@ -84,21 +84,21 @@ export async function takeBackup(job: BackupJob): Promise<TakenBackup> {
       verifiedAt,
       endpoint: member.config.advertiseClientUrls[0] ?? member.config.name,
     };
-    disk.rename(recipients.length === 0 ? part : sealed, join(directory, name));
+    await disk.renameAsync(recipients.length === 0 ? part : sealed, join(directory, name));
     await writeFacts(disk, join(directory, `${name}.json`), facts);
     await disk.syncDirectory(directory);
     return { name, facts, removed: await removeOld(member.platform, directory, clusterId, job.retention, now) };
   } finally {
-    for (const path of remains) tryRemove(disk, path, log, { recursive: true });
+    for (const path of remains) await tryRemoveAsync(disk, path, log, { recursive: true });
   }
 }
 
 /** Members that share a directory may be done in the same second: the later one is named after the next. */
-function freeName({ member, directory, recipients }: BackupJob, revision: number, now: number): string {
+async function freeName({ member, directory, recipients }: BackupJob, revision: number, now: number): Promise<string> {
   for (let at = now; ; at += 1000) {
     const createdAt = new Date(at).toISOString();
     const name = backupName(formatId(member.clusterId), createdAt, revision, recipients.length > 0);
-    if (!member.platform.disk.exists(join(directory, name))) return name;
+    if ((await member.platform.disk.statAsync(join(directory, name))) === undefined) return name;
   }
 }
 
@@ -111,7 +111,7 @@ async function writeVerified(
   for (let attempt = 1; ; attempt++) {
     const { hash, digest } = await writePart(job, part);
     job.signal.throwIfAborted();
-    disk.makeDirectory(scratch);
+    await disk.makeDirectoryAsync(scratch);
     const copy = await job.tool.verify(part, scratch, job.signal);
     const isComparable = copy.hashRevision === hash?.revision && copy.compactRevision === hash.compactRevision;
     if (isComparable && copy.hash === hash.hash) return { hash, digest };
@@ -174,9 +174,9 @@ async function copyImage({ member, signal }: BackupJob, image: SnapshotImage, pa
   const outer = createHash("sha256");
   const buffer = new Uint8Array(chunkBytes);
   // There already when this is another attempt.
-  const file = disk.open(part, "create", 0o600);
+  const file = await disk.openAsync(part, "create", 0o600);
   try {
-    file.truncate(0);
+    await file.truncateAsync(0);
     let position = 0;
     let synced = 0;
     while (position < image.size) {
@@ -201,7 +201,7 @@ async function copyImage({ member, signal }: BackupJob, image: SnapshotImage, pa
     await file.sync();
     return { size: position + end.length, sha256: outer.digest("hex") };
   } finally {
-    file.close();
+    await file.closeAsync();
   }
 }
 

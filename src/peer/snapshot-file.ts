@@ -7,7 +7,7 @@ import type { Clock } from "../platform/clock.ts";
 import type { Disk, DiskFile } from "../platform/disk.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
-import { tryRemove } from "../platform/try-remove.ts";
+import { tryRemoveAsync } from "../platform/try-remove.ts";
 import { snapshotDatabaseName } from "../storage/snap/snap-files.ts";
 import { snapshotWaitingBytesMax } from "./limits.ts";
 import type { ReceivedDatabaseMetrics } from "./metrics.ts";
@@ -24,7 +24,7 @@ export class SnapshotFile {
   readonly #disk: Disk;
   readonly #log: Logger;
   readonly #directory: string;
-  readonly #file: DiskFile;
+  readonly #file: Promise<DiskFile>;
   readonly #progress: () => void;
   readonly #clock: Clock;
   readonly #metrics: ReceivedDatabaseMetrics;
@@ -36,10 +36,7 @@ export class SnapshotFile {
   #error: Error | undefined;
   #whenIdle: (() => void) | undefined;
 
-  /**
-   * @param progress - called when waiting bytes have reached the disk, or the disk refused.
-   * @throws {DiskError}
-   */
+  /** @param progress - called when waiting bytes have been written, or a write has failed. */
   constructor(platform: Platform, directory: string, metrics: ReceivedDatabaseMetrics, progress: () => void) {
     this.#clock = platform.clock;
     this.#metrics = metrics;
@@ -49,6 +46,8 @@ export class SnapshotFile {
     this.#directory = directory;
     this.#progress = progress;
     this.#file = createTemporary(platform, directory);
+    // The first write, or `finish`, reports the error.
+    this.#file.catch(() => undefined);
   }
 
   /** More waits for the disk than should: stop the sender until `progress`. */
@@ -77,45 +76,41 @@ export class SnapshotFile {
    * @throws {DiskError} by rejection, or what `check` threw; nothing is left behind.
    */
   async finish(index: number, check: (path: string, index: number) => void | Promise<void>): Promise<void> {
+    const file = await this.#file;
     try {
       await this.#idle();
       if (this.#error !== undefined) throw this.#error;
       const syncedMs = this.#clock.monotonic();
-      await this.#file.sync();
+      await file.sync();
       this.#metrics.fsyncSeconds.observe((this.#clock.monotonic() - syncedMs) / 1000);
-      await check(this.#file.path, index);
+      await check(file.path, index);
+      await this.#publish(file, join(this.#directory, snapshotDatabaseName(index)));
     } catch (error) {
-      this.#remove();
+      await this.#remove(file);
       throw error;
     }
-    const path = join(this.#directory, snapshotDatabaseName(index));
-    if (this.#disk.exists(path)) this.#remove();
-    else this.#publish(path);
     // Also for one that was there: the process that named it may have ended before this.
     await this.#disk.syncDirectory(this.#directory);
     this.#metrics.saveSeconds.observe((this.#clock.monotonic() - this.#startedMs) / 1000);
   }
 
-  #publish(path: string): void {
-    this.#file.close();
-    try {
-      this.#disk.rename(this.#file.path, path);
-    } catch (error) {
-      tryRemove(this.#disk, this.#file.path, this.#log);
-      throw error;
-    }
+  async #publish(file: DiskFile, path: string): Promise<void> {
+    if ((await this.#disk.statAsync(path)) !== undefined) return this.#remove(file);
+    await file.closeAsync();
+    await this.#disk.renameAsync(file.path, path);
   }
 
   /** Gives up and removes the temporary file. */
   async abandon(): Promise<void> {
     this.#waiting = [];
     await this.#idle();
-    this.#remove();
+    const file = await this.#file.catch(() => undefined);
+    if (file !== undefined) await this.#remove(file);
   }
 
-  #remove(): void {
-    this.#file.close();
-    tryRemove(this.#disk, this.#file.path, this.#log);
+  async #remove(file: DiskFile): Promise<void> {
+    await file.closeAsync();
+    await tryRemoveAsync(this.#disk, file.path, this.#log);
   }
 
   #idle(): Promise<void> {
@@ -131,7 +126,7 @@ export class SnapshotFile {
       this.#waiting = [];
       const bytes = pieces.reduce((sum, piece) => sum + piece.length, 0);
       try {
-        await this.#file.writeMany(pieces, this.#written);
+        await (await this.#file).writeMany(pieces, this.#written);
         this.#written += bytes;
       } catch (error) {
         this.#error = error as Error;
@@ -146,11 +141,11 @@ export class SnapshotFile {
 }
 
 /** `tmp` and digits: etcd removes such names when it starts. */
-function createTemporary({ disk, random }: Platform, directory: string): DiskFile {
+async function createTemporary({ disk, random }: Platform, directory: string): Promise<DiskFile> {
   for (let attempt = 1; ; attempt++) {
     const path = join(directory, `tmp${random.uint32()}`);
     try {
-      return disk.open(path, "createNew", permissions);
+      return await disk.openAsync(path, "createNew", permissions);
     } catch (error) {
       if ((error as { code?: unknown }).code !== "EEXIST" || attempt === nameAttemptsMax) throw error;
     }

@@ -109,11 +109,7 @@ export class SnapshotReceiver {
       "incoming-snapshot-message-size-bytes": messageBytes,
       "incoming-snapshot-message-size": humanSize(messageBytes),
     });
-    try {
-      this.#file = new SnapshotFile(platform, directory, metrics.receivedDatabases, () => this.#progress());
-    } catch (error) {
-      return this.#notSaved(error as Error);
-    }
+    this.#file = new SnapshotFile(platform, directory, metrics.receivedDatabases, () => this.#progress());
     if (this.#front.length > 0) this.#append(this.#front.take(this.#front.length));
   }
 

@@ -122,11 +122,11 @@ test("an image that breaks off leaves nothing behind and is reported as failed",
 
 test("a disk that refuses ends the transfer with 500 and its reason", async () => {
   const refusing: Disk = Object.assign(Object.create(real.disk) as Disk, {
-    open(path: string, ...rest: [never, never]) {
-      const file = real.disk.open(path, ...rest);
+    async openAsync(path: string, ...rest: [never, never]) {
+      const file = await real.disk.openAsync(path, ...rest);
       return Object.assign(Object.create(file) as typeof file, {
         path: file.path,
-        close: () => file.close(),
+        closeAsync: () => file.closeAsync(),
         writeMany: () => Promise.reject(new DiskError("ENOSPC", path, "no space left on device")),
       });
     },

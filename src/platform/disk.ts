@@ -1,6 +1,6 @@
 /**
- * Files. Synchronous calls are for start-up, command lines and reads that a measurement justifies (a `readSync` at a
- * known offset costs 1-2 µs, an asynchronous read about 10); everything that waits for the device is asynchronous.
+ * Files. A method that returns no promise blocks the event loop, and is for startup and command-line tools. The exception is
+ * `readSync` of database pages: it costs 1-2 µs from the page cache, an asynchronous read about 10.
  *
  * Durability contract, which the virtual disk enforces: written bytes survive a crash only after `datasync`/`sync` of
  * that file resolved; a created, renamed or removed name only after `syncDirectory` of its parent resolved.
@@ -8,13 +8,19 @@
 export interface Disk {
   /** Opens a file. @throws {DiskError} with the system's code (`ENOENT`, `EACCES`, `ENOSPC`, ...). */
   open(path: string, mode: OpenMode, permissions?: number): DiskFile;
+  openAsync(path: string, mode: OpenMode, permissions?: number): Promise<DiskFile>;
   exists(path: string): boolean;
   stat(path: string): FileStatus;
+  /** Undefined if the path does not exist. */
+  statAsync(path: string): Promise<FileStatus | undefined>;
   /** Names in a directory, sorted. */
   list(path: string): string[];
+  listAsync(path: string): Promise<string[]>;
   /** Creates a directory and its missing parents, each with `permissions` (default 0o700, as etcd). */
   makeDirectory(path: string, permissions?: number): void;
+  makeDirectoryAsync(path: string): Promise<void>;
   rename(from: string, to: string): void;
+  renameAsync(from: string, to: string): Promise<void>;
   /**
    * Copies a file to a name that is free, for the owner's eyes only, unsynced. Where the file system can, both share their blocks until one is changed.
    * @throws {DiskError} by rejection; a part of the copy may be left.
@@ -24,8 +30,7 @@ export interface Disk {
   link(from: string, to: string): void;
   /** Removes a file; `recursive` also a directory tree. */
   remove(path: string, options?: { recursive?: boolean }): void;
-  /** As `remove` of a file, without waiting in the loop: on a busy disk the blocks of a large one take long to give back. */
-  removeLater(path: string): Promise<void>;
+  removeAsync(path: string, options?: { recursive?: boolean }): Promise<void>;
   syncDirectory(path: string): Promise<void>;
   syncDirectorySync(path: string): void;
   /** Of the file system that holds `path`; undefined when it does not say. */
@@ -67,35 +72,29 @@ export interface DiskFile {
   /** fdatasync: contents and the size needed to read them. */
   datasync(): Promise<void>;
   datasyncSync(): void;
-  /**
-   * `write`, `zeros` bytes of zero behind it, and `datasync`, in one go, where the system has a way that is shorter than one
-   * after the other.
-   *
-   * @param bystanders - of the requests that come meanwhile, the part that does not wait for this write, 0 to 1. They pay for it
-   *   when the loop stands still for so long. Undefined when so much is written that it had better not.
-   * @returns undefined when there is none now: nothing was done then. Otherwise as {@link write}.
-   */
-  writeDurably?(
-    source: Uint8Array,
-    position: number,
-    zeros: number,
-    bystanders?: number,
-  ): Promise<DurableWrite> | undefined;
+  /** `write` followed by `datasync`. */
+  writeDurably(write: DurableWrite): Promise<WriteTimes>;
   /** fsync. */
   sync(): Promise<void>;
   syncSync(): void;
   truncate(size: number): void;
-  /** As `truncate` to less than there is, without waiting for the system: many blocks to give back take it long. */
-  shorten(size: number): Promise<void>;
+  truncateAsync(size: number): Promise<void>;
   /** Takes an exclusive advisory lock (flock) without waiting; false when another process holds it. Released by `close`. */
   tryLock(): boolean;
   close(): void;
-  /** As `close`, without waiting for the system: for a file without a name, whose blocks are given back now. */
-  release(): void;
+  /** Closing can block: it frees the blocks of a deleted file, and flushes on NFS. Logs an error instead of rejecting. */
+  closeAsync(): Promise<void>;
 }
 
-/** What a {@link DiskFile.writeDurably} took. */
 export interface DurableWrite {
+  /** Borrowed until the write settles. */
+  readonly source: Uint8Array;
+  readonly position: number;
+  /** Number of zero bytes to write after `source`. */
+  readonly zeros: number;
+}
+
+export interface WriteTimes {
   readonly writeMs: number;
   readonly syncMs: number;
 }

@@ -18,9 +18,14 @@ export function tryRemove(disk: Disk, path: string, log?: Logger, options?: { re
   return true;
 }
 
-/** As {@link tryRemove} of a file that may be large, beside the work of a member. */
-export function tryRemoveLater(disk: Disk, path: string, log?: Logger): Promise<boolean> {
-  return disk.removeLater(path).then(
+/** As {@link tryRemove} without blocking the event loop. */
+export function tryRemoveAsync(
+  disk: Disk,
+  path: string,
+  log?: Logger,
+  options?: { readonly recursive: boolean },
+): Promise<boolean> {
+  return disk.removeAsync(path, options).then(
     () => true,
     (error: unknown) => isGone(error, path, log),
   );

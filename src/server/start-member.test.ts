@@ -21,6 +21,7 @@ import type { CompactionResult } from "./contract/apply-result.ts";
 import { memberConfig, type MemberConfig } from "./contract/config.ts";
 import type { Member } from "./contract/member.ts";
 import { startMember } from "./start-member.ts";
+import { writeThenSync } from "../platform/write-then-sync.ts";
 
 const directories: string[] = [];
 const running: Member[] = [];
@@ -66,7 +67,7 @@ function holdSyncs(
     const file = open(path, ...rest);
     if (!path.includes(part)) return file;
     // The thread that other tests of this process may have started would go past the gate.
-    file.writeDurably = () => undefined;
+    file.writeDurably = (write) => writeThenSync(file, write, () => 0);
     const datasync = file.datasync.bind(file);
     file.datasync = async () => {
       if (gate !== undefined) {

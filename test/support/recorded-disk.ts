@@ -2,7 +2,16 @@
  * A disk in memory that remembers every change of a file, so that a test can build what a crash would have left at any
  * moment: all that was synced, and any part of what was not (sectors of 512 bytes, in any combination).
  */
-import { type Disk, DiskError, type DiskFile, type FileStatus, type OpenMode } from "../../src/platform/disk.ts";
+import {
+  type Disk,
+  DiskError,
+  type DiskFile,
+  type DurableWrite,
+  type FileStatus,
+  type OpenMode,
+  type WriteTimes,
+} from "../../src/platform/disk.ts";
+import { writeThenSync } from "../../src/platform/write-then-sync.ts";
 
 type Change =
   | { readonly kind: "write"; readonly position: number; readonly bytes: Uint8Array }
@@ -71,7 +80,27 @@ export class RecordedDisk implements Disk {
     this.#files.delete(path);
   }
 
-  removeLater(path: string): Promise<void> {
+  openAsync(path: string, mode: OpenMode): Promise<DiskFile> {
+    return Promise.resolve(this.open(path, mode));
+  }
+
+  statAsync(path: string): Promise<FileStatus | undefined> {
+    return Promise.resolve(this.exists(path) ? this.stat(path) : undefined);
+  }
+
+  listAsync(): Promise<string[]> {
+    return Promise.resolve(this.list());
+  }
+
+  makeDirectoryAsync(): Promise<void> {
+    return Promise.resolve(this.makeDirectory());
+  }
+
+  renameAsync(from: string, to: string): Promise<void> {
+    return Promise.resolve(this.rename(from, to));
+  }
+
+  removeAsync(path: string): Promise<void> {
     this.remove(path);
     return Promise.resolve();
   }
@@ -149,6 +178,10 @@ export class RecordedFile implements DiskFile {
     this.syncSync();
   }
 
+  writeDurably(write: DurableWrite): Promise<WriteTimes> {
+    return writeThenSync(this, write, () => 0);
+  }
+
   sync(): Promise<void> {
     this.syncSync();
     return Promise.resolve();
@@ -163,7 +196,7 @@ export class RecordedFile implements DiskFile {
     this.#resize(size);
   }
 
-  shorten(size: number): Promise<void> {
+  truncateAsync(size: number): Promise<void> {
     this.truncate(size);
     return Promise.resolve();
   }
@@ -177,8 +210,8 @@ export class RecordedFile implements DiskFile {
     return true;
   }
 
-  release(): void {
-    this.close();
+  closeAsync(): Promise<void> {
+    return Promise.resolve();
   }
 
   close(): void {

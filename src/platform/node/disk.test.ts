@@ -1,11 +1,10 @@
 import { spawn } from "node:child_process";
-import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { mkdtempSync, promises, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { DiskError, type DiskFile } from "../disk.ts";
 import { NodeDisk } from "./disk.ts";
-import { syncThread } from "./sync-thread.ts";
 import { createStderrLogger, formatTimestamp } from "./stderr-logger.ts";
 
 let directory: string;
@@ -48,16 +47,15 @@ test("a link to nothing does not count as a directory that is made already", () 
   expect(() => disk.makeDirectory(join(directory, "link"))).toThrow("file already exists");
 });
 
-/** Asks for the same write until it is taken: the thread that does it starts behind the first ones. */
+/** Repeats a write until the fsync thread, which starts lazily, has taken it. */
 async function writeDurably(file: DiskFile, source: Uint8Array, position: number, zeros: number): Promise<void> {
-  const times = file.writeDurably?.(source, position, zeros);
-  if (times === undefined) {
-    await new Promise((resolve) => setTimeout(resolve, 1));
-    return writeDurably(file, source, position, zeros);
-  }
-  const { writeMs, syncMs } = await times;
-  expect(writeMs).toBeGreaterThan(0);
-  expect(syncMs).toBeGreaterThan(0);
+  const inPool = vi.spyOn(file, "datasync");
+  do {
+    inPool.mockClear();
+    const { writeMs, syncMs } = await file.writeDurably({ source, position, zeros });
+    expect(writeMs).toBeGreaterThan(0);
+    expect(syncMs).toBeGreaterThan(0);
+  } while (inPool.mock.calls.length > 0);
 }
 
 test("a wake-up that comes after its write is done does not repeat the write", async () => {
@@ -86,47 +84,18 @@ test("a write that is made durable in one go is read back, with the zeros behind
   const large = new Uint8Array(1 << 20).fill(7);
   await writeDurably(file, large, 5, 512 << 10);
   expect(file.size()).toBe(5 + (1 << 20) + (512 << 10));
-  expect(file.writeDurably?.(new Uint8Array((1 << 20) + 1), 0, 0)).toBeUndefined();
+  await file.writeDurably({ source: new Uint8Array(2 << 20), position: 1, zeros: 3 });
+  expect(file.size()).toBe(4 + (2 << 20));
   file.close();
 });
 
-test("a small write needs no thread while syncs are quick", async () => {
-  const file = disk.open(join(directory, "f"), "createNew");
-  const notify = vi.spyOn(Atomics, "notify");
-  const areQuick = vi.spyOn(syncThread.syncs, "areLikely").mockReturnValue(true);
-  const times = await file.writeDurably?.(text("small"), 2, 0, 0);
-  expect(times?.syncMs).toBeGreaterThan(0);
-  const target = new Uint8Array(10);
-  expect(file.readSync(target, 2)).toBe(5);
-  expect(new TextDecoder().decode(target.subarray(0, 5))).toBe("small");
-  file.close();
-  const unwritable = disk.open(file.path, "read");
-  await expect(unwritable.writeDurably?.(text("x"), 0, 0, 0)).rejects.toThrow("bad file descriptor");
-  unwritable.close();
-  expect(notify).not.toHaveBeenCalled();
-  areQuick.mockRestore();
-  notify.mockRestore();
-});
-
-test("what is done in microtasks does not wait for a small write", async () => {
-  const file = disk.open(join(directory, "f"), "createNew");
-  const areQuick = vi.spyOn(syncThread.syncs, "areLikely").mockReturnValue(true);
-  const written = file.writeDurably?.(text("small"), 0, 0, 0);
-  for (let turn = 0; turn < 20; turn++) await Promise.resolve();
-  expect(file.size()).toBe(0);
-  await written;
-  expect(file.size()).toBe(5);
-  file.close();
-  areQuick.mockRestore();
-});
-
-test("one write at a time is made durable in one go", async () => {
+test("a write goes to the thread pool while the fsync thread is busy", async () => {
   const file = disk.open(join(directory, "f"), "createNew");
   await writeDurably(file, text("first"), 0, 0);
-  const second = file.writeDurably?.(text("second"), 5, 0);
-  expect(file.writeDurably?.(text("third"), 11, 0)).toBeUndefined();
+  const second = file.writeDurably({ source: text("second"), position: 5, zeros: 0 });
+  await file.writeDurably({ source: text("third"), position: 11, zeros: 0 });
   await second;
-  expect(file.size()).toBe(11);
+  expect(readFileSync(file.path, "utf8")).toBe("firstsecondthird");
   file.close();
 });
 
@@ -134,9 +103,9 @@ test("all disks of a process share one thread", async () => {
   const file = disk.open(join(directory, "f"), "createNew");
   await writeDurably(file, text("first"), 0, 0);
   const other = new NodeDisk(createStderrLogger("error")).open(join(directory, "g"), "createNew");
-  const taken = other.writeDurably?.(text("second"), 0, 0);
-  expect(taken).toBeDefined();
-  await taken;
+  const inPool = vi.spyOn(other, "datasync");
+  await other.writeDurably({ source: text("second"), position: 0, zeros: 0 });
+  expect(inPool).not.toHaveBeenCalled();
   expect(other.size()).toBe(6);
   other.close();
   file.close();
@@ -150,6 +119,15 @@ test("a write that fails in the thread says what the system said", async () => {
     expect.objectContaining({ name: "DiskError", code: "EBADF", path, message: `write ${path}: bad file descriptor` }),
   );
   file.close();
+});
+
+test("free space excludes the blocks reserved for root", async () => {
+  const real = await promises.statfs(directory);
+  const statfs = vi
+    .spyOn(promises, "statfs")
+    .mockResolvedValue(Object.assign(real, { bsize: 10, blocks: 9, bfree: 5, bavail: 2 }));
+  const volume = await disk.volume(directory).finally(() => statfs.mockRestore());
+  expect(volume).toEqual({ freeBytes: 20, totalBytes: 90 });
 });
 
 test("errors carry the system's code and the path", () => {

@@ -16,9 +16,8 @@
  * from sources, from the build and from a bundle alike.
  */
 import { Worker } from "node:worker_threads";
-import type { DurableWrite } from "../disk.ts";
+import type { DurableWrite, WriteTimes } from "../disk.ts";
 import type { Logger } from "../logger.ts";
-import { QuickSyncs } from "./quick-syncs.ts";
 
 /** Writes until the thread is started: a start, and tools, do without. */
 const STARTS_AFTER_WRITES = 64;
@@ -71,28 +70,19 @@ for (let turn = 0; ; ) {
 export type SystemFailure = Pick<NodeJS.ErrnoException, "code" | "errno" | "syscall" | "message">;
 
 interface Waiting {
-  readonly bystanders: number | undefined;
-  readonly resolve: (times: DurableWrite) => void;
+  readonly resolve: (times: WriteTimes) => void;
   readonly reject: (error: Error) => void;
   readonly toError: (failure: SystemFailure) => Error;
 }
 
-export interface ThreadWrite {
+interface WriteTarget {
   readonly descriptor: number;
-  readonly source: Uint8Array;
-  readonly position: number;
-  /** Bytes of zero behind `source`. */
-  readonly zeros: number;
-  /** See `DiskFile.writeDurably`. How long a large write takes says nothing about small ones. */
-  readonly bystanders: number | undefined;
   readonly toError: (failure: SystemFailure) => Error;
   /** Hears when the thread ends, if this was the last write it took. */
   readonly log: Logger;
 }
 
 class SyncThread {
-  /** Of small writes, whoever did them. */
-  readonly syncs = new QuickSyncs();
   #log: Logger | undefined;
   #worker: Worker | undefined;
   #writes = 0;
@@ -106,15 +96,10 @@ class SyncThread {
   #bytes = new Uint8Array(this.#memory);
 
   /** @returns undefined when it is not taken, and nothing was done. The bytes are copied before this returns. */
-  write({
-    descriptor,
-    source,
-    position,
-    zeros,
-    bystanders,
-    toError,
-    log,
-  }: ThreadWrite): Promise<DurableWrite> | undefined {
+  write(
+    { descriptor, toError, log }: WriteTarget,
+    { source, position, zeros }: DurableWrite,
+  ): Promise<WriteTimes> | undefined {
     if (++this.#writes === STARTS_AFTER_WRITES) this.#start();
     if (!this.#isReady || source.length > BYTES_MAX || zeros > ZEROS_MAX) return undefined;
     this.#isReady = false;
@@ -127,7 +112,7 @@ class SyncThread {
     this.#numbers[0] = position;
     this.#worker?.ref();
     return new Promise((resolve, reject) => {
-      this.#waiting = { bystanders, resolve, reject, toError };
+      this.#waiting = { resolve, reject, toError };
       Atomics.add(words, Word.turn, 1);
       Atomics.notify(words, Word.turn);
     });
@@ -156,8 +141,6 @@ class SyncThread {
     if (failure !== undefined) waiting?.reject(waiting.toError(failure));
     else if (waiting !== undefined) {
       const [writeMs, syncMs] = this.#numbers;
-      const { bystanders } = waiting;
-      if (bystanders !== undefined) this.syncs.took(syncMs, performance.now(), bystanders);
       waiting.resolve({ writeMs, syncMs });
     }
   }

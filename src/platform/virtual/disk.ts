@@ -1,6 +1,16 @@
 /** The `Disk` of one process on a {@link VirtualDrive}: takes virtual time, and dies with the process at a crash. */
 import type { Clock } from "../clock.ts";
-import { type Disk, DiskError, type DiskFile, type FileStatus, type OpenMode, type VolumeSpace } from "../disk.ts";
+import {
+  type Disk,
+  DiskError,
+  type DiskFile,
+  type DurableWrite,
+  type FileStatus,
+  type OpenMode,
+  type VolumeSpace,
+  type WriteTimes,
+} from "../disk.ts";
+import { writeThenSync } from "../write-then-sync.ts";
 import { PAGE_SIZE } from "./contents.ts";
 import { CrashedError, DirectoryInode, FileInode, type Inode, partsOf, type VirtualDrive } from "./drive.ts";
 
@@ -133,8 +143,28 @@ export class VirtualDisk implements Disk {
     this.drive.perform("remove", path, () => directory.change(new Map([[name, undefined]])));
   }
 
-  removeLater(path: string): Promise<void> {
-    return this.after(0, () => this.remove(path));
+  openAsync(path: string, mode: OpenMode, permissions?: number): Promise<DiskFile> {
+    return this.after(0, () => this.open(path, mode, permissions));
+  }
+
+  statAsync(path: string): Promise<FileStatus | undefined> {
+    return this.after(0, () => (this.exists(path) ? this.stat(path) : undefined));
+  }
+
+  listAsync(path: string): Promise<string[]> {
+    return this.after(0, () => this.list(path));
+  }
+
+  makeDirectoryAsync(path: string): Promise<void> {
+    return this.after(0, () => this.makeDirectory(path));
+  }
+
+  renameAsync(from: string, to: string): Promise<void> {
+    return this.after(0, () => this.rename(from, to));
+  }
+
+  removeAsync(path: string, options?: { recursive?: boolean }): Promise<void> {
+    return this.after(0, () => this.remove(path, options));
   }
 
   syncDirectory(path: string): Promise<void> {
@@ -268,6 +298,10 @@ class VirtualFile implements DiskFile {
     file.commitTo(file.committed + file.pending.length);
   }
 
+  writeDurably(write: DurableWrite): Promise<WriteTimes> {
+    return writeThenSync(this, write, () => this.#disk.clock.monotonic());
+  }
+
   sync(): Promise<void> {
     return this.datasync();
   }
@@ -281,7 +315,7 @@ class VirtualFile implements DiskFile {
     this.#disk.drive.perform("truncate", this.path, () => file.truncate(size));
   }
 
-  shorten(size: number): Promise<void> {
+  truncateAsync(size: number): Promise<void> {
     return attempt(() => {
       this.#file();
       return this.#disk.after(this.#disk.times.writeMs, () => this.truncate(size));
@@ -295,8 +329,9 @@ class VirtualFile implements DiskFile {
     return true;
   }
 
-  release(): void {
+  closeAsync(): Promise<void> {
     this.close();
+    return Promise.resolve();
   }
 
   close(): void {

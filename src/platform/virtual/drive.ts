@@ -239,17 +239,19 @@ export class VirtualDrive {
 
   /** The directory that holds the last name of `path`. @throws {DiskError} `ENOENT`. */
   parent(path: string): { directory: DirectoryInode; name: string } {
-    const directory = this.find(posix.dirname(posix.resolve("/", path)));
+    const parts = partsOf(path);
+    const name = parts.pop();
+    assert(name !== undefined, "the root has no name");
+    const directory = this.find(parts.join("/"));
     if (directory?.kind !== "directory") throw new DiskError("ENOENT", path, `ENOENT: no such directory, '${path}'`);
-    const name = posix.basename(posix.resolve("/", path));
-    assert(name !== "", "the root has no name");
     return { directory, name };
   }
 }
 
+/** Callers build paths with `node:path`, so on Windows they have backslashes and may have a drive letter, which is ignored. */
 export function partsOf(path: string): string[] {
   return posix
-    .resolve("/", path)
+    .resolve("/", path.replace(/^[a-z]:(?=[\\/])/i, "").replaceAll("\\", "/"))
     .split("/")
     .filter((part) => part !== "");
 }

@@ -47,7 +47,6 @@ import { electionTicksOf } from "../contract/config.ts";
 import { AppendHold } from "./append-hold.ts";
 import type { Applied } from "./applied.ts";
 import { ApplyQueue, type CommittedEntries } from "./apply-queue.ts";
-import { Bystanders } from "./bystanders.ts";
 import type { Consensus } from "./consensus.ts";
 import { DiskStall } from "./disk-stall.ts";
 import type { Foundation } from "./foundation.ts";
@@ -97,7 +96,6 @@ const none: Message[] = [];
 export class RaftLoop {
   readonly diskStall: DiskStall;
   readonly heartbeats: HeartbeatWatch;
-  readonly #bystanders: Bystanders;
   readonly #parts: RaftLoopParts;
   readonly #consensus: Consensus;
   readonly #applied: Applied;
@@ -117,6 +115,7 @@ export class RaftLoop {
   readonly #hold = new AppendHold();
   #leaderId = NONE;
   #isStopped = false;
+  #isInTurn = false;
   /** Writes of the log that were begun and are not durable yet. */
   savesInFlight = 0;
   /** Writes of the log that became durable; only grows. */
@@ -150,7 +149,6 @@ export class RaftLoop {
     if (failpoints !== failpointsOff) this.#path = new FailpointPath({ points: failpoints, freed, failed });
     this.heartbeats = new HeartbeatWatch(config.heartbeatIntervalMs, log);
     const voters = (): readonly ClusterMember[] => membership.voters();
-    this.#bystanders = new Bystanders({ log: this.#wal, requests: consensus.proposals.durations, voters });
     this.diskStall = new DiskStall({
       node: this.#node,
       log,
@@ -171,7 +169,6 @@ export class RaftLoop {
     consensus.proposals.expire(nowMs, (startedMs) => leadership.timeoutReason(startedMs));
     consensus.reads.tick(nowMs);
     this.diskStall.tick();
-    this.#bystanders.look();
     if (this.#path?.isHeld === true) return;
     this.#node.tick();
     this.#hold.end();
@@ -188,10 +185,14 @@ export class RaftLoop {
   }
 
   #turn(): void {
+    assert(!this.#isInTurn, "the Raft loop is not reentrant");
+    this.#isInTurn = true;
     try {
       this.#run();
     } catch (error) {
       this.#fail(error);
+    } finally {
+      this.#isInTurn = false;
     }
   }
 
@@ -230,10 +231,16 @@ export class RaftLoop {
       if (message.to === LOCAL_APPEND_THREAD) this.#append(withResponses(message, voteRequests), ready);
       else if (message.to === LOCAL_APPLY_THREAD) this.#beginApply(message);
       else if (message.type === MessageType.Vote) voteRequests = [...voteRequests, message];
-      else if (!this.#hold.keeps(message)) this.#outbox.push(message);
+      else this.#sendWithoutSync(message);
     }
     assert(voteRequests.length === 0 || ready.hardState !== undefined, "a campaign begins a term");
     this.#path?.pass(this.#node.isLeader ? "raftBeforeLeaderSend" : "raftBeforeFollowerSend", () => undefined);
+  }
+
+  #sendWithoutSync(message: Message): void {
+    const isAcknowledgement = message.type === MessageType.AppResp || message.type === MessageType.VoteResp;
+    assert(!isAcknowledgement, "append and vote responses wait for the WAL");
+    if (!this.#hold.keeps(message)) this.#outbox.push(message);
   }
 
   #confirmReads(states: Ready["readStates"]): void {
@@ -243,6 +250,8 @@ export class RaftLoop {
   }
 
   #beginApply(message: Message): void {
+    const lastIndex = message.entries.at(-1)?.index ?? 0;
+    assert(lastIndex <= this.#storage.lastIndex(), "an entry is in the local WAL before it is applied");
     this.#applying.push(message);
     this.#hold.end();
   }
@@ -285,9 +294,11 @@ export class RaftLoop {
   #save({ responses }: Message, ready: Ready): void {
     if (this.#isStopped) return;
     const { entries, hardState, mustSync } = ready;
-    this.savesInFlight++;
+    assert(entries.length === 0 || entries[0].index > this.#applied.index, "an applied entry is never overwritten");
+    const sequence = this.savesFinished + this.savesInFlight++;
     if (entries.length > 0) this.#hold.appendedIndex = entries[entries.length - 1].index;
     this.#wal.save(hardState, entries, mustSync, (error) => {
+      assert(error !== undefined || sequence === this.savesFinished, "WAL saves complete in order");
       this.savesInFlight--;
       this.savesFinished++;
       const hasHeld = this.#hold.end();
@@ -323,6 +334,8 @@ export class RaftLoop {
   }
 
   #appendSnapshot(message: Message, ready: Ready, snapshot: Snapshot): void {
+    assert(this.#installsInFlight === 0, "one snapshot is installed at a time");
+    assert(snapshot.metadata.index > this.#applied.index, "a snapshot is newer than the applied state");
     this.#behindSnapshot = [];
     this.#installsInFlight++;
     this.#replaceBySnapshot(ready, snapshot).then(

@@ -25,17 +25,6 @@ export class RequestDurations {
     (isOk ? outcomes.succeeded : outcomes.failed).observe(tookMs / 1000, weight);
   }
 
-  /** Requests that have ended so far, and how many of them did without the log. */
-  get counts(): { readonly all: number; readonly reads: number } {
-    let [all, reads] = [0, 0];
-    for (const [type, { succeeded, failed }] of this.#byType) {
-      const count = succeeded.count + failed.count;
-      all += count;
-      if (type === "range" || type === "readonlyTxn") reads += count;
-    }
-    return { all, reads };
-  }
-
   /** What was seen so far, as metrics show it. */
   distributions(): { readonly labels: Record<string, string>; readonly histogram: Histogram }[] {
     const shown = [...this.#byType].flatMap(([type, { succeeded, failed }]) => {

@@ -23,7 +23,7 @@ import type { MemoryStorage } from "../../raft/memory-storage.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
 import { type Disk, DiskError } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
-import { tryRemoveLater } from "../../platform/try-remove.ts";
+import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { removeOrphanedDatabases, saveSnapshot } from "../../storage/snap/snap-files.ts";
 import { SnapMetrics } from "../../storage/snap/snap-metrics.ts";
@@ -75,6 +75,7 @@ export class Snapshotter {
   #diskBytes = 0;
   #memoryBytes = 0;
   #isForced = false;
+  #isPurging = false;
   #saving: Promise<void> | undefined;
   /** Called after a snapshot was saved to disk. */
   onSaved: () => void = () => undefined;
@@ -173,7 +174,7 @@ export class Snapshotter {
       await failpoints.raftBeforeWALSaveSnaphot?.pass();
       await promised((done) => wal.saveSnapshot({ index, term, confState }, done));
       wal.releaseTo(index);
-      removeOrphanedDatabases(disk, log, dirs.snapDir, index);
+      await removeOrphanedDatabases(disk, log, dirs.snapDir, index);
       this.saved++;
       log.info("saved snapshot to disk", { "snapshot-index": index });
       return true;
@@ -185,21 +186,26 @@ export class Snapshotter {
 
   async #purge(): Promise<void> {
     const { config, dirs, disk, log, wal } = this.#parts;
+    // On a hung disk, purges must not pile up.
+    if (this.#isPurging) return;
+    this.#isPurging = true;
     try {
       if (config.maxWals > 0) {
         for (const name of await wal.purge(config.maxWals)) log.info("purged", { path: join(dirs.walDir, name) });
       }
       if (config.maxSnapshots === 0) return;
       for (const suffix of [".snap", ".snap.db"]) {
-        const names = disk.list(dirs.snapDir).filter((name) => name.endsWith(suffix));
+        const names = (await disk.listAsync(dirs.snapDir)).filter((name) => name.endsWith(suffix));
         for (const name of names.slice(0, Math.max(0, names.length - config.maxSnapshots))) {
           const path = join(dirs.snapDir, name);
-          if (await tryRemoveLater(disk, path, log)) log.info("purged", { path });
+          if (await tryRemoveAsync(disk, path, log)) log.info("purged", { path });
         }
       }
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       log.error("failed to look for files that are not needed", { path: error.path, error });
+    } finally {
+      this.#isPurging = false;
     }
   }
 }

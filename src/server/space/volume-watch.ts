@@ -14,6 +14,7 @@ export class VolumeWatch {
   readonly #configuredBytes: number;
   #space: VolumeSpace | undefined;
   #hasFailed = false;
+  #isLooking = false;
 
   /** @param configuredBytes - `--quorate-space-volume-reserve-bytes`: 0 is the usual reserve, negative none. */
   constructor(disk: Disk, path: string, log: Logger, configuredBytes: number) {
@@ -36,6 +37,9 @@ export class VolumeWatch {
   }
 
   async look(): Promise<void> {
+    // On a hung disk, calls must not pile up.
+    if (this.#isLooking) return;
+    this.#isLooking = true;
     try {
       this.#space = await this.#disk.volume(this.#path);
     } catch (error) {
@@ -43,6 +47,8 @@ export class VolumeWatch {
       this.#space = undefined;
       if (!this.#hasFailed) this.#log.warn("cannot tell how much room the volume has", { path: this.#path, error });
       this.#hasFailed = true;
+    } finally {
+      this.#isLooking = false;
     }
   }
 }

@@ -218,7 +218,7 @@ export class BoltDb {
     if (this.#closed || !this.#closeWhenIdle || this.#writing || this.#host.freelist.readerCount > 0) return;
     this.#closed = true;
     this.#cache.clear();
-    if (this.#isRetired) this.#file.release();
+    if (this.#isRetired) void this.#file.closeAsync();
     else this.#file.close();
   }
 
@@ -378,7 +378,7 @@ export class BoltDb {
     if (needed >= this.#mapSize) this.#mapSize = mapSizeFor(needed);
     if (needed <= this.#fileSize) return;
     this.#fileSize = this.#mapSize <= growBytes ? this.#mapSize : needed + growBytes;
-    this.#file.truncate(this.#fileSize);
+    await this.#file.truncateAsync(this.#fileSize);
     if (this.#host.syncs) await this.#file.sync();
   }
 
@@ -386,7 +386,7 @@ export class BoltDb {
     const needed = highWater * this.#host.meta.pageSize;
     if (needed >= this.#fileSize) return;
     this.#fileSize = Math.max(needed, this.#fileSize - shortenBytesMax);
-    await this.#file.shorten(this.#fileSize);
+    await this.#file.truncateAsync(this.#fileSize);
   }
 }
 

@@ -82,10 +82,10 @@ test("a full disk leaves no file behind", async () => {
   expect(disk.list("/snap")).toEqual([]);
 });
 
-test("received databases older than the snapshot are removed", () => {
-  const { disk } = newDisk();
+test("received databases older than the snapshot are removed", async () => {
+  const { disk, scheduler } = newDisk();
   for (const index of [9, 10, 11]) disk.open(`/snap/${index.toString(16).padStart(16, "0")}.snap.db`, "createNew");
-  removeOrphanedDatabases(disk, log, "/snap", 10);
+  await scheduler.run(removeOrphanedDatabases(disk, log, "/snap", 10));
   expect(disk.list("/snap")).toEqual(["000000000000000a.snap.db", "000000000000000b.snap.db"]);
 });
 

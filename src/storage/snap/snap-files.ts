@@ -17,7 +17,7 @@ import { CorruptionError } from "../../base/corruption.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
-import { tryRemove } from "../../platform/try-remove.ts";
+import { tryRemove, tryRemoveAsync } from "../../platform/try-remove.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../wire/raft/snapshot-codec.ts";
 import type { SnapMetrics } from "./snap-metrics.ts";
 import { RaftDecodeError, Reader } from "../../wire/raft/reader.ts";
@@ -67,9 +67,9 @@ export async function saveSnapshot(
   const now = (): number => measure?.clock.monotonic() ?? 0;
   const startedMs = now();
   try {
-    const file = disk.open(temporary, "create", PERMISSIONS);
+    const file = await disk.openAsync(temporary, "create", PERMISSIONS);
     try {
-      file.truncate(0);
+      await file.truncateAsync(0);
       const bytes = encodeSnapshotFile(snapshot);
       measure?.metrics.encodeSeconds.observe((now() - startedMs) / 1000);
       await file.write(bytes, 0);
@@ -77,13 +77,13 @@ export async function saveSnapshot(
       await file.sync();
       measure?.metrics.fsyncSeconds.observe((now() - writtenMs) / 1000);
     } finally {
-      file.close();
+      await file.closeAsync();
     }
-    disk.rename(temporary, path);
+    await disk.renameAsync(temporary, path);
     await disk.syncDirectory(directory);
     measure?.metrics.totalSeconds.observe((now() - startedMs) / 1000);
   } catch (error) {
-    tryRemove(disk, temporary);
+    await tryRemoveAsync(disk, temporary);
     throw error;
   }
 }
@@ -120,12 +120,17 @@ export function newestSnapshotName(disk: Disk, directory: string): SnapshotRecor
 }
 
 /** Deletes the received databases that are older than the snapshot at `index`, as far as the system lets us. */
-export function removeOrphanedDatabases(disk: Disk, log: Logger, directory: string, index: number): void {
-  for (const name of disk.list(directory)) {
+export async function removeOrphanedDatabases(
+  disk: Disk,
+  log: Logger,
+  directory: string,
+  index: number,
+): Promise<void> {
+  for (const name of await disk.listAsync(directory)) {
     const databaseIndex = parseSnapshotDatabaseName(name);
     if (databaseIndex === undefined || databaseIndex >= index) continue;
     log.info("found orphaned .snap.db file; deleting", { path: name });
-    tryRemove(disk, join(directory, name), log);
+    await tryRemoveAsync(disk, join(directory, name), log);
   }
 }
 

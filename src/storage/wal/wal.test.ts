@@ -98,6 +98,7 @@ test("what was saved is read again, a later entry of the same index replaces it 
 test("saves made while a sync is under way share the next one, and are answered in order", async () => {
   const world = newWorld();
   const wal = await create(world);
+  await world.scheduler.run(save(wal, state(0), []));
   world.disk.times.syncMs = 10;
   const before = world.drive.operationCount;
   const answered: number[] = [];
@@ -109,8 +110,8 @@ test("saves made while a sync is under way share the next one, and are answered 
   expect(answered).toEqual([]);
   await world.scheduler.runUntil(() => answered.length === 501);
   expect(answered).toEqual(Array.from({ length: 501 }, (_, index) => index + 1));
-  // Two batches, each written and synced; the first with zeros behind it.
-  expect(world.drive.operationCount - before).toBe(5);
+  // Two batches, each written and synced.
+  expect(world.drive.operationCount - before).toBe(4);
 });
 
 test("the next write begins before many are told of theirs, and the last of them learns how many they were", async () => {
@@ -119,8 +120,8 @@ test("the next write begins before many are told of theirs, and the last of them
   const openFile = world.disk.open.bind(world.disk);
   world.disk.open = (...request) => {
     const file = openFile(...request);
-    const write = file.write.bind(file);
-    file.write = (...bytes) => {
+    const write = file.writeDurably.bind(file);
+    file.writeDurably = (...bytes) => {
       writes++;
       return write(...bytes);
     };
@@ -142,14 +143,58 @@ test("the next write begins before many are told of theirs, and the last of them
 test("a save that only moves the commit index does not wait for the disk, and is written with the next", async () => {
   const world = newWorld();
   const wal = await create(world);
+  await world.scheduler.run(save(wal, state(0), [entry(1)]));
   const before = world.drive.operationCount;
-  await world.scheduler.run(save(wal, state(0), [], false));
+  await world.scheduler.run(save(wal, state(1), [], false));
   expect(world.drive.operationCount).toBe(before);
-  await world.scheduler.run(save(wal, undefined, [entry(1)]));
+  await world.scheduler.run(save(wal, undefined, [entry(2)]));
   world.drive.crash();
   const { hardState, entries } = await open(mount(world.scheduler, world.drive));
-  expect(hardState).toEqual(state(0));
-  expect(entries).toHaveLength(1);
+  expect(hardState).toEqual(state(1));
+  expect(entries).toHaveLength(2);
+});
+
+test.each<[string, HardState | undefined, Entry[], boolean]>([
+  ["entries are fsynced", undefined, [entry(2)], false],
+  ["the entries of a save are consecutive", undefined, [entry(2), entry(2)], true],
+  ["entry terms never decrease", undefined, [entry(2, 1, 2), entry(3, 1, 1)], true],
+  ["the term never decreases", state(1, 1), [], true],
+  ["a member votes once per term", { ...state(1, 2), vote: 2n }, [], true],
+  ["a new term or vote is fsynced", state(1, 3), [], false],
+  ["the commit index never decreases", state(0, 2), [], true],
+  ["the commit index is within the log", state(2, 2), [], true],
+])("save asserts that %s", async (invariant, hardState, entries, mustSync) => {
+  const world = newWorld();
+  const wal = await create(world);
+  await world.scheduler.run(save(wal, state(1, 2), [entry(1)]));
+  await expect(save(wal, hardState, entries, mustSync)).rejects.toThrow(invariant);
+});
+
+test("a reader that has a segment open reads all of it after the purge", async () => {
+  const world = newWorld(1, 4096);
+  const wal = await create(world);
+  for (let index = 1; index <= 30; index++) await world.scheduler.run(save(wal, state(index), [entry(index, 500)]));
+  const names = world.disk.list("/m/wal").slice(0, -1);
+  const files = names.map((name) => world.disk.open(`/m/wal/${name}`, "read"));
+  const contents = (): Uint8Array[] =>
+    files.map((file) => {
+      const bytes = new Uint8Array(file.size());
+      return bytes.subarray(0, file.readSync(bytes, 0));
+    });
+  const before = contents();
+  wal.releaseTo(30);
+  expect(await world.scheduler.run(wal.purge(1))).toEqual(names);
+  await world.scheduler.runFor(60_000);
+  expect(contents()).toEqual(before);
+});
+
+test("opening removes the spare segments that quorate 0.2 left", async () => {
+  const world = newWorld();
+  await world.scheduler.run((await create(world)).close());
+  const names = world.disk.list("/m/wal");
+  world.disk.open("/m/wal/spare-3.tmp", "createNew").close();
+  await open(world);
+  expect(world.disk.list("/m/wal")).toEqual(names);
 });
 
 test("a full segment is cut at its records, and the next begins with checksum, metadata and state", async () => {
@@ -346,12 +391,14 @@ test("what was encoded is read again, whatever its sizes", async () => {
 async function work(world: World, seed: number, acknowledged: { index: number; commit: number }): Promise<void> {
   const random = new SeededRandom(seed);
   const wal = await Wal.create(world.disk, "/m/wal", metadata, world.options);
+  await save(wal, state(0), []);
   let index = 0;
+  let commit = 0;
   for (let round = 0; round < 12; round++) {
     const batches: Promise<void>[] = [];
     for (let batch = random.below(3); batch >= 0; batch--) {
       const entries = Array.from({ length: random.below(4) }, () => entry(++index, random.below(1500)));
-      const commit = Math.max(0, index - random.below(4));
+      commit = Math.max(commit, index - random.below(4));
       const last = index;
       const saved = save(wal, state(commit), entries, entries.length > 0);
       batches.push(saved.then(() => void (acknowledged.index = Math.max(acknowledged.index, last))));
@@ -390,7 +437,7 @@ describe("the power fails at every operation of a workload", () => {
         expect(found.data.every((byte) => byte === (found.index & 0xff))).toBe(true);
       });
       const next = entry(opened.entries.length + 1, 3000, 2);
-      await world.scheduler.run(save(opened.wal, state(0, 2), [next]));
+      await world.scheduler.run(save(opened.wal, state(opened.hardState.commit, 2), [next]));
       after.drive.crash();
       const again = await open(mount(world.scheduler, world.drive, 6000));
       expect(again.entries).toEqual([...opened.entries, next]);

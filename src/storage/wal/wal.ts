@@ -1,16 +1,13 @@
 /**
  * The write-ahead log: what raft must not forget, in etcd's format (see record.ts and segment.ts).
  *
- * Saving does not block the loop, unless little is to be written to a disk that is quick. A save is encoded at once behind the
- * others that wait; one write and one fdatasync are under way at a time, and the next begins as soon as that is done, with
- * everything that came meanwhile:
+ * Saving never blocks the event loop. A save is encoded immediately and joins the current batch. One batch is written and
+ * fsynced at a time; the next starts when it completes, with everything saved meanwhile (group commit):
  *
  * ```text
  * save ─► [records][records][records] ─► write ─► fdatasync ─► callbacks, in order of the saves
  *          the batch being filled          the batch in flight (the other buffer)
  * ```
- *
- * Both in one trip, where the disk offers it; the loop would have to come round between them otherwise.
  *
  * Segments are sparse files; zeros are written a little ahead of the records, together with them, because a sync is
  * faster when the blocks are there already (docs/decisions/0002-wal-preallocation.md).
@@ -30,20 +27,21 @@ import { type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
 import { type Entry, type HardState, NONE } from "../../wire/raft/types.ts";
 import { isUnchanged, type LogContents, type ReadLog, readLog } from "./log-reader.ts";
 import { makeFirstSegment } from "./first-segment.ts";
-import { OldSegments } from "./old-segments.ts";
-import { SpareSegments } from "./spare-segments.ts";
 import { lockDirectory } from "./lock-directory.ts";
+import { purgeSegments, removeSpareSegments } from "./purge.ts";
 import { RecordEncoder } from "./record-encoder.ts";
 import { RecordType } from "./record.ts";
 import { repairTornTail } from "./repair.ts";
-import { listSegments, SEGMENT_SIZE, type SegmentName, segmentName, walExists } from "./segment.ts";
-import { SegmentWriter, type SegmentBatch, SMALL_ENTRIES } from "./segment-writer.ts";
+import { SEGMENT_SIZE, type SegmentName, segmentName, walExists } from "./segment.ts";
+import { SegmentWriter, type SegmentBatch } from "./segment-writer.ts";
 import type { WalOptions } from "./wal-options.ts";
 import { encodeWalSnapshot, type WalSnapshot } from "./wal-snapshot.ts";
 
 /** Batch buffers begin at this size, and go back to it after a batch larger than the second number. */
 const BUFFER_SIZE = 256 << 10;
 const BUFFER_KEPT_SIZE = 8 << 20;
+/** After a batch with more entries than this, the next write starts before the callbacks run. */
+const SMALL_ENTRIES = 32;
 
 export interface OpenedWal extends LogContents {
   readonly wal: Wal;
@@ -78,8 +76,6 @@ export class Wal {
   readonly #lock: DiskFile;
 
   readonly #writer: SegmentWriter;
-  readonly #old: OldSegments;
-  readonly #spares: SpareSegments;
   /** Offset that the records encoded so far will reach in their segment. */
   #encodedOffset: number;
   #lastIndex: number;
@@ -107,19 +103,7 @@ export class Wal {
     this.#filling = emptyBatch();
     this.#lock = tail.lock;
     const { file, offset } = tail;
-    const { clock, log, noSync = false } = options;
-    this.#old = new OldSegments({ disk, directory, clock, log });
-    const spares = new SpareSegments({ disk, directory, segmentSize: this.#segmentSize, noSync, clock, log });
-    this.#spares = spares;
-    this.#writer = new SegmentWriter({
-      disk,
-      directory,
-      options,
-      segmentSize: this.#segmentSize,
-      spares,
-      file,
-      offset,
-    });
+    this.#writer = new SegmentWriter({ disk, directory, options, segmentSize: this.#segmentSize, file, offset });
     this.#held = [...tail.segments];
     this.#encodedOffset = tail.offset;
     this.#lastIndex = tail.lastIndex;
@@ -173,6 +157,7 @@ export class Wal {
       const isKnown = before !== undefined && before.from.index === from.index && isUnchanged(disk, directory, before);
       const { contents, tail } = isKnown ? before : readLog(disk, directory, from, options.log);
       const last = tail.segments[tail.segments.length - 1];
+      await removeSpareSegments(disk, directory, options.log);
       if (tail.ending === "torn") await repairTornTail(disk, tail, options.log);
       const file = disk.open(join(directory, last.name), "write");
       const size = Math.max(file.size(), options.segmentSize ?? SEGMENT_SIZE);
@@ -189,10 +174,7 @@ export class Wal {
     }
   }
 
-  /**
-   * While those who waited for one write are told: how many entries it had, at least 1, for the last of them, and 0 for those before,
-   * who are told right before it.
-   */
+  /** Valid only inside a save callback: the batch's entry count (at least 1) in its last callback, and 0 in earlier ones. */
   get together(): number {
     return this.#together;
   }
@@ -204,11 +186,6 @@ export class Wal {
     return bytes;
   }
 
-  /** Of the requests that come during a sync, the part that does not wait for it, 0 to 1: they are spared slow ones. */
-  set bystanders(part: number) {
-    this.#writer.bystanders = part;
-  }
-
   /**
    * Appends `entries`, then `hardState` when there is one that is not empty. Both are encoded before the call returns.
    *
@@ -217,14 +194,15 @@ export class Wal {
    */
   save(hardState: HardState | undefined, entries: readonly Entry[], mustSync: boolean, done: Done): void {
     if (this.#refuse(done)) return;
+    assert(mustSync || entries.length === 0, "entries are fsynced");
+    this.#checkEntries(entries);
     this.#filling.entries += entries.length;
-    for (let index = 0; index < entries.length; index++) {
-      const entry = entries[index];
-      assert(entry.index <= this.#lastIndex + 1, "the log has no gap");
+    for (const entry of entries) {
       this.#encoder.addEntry(entry);
       this.#lastIndex = entry.index;
     }
     if (hardState !== undefined && !isEmpty(hardState)) {
+      this.#checkHardState(hardState, mustSync);
       const { term, vote, commit } = hardState;
       this.#hardState = { term, vote, commit };
       this.#encoder.addHardState(hardState);
@@ -268,22 +246,10 @@ export class Wal {
     if (keepFrom > 0) this.#held = this.#held.slice(keepFrom);
   }
 
-  /**
-   * Deletes the oldest segments while there are more than `keepCount`, or keeps them as spare ones; stops at the first that is
-   * still needed, or that the system does not let us delete: there may be no gap.
-   *
-   * @returns the names that are gone.
-   */
-  async purge(keepCount: number): Promise<string[]> {
-    const segments = listSegments(this.#disk, this.#directory);
-    const purged: string[] = [];
-    await this.#spares.review();
-    for (const { name, sequence } of segments.slice(0, Math.max(0, segments.length - keepCount))) {
-      if (sequence >= this.#held[0].sequence) break;
-      if (!this.#spares.keep(name) && !(await this.#old.delete(name))) break;
-      purged.push(name);
-    }
-    return purged;
+  /** Deletes the oldest released segments while there are more than `keepCount`. @returns their names. */
+  purge(keepCount: number): Promise<string[]> {
+    const keep = { count: keepCount, fromSequence: this.#held[0].sequence };
+    return purgeSegments(this.#disk, this.#directory, keep, this.#options.log);
   }
 
   /** Makes everything saved so far durable, then closes the files. Later saves fail. Never rejects after a failed save. */
@@ -296,10 +262,26 @@ export class Wal {
       if (this.#isIdle()) resolve();
       else this.#idle.push(resolve);
     });
-    this.#writer.close();
-    this.#old.close();
-    await this.#spares.close();
+    await this.#writer.close();
     this.#lock.close();
+  }
+
+  #checkEntries(entries: readonly Entry[]): void {
+    if (entries.length === 0) return;
+    assert(entries[0].index <= this.#lastIndex + 1, "the log has no gap");
+    for (let at = 1; at < entries.length; at++) {
+      assert(entries[at].index === entries[at - 1].index + 1, "the entries of a save are consecutive");
+      assert(entries[at].term >= entries[at - 1].term, "entry terms never decrease");
+    }
+  }
+
+  #checkHardState({ term, vote, commit }: HardState, mustSync: boolean): void {
+    const saved = this.#hardState;
+    assert(term >= saved.term, "the term never decreases");
+    assert(term > saved.term || saved.vote === NONE || vote === saved.vote, "a member votes once per term");
+    assert(mustSync || (term === saved.term && vote === saved.vote), "a new term or vote is fsynced");
+    assert(commit >= saved.commit, "the commit index never decreases");
+    assert(commit <= this.#lastIndex, "the commit index is within the log");
   }
 
   #refuse(done: Done): boolean {

@@ -50,7 +50,7 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
   const { directory, recipients, endpoint } = options;
   const encrypter = recipients.length === 0 ? undefined : createEncrypter(recipients);
   disk.makeDirectory(directory);
-  removeRemains(host, directory, host.clock.now());
+  await removeRemains(host, directory, host.clock.now());
   // Of this process alone: two that save at once must not write into one file.
   const part = join(directory, `.saving-${process.pid}.part`);
   const sealed = `${part}.age`;

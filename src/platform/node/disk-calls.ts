@@ -1,0 +1,58 @@
+/**
+ * Runs file system calls and converts their errors to {@link DiskError}.
+ *
+ * Asynchronous calls share libuv's thread pool with logging, compression and name lookups. A call to a hung device keeps its
+ * thread, so disk calls never occupy the whole pool.
+ */
+import { getSystemErrorMap } from "node:util";
+import { messageOf } from "../../base/errors.ts";
+import { DiskError } from "../disk.ts";
+
+/** libuv's default is four threads. */
+const poolSize = Number.parseInt(process.env["UV_THREADPOOL_SIZE"] ?? "4", 10) || 1;
+let freeThreads = Math.max(1, poolSize - 1);
+/** Bounded by the number of running tasks, because each awaits its call before making the next. */
+const queued: (() => void)[] = [];
+
+/** @param call - has one request in the pool at a time, and does not call this function. */
+export async function inPool<T>(path: string, call: () => Promise<T>): Promise<T> {
+  if (freeThreads > 0) freeThreads--;
+  else await new Promise<void>((resolve) => queued.push(resolve));
+  try {
+    return await call();
+  } catch (error) {
+    throw diskError(path, error);
+  } finally {
+    const next = queued.shift();
+    if (next === undefined) freeThreads++;
+    else next();
+  }
+}
+
+export function blocking<T>(path: string, call: () => T): T {
+  try {
+    return call();
+  } catch (error) {
+    throw diskError(path, error);
+  }
+}
+
+export function diskError(path: string, cause: unknown): DiskError {
+  if (cause instanceof DiskError) return cause;
+  const { code = "EIO", errno, syscall } = cause as NodeJS.ErrnoException;
+  // Worded as in Go, `open PATH: no such file or directory`, because operators search for these messages.
+  const text = errno === undefined ? undefined : getSystemErrorMap().get(errno)?.[1];
+  return new DiskError(code, path, text === undefined ? messageOf(cause) : `${syscall} ${path}: ${text}`, { cause });
+}
+
+export function hasCode(error: unknown, ...codes: string[]): boolean {
+  return codes.includes((error as NodeJS.ErrnoException).code ?? "");
+}
+
+/** A rejection handler that turns the given error codes into `undefined`. */
+export function ignoring(...codes: string[]): (error: unknown) => undefined {
+  return (error) => {
+    if (!hasCode(error, ...codes)) throw error;
+    return undefined;
+  };
+}

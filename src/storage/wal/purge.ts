@@ -1,0 +1,34 @@
+/** Deletes WAL files. They are only unlinked, never changed, so a process that has one open can read it to the end. */
+import { join } from "node:path";
+import type { Disk } from "../../platform/disk.ts";
+import type { Logger } from "../../platform/logger.ts";
+import { tryRemoveAsync } from "../../platform/try-remove.ts";
+import { parseSegmentName } from "./segment.ts";
+
+/**
+ * Deletes the oldest segments beyond `keep.count`. Stops at `keep.fromSequence`, and at a segment that cannot be deleted,
+ * because the sequence must have no gap.
+ *
+ * @returns the names of the deleted segments.
+ */
+export async function purgeSegments(
+  disk: Disk,
+  directory: string,
+  keep: { readonly count: number; readonly fromSequence: number },
+  log: Logger,
+): Promise<string[]> {
+  const segments = (await disk.listAsync(directory)).flatMap((name) => parseSegmentName(name) ?? []);
+  const purged: string[] = [];
+  for (const { name, sequence } of segments.slice(0, Math.max(0, segments.length - keep.count))) {
+    if (sequence >= keep.fromSequence || !(await tryRemoveAsync(disk, join(directory, name), log))) break;
+    purged.push(name);
+  }
+  return purged;
+}
+
+/** quorate 0.2 kept purged segments for reuse, and left them behind when it was killed. They hold no acknowledged record. */
+export async function removeSpareSegments(disk: Disk, directory: string, log: Logger): Promise<void> {
+  for (const name of disk.list(directory)) {
+    if (/^spare-\d+\.tmp$/.test(name)) await tryRemoveAsync(disk, join(directory, name), log);
+  }
+}
