@@ -12,8 +12,6 @@ function fail(name, text) {
 }
 
 module.exports = function runTool(name) {
-  // The launchers say so, see there.
-  if (process.env.QUORATE_HANGUP === "ignored") process.on("SIGHUP", function () {});
   var version = process.versions.node.split(".").map(Number);
   if (version[0] < oldest[0] || (version[0] === oldest[0] && version[1] < oldest[1])) {
     fail(

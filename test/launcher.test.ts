@@ -37,12 +37,34 @@ test("a Node that is too old is named with its version", () => {
   expect(stderr).toMatch(/^etcd: quorate needs Node\.js 20\.19 or newer; .* is v\d+\..*\n$/);
 });
 
-test("a member starts with room for new objects, and gets its arguments as they are", () => {
+test("a shell launcher passes its arguments unchanged", () => {
   const probe = join(folder, "probe.cjs");
-  writeFileSync(probe, "console.log(JSON.stringify([process.execArgv, process.argv.slice(2)])); process.exit(0);");
+  writeFileSync(probe, "console.log(JSON.stringify(process.argv.slice(2))); process.exit(0);");
   const args = ["--name=a  b", "$HOME", "`'\"*\\", ""];
-  const { stdout } = runToEnd(join(folder, "bin", "etcd"), args, { env: { NODE_OPTIONS: `--require=${probe}` } });
-  expect(JSON.parse(stdout)).toEqual([["--max-semi-space-size=32"], args]);
+  const { stdout } = runToEnd(join(folder, "bin", "etcdctl"), args, { env: { NODE_OPTIONS: `--require=${probe}` } });
+  expect(JSON.parse(stdout)).toEqual(args);
+});
+
+const { bin } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { bin: Record<string, string> };
+
+test.each(Object.values(bin))("%s runs without a shell, as npm's Windows shims require", (path) => {
+  expect(readFileSync(join(root, path), "utf8")).toMatch(/^#!\/usr\/bin\/env node\n/);
+  expect(runToEnd(join(root, path), ["--help"]).code).toBe(0);
+});
+
+const launchers = new Set(Object.entries(bin).flatMap(([name, path]) => [`bin/${name}`, path]));
+
+test.each([...launchers])("%s copied alone explains itself in one line", (path) => {
+  const copy = join(folder, "alone", path);
+  cpSync(join(root, path), copy);
+  const { code, stderr } = runToEnd(copy, ["version"]);
+  expect(code).toBe(1);
+  expect(stderr).toMatch(/^\w+: this launcher cannot load the rest of quorate; .*\n$/);
+});
+
+test("a launcher reports a missing Node.js", () => {
+  const { stderr } = runToEnd(program("etcdctl"), ["version"], { env: { PATH: folder } });
+  expect(stderr).toMatch(/^etcdctl: this launcher needs Node\.js in PATH.*\n$/);
 });
 
 test("quorate says its own version, that of the package, beside etcd's", () => {

@@ -1,9 +1,10 @@
 /** `nohup` with a tool that goes on for long: its terminal goes away, and it stays. */
 import { spawn, spawnSync } from "node:child_process";
+import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { put, withClient } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
-import { program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, root, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 let folder: string;
 let server: ServerProcess;
@@ -19,15 +20,8 @@ afterAll(async () => {
 });
 
 /** Ends when `signal` ends it. */
-function startWatch(starter: readonly string[]) {
-  const [command, ...args] = [
-    ...starter,
-    program("etcdctl"),
-    `--endpoints=${server.endpoint}`,
-    "watch",
-    "a",
-    "--rev=1",
-  ];
+function startWatch(starter: readonly string[], launcher = program("etcdctl")) {
+  const [command, ...args] = [...starter, launcher, `--endpoints=${server.endpoint}`, "watch", "a", "--rev=1"];
   const job = ["--", "sh", "-c", "kill -HUP $$; echo the job lives"];
   const child = spawn(command, [...args, ...job], { stdio: ["ignore", "pipe", "ignore"] });
   const watch = {
@@ -48,6 +42,22 @@ test("a watch under nohup outlives a hangup, and so does what it starts", async 
   await eventually("the second event", () => watch.text.split("the job lives").length === 3);
   watch.signal("SIGTERM");
   expect(await watch.ended).toBe("SIGTERM");
+});
+
+test("npm's launcher, which has no shell, also survives SIGHUP under nohup", async () => {
+  await withClient(server.endpoint, (client) => put(client, "a", "1"));
+  const watch = startWatch(["nohup"], join(root, "bin", "npm", "etcdctl"));
+  await eventually("the first event", () => watch.text.includes("the job lives"));
+  watch.signal("SIGHUP");
+  await withClient(server.endpoint, (client) => put(client, "a", "after the signal"));
+  await eventually("the second event", () => watch.text.includes("after the signal"));
+  watch.signal("SIGTERM");
+  expect(await watch.ended).toBe("SIGTERM");
+});
+
+test("under nohup a missing program is reported as upstream reports it", () => {
+  const { stderr } = runToEnd("nohup", [program("etcdctl"), `--endpoints=${server.endpoint}`, "lock", "b", "missing"]);
+  expect(stderr).toContain('exec: "missing": executable file not found in $PATH');
 });
 
 test("without nohup a hangup ends it", async () => {

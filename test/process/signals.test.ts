@@ -38,11 +38,12 @@ test("signals that Go etcd outlives change nothing, and one that comes twice doe
 });
 
 test.skipIf(process.platform !== "linux")("the system lists a member as etcd, with its arguments", async () => {
-  const server = await ServerProcess.start({ dataDir: `${folder}/data` });
+  const server = await ServerProcess.start({ dataDir: `${folder}/my däta` });
   const of = (name: string): string => readFileSync(`/proc/${server.pid}/${name}`, "utf8");
   expect(of("comm")).toBe("etcd\n");
-  expect(of("cmdline")).toMatch(/^\S*\/bin\/etcd --/);
-  expect(of("cmdline")).toContain(`${folder}/data`);
+  const words = of("cmdline").split("\0");
+  expect(words[0]).toBe(program("etcd"));
+  expect(words).toContain(`--data-dir=${folder}/my däta`);
   await server.stop();
 });
 

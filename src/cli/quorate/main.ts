@@ -1,7 +1,9 @@
 /** `quorate`: the command of our own, beside those that carry etcd's names. */
 import { messageOf } from "../../base/errors.ts";
 import { quorateVersion, versionText } from "../../embed/version.ts";
+import { showAsProgram } from "../../platform/node/program-name.ts";
 import { closeClients } from "../etcdctl/connect.ts";
+import { restoreHangupDisposition } from "../shared/hangup.ts";
 import { runProgram } from "../shared/run-program.ts";
 import { writeStandard } from "../shared/standard-streams.ts";
 import { localClusterHelp, parseLocalCluster, runLocalCluster } from "./local-cluster.ts";
@@ -47,6 +49,8 @@ async function main(word: string, rest: readonly string[]): Promise<void> {
 }
 
 async function localCluster(args: readonly string[]): Promise<void> {
+  restoreHangupDisposition();
+  showAsProgram();
   let options;
   try {
     options = parseLocalCluster(args);

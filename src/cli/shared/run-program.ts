@@ -4,6 +4,7 @@ import type { Program } from "./command.ts";
 import { complete } from "./completion-command.ts";
 import { execute } from "./execute.ts";
 import { endFirstProcessOnSignals } from "./first-process.ts";
+import { restoreHangupDisposition } from "./hangup.ts";
 import { messageOf } from "../../base/errors.ts";
 import { CommandFailure, ExitCode } from "./failure.ts";
 import { showAsProgram } from "../../platform/node/program-name.ts";
@@ -12,6 +13,7 @@ import { processTerminal, type Terminal } from "./terminal.ts";
 
 /** Does not return before the process is about to end. @param cleanUp - called whatever the outcome. */
 export async function runProgram(program: Program, cleanUp: () => void): Promise<void> {
+  restoreHangupDisposition();
   outliveStraySignals();
   endFirstProcessOnSignals();
   const terminal = processTerminal();

@@ -13,6 +13,7 @@
  */
 import { write } from "node:fs";
 import { existsSync } from "node:fs";
+import { isSea } from "node:sea";
 import { asError } from "../../../base/errors.ts";
 import { interpreters, sendByHelper } from "./notify-helpers.ts";
 
@@ -50,7 +51,8 @@ export function openNotifySocket(): NotifySocket | undefined {
 function startAnew(): void {
   const { execve } = process as unknown as { execve?: Execve };
   const interpreter = interpreters.find(({ path }) => existsSync(path));
-  const args = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
+  const script = isSea() ? [] : [...process.execArgv, process.argv[1]];
+  const args = [process.execPath, ...script, ...process.argv.slice(2)];
   // Bytes that are no UTF-8 would not survive.
   if (execve === undefined || interpreter === undefined || args.some((arg) => arg.includes("\ufffd"))) return;
   const { path, flag, opener } = interpreter;
