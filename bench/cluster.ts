@@ -1,6 +1,8 @@
 /** A cluster under test: members of one contender on this machine, its leader known, and how long it is without one. */
+import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import type { Client } from "../src/client/client.ts";
 import { methods } from "../src/client/methods.ts";
 import { connect } from "./connect.ts";
@@ -12,8 +14,14 @@ const leaderTimeoutMs = 30_000;
 const attemptEveryMs = 10;
 const attemptTimeoutMs = 300;
 
+/** A database file that every member is restored from. */
+interface Seed {
+  readonly database: string;
+  readonly etcdutl: string;
+}
+
 interface Member {
-  readonly place: Place;
+  readonly place: Required<Place>;
   readonly folder: string;
   server: RunningServer;
 }
@@ -34,16 +42,29 @@ export class RunningCluster {
     this.startMs = startMs;
   }
 
-  static async start(contender: Contender, base: string, count: number, doors: Doors): Promise<RunningCluster> {
+  static async start(
+    contender: Contender,
+    base: string,
+    count: number,
+    doors: Doors,
+    seed?: Seed,
+  ): Promise<RunningCluster> {
     const folder = mkdtempSync(join(base, `bench-${contender.name}-`));
-    const ports = await freePorts(2 * count);
-    const peerUrls = ports.slice(count).map((port) => `http://127.0.0.1:${port}`);
+    const ports = await freePorts(3 * count);
+    const peerUrls = ports.slice(2 * count).map((port) => `http://127.0.0.1:${port}`);
     const initialCluster = peerUrls.map((url, index) => `m${index}=${url}`).join(",");
     const started = performance.now();
     const members = await Promise.all(
       peerUrls.map(async (peerUrl, index) => {
-        const place = { name: `m${index}`, port: ports[index], peerUrl, initialCluster };
+        const place = {
+          name: `m${index}`,
+          port: ports[index],
+          metricsPort: ports[count + index],
+          peerUrl,
+          initialCluster,
+        };
         const own = join(folder, place.name);
+        if (seed !== undefined) await restore(seed, own, place);
         return { place, folder: own, server: await RunningServer.startAt(contender, own, place, doors) };
       }),
     );
@@ -56,15 +77,33 @@ export class RunningCluster {
     return this.#members.map(({ place }) => place.port);
   }
 
+  /** In the order of {@link ports}. */
+  get metricsPorts(): readonly number[] {
+    return this.#members.map(({ place }) => place.metricsPort);
+  }
+
+  get hasCrashed(): boolean {
+    return this.#members.some(({ server }) => server.hasCrashed);
+  }
+
+  /** @returns a function that restarts the follower and resolves when it is healthy. */
+  async stopFollower(): Promise<() => Promise<unknown>> {
+    const member = this.#members[1];
+    await member.server.stop({ keep: true, signal: "SIGKILL" });
+    const adopt = (server: RunningServer): void => void (member.server = server);
+    return () => RunningServer.startAt(this.#contender, member.folder, member.place, this.#doors, adopt);
+  }
+
   /** Of all members together. */
   cpuSeconds(): number {
     return this.#members.reduce((sum, { server }) => sum + server.cpuSeconds(), 0);
   }
 
   /** Of the member that holds most. */
-  memory(): { now: number; peak: number } {
+  memory(): { now: number; peak: number; anonymous: number } {
     const all = this.#members.map(({ server }) => server.memory());
-    return { now: Math.max(...all.map(({ now }) => now)), peak: Math.max(...all.map(({ peak }) => peak)) };
+    const largest = (name: keyof (typeof all)[number]): number => Math.max(...all.map((each) => each[name]));
+    return { now: largest("now"), peak: largest("peak"), anonymous: largest("anonymous") };
   }
 
   /** Kills the leader, measures until another member has acknowledged a write, and starts the killed one again. */
@@ -88,7 +127,7 @@ export class RunningCluster {
   async findLeader(): Promise<void> {
     const deadline = performance.now() + leaderTimeoutMs;
     while (performance.now() < deadline) {
-      const leads = await Promise.all(this.#members.map(({ place }) => isLeader(place.port)));
+      const leads = await Promise.all(this.#members.map(({ place }) => isLeader(place.port).catch(() => false)));
       const index = leads.indexOf(true);
       if (index >= 0) {
         this.#members = [this.#members[index], ...this.#members.filter((_, other) => other !== index)];
@@ -99,10 +138,21 @@ export class RunningCluster {
     throw new Error("the cluster has no leader");
   }
 
-  async stop(): Promise<void> {
-    await Promise.all(this.#members.map(({ server }) => server.stop({ keep: true })));
+  async stop(signal: NodeJS.Signals = "SIGTERM"): Promise<void> {
+    await Promise.all(this.#members.map(({ server }) => server.stop({ keep: true, signal })));
     rmSync(this.#folder, { recursive: true, force: true });
   }
+}
+
+async function restore({ database, etcdutl }: Seed, folder: string, place: Place): Promise<void> {
+  const flags = [
+    "--skip-hash-check",
+    `--data-dir=${join(folder, "data")}`,
+    `--name=${place.name}`,
+    `--initial-cluster=${place.initialCluster}`,
+    `--initial-advertise-peer-urls=${place.peerUrl}`,
+  ];
+  await promisify(execFile)(etcdutl, ["snapshot", "restore", database, ...flags]);
 }
 
 async function isLeader(port: number): Promise<boolean> {

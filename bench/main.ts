@@ -8,6 +8,7 @@
  *                      [--members N] [--heartbeats KEYS] [--lists]
  *     npm run bench -- --nodes 25000 [--beside 0,2,10] [--seconds N] [--rounds N]
  *     npm run bench -- --growth [--key-counts 10000,100000,1000000] [--watcher-counts 10,1000,10000] [--member-counts 1,3,5]
+ *     npm run bench -- --stalls [--only delete-range,...] [--sizes 100000,1000000] [--contender ours|go] [--seconds N] [--json FILE]
  *
  * --connections each gives every stream a connection of its own; --split puts HTTP on another listener, which makes Go's gRPC
  * faster; --tls does both servers' gRPC under TLS, and implies --split. With
@@ -27,6 +28,7 @@ import type { Job, Result } from "./load.ts";
 import { RunningCluster } from "./cluster.ts";
 import { printCapacity, printFailOvers, printTable, type CapacityRow, type Row } from "./report.ts";
 import { delaySyncs, makeCertificate, RunningServer, type Contender, type Doors } from "./servers.ts";
+import { compareStalls } from "./stalls/compare.ts";
 
 const { values: options } = parseArgs({
   options: {
@@ -47,6 +49,8 @@ const { values: options } = parseArgs({
     "key-counts": { type: "string", default: "10000,100000,1000000" },
     "watcher-counts": { type: "string", default: "10,1000,10000" },
     "member-counts": { type: "string", default: "1,3,5" },
+    stalls: { type: "boolean", default: false },
+    sizes: { type: "string", default: "100000,1000000" },
     go: { type: "string" },
     folder: { type: "string", default: tmpdir() },
     json: { type: "string" },
@@ -98,7 +102,8 @@ const chosen = options.only === undefined ? undefined : new Set(options.only.spl
 function contenders(peer = "etcd36"): Contender[] {
   const ours: Contender = { name: "ours", command: join(options.root, "bin", "etcd"), args: [] };
   if (options.contender === "ours") return [ours];
-  const path = options.go ?? join(options.root, "node_modules", ".cache", "peers", peer);
+  const path =
+    options.go ?? join(process.env["QUORATE_PEERS"] ?? join(options.root, "node_modules", ".cache", "peers"), peer);
   if (!existsSync(path)) {
     console.log(
       `Go etcd is not at ${path}: run "node scripts/fetch-peers.mjs" or give --go PATH. Measuring ours alone.`,
@@ -299,6 +304,16 @@ if (options.nodes !== undefined) {
     beside: numbers(options.beside),
     drive: (job, atEdge) => driveBy("nodes-load.mjs", job, atEdge),
   });
+} else if (options.stalls) {
+  const rows = await compareStalls({
+    contenders: contenders("etcd37"),
+    root: options.root,
+    folder,
+    only: options.only?.split(","),
+    sizes: numbers(options.sizes),
+    seconds: Number(options.seconds ?? 20),
+  });
+  if (options.json !== undefined) writeFileSync(options.json, JSON.stringify(rows, null, 1));
 } else if (options.growth) {
   await growth({
     contenders: contenders(),

@@ -34,6 +34,8 @@ export interface Place {
   readonly port: number;
   readonly peerUrl: string;
   readonly initialCluster: string;
+  /** Any free port when undefined. */
+  readonly metricsPort?: number;
 }
 
 export class RunningServer {
@@ -71,8 +73,10 @@ export class RunningServer {
     folder: string,
     place: Place,
     { tls, isSplit }: Doors,
+    onSpawned?: (server: RunningServer) => void,
   ): Promise<RunningServer> {
-    const [http, metrics] = await freePorts(2);
+    const [http, spare] = await freePorts(2);
+    const metrics = place.metricsPort ?? spare;
     const scheme = tls === undefined ? "http" : "https";
     const url = `${scheme}://127.0.0.1:${place.port}`;
     const child = spawn(
@@ -109,6 +113,7 @@ export class RunningServer {
     process.once("exit", abandon);
     child.once("exit", () => process.off("exit", abandon));
     const server = new RunningServer(child, place.port, metrics, folder);
+    onSpawned?.(server);
     await server.#ready();
     return server;
   }
@@ -125,30 +130,40 @@ export class RunningServer {
     return this.#process.pid ?? 0;
   }
 
+  /** The process exited without being stopped. */
+  get hasCrashed(): boolean {
+    return this.#hasExited && !this.#process.killed;
+  }
+
+  get #hasExited(): boolean {
+    return this.#process.exitCode !== null || this.#process.signalCode !== null;
+  }
+
   /** User and system time so far. */
   cpuSeconds(): number {
     const fields = readFileSync(`/proc/${this.pid}/stat`, "latin1").split(") ")[1].split(" ");
     return (Number(fields[11]) + Number(fields[12])) / clockTicksPerSecond;
   }
 
-  /** Resident bytes: now, and at most so far. */
-  memory(): { now: number; peak: number } {
-    const status = readFileSync(`/proc/${this.pid}/status`, "latin1");
+  /** Resident bytes: now, at most so far, and now without file mappings. */
+  memory(): { now: number; peak: number; anonymous: number } {
+    const status = this.#hasExited ? "" : readFileSync(`/proc/${this.pid}/status`, "latin1");
     const kib = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(status)?.[1] ?? 0);
-    return { now: kib("VmRSS") * 1024, peak: kib("VmHWM") * 1024 };
+    return { now: kib("VmRSS") * 1024, peak: kib("VmHWM") * 1024, anonymous: kib("RssAnon") * 1024 };
   }
 
   async stop({ keep = false, signal = "SIGTERM" }: { keep?: boolean; signal?: NodeJS.Signals } = {}): Promise<void> {
     const over = new Promise((resolve) => this.#process.once("exit", resolve));
     this.#process.kill(signal);
-    await over;
+    if (!this.#hasExited) await over;
     if (!keep) rmSync(this.#folder, { recursive: true, force: true });
   }
 
   async #ready(): Promise<void> {
     const deadline = performance.now() + readyTimeoutMs;
     while (performance.now() < deadline) {
-      if (this.#process.exitCode !== null) throw new Error(`the server ended with ${this.#process.exitCode}`);
+      if (this.#hasExited)
+        throw new Error(`the server ended with ${this.#process.exitCode ?? this.#process.signalCode}`);
       const response = await fetch(`http://127.0.0.1:${this.#metricsPort}/health`).catch(() => undefined);
       if (response?.ok) return;
       await new Promise((resolve) => setTimeout(resolve, 10));

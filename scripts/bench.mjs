@@ -8,7 +8,8 @@ install();
 build();
 const target = join(root, "node_modules", ".cache", "bench");
 mkdirSync(target, { recursive: true });
-for (const [name, source] of Object.entries({ main: "main.ts", load: "load.ts", "nodes-load": "nodes/load.ts" })) {
+const programs = { main: "main.ts", load: "load.ts", "nodes-load": "nodes/load.ts", "stalls-probe": "stalls/probe.ts" };
+for (const [name, source] of Object.entries(programs)) {
   buildSync({
     entryPoints: [join(root, "bench", source)],
     outfile: join(target, `${name}.mjs`),
