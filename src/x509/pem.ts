@@ -21,14 +21,15 @@ export interface PemBlock {
 /** From a line that begins a block to the next that ends one; a line that begins a block without an end is text. */
 const block = /^-----BEGIN ([^\n]*?)-----[ \t]*\n((?:(?!-----(?:BEGIN|END) )[^\n]*\n)*)-----END \1-----[ \t]*$/gm;
 const headerLines = /^(?:[^\n]*:[^\n]*\n)*/;
-const base64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
+const base64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
 export function pemBlocks(file: Uint8Array): PemBlock[] {
   const blocks: PemBlock[] = [];
   for (const [, type, content] of pemText(file).matchAll(block)) {
     const headers = headerLines.exec(content)?.[0] ?? "";
     const written = content.slice(headers.length).replace(/[ \t\n]/g, "");
-    if (base64.test(written)) blocks.push({ type, headers, bytes: Buffer.from(written, "base64") });
+    if (written.length % 4 === 0 && base64.test(written))
+      blocks.push({ type, headers, bytes: Buffer.from(written, "base64") });
   }
   return blocks;
 }

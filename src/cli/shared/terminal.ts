@@ -4,6 +4,7 @@
  */
 import { fstatSync, readSync } from "node:fs";
 import { emptyBytes } from "../../base/bytes.ts";
+import { FileTooLargeError } from "../../base/file-limits.ts";
 import { writeStandard } from "./standard-streams.ts";
 import { type InputLine, inputLines } from "./input-lines.ts";
 
@@ -15,8 +16,8 @@ export interface Sink {
 export interface Terminal {
   readonly output: Sink;
   readonly error: Sink;
-  /** All of standard input, to its end. */
-  readInput(): Uint8Array;
+  /** All of standard input, to its end. @throws {Error} when it is longer than `bytesMax`. */
+  readInput(bytesMax: number): Uint8Array;
   /** Lines of standard input without waiting in a system call, so that signals and streams go on. */
   lines(): AsyncIterableIterator<InputLine>;
   readonly environment: Readonly<Record<string, string | undefined>>;
@@ -67,7 +68,7 @@ export function processTerminal(): Terminal {
         error.flush();
       },
     },
-    readInput: () => readDescriptor(0),
+    readInput: (bytesMax) => readDescriptor(0, bytesMax),
     lines: () => inputLines(process.stdin),
     environment: process.env,
     flush() {
@@ -79,15 +80,15 @@ export function processTerminal(): Terminal {
 
 const readChunkBytes = 64 * 1024;
 
-function readDescriptor(descriptor: number): Uint8Array {
+function readDescriptor(descriptor: number, bytesMax: number): Uint8Array {
   const parts: Uint8Array[] = [];
   try {
     fstatSync(descriptor);
   } catch {
     return emptyBytes; // closed by the parent: nothing to read
   }
-  for (;;) {
-    const chunk = Buffer.allocUnsafe(readChunkBytes);
+  const chunk = Buffer.allocUnsafe(readChunkBytes);
+  for (let total = 0; ;) {
     let size: number;
     try {
       size = readSync(descriptor, chunk, 0, readChunkBytes, null);
@@ -99,7 +100,9 @@ function readDescriptor(descriptor: number): Uint8Array {
       continue;
     }
     if (size === 0) break;
-    parts.push(chunk.subarray(0, size));
+    total += size;
+    if (total > bytesMax) throw new FileTooLargeError("standard input", bytesMax);
+    parts.push(Buffer.from(chunk.subarray(0, size)));
   }
   return Buffer.concat(parts);
 }

@@ -12,11 +12,11 @@ import {
   isScalar,
   isSeq,
   LineCounter,
-  Parser,
   type Scalar,
   visit,
   type YAMLParseError,
 } from "yaml";
+import { parseWithinLimits } from "./yaml-limits.ts";
 import { resolveWord, type ScalarValue } from "./yaml-scalar.ts";
 import {
   continuedLineAt,
@@ -77,7 +77,7 @@ interface Composed {
 
 function compose(text: string): Composed {
   const lines = new LineCounter();
-  const tokens = withoutBareStars(new Parser(lines.addNewLine).parse(text));
+  const tokens = withoutBareStars(parseWithinLimits(text, lines));
   // Every scalar stays text here: what it means is ours to say.
   const composer = new Composer({ version: "1.1", schema: "failsafe", uniqueKeys: false, merge: false });
   const documents = composer.compose(tokens, true, text.length);

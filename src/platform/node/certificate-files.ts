@@ -3,13 +3,16 @@
  * or SEC 1, whatever the block is called. What is handed on is written anew, so that OpenSSL sees what we saw.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
-import { readdirSync, readFileSync, readlinkSync } from "node:fs";
+import { readdirSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import { rootCertificates } from "node:tls";
+import { messageOf } from "../../base/errors.ts";
+import { fileBytesMax, FileTooLargeError } from "../../base/file-limits.ts";
 import { type Certificate, parseCertificate } from "../../x509/certificate.ts";
 import { CertificateError } from "../../x509/certificate-error.ts";
 import { type PemBlock, pemBlocks, toPem } from "../../x509/pem.ts";
 import { NetworkError } from "../network.ts";
+import { readUserBytes } from "./user-file.ts";
 
 /** Where Go looks for the system's roots on Linux, in this order. */
 const systemRootFiles = [
@@ -105,8 +108,10 @@ function filesIn(folder: string): Buffer[] {
 
 function attemptToRead(path: string): Buffer | undefined {
   try {
-    return readFileSync(path);
-  } catch {
+    return readUserBytes(path, fileBytesMax.pem);
+  } catch (error) {
+    const isNamed = path === process.env["SSL_CERT_FILE"];
+    if (isNamed && error instanceof FileTooLargeError) throw unusable(error.message, error);
     return undefined; // a folder, or not for us
   }
 }
@@ -126,13 +131,11 @@ function rootsIn(files: readonly Buffer[]): Certificate[] {
 }
 
 /** @throws {NetworkError} `ETLS`. */
-export function readFile(path: string): Buffer {
+export function readFile(path: string, bytesMax: number = fileBytesMax.pem): Buffer {
   try {
-    return readFileSync(path);
+    return readUserBytes(path, bytesMax);
   } catch (cause) {
-    const code = (cause as NodeJS.ErrnoException).code ?? "";
-    const reason = { ENOENT: "no such file or directory", EACCES: "permission denied", EISDIR: "is a directory" }[code];
-    throw unusable(`open ${path}: ${reason ?? (cause as Error).message}`, cause);
+    throw unusable(messageOf(cause), cause);
   }
 }
 

@@ -6,6 +6,7 @@
 import { constants } from "node:crypto";
 import { statSync } from "node:fs";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
+import { fileBytesMax } from "../../base/file-limits.ts";
 import { toPem } from "../../x509/pem.ts";
 import { revokedSerials } from "../../x509/revocation-list.ts";
 import { NetworkError } from "../network.ts";
@@ -142,7 +143,7 @@ export class RevocationList {
 }
 
 function readRevoked(path: string): ReadonlySet<string> {
-  const bytes = readFile(path);
+  const bytes = readFile(path, fileBytesMax.revocationList);
   try {
     return revokedSerials(bytes);
   } catch (cause) {

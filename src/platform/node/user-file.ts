@@ -1,5 +1,6 @@
-/** Reads a text file that a user wrote: a configuration, a list of recipients or identities. */
-import { readFileSync } from "node:fs";
+/** Reads a file that a user named, up to a size limit. It may be a pipe or a device, whose size is not known in advance. */
+import { closeSync, fstatSync, openSync, readSync } from "node:fs";
+import { fileBytesMax, FileTooLargeError } from "../../base/file-limits.ts";
 import { decodeUserText, TextEncodingError } from "../../base/user-text.ts";
 
 const reasons: Readonly<Record<string, string>> = {
@@ -8,19 +9,47 @@ const reasons: Readonly<Record<string, string>> = {
   EISDIR: "is a directory",
 };
 
+const chunkBytes = 16 * 1024;
+
+/** @throws {Error} that names the file, when it cannot be read or exceeds `bytesMax`. */
+export function readUserBytes(path: string, bytesMax: number): Buffer {
+  let bytes: Buffer | undefined;
+  try {
+    bytes = readUpTo(path, bytesMax);
+  } catch (cause) {
+    const { code = "", message } = cause as NodeJS.ErrnoException;
+    throw new Error(`open ${path}: ${reasons[code] ?? message}`, { cause });
+  }
+  if (bytes === undefined) throw new FileTooLargeError(path, bytesMax);
+  return bytes;
+}
+
+/** @returns undefined when the file is longer. */
+function readUpTo(path: string, bytesMax: number): Buffer | undefined {
+  const descriptor = openSync(path, "r");
+  try {
+    if (fstatSync(descriptor).size > bytesMax) return undefined;
+    const chunk = Buffer.alloc(chunkBytes);
+    const parts: Buffer[] = [];
+    for (let size = 0; size <= bytesMax;) {
+      const count = readSync(descriptor, chunk);
+      if (count === 0) return Buffer.concat(parts);
+      parts.push(Buffer.from(chunk.subarray(0, count)));
+      size += count;
+    }
+    return undefined;
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
 /**
  * The text of a file, whatever editor saved it; lines end in `\n`.
  *
  * @throws {Error} that names the file: `open PATH: no such file or directory`, `PATH: line 3 is not UTF-8 ...`.
  */
 export function readUserText(path: string): string {
-  let bytes: Uint8Array;
-  try {
-    bytes = readFileSync(path);
-  } catch (cause) {
-    const { code = "", message } = cause as NodeJS.ErrnoException;
-    throw new Error(`open ${path}: ${reasons[code] ?? message}`, { cause });
-  }
+  const bytes = readUserBytes(path, fileBytesMax.text);
   try {
     return decodeUserText(bytes);
   } catch (cause) {

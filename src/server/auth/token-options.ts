@@ -3,6 +3,7 @@
  * Source: etcd server/auth/{store,options}.go; messages are etcd's where it has some.
  */
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
+import { fileBytesMax, FileTooLargeError } from "../../base/file-limits.ts";
 import { SimpleTokens } from "../../auth/simple-tokens.ts";
 import { noTokens, type Tokens } from "../../auth/tokens.ts";
 import { parseDuration } from "../../base/duration.ts";
@@ -100,6 +101,7 @@ function readKey({ disk }: Platform, path: string | undefined): Uint8Array | und
   if (path === undefined || path === "") return undefined;
   const file = disk.open(path, "read");
   try {
+    if (file.size() > fileBytesMax.pem) throw new FileTooLargeError(path, fileBytesMax.pem);
     const bytes = new Uint8Array(file.size());
     file.readSync(bytes, 0);
     return bytes.length === 0 ? undefined : bytes;

@@ -1,4 +1,5 @@
 /** `etcdctl put`. */
+import { fileBytesMax } from "../../../base/file-limits.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { methods } from "../../../client/methods.ts";
 import type { PutRequest } from "../../../wire/gen/etcdserverpb/rpc.ts";
@@ -44,7 +45,8 @@ will store the content of the file to <key>.
     { name: "ignore-lease", type: "bool", initial: false, usage: "updates the key using its current lease" },
   ],
   async run(invocation) {
-    const fields = putRequest(invocation.flags, invocation.args, () => invocation.terminal.readInput());
+    const inputBytesMax = Math.max(fileBytesMax.value, Number(invocation.flags.integer("max-request-bytes")));
+    const fields = putRequest(invocation.flags, invocation.args, () => invocation.terminal.readInput(inputBytesMax));
     const { connect, printer, timeoutMs } = await openContext(invocation);
     const client = await connect();
     printer.print("put", { response: await request(client.call(methods.put, fields, { timeoutMs })) });
