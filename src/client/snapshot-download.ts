@@ -47,7 +47,7 @@ export async function downloadSnapshot(
   clientLog.info("opened snapshot stream; downloading");
   const { createHash } = await import("node:crypto");
   const hash = createHash("sha256");
-  let tail = new Uint8Array(0);
+  let tail: Uint8Array = new Uint8Array(0);
   let size = 0;
   let version: string | undefined;
   let shown = 0;
@@ -64,7 +64,9 @@ export async function downloadSnapshot(
       onProgress({ done: size, total });
     }
     // The digest covers all but the last bytes, which are known only at the end.
-    const bytes = Buffer.concat([tail, response.blob]);
+    const isShort = response.blob.length < digestBytes;
+    if (!isShort) hash.update(tail);
+    const bytes = isShort ? Buffer.concat([tail, response.blob]) : response.blob;
     const hashed = Math.max(0, bytes.length - digestBytes);
     hash.update(bytes.subarray(0, hashed));
     tail = bytes.subarray(hashed);

@@ -2,7 +2,7 @@
 import { messageOf } from "../../base/errors.ts";
 import { BoltDb } from "../../storage/bbolt/db.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";
-import { buckets, type Bucket } from "../../storage/backend/bucket.ts";
+import { buckets, type Bucket, type PairVisitor } from "../../storage/backend/bucket.ts";
 import { decodeRowKey } from "../../storage/backend/row-key.ts";
 import { metaKeys } from "../../storage/backend/schema.ts";
 import { NodeDisk } from "../../platform/node/disk.ts";
@@ -43,6 +43,26 @@ export function* pairsOf(tx: Tx, { bytes }: Bucket): Generator<[key: Uint8Array,
   if (bucket === undefined) return;
   const cursor = bucket.cursor();
   for (let found = cursor.first(); found; found = cursor.next()) yield [cursor.key, cursor.value];
+}
+
+/** Visits the pairs of a bucket in order. Memory is reused, so keys and values are valid only during the visit. */
+export function scanBucket(tx: Tx, name: Uint8Array, visit: PairVisitor): void {
+  const bucket = tx.bucket(name);
+  if (bucket === undefined) return;
+  const scan = tx.openTransientScan();
+  try {
+    const cursor = bucket.cursor(scan);
+    let found = cursor.first();
+    while (found && visit(cursor.key, cursor.value)) found = cursor.next();
+  } finally {
+    scan.close();
+  }
+}
+
+/** Main revision of the newest row; 0 when there is none. */
+export function newestRevision(tx: Tx): number {
+  const cursor = tx.bucket(buckets.key.bytes)?.cursor();
+  return cursor?.last() === true ? decodeRowKey(cursor.key).main : 0;
 }
 
 /** Names of the buckets, in order. */

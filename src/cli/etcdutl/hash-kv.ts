@@ -6,9 +6,9 @@ import { updateCrc32c } from "../../base/crc32c.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";
 import { buckets } from "../../storage/backend/bucket.ts";
 import { decodeRowKey } from "../../storage/backend/row-key.ts";
-import { decodeKeyValue } from "../../wire/hot/key-value.ts";
 import { CommandFailure, ExitCode } from "../shared/failure.ts";
-import { compactRevision, pairsOf } from "./database.ts";
+import { compactRevision, newestRevision, scanBucket } from "./database.ts";
+import { liveRows, RowSet } from "./live-rows.ts";
 
 export interface FileHash {
   readonly hash: number;
@@ -24,37 +24,18 @@ export function hashKeyValues(tx: Tx, revision: number): FileHash {
   if (revision > 0 && revision < compacted) throw failure("mvcc: required revision has been compacted");
   if (revision > current) throw failure("mvcc: required revision is a future revision");
   const hashRevision = revision === 0 ? current : revision;
-  const kept = compacted > 0 ? keptRows(tx, hashRevision) : new Set<string>();
+  const kept = compacted > 0 ? liveRows(tx, hashRevision) : new RowSet(0);
   let hash = updateCrc32c(0, buckets.key.bytes);
-  for (const [key, value] of pairsOf(tx, buckets.key)) {
-    const { main, sub, tombstone } = decodeRowKey(key);
-    if (main > hashRevision) continue;
-    if (main <= compacted && kept.size > 0 && !kept.has(position(main, sub))) continue;
-    if (main === compacted && tombstone) continue;
-    hash = updateCrc32c(updateCrc32c(hash, key), value);
-  }
+  let row = 0;
+  scanBucket(tx, buckets.key.bytes, (key, value) => {
+    const { main, tombstone } = decodeRowKey(key);
+    if (main > hashRevision) return false;
+    const isCompacted = (main <= compacted && kept.size > 0 && !kept.has(row)) || (main === compacted && tombstone);
+    if (!isCompacted) hash = updateCrc32c(updateCrc32c(hash, key), value);
+    row++;
+    return true;
+  });
   return { hash, hashRevision, compactRevision: compacted };
-}
-
-function newestRevision(tx: Tx): number {
-  const cursor = tx.bucket(buckets.key.bytes)?.cursor();
-  return cursor?.last() === true ? decodeRowKey(cursor.key).main : 0;
-}
-
-/** Of every key that lives at `revision`, the row that holds. */
-function keptRows(tx: Tx, revision: number): Set<string> {
-  const newest = new Map<string, string | undefined>();
-  for (const [key, value] of pairsOf(tx, buckets.key)) {
-    const { main, sub, tombstone } = decodeRowKey(key);
-    if (main > revision) break;
-    const name = Buffer.from(decodeKeyValue(value).key).toString("latin1");
-    newest.set(name, tombstone ? undefined : position(main, sub));
-  }
-  return new Set([...newest.values()].filter((row) => row !== undefined));
-}
-
-function position(main: number, sub: number): string {
-  return `${main}/${sub}`;
 }
 
 function failure(message: string): CommandFailure {

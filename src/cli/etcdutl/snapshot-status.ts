@@ -3,11 +3,9 @@ import { updateCrc32c } from "../../base/crc32c.ts";
 import { checkDatabase } from "../../storage/bbolt/check.ts";
 import type { BoltDb } from "../../storage/bbolt/db.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";
-import { buckets } from "../../storage/backend/bucket.ts";
-import { decodeRowKey } from "../../storage/backend/row-key.ts";
-import { decodeKeyValue } from "../../wire/hot/key-value.ts";
 import { CommandFailure, ExitCode } from "../shared/failure.ts";
-import { bucketNames, inTransaction, storageVersion } from "./database.ts";
+import { bucketNames, inTransaction, newestRevision, scanBucket, storageVersion } from "./database.ts";
+import { liveRows } from "./live-rows.ts";
 
 export interface SnapshotStatus {
   /** CRC-32C over the name and all pairs of every bucket, in order. */
@@ -34,22 +32,14 @@ export function snapshotStatus(db: BoltDb): SnapshotStatus {
 
 function statusOf(tx: Tx): SnapshotStatus {
   let hash = 0;
-  let revision = 0;
-  const living = new Set<string>();
+  const add = (key: Uint8Array, value: Uint8Array): boolean => {
+    hash = updateCrc32c(updateCrc32c(hash, key), value);
+    return true;
+  };
   for (const name of bucketNames(tx)) {
     hash = updateCrc32c(hash, name);
-    const isKeyBucket = Buffer.from(name).toString("latin1") === buckets.key.name;
-    const cursor = tx.bucket(name)?.cursor();
-    for (let found = cursor?.first() === true; found; found = cursor?.next() === true) {
-      const { key, value } = cursor!;
-      hash = updateCrc32c(updateCrc32c(hash, key), value);
-      if (!isKeyBucket) continue;
-      const row = decodeRowKey(key);
-      revision = row.main;
-      const text = Buffer.from(decodeKeyValue(value).key).toString("latin1");
-      if (row.tombstone) living.delete(text);
-      else living.add(text);
-    }
+    scanBucket(tx, name, add);
   }
-  return { hash, revision, totalKey: living.size, totalSize: tx.size, version: storageVersion(tx) };
+  const revision = newestRevision(tx);
+  return { hash, revision, totalKey: liveRows(tx, revision).size, totalSize: tx.size, version: storageVersion(tx) };
 }

@@ -5,6 +5,7 @@
  */
 import { CorruptionError } from "../../base/corruption.ts";
 import type { Bucket } from "./bucket.ts";
+import type { PageSource } from "./cursor.ts";
 import type { BoltDb } from "./db.ts";
 import { treeDepthMax } from "./format.ts";
 import type { Page } from "./page.ts";
@@ -16,9 +17,11 @@ const faultsMax = 100;
 /** Checks the newest committed state. @returns what is wrong, in words; empty when the file is sound. */
 export function checkDatabase(db: BoltDb): string[] {
   const tx = db.begin(false);
+  const scan = tx.openTransientScan();
   try {
-    return new Check(tx, db).run();
+    return new Check(tx, db, scan).run();
   } finally {
+    scan.close();
     tx.rollback();
   }
 }
@@ -26,11 +29,13 @@ export function checkDatabase(db: BoltDb): string[] {
 class Check {
   readonly #tx: Tx;
   readonly #db: BoltDb;
+  readonly #scan: PageSource;
   readonly #faults: string[] = [];
   readonly #reached: Uint8Array;
   readonly #freed: Uint8Array;
 
-  constructor(tx: Tx, db: BoltDb) {
+  constructor(tx: Tx, db: BoltDb, scan: PageSource) {
+    this.#scan = scan;
     this.#tx = tx;
     this.#db = db;
     this.#reached = new Uint8Array(tx.meta.highWater);
@@ -71,7 +76,7 @@ class Check {
     end: Uint8Array | undefined,
     depth: number,
   ): void {
-    const page = this.#tx.page(id);
+    const page = this.#page(id);
     if (depth > treeDepthMax || !this.#reach(page)) return;
     this.#checkKeys(page, first, end);
     for (let index = 0; index < page.count; index++) {
@@ -85,6 +90,14 @@ class Check {
       }
     }
     if (page.count === 0 && depth > 0) this.#report(`page ${id}: empty below a branch`);
+  }
+
+  /** Leaves are read into reused memory, except a leaf with buckets: it is needed again after they were checked. */
+  #page(id: number): Page {
+    const page = this.#scan.page(id);
+    if (!page.isLeaf) return page;
+    for (let index = 0; index < page.count; index++) if (page.isBucketAt(index)) return this.#tx.page(id);
+    return page;
   }
 
   /** False when the page was reached before: its subtree is not walked again. */
