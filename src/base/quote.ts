@@ -20,30 +20,34 @@ export function quote(text: string): string {
   return quoteBytes(new TextEncoder().encode(text));
 }
 
+/** The quoted form of each byte that is not part of a longer UTF-8 sequence. */
+const singleBytes = Array.from({ length: 256 }, (_, byte) => {
+  const isPlain = byte >= 0x20 && byte < 0x7f;
+  return escapes.get(byte) ?? (isPlain ? String.fromCharCode(byte) : `\\x${hexDigits(byte, 2)}`);
+});
+
 export function quoteBytes(bytes: Uint8Array): string {
-  let text = '"';
+  // No escape is longer than four times its bytes.
+  const text = Buffer.allocUnsafe(4 * bytes.length);
+  let end = 0;
   for (let position = 0; position < bytes.length;) {
     const length = sequenceLength(bytes, position);
-    if (length === 0) {
-      text += `\\x${hexDigits(bytes[position], 2)}`;
-      position++;
-      continue;
+    if (length > 1) {
+      end += text.write(quoteCharacter(decoder.decode(bytes.subarray(position, position + length))), end);
+      position += length;
+    } else {
+      const quoted = singleBytes[bytes[position++]];
+      for (let index = 0; index < quoted.length; index++) text[end++] = quoted.charCodeAt(index);
     }
-    const character = decoder.decode(bytes.subarray(position, position + length));
-    text += quoteCharacter(character);
-    position += length;
   }
-  return `${text}"`;
+  return `"${text.toString("utf8", 0, end)}"`;
 }
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 function quoteCharacter(character: string): string {
   const code = character.codePointAt(0) ?? 0;
-  const escape = escapes.get(code);
-  if (escape !== undefined) return escape;
   if (printable.test(character)) return character;
-  if (code < 0x80) return `\\x${hexDigits(code, 2)}`;
   return code < 0x1_0000 ? `\\u${hexDigits(code, 4)}` : `\\U${hexDigits(code, 8)}`;
 }
 

@@ -17,7 +17,7 @@ import { KeyValue } from "../wire/gen/mvccpb/kv.ts";
 import { Client } from "./client.ts";
 import { parseEndpoint, usesTls, wholeEndpoints } from "./endpoint.ts";
 import { methods } from "./methods.ts";
-import { streamRange } from "./range-stream.ts";
+import { fetchStreamedRange } from "./encoded-range.ts";
 import { Watches } from "./watches.ts";
 import { refusingPort } from "../../test/support/refusing-port.ts";
 
@@ -114,8 +114,8 @@ test("the pieces of a streamed range make one answer", async () => {
       call.end();
     });
   });
-  const { kvs, ...rest } = await streamRange(connect([endpoint]), { key });
-  expect(kvs.map((one) => Buffer.from(one.key).toString())).toEqual(["a", "b", "c"]);
+  const { kvs, ...rest } = await fetchStreamedRange(connect([endpoint]), { key });
+  expect([...kvs].map((one) => Buffer.from(one.key).toString())).toEqual(["a", "b", "c"]);
   expect(rest).toEqual({ header, more: true, count: 7n });
 });
 

@@ -6,7 +6,7 @@ export interface Method<Request, Response> {
   /** `/etcdserverpb.KV/Range`. */
   readonly path: string;
   readonly request: MessageFns<Request>;
-  readonly response: MessageFns<Response>;
+  readonly response: { decode(bytes: Uint8Array): Response };
   /** True when the call may be sent again although an earlier one may have been carried out. */
   readonly repeatable: boolean;
 }

@@ -32,7 +32,7 @@ export function patient(client: Client): Caller {
           return await client.call(method, fields, within);
         } catch (error) {
           if (!(error instanceof ClientError)) throw error;
-          if (attempt > 1 && wasDone.has(error.description)) return method.response.create();
+          if (attempt > 1 && wasDone.has(error.description)) return method.response.decode(new Uint8Array(0));
           if (error.code !== Code.Unavailable || performance.now() > deadline) throw error;
         }
       }

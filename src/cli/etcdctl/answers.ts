@@ -33,11 +33,11 @@ import type {
   MemberUpdateResponse,
   MoveLeaderResponse,
   PutResponse,
-  RangeResponse,
   StatusResponse,
   TxnResponse,
   WatchResponse,
 } from "../../wire/gen/etcdserverpb/rpc.ts";
+import type { EncodedRange } from "../../client/encoded-range.ts";
 
 export interface Plain<Response> {
   readonly response: Response;
@@ -78,7 +78,7 @@ export interface EndpointHash {
 
 /** Kind of answer → its data. */
 export interface Answers {
-  get: Plain<RangeResponse>;
+  get: Plain<EncodedRange>;
   put: Plain<PutResponse>;
   delete: Plain<DeleteRangeResponse>;
   txn: Plain<TxnResponse>;

@@ -2,7 +2,8 @@ import { expect, test } from "vitest";
 import { RangeResponse, TxnResponse, WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import type { Terminal } from "../shared/terminal.ts";
 import type { AnswerKind, Answers } from "./answers.ts";
-import { createPrinter } from "./printer.ts";
+import { createPrinter, type OutputFormat, Printer } from "./printer.ts";
+import { Page } from "./printers/page.ts";
 
 const header = { clusterId: 11n, memberId: 2n ** 64n - 1n, revision: 7n, raftTerm: 2n };
 const pair = {
@@ -39,6 +40,17 @@ function printed<Kind extends AnswerKind>(
   printer.print(kind, answer);
   return Buffer.concat(parts).toString("latin1");
 }
+
+test.each(["simple", "fields", "json", "protobuf"])("%s output of a long list is written in small pieces", (format) => {
+  const kvs = Array.from({ length: 500 }, () => ({ ...pair, value: Buffer.alloc(2000, "v") }));
+  const sizes: number[] = [];
+  const sink = { write: (part: string | Uint8Array) => sizes.push(part.length) };
+  const printer = new Printer(format as OutputFormat, new Page(sink, sink, false));
+  printer.print("get", { response: { ...range, kvs } });
+  printer.print("delete", { response: { header, deleted: 500n, prevKvs: kvs } });
+  expect(sizes.reduce((sum, size) => sum + size)).toBeGreaterThan(2_000_000);
+  expect(Math.max(...sizes)).toBeLessThan(32_000);
+});
 
 test("a range in the simple form is key and value lines, the bytes as they are or in hexadecimal", () => {
   expect(printed("simple", "get", { response: range })).toBe("k\n\nv\xff\n");

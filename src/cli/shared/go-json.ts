@@ -31,39 +31,69 @@ const goEscapes: Readonly<Record<string, string>> = {
   "\u2029": "\\u2029",
 };
 
-/** @param value - a message that has the properties of `shape`. */
-export function goJson(value: object, shape: Shape): string {
-  return `{${membersOf(value, shape).join(",")}}`;
+type Write = (text: string) => void;
+
+/**
+ * Writes piece by piece: the whole text may be longer than a string can be.
+ *
+ * @param value - a message that has the properties of `shape`, or a list of them. An empty list is `null`, as Go's nil slice.
+ */
+export function writeGoJson(value: object, shape: Shape, write: Write): void {
+  writeValue(value, { shape, emptyList: "null" }, write);
 }
 
 export function goJsonString(text: string): string {
   return JSON.stringify(text).replace(/[<>&\u2028\u2029]/g, (character) => goEscapes[character]);
 }
 
-function membersOf(message: object, shape: Shape): string[] {
-  const parts: string[] = [];
+/** @returns whether the enclosing object is still empty. */
+function writeMembers(message: object, shape: Shape, isFirst: boolean, write: Write): boolean {
+  let isEmpty = isFirst;
   for (const member of shape) {
     const value: unknown = Reflect.get(message, member.property);
     if (member.inline === true) {
-      if (typeof value === "object" && value !== null) parts.push(...membersOf(value, member.shape ?? []));
-    } else if (member.keepZero === true || !isZero(value)) parts.push(`"${member.name}":${valueText(value, member)}`);
+      if (isObject(value)) isEmpty = writeMembers(value, member.shape ?? [], isEmpty, write);
+    } else if (member.keepZero === true || !isZero(value)) {
+      write(`${isEmpty ? "" : ","}"${member.name}":`);
+      writeValue(value, member, write);
+      isEmpty = false;
+    }
   }
-  return parts;
+  return isEmpty;
+}
+
+function writeValue(value: unknown, form: Pick<Property, "shape" | "emptyList">, write: Write): void {
+  if (value instanceof Uint8Array) write(`"${asBuffer(value).toString("base64")}"`);
+  else if (isList(value)) {
+    let separator = "[";
+    for (const item of value) {
+      write(separator);
+      writeValue(item, form, write);
+      separator = ",";
+    }
+    write(separator === "," ? "]" : (form.emptyList ?? "[]"));
+  } else if (isObject(value)) {
+    write("{");
+    writeMembers(value, form.shape ?? [], true, write);
+    write("}");
+  } else write(scalarText(value));
+}
+
+function scalarText(value: unknown): string {
+  if (typeof value === "string") return goJsonString(value);
+  if (typeof value === "boolean" || typeof value === "number" || typeof value === "bigint") return value.toString();
+  return "null";
 }
 
 function isZero(value: unknown): boolean {
-  if (value instanceof Uint8Array || Array.isArray(value)) return value.length === 0;
+  if (isList(value)) return value[Symbol.iterator]().next().done === true;
   return value === undefined || value === false || value === 0 || value === 0n || value === "";
 }
 
-function valueText(value: unknown, member: Property): string {
-  if (value instanceof Uint8Array) return `"${asBuffer(value).toString("base64")}"`;
-  if (Array.isArray(value)) {
-    if (value.length === 0 && member.emptyList !== undefined) return member.emptyList;
-    return `[${value.map((item: unknown) => valueText(item, member)).join(",")}]`;
-  }
-  if (typeof value === "string") return goJsonString(value);
-  if (typeof value === "object" && value !== null) return goJson(value, member.shape ?? []);
-  if (typeof value === "boolean" || typeof value === "number" || typeof value === "bigint") return value.toString();
-  return "null";
+function isObject(value: unknown): value is object {
+  return typeof value === "object" && value !== null;
+}
+
+function isList(value: unknown): value is Iterable<unknown> {
+  return isObject(value) && Symbol.iterator in value;
 }

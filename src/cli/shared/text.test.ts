@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { bytesOf, textOf } from "./argument-bytes.ts";
-import { goJson } from "./go-json.ts";
+import { writeGoJson } from "./go-json.ts";
 import { parseInt64, parseUint64 } from "./go-number.ts";
 import { quoteBytes } from "../../base/quote.ts";
 import { unquotePrefix } from "./go-quote.ts";
@@ -58,7 +58,9 @@ test("JSON has Go's names, plain 64-bit numbers and base64, and leaves zeros out
     { property: "text", name: "text", keepZero: true },
   ];
   const message = { id: 2n ** 63n, key: Buffer.from("foo"), more: false, text: "<&>" };
-  expect(goJson(message, shape)).toBe('{"ID":9223372036854775808,"key":"Zm9v","text":"\\u003c\\u0026\\u003e"}');
+  let json = "";
+  writeGoJson(message, shape, (text) => (json += text));
+  expect(json).toBe('{"ID":9223372036854775808,"key":"Zm9v","text":"\\u003c\\u0026\\u003e"}');
 });
 
 test("a table of etcd 3.7 has lines, and wraps nothing", () => {

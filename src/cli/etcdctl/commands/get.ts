@@ -1,6 +1,4 @@
 /** `etcdctl get`. */
-import { methods } from "../../../client/methods.ts";
-import { streamRange } from "../../../client/range-stream.ts";
 import {
   RangeRequest_SortOrder as SortOrder,
   RangeRequest_SortTarget as SortTarget,
@@ -10,6 +8,7 @@ import type { Command } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
 import { openContext, request } from "../connect.ts";
+import { fetchRange, fetchStreamedRange } from "../../../client/encoded-range.ts";
 import { checkRangeFlags, keyRange } from "./key-range.ts";
 
 export const getCommand: Command = {
@@ -66,10 +65,8 @@ export const getCommand: Command = {
     const fields = getRequest(flags, args);
     const { connect, printer, timeoutMs } = await openContext(invocation);
     const client = await connect();
-    const answer = flags.bool("stream")
-      ? streamRange(client, fields, { timeoutMs })
-      : client.call(methods.range, fields, { timeoutMs });
-    const response = await request(answer);
+    const read = flags.bool("stream") ? fetchStreamedRange : fetchRange;
+    const response = await request(read(client, fields, { timeoutMs }));
     if (flags.bool("count-only") && printer.format !== "fields") {
       throw badArguments("--count-only is only for `--write-out=fields`");
     }

@@ -1,10 +1,13 @@
 /** One line of JSON with the field names of Go's client types. */
 import type { MemberListResponse } from "../../../wire/gen/etcdserverpb/rpc.ts";
-import { goJson, goJsonString } from "../../shared/go-json.ts";
+import { goJsonString, writeGoJson } from "../../shared/go-json.ts";
 import { hex } from "../../shared/go-number.ts";
 import type { AnswerKind, Answers } from "../answers.ts";
 import { jsonShapes, newWatchShape, wrapOperations } from "./json-shapes.ts";
 import type { Page } from "./page.ts";
+
+/** Small pieces of text are joined up to this length before they are written. */
+const batchLength = 16 * 1024;
 
 export function printJson<Kind extends AnswerKind>(
   kind: Kind,
@@ -13,15 +16,16 @@ export function printJson<Kind extends AnswerKind>(
   isNewForm = false,
 ): void {
   const { response } = answer;
-  if (kind === "memberList" && page.hex) page.line(hexMemberList(response as MemberListResponse));
-  else if (Array.isArray(response)) page.line(listText(response as readonly object[], kind));
-  else if ("responses" in response) page.line(goJson(wrapOperations(response), jsonShapes[kind]));
-  else page.line(goJson(response, kind === "watch" && isNewForm ? newWatchShape : jsonShapes[kind]));
-}
-
-/** Go prints a list that was never filled as null. */
-function listText(items: readonly object[], kind: AnswerKind): string {
-  return items.length === 0 ? "null" : `[${items.map((item) => goJson(item, jsonShapes[kind])).join(",")}]`;
+  if (kind === "memberList" && page.hex) return page.line(hexMemberList(response as MemberListResponse));
+  const shape = kind === "watch" && isNewForm ? newWatchShape : jsonShapes[kind];
+  let batch = "";
+  writeGoJson("responses" in response ? wrapOperations(response) : response, shape, (text) => {
+    batch += text;
+    if (batch.length < batchLength) return;
+    page.text(batch);
+    batch = "";
+  });
+  page.line(batch);
 }
 
 /** `member list --hex` has a form of its own: ids as hexadecimal strings, no learner flag, nothing left out. */

@@ -20,9 +20,10 @@ import {
 } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { AnswerKind, Answers } from "../answers.ts";
+import type { EncodedRange } from "../../../client/encoded-range.ts";
 import type { Page } from "./page.ts";
 
-type Encoder = (response: never) => Uint8Array;
+type Encoder = (response: never) => Uint8Array | Iterable<Uint8Array>;
 
 function encoderOf<Message>(type: MessageFns<Message>): (response: Message) => Uint8Array {
   return (response) => type.encode(response).finish();
@@ -38,11 +39,25 @@ function leaseHeader({ header }: { header: ResponseHeader | undefined }): Uint8A
   return ResponseHeader.encode(header ?? ResponseHeader.create()).finish();
 }
 
+/** Encoded messages merge when concatenated, so a long list is encoded one element at a time. */
+function* rangeParts({ header, kvs, more, count }: EncodedRange): Iterable<Uint8Array> {
+  const empty = RangeResponse.create();
+  yield RangeResponse.encode({ ...empty, header }).finish();
+  for (const pair of kvs) yield RangeResponse.encode({ ...empty, kvs: [pair] }).finish();
+  yield RangeResponse.encode({ ...empty, more, count }).finish();
+}
+
+function* deleteParts(response: DeleteRangeResponse): Iterable<Uint8Array> {
+  const empty = DeleteRangeResponse.create();
+  yield DeleteRangeResponse.encode({ ...response, prevKvs: [] }).finish();
+  for (const pair of response.prevKvs) yield DeleteRangeResponse.encode({ ...empty, prevKvs: [pair] }).finish();
+}
+
 /** Kinds without an entry have no protobuf form. */
 const encoders: { readonly [Kind in AnswerKind]?: Encoder } = {
-  get: encoderOf(RangeResponse),
+  get: rangeParts,
   put: encoderOf(PutResponse),
-  delete: encoderOf(DeleteRangeResponse),
+  delete: deleteParts,
   txn: encoderOf(TxnResponse),
   // The client library's form has no watch id, reason or fragment flag.
   watch: (response: WatchResponse) =>
@@ -82,7 +97,8 @@ export function printProtobuf<Kind extends AnswerKind>(kind: Kind, answer: Answe
   if (kind === "leaseRevoke") throw leaseRevokeFailure(answer as Answers["leaseRevoke"]);
   const encode = encoders[kind];
   if (encode === undefined) return false;
-  page.bytes(encode(answer.response as never));
+  const encoded = encode(answer.response as never);
+  for (const part of encoded instanceof Uint8Array ? [encoded] : encoded) page.bytes(part);
   return true;
 }
 

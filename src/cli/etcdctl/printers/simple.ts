@@ -2,7 +2,7 @@
 import { AlarmType, type ResponseOp } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { Event_EventType, type KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
 import { Permission_Type, type Permission } from "../../../wire/gen/authpb/auth.ts";
-import { asBuffer, equalBytes, prefixEnd } from "../../../base/bytes.ts";
+import { equalBytes, prefixEnd } from "../../../base/bytes.ts";
 import { hex, hex16 } from "../../shared/go-number.ts";
 import type { AnswerKind, Answers } from "../answers.ts";
 import { hashRows, memberRows, statusRows, type Rows } from "./rows.ts";
@@ -137,9 +137,21 @@ function printPair(pair: KeyValue, page: Page): void {
 }
 
 function printValue(bytes: Uint8Array, page: Page): void {
-  if (page.hex) page.text(asBuffer(bytes).toString("hex").replace(/../g, "\\x$&"));
+  if (page.hex) page.bytes(hexEscaped(bytes));
   else page.bytes(bytes);
   page.line("");
+}
+
+const hexDigits = Buffer.from("0123456789abcdef");
+
+/** `\xNN` for every byte. */
+function hexEscaped(bytes: Uint8Array): Uint8Array {
+  const text = Buffer.allocUnsafe(4 * bytes.length).fill("\\x00");
+  for (let index = 0; index < bytes.length; index++) {
+    text[4 * index + 2] = hexDigits[bytes[index] >>> 4];
+    text[4 * index + 3] = hexDigits[bytes[index] & 15];
+  }
+  return text;
 }
 
 function printOperation(operation: ResponseOp, page: Page): void {
