@@ -77,7 +77,7 @@ export const operations: Readonly<Record<string, Operation>> = {
     },
   },
   "lease-expiry": single("short-leases", ({ cluster, count }) =>
-    untilMetric(cluster.metricsPorts[0], "etcd_debugging_lease_revoked_total", count),
+    untilMetric(cluster.metricsPorts[0], "etcd_mvcc_delete_total", count),
   ),
   "permission-change": single("permissions", ({ leader }) =>
     leader.call(methods.roleGrantPermission, { name: sharedRole, perm: { key: smallPut.key } }),
