@@ -15,6 +15,8 @@ export const streamAnswerMs = 10_000;
 export const linkHeartbeatMs = connectionTimeoutMs / 3;
 /** Shortest time between two attempts of one stream to connect. etcd: `DialRetryFrequency`, 10 a second. */
 export const redialMs = 100;
+/** Shortest time between two TLS connection attempts to a peer that does not complete them. */
+export const handshakeRetryMs = 1000;
 /** How often connections are checked for life; silence is noticed within one such period. */
 export const watchPeriodMs = 500;
 
@@ -28,6 +30,8 @@ export const streamWriteBytesMax = 256 << 10;
 export const pipelineQueueMax = 64;
 /** Requests of one pipeline under way at a time. etcd: `connPerPipeline`. */
 export const pipelineConcurrency = 4;
+/** Larger pipeline messages get a new connection, because a request on a reused connection has a short timeout. */
+export const pipelineReuseBytesMax = 16 << 10;
 /** A pipeline request without an answer; etcd waits for ever and loses the worker until TCP gives up. */
 export const pipelineTimeoutMs = 10_000;
 
@@ -41,8 +45,13 @@ export const snapshotPieceBytes = 256 << 10;
 export const snapshotWaitingBytesMax = 4 << 20;
 /** A snapshot whose receiver takes nothing for this long is given up, and its view of the database released. */
 export const snapshotStallMs = 60_000;
-/** From the last byte sent to the answer: the receiver syncs the file meanwhile. */
-export const snapshotAnswerMs = 5 * 60_000;
+/**
+ * From the last byte of a snapshot to the response, while socket buffers drain and the receiver fsyncs the file: 15 seconds plus
+ * one per 64 kB, at most five minutes. On a half-open connection, replication to the follower is paused for this long.
+ */
+export function snapshotResponseMs(databaseBytes: number): number {
+  return Math.min(15_000 + Math.ceil(databaseBytes / 64), 5 * 60_000);
+}
 
 /** etcd: `proberInterval`; shorter than {@link connectionTimeoutMs}. */
 export const probePeriodMs = 4000;

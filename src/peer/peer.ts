@@ -41,6 +41,19 @@ export interface PeerParts {
   readonly receive: (message: Message) => void;
 }
 
+/** The state of the connections with a peer, for diagnosis. */
+export interface PeerLink {
+  /** A stream that the peer dialed is open. */
+  readonly hasInbound: boolean;
+  /** A stream that this member dialed is open. */
+  readonly hasOutbound: boolean;
+  readonly receivedBytes: number;
+  readonly isReceivingSnapshot: boolean;
+  readonly dialError: string | undefined;
+  /** Why the last snapshot transfer to the peer failed. */
+  readonly snapshotError: string | undefined;
+}
+
 const streamNames = { append: "stream MsgApp v2", message: "stream Message" } as const;
 
 export class Peer {
@@ -83,6 +96,17 @@ export class Peer {
     this.#readers = [this.#makeReader("append"), this.#makeReader("message")];
     this.#prober = new Prober(parts);
     log.info("started remote peer", { "remote-peer-id": formatId(peerId) });
+  }
+
+  get link(): PeerLink {
+    return {
+      hasInbound: this.#writers.append.isWorking || this.#writers.message.isWorking,
+      hasOutbound: this.#readers.some((reader) => reader.isEstablished),
+      receivedBytes: this.#parts.counters.receivedBytes,
+      isReceivingSnapshot: this.#parts.counters.snapshotsReceiving > 0,
+      dialError: this.#readers.find((reader) => reader.dialError !== undefined)?.dialError,
+      snapshotError: this.#snapshots.lastError,
+    };
   }
 
   /** Queues a message; {@link flush} sends what the streams have. */

@@ -10,7 +10,13 @@ import type { CauseLog } from "./cause-log.ts";
 import type { HttpDialer } from "../http1/client.ts";
 import { fetchWhole } from "../http1/fetch.ts";
 import { introduction } from "./introduction.ts";
-import { pipelineConcurrency, pipelineQueueMax, pipelineTimeoutMs, smallBodyBytesMax } from "./limits.ts";
+import {
+  pipelineConcurrency,
+  pipelineQueueMax,
+  pipelineReuseBytesMax,
+  pipelineTimeoutMs,
+  smallBodyBytesMax,
+} from "./limits.ts";
 import type { PeerCounters } from "./metrics.ts";
 import type { PeerStatus } from "./peer-status.ts";
 import { postProblem, RemovedError } from "./post.ts";
@@ -73,7 +79,9 @@ export class Pipeline {
     const fields = [["Content-Type", "application/protobuf"], ...introduction(local)] as const;
     const limits = { timeoutMs: pipelineTimeoutMs, bodyBytesMax: smallBodyBytesMax };
     try {
-      const response = await fetchWhole(dialer, { method: "POST", base: url, path: "/raft", fields, body }, limits);
+      const isFrequent = body.length <= pipelineReuseBytesMax;
+      const request = { method: "POST", base: url, path: "/raft", fields, body, isFrequent } as const;
+      const response = await fetchWhole(dialer, request, limits);
       const problem = postProblem(response, { local, peerId, log, causes, url: `${url.origin}/raft` });
       if (problem === undefined) counters.sentBytes += body.length;
       else picker.unreachable(url);

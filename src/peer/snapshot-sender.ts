@@ -17,13 +17,15 @@ import type { HttpResponse } from "../http1/fetch.ts";
 import { HttpSyntaxError, type ResponseHead } from "../http1/head.ts";
 import { introduction } from "./introduction.ts";
 import { connectionTimeoutMs } from "../http1/limits.ts";
-import { smallBodyBytesMax, snapshotAnswerMs, snapshotPieceBytes, snapshotStallMs } from "./limits.ts";
+import { smallBodyBytesMax, snapshotPieceBytes, snapshotResponseMs, snapshotStallMs } from "./limits.ts";
 import { MessageEncoder } from "./message-codec.ts";
 import type { PipelineParts } from "./pipeline.ts";
 import { postProblem, RemovedError } from "./post.ts";
 import type { SnapshotImage } from "./types.ts";
 
 export class SnapshotSender {
+  /** Why the last transfer failed; undefined if it succeeded. */
+  lastError: string | undefined;
   readonly #parts: PipelineParts;
   readonly #uploads = new Set<Upload>();
 
@@ -55,6 +57,7 @@ export class SnapshotSender {
         : postProblem(outcome, { local, peerId, log, causes, url: `${url.origin}/raft/snapshot` });
     image.close(error === undefined);
     if (upload.isAbandoned) return;
+    this.lastError = error?.message;
     if (error === undefined) {
       status.activate();
       handlers.reportSnapshot(peerId, true);
@@ -142,7 +145,7 @@ class Upload {
       }
       if (!this.#isWriting) return;
       connection.write(lastChunk);
-      this.#exchange.expireIn(snapshotAnswerMs, "timed out waiting for the answer to a snapshot");
+      this.#exchange.expireIn(snapshotResponseMs(this.#image.size), "timed out waiting for the response to a snapshot");
     } catch (error) {
       this.#exchange.fail(error as Error);
     }

@@ -56,6 +56,8 @@ export interface StreamReaderParts {
 export class StreamReader {
   /** Drops what comes; for tests of a cut network. */
   isPaused = false;
+  /** Why the last dial failed; undefined if it succeeded. */
+  dialError: string | undefined;
   readonly #parts: StreamReaderParts;
   readonly #causes: CauseLog;
   readonly #watch: Timer;
@@ -71,6 +73,10 @@ export class StreamReader {
     this.#watch = parts.dialer.clock.setTicker(this.#checkLife, watchPeriodMs);
     parts.log.info("started stream reader with remote peer", this.#fields());
     this.#dial();
+  }
+
+  get isEstablished(): boolean {
+    return this.#decoder !== undefined;
   }
 
   stop(): void {
@@ -127,6 +133,7 @@ export class StreamReader {
 
   #establish(): void {
     this.#decoder = this.#parts.makeDecoder();
+    this.dialError = undefined;
     this.#causes.clear();
     this.#parts.status.activate();
     this.#parts.log.info("established TCP streaming connection with remote peer", this.#fields());
@@ -193,6 +200,7 @@ export class StreamReader {
   }
 
   #dialFailed(reason: string): void {
+    this.dialError = `failed to dial ${formatId(this.#parts.peerId)}: ${reason}`;
     this.#parts.status.deactivate("dial", this.#parts.name, reason);
     this.#dialAgain();
   }

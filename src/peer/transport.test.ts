@@ -7,7 +7,8 @@ import { TestClock } from "../../test/support/memory-connection.ts";
 import { MemoryNetwork } from "../../test/support/memory-network.ts";
 import { localMember, TestPeer } from "../../test/support/peer-cluster.ts";
 import { testPlatform } from "../../test/support/member.ts";
-import type { Connection } from "../platform/network.ts";
+import type { Dial } from "../http1/client.ts";
+import { type Connection, NetworkError } from "../platform/network.ts";
 import { createMessage, createSnapshot, EntryType, MessageType, type Entry, type Message } from "../wire/raft/types.ts";
 import { pipelineConcurrency, pipelineQueueMax, pipelineTimeoutMs, snapshotStallMs, streamQueueMax } from "./limits.ts";
 import type { LocalMember, SnapshotImage } from "./types.ts";
@@ -32,7 +33,7 @@ const idB = 0xbn;
 const idC = 0xcn;
 const urlOf = (name: string): string => `http://${name}:2380`;
 
-async function start(name: string, id: bigint, changes: Partial<LocalMember> = {}): Promise<TestPeer> {
+async function start(name: string, id: bigint, changes: Partial<LocalMember> = {}, dial?: Dial): Promise<TestPeer> {
   const platform = {
     clock,
     network: network.host(name),
@@ -40,7 +41,7 @@ async function start(name: string, id: bigint, changes: Partial<LocalMember> = {
     random: real.random,
     resolver: real.resolver,
   };
-  const peer = new TestPeer(platform, localMember(id, urlOf(name), changes), folder);
+  const peer = new TestPeer(platform, localMember(id, urlOf(name), changes), folder, dial);
   await platform.network.listen({ host: name, port: 2380 }, (connection) => peer.server.handleConnection(connection));
   return peer;
 }
@@ -375,6 +376,50 @@ test("a snapshot that its receiver does not take is given up, and its image rele
   expect(closed).toEqual([false]);
   expect(a.snapshots).toEqual([{ peerId: idB, ok: false }]);
   expect(readBytes).toBeLessThan(4 << 20); // what nobody takes is not read either
+});
+
+test("a small snapshot that vanishes in a half-open connection is reported as failed within 20 seconds", async () => {
+  const a = await start("a", idA);
+  await listenSilently("b");
+  a.transport.addPeer(idB, [urlOf("b")]);
+  const image: SnapshotImage = { size: 40_960, read: (target) => Promise.resolve(target.length), close() {} };
+  a.transport.sendSnapshot({ ...message(MessageType.Snap, idA, idB), snapshot: createSnapshot() }, image);
+  await clock.advance(20_000);
+  expect(a.snapshots).toEqual([{ peerId: idB, ok: false }]);
+  expect(a.transport.link(idB)?.snapshotError).toContain("timed out");
+});
+
+test("a peer whose TLS handshakes fail is dialed once a second, and immediately when it connects to us", async () => {
+  const peerUrls = ["https://b:2380"];
+  let isDown = true;
+  let failures = 0;
+  const a = await start("a", idA, {}, (_url, address) => {
+    if (!isDown) return network.host("a").connect(address);
+    failures++;
+    return Promise.reject(new NetworkError("ECONNRESET", "reset by the proxy"));
+  });
+  a.transport.addPeer(idB, peerUrls);
+  for (let heartbeat = 0; heartbeat < 25; heartbeat++) {
+    a.transport.send([message(MessageType.Heartbeat, idA, idB)]);
+    await clock.advance(100);
+  }
+  expect(failures).toBe(3);
+  isDown = false;
+  const b = await start("b", idB, { peerUrls });
+  b.transport.addPeer(idA, [urlOf("a")]);
+  await clock.advance(10);
+  expect(a.transport.link(idB)).toMatchObject({ hasInbound: true, hasOutbound: true, dialError: undefined });
+});
+
+test("the pipeline reuses its connection", async () => {
+  const a = await start("a", idA);
+  const b = await start("b", idB);
+  a.transport.addRemote(idB, [urlOf("b")]);
+  for (let count = 0; count < 10; count++) {
+    a.transport.send([message(MessageType.HeartbeatResp, idA, idB)]);
+    await clock.advance(100);
+  }
+  expect([b.received.length, network.connects]).toEqual([10, 1]);
 });
 
 test("through any cuts, what arrives was sent, arrives once, and the link heals", async () => {

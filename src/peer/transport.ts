@@ -17,16 +17,18 @@ import { decodeMessage } from "../wire/raft/message-codec.ts";
 import { RaftDecodeError } from "../wire/raft/reader.ts";
 import { MessageType, NONE, type Message } from "../wire/raft/types.ts";
 import { CauseLog } from "./cause-log.ts";
+import { DialPacer } from "./dial-pacer.ts";
 import { HttpDialer } from "../http1/client.ts";
 import type { Exchange, HeaderFields } from "../http1/server-connection.ts";
 import { foreignVersion, incompatibility, introducedBy, tryParseId } from "./introduction.ts";
 import { messageBytesMax } from "./limits.ts";
 import { PeerMetrics } from "./metrics.ts";
-import { Peer, typeName, type StreamKind } from "./peer.ts";
+import { Peer, typeName, type PeerLink, type StreamKind } from "./peer.ts";
 import { Remote } from "./remote.ts";
 import { onlyMethod, readWhole, respondError, type PeerServer } from "./server.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import type { LocalMember, PeerHandlers, PeerTransportOptions, SnapshotImage } from "./types.ts";
+import { peerUrlOf } from "./url-picker.ts";
 
 const removedText = "cannot process message from removed member";
 
@@ -43,6 +45,7 @@ export class PeerTransport {
   readonly #checkDatabase: (path: string, index: number, senderId: bigint) => void | Promise<void>;
   readonly #dialer: HttpDialer;
   readonly #causes: CauseLog;
+  readonly #pacer: DialPacer;
   readonly #peers = new Map<bigint, Peer>();
   readonly #remotes = new Map<bigint, Remote>();
   readonly #flushing: Peer[] = [];
@@ -57,7 +60,8 @@ export class PeerTransport {
     this.#handlers = options.handlers;
     this.#snapshotDirectory = options.snapshotDirectory;
     this.#checkDatabase = options.checkDatabase ?? (() => undefined);
-    this.#dialer = new HttpDialer(options);
+    this.#pacer = new DialPacer(options.platform.clock);
+    this.#dialer = new HttpDialer({ ...options, dial: options.dial && this.#pacer.pace(options.dial) });
     this.#causes = new CauseLog(options.platform.clock);
     this.#answerFields = [["X-Etcd-Cluster-Id", formatId(options.local.clusterId)]];
   }
@@ -134,6 +138,11 @@ export class PeerTransport {
     return this.#peers.get(peerId)?.foreignVersion;
   }
 
+  /** Undefined for an unknown peer. */
+  link(peerId: bigint): PeerLink | undefined {
+    return this.#peers.get(peerId)?.link;
+  }
+
   /** How many peers can be reached. */
   activePeers(): number {
     let count = 0;
@@ -204,6 +213,7 @@ export class PeerTransport {
     this.#remotes.clear();
     this.#peers.clear();
     this.#dialer.close();
+    this.#pacer.stop();
     return Promise.resolve();
   }
 
@@ -387,6 +397,7 @@ export class PeerTransport {
     }
     peer.foreignVersion = foreignVersion(exchange);
     peer.writer(kind).attach(exchange.stream(fields));
+    for (const url of introducedBy(exchange).peerUrls) this.#pacer.release(peerUrlOf(url));
   }
 
   #refuseStream(message: string, fields: Record<string, unknown>): void {

@@ -1,4 +1,5 @@
 /** Peer transports without members: what they receive is recorded, on a network and a clock that the test moves. */
+import type { Dial } from "../../src/http1/client.ts";
 import type { Logger } from "../../src/platform/logger.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import { PeerServer } from "../../src/peer/server.ts";
@@ -44,7 +45,7 @@ export class TestPeer {
   readonly server: PeerServer;
   readonly local: LocalMember;
 
-  constructor(platform: Omit<Platform, "log">, local: LocalMember, snapshotDirectory: string) {
+  constructor(platform: Omit<Platform, "log">, local: LocalMember, snapshotDirectory: string, dial?: Dial) {
     const withLog: Platform = { ...platform, log: listLogger(this.lines) };
     this.local = local;
     this.transport = new PeerTransport({
@@ -52,6 +53,7 @@ export class TestPeer {
       local,
       snapshotDirectory,
       dialTimeoutMs: 2000,
+      dial,
       handlers: {
         receive: (message) => {
           if (this.accepts) this.received.push(message);
