@@ -54,3 +54,14 @@ test("a new member is done when it comes back to it in a snapshot; one that was 
   known.publication.snapshotInstalled();
   expect(known.count()).toBe(0);
 });
+
+test("a restarted member proposes again after a snapshot, without waiting for the timeout", () => {
+  const { clock, proposals, publication, count } = begin("m4");
+  publication.snapshotInstalled();
+  expect(proposals).toHaveLength(2);
+  proposals[0](new EtcdError("timeout"), undefined);
+  clock.advance(1_000);
+  proposals[1](undefined, { kind: "confChange" });
+  publication.snapshotInstalled();
+  expect([proposals.length, count()]).toEqual([2, 1]);
+});

@@ -23,6 +23,7 @@ export class Publication {
   #onPublished: (() => void) | undefined;
   /** The cluster knew all that when it began. */
   #wasKnown = false;
+  #attempts = 0;
 
   constructor(parts: PublicationParts) {
     this.#parts = parts;
@@ -38,9 +39,10 @@ export class Publication {
     this.#propose();
   }
 
-  /** What was proposed may have come with the snapshot, as to a new member: nobody tells then that it was applied. */
+  /** The snapshot may contain the proposal, whose callback would then only report a timeout. */
   snapshotInstalled(): void {
     if (!this.#wasKnown && this.#isKnown()) this.#end();
+    else if (this.#wasKnown && this.#onPublished !== undefined) this.#propose();
   }
 
   #isKnown(): boolean {
@@ -54,9 +56,11 @@ export class Publication {
     const { name, advertiseClientUrls } = config;
     const memberAttributes = { name, clientUrls: [...advertiseClientUrls] };
     const request = ClusterMemberAttrSetRequest.encode({ memberID: memberId, memberAttributes }).finish();
+    const attempt = ++this.#attempts;
     consensus.submit("clusterMemberAttrSet", request, (error) => {
       if (life.isStopping || this.#onPublished === undefined) return;
       if (error === undefined) return this.#end();
+      if (attempt < this.#attempts) return;
       log.warn("failed to publish local member to cluster through raft", { ...this.#fields(), error });
       // Never at once: the refusal may have come within the call, and would come again.
       life.after(config.heartbeatIntervalMs, () => this.#onPublished !== undefined && this.#propose());
