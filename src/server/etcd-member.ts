@@ -27,6 +27,7 @@ import { type MemberState, persistsCheckpoints } from "./apply/state.ts";
 import type { Passwords } from "./auth/passwords.ts";
 import { ClusterSide } from "./cluster/cluster-side.ts";
 import { Leadership } from "./cluster/leadership.ts";
+import { ProgressMonitor } from "./cluster/progress-monitor.ts";
 import { Publication } from "./cluster/publication.ts";
 import { SnapshotInstall } from "./cluster/snapshot-install.ts";
 import { storageVersion } from "./cluster/version-monitor.ts";
@@ -179,7 +180,9 @@ export class EtcdMember implements Member {
     life.every(config.heartbeatIntervalMs, () => this.#loop.tick());
     this.#cluster.start();
     this.#space.start();
-    advanceFirstElection({ config, clock, node: this.#consensus.node, peers: this.#cluster.peers, life });
+    const { peers } = this.#cluster;
+    new ProgressMonitor({ base: this.#base, peers, install: this.#install, diskStall: this.#loop.diskStall }).start();
+    advanceFirstElection({ config, clock, node: this.#consensus.node, peers, life });
     const publish = (): void =>
       this.#publication.begin(() => {
         life.becomeReady();

@@ -9,6 +9,7 @@
 import type { ClusterMember } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
 import { formatVersion, minClusterVersion, type Version } from "../../membership/version.ts";
+import type { PeerLink } from "../../peer/peer.ts";
 import type { PeerServer } from "../../peer/server.ts";
 import { PeerTransport } from "../../peer/transport.ts";
 import type { PeerHandlers } from "../../peer/types.ts";
@@ -36,6 +37,8 @@ export interface PeersParts {
 }
 
 export class Peers {
+  /** The highest commit index in any message received. It can exceed the last index of the local Raft log. */
+  reportedCommit = 0;
   readonly #parts: PeersParts;
   readonly #transport: PeerTransport;
 
@@ -53,7 +56,7 @@ export class Peers {
         minClusterVersion: formatVersion(minClusterVersion),
         peerUrls: config.initialAdvertisePeerUrls,
       },
-      handlers,
+      handlers: { ...handlers, receive: (message) => this.#receive(message) },
       snapshotDirectory,
       checkDatabase: parts.checkDatabase,
       dialTimeoutMs: peerDialTimeoutMs(config),
@@ -114,6 +117,10 @@ export class Peers {
     return this.#transport.foreignVersion(id);
   }
 
+  link(id: bigint): PeerLink | undefined {
+    return this.#transport.link(id);
+  }
+
   get activeCount(): number {
     return this.#transport.activePeers();
   }
@@ -145,6 +152,12 @@ export class Peers {
       longest = id;
     }
     return longest;
+  }
+
+  #receive(message: Message): boolean {
+    const commit = message.type === MessageType.ReadIndexResp ? message.index : message.commit;
+    if (commit > this.reportedCommit) this.reportedCommit = commit;
+    return this.#parts.handlers.receive(message);
   }
 
   #others(): ClusterMember[] {

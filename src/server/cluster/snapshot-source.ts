@@ -80,7 +80,8 @@ export class SnapshotSource {
         read: (target, position) => image.read(target, position),
         close: (sent) => {
           image.close();
-          log.info("sent merged snapshot", { ...fields, took: formatDuration(clock.monotonic() - startedMs) });
+          if (sent)
+            log.info("sent merged snapshot", { ...fields, took: formatDuration(clock.monotonic() - startedMs) });
           this.#release(sent);
         },
       },
