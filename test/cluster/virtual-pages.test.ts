@@ -109,6 +109,15 @@ const besideTheWay = [
   "defragBeforeRename",
 ] as const;
 
+test("raftBeforeSave is also passed when there is nothing to save, as in etcd", async () => {
+  member = await VirtualProcess.start();
+  const { failpoints, scheduler, client } = member;
+  await scheduler.runFor(1_000);
+  failpoints.set("raftBeforeSave", "1*sleep(3000)");
+  await member.run(client.get("a"));
+  expect(failpoints.slots.raftBeforeSave?.hits).toBe(1);
+});
+
 test("one that sleeps in a commit, a compaction or a defragmentation holds that, and writes go on", async () => {
   member = await VirtualProcess.start(["--compaction-batch-limit=10"]);
   const { failpoints, scheduler, client } = member;

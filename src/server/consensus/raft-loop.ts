@@ -235,6 +235,9 @@ export class RaftLoop {
     }
     assert(voteRequests.length === 0 || ready.hardState !== undefined, "a campaign begins a term");
     this.#path?.pass(this.#node.isLeader ? "raftBeforeLeaderSend" : "raftBeforeFollowerSend", () => undefined);
+    // etcd passes this failpoint for every Ready, so a sleep also stops the heartbeats of an idle leader.
+    if (ready.entries.length === 0 && ready.hardState === undefined)
+      this.#path?.pass("raftBeforeSave", () => undefined);
   }
 
   #sendWithoutSync(message: Message): void {
