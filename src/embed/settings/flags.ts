@@ -8,6 +8,7 @@ import {
   int,
   int64,
   oneOf,
+  quotingRejected,
   origins,
   outputs,
   strings,
@@ -246,7 +247,7 @@ export const flags = {
   "v2-deprecation": {
     ...flag(
       "Clustering",
-      oneOf("write-only", "write-only-skip-check", "write-only-drop-data", "gone"),
+      quotingRejected(oneOf("write-only", "write-only-skip-check", "write-only-drop-data", "gone")),
       "write-only",
       "Stage of the v2 store's removal; only write-only-skip-check has an effect.",
     ),

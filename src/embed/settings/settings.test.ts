@@ -79,6 +79,7 @@ test.each([
   [["--pre-vote=x"], 'invalid boolean value "x" for -pre-vote: parse error'],
   [["--max-wals=x"], 'invalid value "x" for flag -max-wals: parse error'],
   [["--max-wals=-1"], 'invalid value "-1" for flag -max-wals: value out of range'],
+  [["--v2-deprecation=not-yet"], 'invalid value "not-yet" for flag -v2-deprecation: invalid value "not-yet"'],
   [["--initial-cluster-state=foo"], 'invalid value "foo" for flag -initial-cluster-state: invalid value'],
   [
     ["--listen-client-urls=x"],

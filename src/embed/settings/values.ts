@@ -120,6 +120,20 @@ export function oneOf<const T extends string>(...valid: readonly T[]): ValueKind
   };
 }
 
+/** Adds the rejected value to the error, as etcd's `SelectiveStringsValue` does. */
+export function quotingRejected<T>(kind: ValueKind<T>): ValueKind<T> {
+  return {
+    ...kind,
+    parse(value) {
+      try {
+        return kind.parse(value);
+      } catch (cause) {
+        throw new Error(`invalid value ${JSON.stringify(value)}`, { cause });
+      }
+    },
+  };
+}
+
 /** Comma-separated URLs, each once, sorted by their text; the empty text is no URL at all. */
 export const urls: ValueKind<readonly string[]> = {
   placeholder: "''",
