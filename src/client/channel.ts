@@ -232,7 +232,7 @@ class Link {
     const { address, problem } = this.#endpoint;
     const dialed =
       problem === undefined
-        ? network.connect(address, { timeoutMs: this.#dialMs, tls: this.#tls })
+        ? network.connect(address, { timeoutMs: this.#dialMs, tls: this.#tls, proxy: "grpc" })
         : Promise.reject(new NetworkError("EINVAL", problem));
     dialed.then(
       (connection) => this.#connected(connection),

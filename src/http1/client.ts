@@ -91,6 +91,11 @@ export class HttpDialer {
   }
 }
 
+/** From a peer, 403 and 410 mean that this member was removed, which stops it. A peer also sends its cluster ID. */
+function isDenialByProxy({ status, fields }: ResponseHead): boolean {
+  return (status === 403 || status === 410) && !fields.has("x-etcd-cluster-id");
+}
+
 /** One request under way. */
 export class HttpExchange {
   /** Monotonic time of the last byte that came; the time of connecting before. */
@@ -171,7 +176,9 @@ export class HttpExchange {
     const all: (readonly [string, string])[] = [["Host", host], ["User-Agent", userAgent], ...fields];
     if (streamsBody === true) all.push(["Transfer-Encoding", "chunked"]);
     else if (body !== undefined || method === "POST") all.push(["Content-Length", String(body?.length ?? 0)]);
-    const head = encodeHead(`${method} ${path} HTTP/1.1`, all);
+    const proxyFields = this.#connection?.proxyFields;
+    const target = proxyFields === undefined ? path : `http://${base.authority}${path}`;
+    const head = encodeHead(`${method} ${target} HTTP/1.1`, [...all, ...(proxyFields ?? [])]);
     return body === undefined ? head : Buffer.concat([head, body]);
   }
 
@@ -202,6 +209,10 @@ export class HttpExchange {
 
   #receiveHead(head: ResponseHead): void {
     if (head.status < 200) return; // 100 Continue: the real one follows
+    if (this.#connection?.proxyFields !== undefined && isDenialByProxy(head)) {
+      this.fail(new NetworkError("EPROXY", `the proxy responded with status ${head.status}`));
+      return;
+    }
     this.#body = new BodyReader(responseFraming(head.status, head.fields));
     this.#isKept = this.#request.isFrequent === true && head.fields.get("connection")?.toLowerCase() !== "close";
     this.#handlers.head(head);

@@ -27,6 +27,12 @@ export interface ConnectOptions {
   readonly tls?: ClientTls | undefined;
   /** IP address of this machine that the connection comes from; default: the system's choice. */
   readonly localAddress?: string | undefined;
+  /**
+   * Applies the proxy variables as upstream does for this protocol; default: no proxy. `grpc` tries the proxy first, `http`
+   * the direct route, and each falls back to the other with a new timeout. With `http` the target must be a member, and the
+   * caller must honor {@link Connection.proxyFields}.
+   */
+  readonly proxy?: "grpc" | "http";
 }
 
 export interface ListenOptions {
@@ -54,6 +60,8 @@ export interface Connection {
   readonly local: Address;
   /** Set when the stream is a TLS session; what the peer proved. */
   readonly tls: TlsIdentity | undefined;
+  /** Set when the other end is a forwarding HTTP proxy: requests need an absolute URL and these header fields. */
+  readonly proxyFields?: readonly (readonly [string, string])[] | undefined;
   /** @param handlers.data - the chunk is borrowed until the call returns: copy what is kept. */
   setHandlers(handlers: ConnectionHandlers): void;
   /**

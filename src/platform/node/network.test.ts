@@ -49,6 +49,31 @@ test("bytes go both ways, corked writes arrive in order, and both sides see the 
   await listener.close();
 });
 
+// The move relies on the private `_handle` of net.Socket. If Node.js changes it, the server only gets slower.
+test("an accepted connection moves to the shared read buffer", async () => {
+  let accepted: ArrayBufferLike | undefined;
+  const listener = await network.listen(loopback, (connection) => {
+    const data = (chunk: Uint8Array): void => {
+      accepted = chunk.buffer;
+      connection.write(Uint8Array.of(1));
+    };
+    connection.setHandlers(handlers({ data, end: () => connection.end() }));
+  });
+  const connection = await network.connect(listener.address);
+  const roundTrip = (): Promise<ArrayBufferLike> =>
+    new Promise((resolve) => {
+      connection.setHandlers(handlers({ data: (chunk) => resolve(chunk.buffer) }));
+      connection.write(new Uint8Array(100));
+    });
+  // A dialed connection uses the shared buffer from the start.
+  const shared = await roundTrip();
+  expect(accepted === shared).toBe(false);
+  await roundTrip();
+  expect(accepted === shared).toBe(true);
+  connection.end();
+  await listener.close();
+});
+
 test("write says false while the peer does not read, and drained follows when it does", async () => {
   const accepted = deferred<Connection>();
   const listener = await network.listen(loopback, (connection) => {

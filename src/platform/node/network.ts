@@ -1,58 +1,37 @@
 /**
  * Sockets of the Node binding: TCP and Unix streams over node:net.
  *
- * Reading is the hot path. A socket that hands out its chunks by events allocates 64 KiB for each read and walks through
- * the stream machinery; since a chunk is only borrowed, all connections read into one shared buffer instead, by node:net's
- * `onread`. Measured for messages of 200 bytes on 50 connections: a quarter less CPU (7.9 instead of 10.4 µs a message),
- * on one connection also (40 instead of 53 µs). `onread` can only be chosen when a socket is made, and then stays, while
- * HTTP/1.1 needs the events: an accepted connection therefore begins as an ordinary socket and moves to a new one, over
- * the same handle, once it has received more than the sniffer needs to tell the protocols apart.
- *
- * Writes go straight to the socket, which tries the system call at once; only what the system did not take waits
- * (`waitingBytes`).
- *
  * TLS (`tls-acceptor.ts`, `tls-dial.ts`) wraps the accepted or connected socket; such a connection stays an ordinary one.
  * Its code is loaded when it is first needed: node:tls costs a command line that runs for 30 ms another four.
  */
 import * as net from "node:net";
-import { assert } from "../../base/assert.ts";
-import type { ConnectionPlaces } from "../connection-places.ts";
+import { joinHostPort } from "../../base/host-port.ts";
+import type { Url } from "../../base/url.ts";
 import type { Address } from "../address.ts";
-import type {
-  Connection,
-  ConnectionHandlers,
-  ConnectOptions,
-  ListenOptions,
-  Listener,
-  Network,
-  NetworkError,
-  TlsIdentity,
-} from "../network.ts";
+import type { Connection, ConnectOptions, ListenOptions, Listener, Network } from "../network.ts";
+import { proxyFor, type TcpAddress } from "../proxy-environment.ts";
 import type { ServerTls, TlsMaterial } from "../tls.ts";
+import { NodeConnection, readInto, WAITING_BYTES_HIGH } from "./connection.ts";
 import { tellByFirstByte } from "./first-byte.ts";
 import { NodeListener, startListening } from "./listener.ts";
 import { networkError } from "./network-errors.ts";
+import { dialThroughProxy, firstRoute, type ProxiedSocket } from "./proxy-dial.ts";
 import { NodeResolver } from "./resolver.ts";
 import { type Attempt, dialTcp } from "./tcp-dial.ts";
 import type { TlsAcceptor } from "./tls-acceptor.ts";
 
-/** `write` returns false when more than this waits in the process; about what a fast link drains in a few ms. */
-const WAITING_BYTES_HIGH = 256 << 10;
 /** etcd's TCP keep-alive period on accepted connections. */
 const KEEP_ALIVE_MS = 30_000;
 
-/** After this many bytes {@link NodeConnection.detach} is no longer asked for: the length of HTTP/2's preface. */
-const DETACHABLE_BYTES = 24;
-
-/** Taken here: a test that runs on a clock of its own may replace it later. */
-const nextTick = process.nextTick.bind(process);
-
-/** Every connection reads into this; a chunk is used up before the next read. */
-const readBuffer = new Uint8Array(64 << 10);
+/** How long the preferred route is tried alone when a proxy applies. */
+const PROXY_HEAD_START_MS = 1000;
+const DIRECT_HEAD_START_MS = 300;
 
 export class NodeNetwork implements Network {
   readonly #isBackground: boolean;
   readonly #resolver: NodeResolver;
+  /** Members that were reached without the proxy that applies to them; one entry per URL. */
+  readonly #reachedDirectly = new Set<string>();
 
   /** @param isBackground - its sockets keep no process alive: they are served as long as something else does. */
   constructor(isBackground = false, resolver = new NodeResolver()) {
@@ -118,22 +97,67 @@ export class NodeNetwork implements Network {
   }
 
   async connect(address: Address, options: ConnectOptions = {}): Promise<Connection> {
-    const { timeoutMs = 0, handshakeTimeoutMs, tls } = options;
-    const begunMs = performance.now();
     try {
-      const { socket, reader } = await this.#dial(address, options);
-      if (tls === undefined) return (reader.connection = new NodeConnection(socket, false, undefined, undefined));
-      const { dialTls } = await import("./tls-dial.ts");
-      const leftMs = timeoutMs === 0 ? 0 : Math.max(1, timeoutMs - (performance.now() - begunMs));
-      const secure = await dialTls({ socket }, tls, handshakeTimeoutMs ?? leftMs);
-      if (this.#isBackground) secure.socket.unref();
-      return new NodeConnection(secure.socket, true, secure.identity, undefined, secure.explainSilence);
+      if (options.proxy !== undefined && "host" in address) {
+        const scheme = options.proxy === "http" && options.tls === undefined ? "http" : "https";
+        const proxy = proxyFor(scheme, address, process.env);
+        if (proxy !== undefined && options.proxy === "grpc") return await this.#preferProxy(proxy, address, options);
+        if (proxy !== undefined) return await this.#preferDirect(proxy, address, options);
+      }
+      return await this.#establish(this.#dial(address, options), options);
     } catch (error) {
       throw networkError(error as Error);
     }
   }
 
-  async #dial(address: Address, options: ConnectOptions): Promise<Dialed> {
+  /** A route includes its TLS handshake here, so a proxy that intercepts TLS counts as failed. */
+  #preferProxy(proxy: Url, target: TcpAddress, options: ConnectOptions): Promise<Connection> {
+    return firstRoute({
+      preferred: () => this.#establish(this.#dialProxy(proxy, target, options), options),
+      fallback: () => this.#establish(this.#dial(target, options), options),
+      headStartMs: Math.min(PROXY_HEAD_START_MS, (options.timeoutMs || Infinity) / 2),
+      discard: (connection) => connection.destroy(),
+    });
+  }
+
+  /** Peers check a certificate against its source address, and a quorum should not depend on a proxy needlessly. */
+  #preferDirect(proxy: Url, target: TcpAddress, options: ConnectOptions): Promise<Connection> {
+    const key = joinHostPort(target.host, target.port);
+    const direct = async (): Promise<Dialed> => {
+      const dialed = await this.#dial(target, options);
+      this.#reachedDirectly.add(key);
+      return dialed;
+    };
+    if (this.#reachedDirectly.has(key)) return this.#establish(direct(), options);
+    const route = firstRoute<Dialed | ProxiedSocket>({
+      preferred: direct,
+      fallback: () => this.#dialProxy(proxy, target, options),
+      headStartMs: DIRECT_HEAD_START_MS,
+      discard: ({ socket }) => socket.destroy(),
+    });
+    return this.#establish(route, options);
+  }
+
+  #dialProxy(proxy: Url, target: TcpAddress, options: ConnectOptions): Promise<ProxiedSocket> {
+    const openSocket = async (to: TcpAddress): Promise<net.Socket> => (await this.#dial(to, options, false)).socket;
+    return dialThroughProxy({ proxy, target, options, openSocket });
+  }
+
+  /** Completes a dial that has just started, with the TLS handshake if there is one. */
+  async #establish(dialing: Promise<Dialed | ProxiedSocket>, options: ConnectOptions): Promise<Connection> {
+    const { timeoutMs = 0, handshakeTimeoutMs, tls } = options;
+    const begunMs = performance.now();
+    const dialed = await dialing;
+    if (tls === undefined) return plainConnection(dialed);
+    const { dialTls } = await import("./tls-dial.ts");
+    const leftMs = timeoutMs === 0 ? 0 : Math.max(1, timeoutMs - (performance.now() - begunMs));
+    const secure = await dialTls({ socket: dialed.socket }, tls, handshakeTimeoutMs ?? leftMs);
+    if (this.#isBackground) secure.socket.unref();
+    return new NodeConnection(secure.socket, true, secure.identity, undefined, secure.explainSilence);
+  }
+
+  /** @param usesReadBuffer - false if a handshake has to read from the socket as a stream. */
+  async #dial(address: Address, options: ConnectOptions, usesReadBuffer = options.tls === undefined): Promise<Dialed> {
     const { timeoutMs = 0, localAddress, tls } = options;
     const open = (target: net.NetConnectOpts, to: string): Dialed => {
       const reader: Reader = {};
@@ -144,8 +168,7 @@ export class NodeNetwork implements Network {
         keepAlive: true,
         keepAliveInitialDelay: KEEP_ALIVE_MS,
         highWaterMark: WAITING_BYTES_HIGH, // a stream option: known to Socket, missing in its types
-        // A TLS session reads by itself.
-        ...(tls === undefined ? { onread: readInto((chunk) => reader.connection?.receive(chunk)) } : {}),
+        ...(usesReadBuffer ? { onread: readInto((chunk) => reader.connection?.receive(chunk)) } : {}),
       };
       const socket = net.connect(settings);
       if (this.#isBackground) socket.unref();
@@ -189,6 +212,13 @@ interface Dialed extends Attempt {
   readonly reader: Reader;
 }
 
+function plainConnection(dialed: Dialed | ProxiedSocket): Connection {
+  const connection = new NodeConnection(dialed.socket, !("reader" in dialed), undefined, undefined);
+  if ("reader" in dialed) dialed.reader.connection = connection;
+  else connection.proxyFields = dialed.proxyFields;
+  return connection;
+}
+
 async function acceptorFor(
   tls: ServerTls | undefined,
   resolver: NodeResolver,
@@ -199,217 +229,4 @@ async function acceptorFor(
   return new acceptor.TlsAcceptor(tls, resolver, (socket, identity) =>
     onConnection(new NodeConnection(socket, true, identity, undefined)),
   );
-}
-
-class NodeConnection implements Connection {
-  readonly tls: TlsIdentity | undefined;
-  #socket: net.Socket;
-  #handlers: ConnectionHandlers | undefined;
-  #error: NetworkError | undefined;
-  /** `write` returned false and `drained` has not been called since. */
-  #full = false;
-  /** The socket hands out its chunks by events, and {@link detach} is possible. */
-  #isOrdinary: boolean;
-  #receivedBytes = 0;
-  /** The other end went before it said anything. */
-  #isSilent = false;
-  readonly #places: ConnectionPlaces | undefined;
-  readonly #explainSilence: (() => NetworkError) | undefined;
-
-  /**
-   * @param places - where this connection has taken one, given back when the socket closes, whoever owns it then.
-   * @param explainSilence - what to say when the other end closes before it has said anything.
-   */
-  constructor(
-    socket: net.Socket,
-    isOrdinary: boolean,
-    tls: TlsIdentity | undefined,
-    places: ConnectionPlaces | undefined,
-    explainSilence?: () => NetworkError,
-  ) {
-    this.tls = tls;
-    this.#explainSilence = explainSilence;
-    this.#places = places;
-    if (places !== undefined) socket.once("close", this.#freePlace);
-    this.#socket = socket;
-    this.#isOrdinary = isOrdinary;
-    socket.on("error", this.#onError);
-  }
-
-  get remote(): Address {
-    const { remoteAddress, remotePort } = this.#socket;
-    return remoteAddress === undefined ? { path: "" } : { host: remoteAddress, port: remotePort ?? 0 };
-  }
-
-  get local(): Address {
-    const { localAddress, localPort } = this.#socket;
-    return localAddress === undefined ? { path: "" } : { host: localAddress, port: localPort ?? 0 };
-  }
-
-  get waitingBytes(): number {
-    return this.#socket.writableLength;
-  }
-
-  setHandlers(handlers: ConnectionHandlers): void {
-    const first = this.#handlers === undefined;
-    this.#handlers = handlers;
-    if (!first) return;
-    if (this.#isOrdinary) this.#socket.on("data", this.#onData);
-    else this.#socket.resume();
-    this.#listen(this.#socket);
-  }
-
-  write(bytes: Uint8Array): boolean {
-    const socket = this.#socket;
-    if (socket.destroyed || socket.writableEnded) return true; // `closed` tells the owner; nothing will drain
-    // Under TLS nothing is taken before this returns: whoever lent the bytes must hear of it.
-    if (this.tls === undefined) socket.write(bytes);
-    else socket.write(bytes, this.#onWritten);
-    if (socket.writableLength <= WAITING_BYTES_HIGH) return true;
-    this.#full = true;
-    return false;
-  }
-
-  cork(): void {
-    this.#socket.cork();
-  }
-
-  uncork(): void {
-    this.#socket.uncork();
-  }
-
-  pause(): void {
-    this.#socket.pause();
-  }
-
-  resume(): void {
-    this.#socket.resume();
-  }
-
-  end(): void {
-    this.#socket.end();
-  }
-
-  destroy(): void {
-    this.#socket.destroy();
-  }
-
-  /**
-   * Gives away the `net.Socket`, paused and without our listeners: `unshift` the bytes already read, hand it on
-   * (`server.emit("connection", socket)`), then `resume()` it. Callable from within `data`, while no more than
-   * {@link DETACHABLE_BYTES} have been received before this chunk.
-   */
-  detach(): net.Socket {
-    assert(this.#isOrdinary, "a connection is detached while its first bytes arrive");
-    const socket = this.#socket;
-    this.#handlers = undefined;
-    socket.pause();
-    this.#leave(socket);
-    return socket;
-  }
-
-  /** Bytes from the system, in a buffer that is used again. */
-  receive(chunk: Uint8Array): void {
-    this.#handlers?.data(chunk);
-  }
-
-  readonly #onData = (chunk: Uint8Array): void => {
-    this.#handlers?.data(chunk);
-    this.#receivedBytes += chunk.length;
-    if (this.#receivedBytes >= DETACHABLE_BYTES && this.tls === undefined) nextTick(this.#useReadBuffer);
-  };
-
-  /**
-   * Moves to a socket that reads into the shared buffer, over the same handle. Only when the old one holds nothing; if
-   * it does, the next chunk tries again. `_handle` is how node:net itself passes connections on; without it the ordinary
-   * socket stays in use.
-   */
-  readonly #useReadBuffer = (): void => {
-    const old = this.#socket as net.Socket & { _handle?: StreamHandle | null };
-    const handle = old._handle;
-    if (!this.#isOrdinary || this.#handlers === undefined || handle?.readStop === undefined) return;
-    const isBusy = old.readableLength > 0 || old.writableLength > 0 || old.isPaused();
-    if (isBusy || old.destroyed || old.readableEnded || old.writableEnded) return;
-    this.#isOrdinary = false;
-    this.#leave(old);
-    handle.readStop();
-    handle.reading = false;
-    old._handle = null;
-    const settings = {
-      handle,
-      allowHalfOpen: true,
-      highWaterMark: WAITING_BYTES_HIGH,
-      onread: readInto((chunk) => this.receive(chunk)),
-    };
-    const socket = new net.Socket(settings);
-    this.#socket = socket;
-    if (this.#places !== undefined) {
-      old.off("close", this.#freePlace);
-      socket.once("close", this.#freePlace);
-    }
-    socket.on("error", this.#onError);
-    this.#listen(socket);
-    socket.resume();
-  };
-
-  #listen(socket: net.Socket): void {
-    socket.on("end", this.#onEnd);
-    socket.on("drain", this.#onDrain);
-    socket.on("close", this.#onClose);
-  }
-
-  #leave(socket: net.Socket): void {
-    socket.off("error", this.#onError);
-    socket.off("data", this.#onData);
-    socket.off("end", this.#onEnd);
-    socket.off("drain", this.#onDrain);
-    socket.off("close", this.#onClose);
-  }
-
-  readonly #onEnd = (): void => {
-    this.#isSilent = this.#explainSilence !== undefined && this.#receivedBytes === 0 && !this.#socket.writableEnded;
-    if (!this.#isSilent) this.#handlers?.end();
-    // An alert of the other end, which says more than we know, is reported right behind the end.
-    else setImmediate(() => this.#socket.destroy());
-  };
-
-  /** Node also emits `drain` after a write that went through at once; only a `write` that said false is answered. */
-  readonly #onDrain = (): void => {
-    if (!this.#full) return;
-    this.#full = false;
-    this.#handlers?.drained();
-  };
-
-  readonly #onError = (error: Error): void => {
-    this.#error = networkError(error);
-    const isCut = this.#error.code === "ECONNRESET" || this.#error.code === "EPIPE";
-    if (isCut && this.#receivedBytes === 0) this.#error = this.#explainSilence?.() ?? this.#error;
-  };
-
-  readonly #onWritten = (error?: Error | null): void => {
-    if ((error === undefined || error === null) && this.#socket.writableLength === 0) this.#handlers?.emptied?.();
-  };
-
-  readonly #freePlace = (): void => this.#places?.free();
-
-  readonly #onClose = (): void => {
-    if (this.#isSilent) this.#error ??= this.#explainSilence?.();
-    this.#handlers?.closed(this.#error);
-  };
-}
-
-/** What node:net keeps in `_handle`, as far as it is used here. */
-interface StreamHandle {
-  reading: boolean;
-  readStop(): number;
-}
-
-function readInto(receive: (chunk: Uint8Array) => void): net.OnReadOpts {
-  return {
-    buffer: readBuffer,
-    callback(length) {
-      receive(readBuffer.subarray(0, length));
-      return true; // `pause` stops reading by itself
-    },
-  };
 }

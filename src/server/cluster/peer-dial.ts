@@ -16,11 +16,11 @@ export function peerDial(
   const byName = new Map<string, ClientTls>();
   return (url, address, timeoutMs) => {
     const isSecure = url.scheme === "https" || url.scheme === "unixs";
-    if (!isSecure) return network.connect(address, { timeoutMs, localAddress });
+    if (!isSecure) return network.connect(address, { timeoutMs, localAddress, proxy: "http" });
     if (peerTls === undefined) return Promise.reject(new Error(`no TLS is set up to reach ${url.origin}`));
     const serverName = peerServerName ?? url.hostname;
     let tls = byName.get(serverName);
     if (tls === undefined) byName.set(serverName, (tls = { ...peerTls, serverName }));
-    return network.connect(address, { timeoutMs, handshakeTimeoutMs, tls, localAddress });
+    return network.connect(address, { timeoutMs, handshakeTimeoutMs, tls, localAddress, proxy: "http" });
   };
 }

@@ -39,6 +39,7 @@ export async function askPeers(
     dial: (url, address, timeoutMs) =>
       network.connect(address, {
         timeoutMs,
+        proxy: "http",
         // It is only asked who it is.
         tls:
           url.scheme === "https"
