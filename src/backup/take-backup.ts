@@ -112,10 +112,18 @@ async function writeVerified(
     const { hash, digest } = await writePart(job, part);
     job.signal.throwIfAborted();
     await disk.makeDirectoryAsync(scratch);
-    const copy = await job.tool.verify(part, scratch, job.signal);
+    const copy = await job.tool.verify(part, scratch, job.signal).catch(async (error: unknown) => {
+      // The copy of a corrupt file may not restore at all.
+      if (!job.signal.aborted) await job.member.integrity.check();
+      throw error;
+    });
     const isComparable = copy.hashRevision === hash?.revision && copy.compactRevision === hash.compactRevision;
-    if (isComparable && copy.hash === hash.hash) return { hash, digest };
+    if (isComparable && copy.hash === hash.hash) {
+      await compareWithPeers(job.member, hash);
+      return { hash, digest };
+    }
     if (isComparable) {
+      await job.member.integrity.check();
       throw new Error(
         `the restored copy is not what the member has: HashKV at revision ${hash.revision} is ${copy.hash} in the copy ` +
           `and ${hash.hash} in the member`,
@@ -126,6 +134,16 @@ async function writeVerified(
     }
     log.withCaller("backup/take-backup.ts").warn("compacted while the backup was taken; taking another", { attempt });
   }
+}
+
+/** Finds corruption in pages that the member has not cached. Without a majority against it, the backup is kept. */
+async function compareWithPeers({ integrity }: Member, hash: KeyValueHash): Promise<void> {
+  const outcome = await integrity.compare(hash);
+  if (outcome !== "undisputed") await integrity.check();
+  if (outcome === "outvoted")
+    throw new Error(
+      `HashKV of the restored copy at revision ${hash.revision} differs from that of a majority of the members`,
+    );
 }
 
 /** Writes the image and its SHA-256, as `snapshot save` would. @returns our hash of it; undefined: compacted meanwhile. */

@@ -1,5 +1,6 @@
 /** Starts a member; one that cannot start because of its own files gets them back from the others first. */
 import { AlarmType } from "../alarm/alarm-store.ts";
+import { CorruptionError } from "../base/corruption.ts";
 import { asError } from "../base/errors.ts";
 import { Client } from "../client/client.ts";
 import { formatId } from "../membership/member.ts";
@@ -25,7 +26,7 @@ export async function startOrRepair(config: MemberConfig, values: FlagValues, pl
     return await startMember(config, platform);
   } catch (error) {
     const peerUrls = otherPeerUrls(config, values);
-    if (peerUrls.length === 0 || config.forceNewCluster) throw error;
+    if (config.forceNewCluster) throw error;
     const connect = connector(values, platform, log);
     const mayRejoin = values["quorate-repair"];
     const repaired = await repairSelf({ config, platform, log, peerUrls, connect, mayRejoin }, error);
@@ -58,6 +59,7 @@ export function tellWhenOutvoted(member: Member, onOutvoted: (error: Error) => v
         if (life.isStopping) return;
         if (isOutvoted) return onOutvoted(differentData(memberId));
       } catch (error) {
+        if (error instanceof CorruptionError && !life.isStopping) return onOutvoted(error);
         log.warn("cannot compare the data with that of the others; trying again", { error: asError(error) });
       }
     }

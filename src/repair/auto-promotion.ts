@@ -22,7 +22,7 @@ export function promoteWhenReady(member: Member): void {
     const startedMs = clock.monotonic();
     const isWithLeader = await hasAll(member);
     const now = clock.monotonic();
-    if (!isWithLeader || now - startedMs > lookMs) sinceMs = undefined;
+    if (!isWithLeader || !member.integrity.isVerified || now - startedMs > lookMs) sinceMs = undefined;
     else sinceMs ??= startedMs;
     if (sinceMs === undefined || now - sinceMs < keepingUpMs) return member.life.after(lookMs, () => void look());
     try {

@@ -18,6 +18,7 @@ import {
 } from "./cluster-health.ts";
 import { KeepingUp } from "./keeping-up.ts";
 import { type MemberHealth, nameOf, nextStep, planOf, type Replacement, type Step } from "./replacement.ts";
+import { findCorruptVoters } from "./source-check.ts";
 
 export interface ReplacementJob {
   readonly access: ClusterAccess;
@@ -28,6 +29,8 @@ export interface ReplacementJob {
   readonly isTrial?: boolean;
   /** The caller starts the new member: the job is done when the cluster awaits it. */
   readonly isStartedByCaller?: boolean;
+  /** Members that the caller has found corrupt. Default: the voters are compared before the first change. */
+  readonly corruptIds?: readonly bigint[];
   /** How long the new member may take to be started, and to catch up; undefined: for ever. */
   readonly patienceMs?: number | undefined;
 }
@@ -56,13 +59,15 @@ export async function replaceMember(job: ReplacementJob): Promise<void> {
   let access = job.access;
   let isAnnounced = false;
   let setbacks = 0;
+  let { corruptIds } = job;
   for (;;) {
     const cluster = await (isAnnounced ? lookPatiently(access) : look(access));
     // The member that was asked first may be the one that goes.
     access = { ...access, endpoints: endpointsOf(job.access, cluster) };
     if (!isAnnounced && !announce(cluster, job)) return;
     isAnnounced = true;
-    const step = nextStep(cluster, wish, true);
+    corruptIds ??= await checkSources(cluster, { ...job, access });
+    const step = transferFromCorrupt(cluster, corruptIds) ?? nextStep(cluster, wish, true);
     if (step.kind === "refused") {
       // What was fit at the beginning may have missed one look.
       if (++setbacks > setbacksMax) throw new ReplacementError(step.reason);
@@ -80,6 +85,26 @@ export async function replaceMember(job: ReplacementJob): Promise<void> {
       await pause(access.clock, lookMs);
     }
   }
+}
+
+/** A new member copies the leader's database. @returns the members that must not be its source. */
+async function checkSources({ members }: ClusterReport, { access, say }: ReplacementJob): Promise<readonly bigint[]> {
+  try {
+    const corruptIds = await findCorruptVoters(access);
+    for (const member of members) {
+      if (corruptIds.includes(member.id))
+        say(`Warning: the data of ${nameOf(member)} differs from the majority's; it will not be copied.`);
+    }
+    return corruptIds;
+  } catch (cause) {
+    throw new ReplacementError(messageOf(cause), { cause });
+  }
+}
+
+function transferFromCorrupt({ members, leaderId }: ClusterReport, corruptIds: readonly bigint[]): Step | undefined {
+  const from = members.find(({ id }) => id === leaderId && corruptIds.includes(id));
+  const to = members.find(({ id, isUp, isLearner }) => isUp && !isLearner && !corruptIds.includes(id));
+  return from === undefined || to === undefined ? undefined : { kind: "moveLeader", from, to };
 }
 
 async function look(access: ClusterAccess): Promise<ClusterReport> {

@@ -1,37 +1,39 @@
 /**
- * A member that cannot start because of its own files gets them back from the others.
+ * Repairs a member that cannot start because of its own files.
  *
- *     database damaged, lost, or outvoted ──► set aside; the leader's, by the request of `etcdctl snapshot save`
- *     log damaged                         ──► the vote may be forgotten: leave, and join again as a learner
+ *     database corrupt, lost or outvoted ──► quarantine it; install a verified copy from a peer
+ *     WAL corrupt                        ──► the vote may be lost: leave the cluster and rejoin as a learner
  *
- * The second only when the operator has allowed it before (`--quorate-repair`). Each at most once a day.
+ * Rejoining requires `--quorate-repair`. Each repair runs at most once a day.
  */
 import { dirname, join } from "node:path";
 import { CorruptionError } from "../base/corruption.ts";
 import { messageOf } from "../base/errors.ts";
-import { downloadSnapshot } from "../client/snapshot-download.ts";
 import { type ClusterMember, formatId } from "../membership/member.ts";
 import { parseUrlsMap } from "../membership/peer-urls.ts";
 import { type ClusterMembers, PeerClient } from "../peer/client.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
-import { tryRemove } from "../platform/try-remove.ts";
 import { peerDial } from "../server/cluster/peer-dial.ts";
 import { peerDialTimeoutMs } from "../server/cluster/peers.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import { DifferentDataError, LostDatabaseError, MismatchedDataError } from "../server/contract/start-error.ts";
 import { adoptDatabase } from "../server/start/adopt-database.ts";
 import { formerSelf, hasLog } from "../server/start/former-self.ts";
-import { type ClusterAccess, lookAtCluster, withMembers } from "./cluster-health.ts";
+import { EtcdError } from "../wire/errors.ts";
+import { type ClusterAccess, lookAtCluster, type MemberReport } from "./cluster-health.ts";
 import { initialClusterOf } from "./joining.ts";
 import { replaceMember } from "./replace-member.ts";
 import { brokenName, setAsideToday } from "./set-aside.ts";
+import { DisagreementError, findCorruptVoters } from "./source-check.ts";
+import { storedPeerUrls } from "./stored-peers.ts";
+import { type VerifiedCopy, VerifiedDownload } from "./verified-download.ts";
 
 export interface SelfRepair {
   readonly config: MemberConfig;
   readonly platform: Platform;
   readonly log: Logger;
-  /** Peer URLs of others. */
+  /** Peer URLs from the flags. */
   readonly peerUrls: readonly string[];
   readonly connect: ClusterAccess["connect"];
   /** `--quorate-repair`. */
@@ -44,23 +46,26 @@ export interface Repaired {
   readonly what: "database" | "membership";
 }
 
-/** A start removes what bears such a name. */
-const receivedName = "tmp.received";
 const requestMs = 5_000;
 
 /** @returns undefined when the error is no reason for a repair, or there can be none; the log says why. */
-export async function repairSelf(repair: SelfRepair, error: unknown): Promise<Repaired | undefined> {
-  const { config, log } = repair;
+export async function repairSelf(given: SelfRepair, error: unknown): Promise<Repaired | undefined> {
+  const { config, platform, log } = given;
   const what = damageIn(error, config);
   if (what === undefined) return undefined;
+  const stored = storedPeerUrls(platform.disk, join(config.dataDir, "member", "snap"), walDirOf(config));
+  const isPeer = (url: string): boolean => !config.initialAdvertisePeerUrls.includes(url);
+  const repair = { ...given, peerUrls: [...new Set([...given.peerUrls, ...stored])].filter(isPeer) };
+  if (repair.peerUrls.length === 0) return undefined;
   log.error(`the ${what} of this member cannot be used`, { error });
   try {
     return what === "log" ? await rejoin(repair) : await replaceDatabase(repair);
   } catch (cause) {
     const again = `${config.name}=${config.initialAdvertisePeerUrls.join(",")}`;
+    const advice = `run \`quorate member replace ${config.name} --with ${again}\`, and start it with an empty directory and --join`;
     log.error("this member cannot repair itself", {
       error: messageOf(cause),
-      advice: `run \`quorate member replace ${config.name} --with ${again}\`, and start it with an empty directory and --join`,
+      ...(!(cause instanceof DisagreementError) && { advice }),
     });
     return undefined;
   }
@@ -86,50 +91,82 @@ async function replaceDatabase(repair: SelfRepair): Promise<Repaired> {
   refuseSecond(repair, directory, "db");
   const self = formerSelf(disk, config.dataDir, config.walDir);
   if (self === undefined) throw new Error("its log does not say who it is");
-  const cluster = await askOthers(repair);
-  if (cluster.clusterId !== self.clusterId) {
-    throw new Error(`the others are of cluster ${formatId(cluster.clusterId)}, not ${formatId(self.clusterId)}`);
-  }
-  const received = join(directory, receivedName);
+  const access = accessTo(repair, await askOthers(repair, self));
   const aside = join(directory, brokenName("db", clock));
-  try {
-    const endpoint = await download(repair, cluster, received);
-    const { index } = await adoptDatabase({ config, platform, log, received, aside });
-    log.warn("the database is the leader's now; the old one is set aside, and may be removed", {
-      endpoint,
+  return withVerifiedCopy(repair, access, async ({ source, path, corrupt }) => {
+    const { index } = await adoptDatabase({ config, platform, log, received: path, aside });
+    log.warn("replaced the database with a verified copy; the old file is quarantined and may be removed", {
+      endpoint: source.clientUrls[0],
       index,
       "set-aside": aside,
     });
-  } finally {
-    if (disk.exists(received)) tryRemove(disk, received, log);
-  }
-  return { config, what: "database" };
+    return { config: { ...config, corruptPeerIds: corrupt.map(({ id }) => id) }, what: "database" };
+  });
 }
 
-/** @returns where it came from. */
-async function download(repair: SelfRepair, cluster: ClusterMembers, path: string): Promise<string> {
-  const { platform, log } = repair;
-  const { disk } = platform;
-  const access = accessTo(repair, cluster);
+async function withVerifiedCopy<T>(
+  repair: SelfRepair,
+  access: ClusterAccess,
+  use: (copy: VerifiedCopy) => T | Promise<T>,
+): Promise<T> {
+  const { config, platform, log } = repair;
   const { members, leaderId } = await lookAtCluster(access);
-  const leader = members.find(({ id, status }) => id === leaderId && status !== undefined);
-  if (leader === undefined) throw new Error("the others have no leader that could be asked");
-  const file = disk.open(path, "create", 0o600);
+  const peers = members.filter((member) => member.name !== "" && !isOwn(config, member));
+  if (!peers.some(({ id, isUp }) => id === leaderId && isUp))
+    throw new Error("the others have no leader that could be asked");
+  const sources = await independentSources(
+    repair,
+    peers.filter(({ isUp }) => isUp),
+  );
+  const rank = ({ id, isLearner }: MemberReport): number => (id === leaderId ? -1 : Number(isLearner));
+  sources.sort((a, b) => rank(a) - rank(b));
+  const download = new VerifiedDownload({
+    platform,
+    log,
+    access,
+    memberDir: join(config.dataDir, "member"),
+    walDir: walDirOf(config),
+  });
   try {
-    file.truncate(0);
-    const { size } = await withMembers(access, leader.clientUrls, (client) =>
-      downloadSnapshot(client, file, { endpoint: leader.clientUrls[0], log, clientLog: log, options: {} }),
-    );
-    // The digest at the end has been checked, and is no part of the database.
-    file.truncate(size - digestBytes);
-    await file.sync();
+    const copy = await download.select(sources, peers.length === 1);
+    for (const { id, name } of copy.corrupt) {
+      const advice = "restart it with --feature-gates=InitialCorruptCheck=true, which repairs it";
+      log.error("the database of a peer is corrupt", { "remote-peer-id": formatId(id), name, advice });
+    }
+    return await use(copy);
   } finally {
-    file.close();
+    download.cleanUp();
   }
-  return leader.clientUrls[0];
 }
 
-const digestBytes = 32;
+/** Leaves out peers whose database is an unverified copy of another. A request for a future revision shows that without a scan. */
+function independentSources(repair: SelfRepair, peers: readonly MemberReport[]): Promise<MemberReport[]> {
+  return withPeerClient(repair, async (client) => {
+    const errorsOf = ({ peerUrls, status }: MemberReport): Promise<unknown[]> =>
+      Promise.all(
+        peerUrls.map((url) =>
+          client
+            .hashKv(url, status?.header?.clusterId ?? 0n, Number.MAX_SAFE_INTEGER, requestMs)
+            .catch((error: unknown) => error),
+        ),
+      );
+    const errors = await Promise.all(peers.map(errorsOf));
+    return peers.filter((_, at) =>
+      errors[at].some((error) => error instanceof EtcdError && error.reason === "futureRevision"),
+    );
+  });
+}
+
+/** Hashes normally decide. A tie between the peers needs their files, which this member's database can be compared with. */
+async function findCorruptPeers(repair: SelfRepair, access: ClusterAccess): Promise<readonly bigint[]> {
+  const peers = (await lookAtCluster(access)).members.filter(({ isUp }) => isUp);
+  try {
+    if ((await independentSources(repair, peers)).length === peers.length) return await findCorruptVoters(access);
+  } catch (error) {
+    if (!(error instanceof DisagreementError)) throw error;
+  }
+  return withVerifiedCopy(repair, access, ({ corrupt }) => corrupt.map(({ id }) => id));
+}
 
 async function rejoin(repair: SelfRepair): Promise<Repaired> {
   const { config, platform, log, mayRejoin } = repair;
@@ -151,18 +188,20 @@ async function rejoin(repair: SelfRepair): Promise<Repaired> {
     disk.rename(aside, path);
   }
   const wish = { old: config.name, name: config.name, peerUrls: config.initialAdvertisePeerUrls };
-  const access = accessTo(repair, await askOthers(repair));
-  await replaceMember({ access, wish, say: (line) => log.warn(line), isStartedByCaller: true });
+  const cluster = await askOthers(repair, formerSelf(disk, config.dataDir, config.walDir));
+  const access = accessTo(repair, cluster);
+  const corruptIds = await findCorruptPeers(repair, access);
+  await replaceMember({ access, wish, corruptIds, say: (line) => log.warn(line), isStartedByCaller: true });
   for (const [path, aside] of moves) disk.rename(path, aside);
   await disk.syncDirectory(config.dataDir);
   const aside = moves.map(([, path]) => path);
   log.warn("this member joins its cluster anew; its old data is set aside, and may be removed", { "set-aside": aside });
-  const { members } = await askOthers(repair);
+  const { members } = await askOthers(repair, cluster);
   const own = members.find(({ peerUrls }) => peerUrls.some((url) => wish.peerUrls.includes(url)));
   if (own === undefined) throw new Error("the cluster has not added it yet");
   const initialCluster = parseUrlsMap(initialClusterOf(own, config.name, members));
   const joining = { ...config, discovery: undefined, initialClusterState: "existing", initialCluster } as const;
-  return { config: joining, what: "membership" };
+  return { config: { ...joining, corruptPeerIds: corruptIds }, what: "membership" };
 }
 
 function refuseSecond({ platform: { disk, clock } }: SelfRepair, directory: string, name: string): void {
@@ -174,29 +213,52 @@ function refuseSecond({ platform: { disk, clock } }: SelfRepair, directory: stri
 }
 
 function accessTo({ config, platform, connect }: SelfRepair, { members }: ClusterMembers): ClusterAccess {
-  const isOwn = (member: ClusterMember): boolean =>
-    member.peerUrls.some((url) => config.initialAdvertisePeerUrls.includes(url));
-  const endpoints = members.filter((member) => !isOwn(member)).flatMap(({ clientUrls }) => clientUrls);
+  const endpoints = members.filter((member) => !isOwn(config, member)).flatMap(({ clientUrls }) => clientUrls);
   if (endpoints.length === 0) throw new Error("the others tell no client URL");
   const ownPeerUrls = config.initialAdvertisePeerUrls;
   return { clock: platform.clock, endpoints, connect, timeoutMs: requestMs, ownPeerUrls };
 }
 
-async function askOthers({ config, platform, peerUrls }: SelfRepair): Promise<ClusterMembers> {
-  const dial = peerDial(config, platform);
-  const client = new PeerClient({ platform, dialTimeoutMs: peerDialTimeoutMs(config), dial });
-  let reason = "it knows none";
-  try {
-    for (const url of peerUrls) {
+function isOwn(config: MemberConfig, { peerUrls }: Pick<ClusterMember, "peerUrls">): boolean {
+  return peerUrls.some((url) => config.initialAdvertisePeerUrls.includes(url));
+}
+
+/**
+ * Returns the first member list of this member's cluster. An old peer URL may lead to another cluster.
+ *
+ * @param self - undefined when the WAL no longer holds the cluster ID. The cluster must then list this member's peer URL.
+ */
+function askOthers(repair: SelfRepair, self: { readonly clusterId: bigint } | undefined): Promise<ClusterMembers> {
+  return withPeerClient(repair, async (client) => {
+    const reasons: string[] = [];
+    for (const url of repair.peerUrls) {
       try {
         const cluster = await client.members(url, requestMs);
-        if (cluster.members.length > 0) return cluster;
+        const { clusterId, members } = cluster;
+        const isOwnCluster =
+          self === undefined ? members.some((member) => isOwn(repair.config, member)) : clusterId === self.clusterId;
+        if (isOwnCluster && members.length > 0) return cluster;
+        reasons.push(`${url} belongs to cluster ${formatId(clusterId)}, which does not include this member`);
       } catch (error) {
-        reason = messageOf(error);
+        reasons.push(messageOf(error));
       }
     }
+    throw new Error(`no other member answers: ${reasons.join("; ")}`);
+  });
+}
+
+async function withPeerClient<T>(
+  { config, platform }: SelfRepair,
+  use: (client: PeerClient) => Promise<T>,
+): Promise<T> {
+  const client = new PeerClient({
+    platform,
+    dialTimeoutMs: peerDialTimeoutMs(config),
+    dial: peerDial(config, platform),
+  });
+  try {
+    return await use(client);
   } finally {
     client.close();
   }
-  throw new Error(`no other member answers: ${reason}`);
 }

@@ -216,6 +216,10 @@ export class EtcdMember implements Member {
     }
   }
 
+  get integrity(): Member["integrity"] {
+    return this.#cluster.integrity;
+  }
+
   get changes(): MembershipChanges {
     return this.#cluster.changes;
   }

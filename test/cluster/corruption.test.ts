@@ -54,6 +54,8 @@ test("a member with other data does not start when it is to check first", async 
   expect(await changed.process?.waitForLine("initial corruption checking passed")).toBe(true);
   await changed.stop();
   await corrupt(changed);
+  // Without a second peer there is no majority to repair it from.
+  await cluster.members.find((member) => member !== leader && member !== changed)?.stop();
   const refused = await ServerProcess.launch({
     command: program("etcd"),
     dataDir: changed.dataDir,

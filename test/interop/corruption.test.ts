@@ -163,9 +163,9 @@ describe.skipIf(goEtcd("3.6") === undefined)(
         if (flags === ofCompactions)
           await withClient(leader.endpoint, (client) => patient(client).call(methods.compact, { revision: 6n }));
         const ids = await Promise.all(members.map(async (member) => (await member.status()).memberId));
-        // A leader that looks at everything takes itself for right; the one with the smallest id is asked first.
+        // Upstream's periodic check trusts the leader, and blames the follower with the smallest ID.
         const others = ids.filter((id) => id !== ids[0]).toSorted((a, b) => (a < b ? -1 : 1));
-        const isBlamedOnOthers = isLeaderAltered && flags === periodic;
+        const isBlamedOnOthers = isLeaderAltered && flags === periodic && kinds[0] !== "ours";
         const expected = isBlamedOnOthers ? others[0] : ids[members.indexOf(altered)];
         for (const member of members) {
           await cluster!.step(`${member.name} knows the alarm`, () =>
@@ -213,7 +213,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(
         const log = process.lines.join("\n");
         expect(log).toContain("found different hash values from remote peer");
         if (isOurs) {
-          expect(log).toContain("the database is the leader's now");
+          expect(log).toContain("replaced the database with a verified copy");
           await cluster.hashes();
           await process.stop();
         } else {

@@ -43,7 +43,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "members are replac
         writeSync(file, new Uint8Array(8192).fill(0xee), 0, 8192, 0);
         closeSync(file);
         await cluster.start(ours);
-        expect(ours.lines.join("\n")).toContain("the database is the leader's now");
+        expect(ours.lines.join("\n")).toContain("replaced the database with a verified copy");
       });
       const expectEqual = async (): Promise<void> => {
         const { revision } = await other.status();

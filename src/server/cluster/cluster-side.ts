@@ -11,6 +11,7 @@ import type { Foundation } from "../consensus/foundation.ts";
 import { requestTimeoutMs } from "../contract/config.ts";
 import type { LeaseLoop } from "../keeping/lease-loop.ts";
 import { CorruptionCheck } from "./corruption-check.ts";
+import { MemberIntegrity } from "./data-integrity.ts";
 import { membersOfLog } from "./founders.ts";
 import { LeaderRequests } from "./leader-requests.ts";
 import { LeaderTransfer } from "./leader-transfer.ts";
@@ -20,9 +21,9 @@ import { peerDial } from "./peer-dial.ts";
 import { peerServices } from "./peer-services.ts";
 import { OwnVersion } from "./own-version.ts";
 import { Peers, peerDialTimeoutMs } from "./peers.ts";
-import { checkReceivedDatabase } from "./received-database.ts";
 import { serverVersionsOf } from "./server-versions.ts";
 import { SnapshotSource } from "./snapshot-source.ts";
+import { SnapshotVerifier } from "./snapshot-verifier.ts";
 import { storageVersion, VersionMonitor } from "./version-monitor.ts";
 
 export interface ClusterSideParts {
@@ -35,11 +36,13 @@ export class ClusterSide {
   readonly snapshots: SnapshotSource;
   readonly changes: MemberChanges;
   readonly corruption: CorruptionCheck;
+  readonly integrity: MemberIntegrity;
   readonly transfer: LeaderTransfer;
   readonly leaseRequests: LeaseRequests;
   readonly ownVersion: OwnVersion;
   readonly versions: VersionMonitor;
   readonly #parts: ClusterSideParts;
+  readonly #verifier: SnapshotVerifier;
   readonly #client: PeerClient;
 
   constructor(parts: ClusterSideParts) {
@@ -54,6 +57,7 @@ export class ClusterSide {
     const dialTimeoutMs = peerDialTimeoutMs(config);
     const client = new PeerClient({ platform, dialTimeoutMs, dial: peerDial(config, platform) });
     this.#client = client;
+    this.#verifier = new SnapshotVerifier({ ...parts, client });
     this.snapshots = new SnapshotSource({ backend, clock, log, memberId, confState: () => applied.confState });
     const peers = new Peers({
       config,
@@ -62,7 +66,7 @@ export class ClusterSide {
       clusterId,
       membership,
       snapshotDirectory: bootstrapped.dirs.snapDir,
-      checkDatabase: (path, index) => checkReceivedDatabase(platform.disk, path, index),
+      checkDatabase: (path, index, senderId) => this.#verifier.verifyReceived(path, index, senderId),
       ownVersion: () => this.ownVersion.current,
       snapshots: this.snapshots,
       handlers: {
@@ -99,7 +103,8 @@ export class ClusterSide {
       schedule: () => consensus.turns.ask(),
       isStopping: () => life.isStopping,
     });
-    this.corruption = new CorruptionCheck({
+    const isVerified = (): boolean => this.#verifier.isVerified;
+    const checkParts = {
       memberId,
       clusterId,
       membership,
@@ -108,6 +113,13 @@ export class ClusterSide {
       clock,
       log,
       requestTimeoutMs: timeoutMs,
+      isVerified,
+    };
+    this.corruption = new CorruptionCheck(checkParts);
+    this.integrity = new MemberIntegrity({
+      ...checkParts,
+      backend,
+      proposeAlarm: (request) => consensus.propose("alarm", request, () => undefined),
     });
     this.changes = new MemberChanges({
       memberId,
@@ -145,6 +157,7 @@ export class ClusterSide {
     const isFounder = state.membership.members().length === 0;
     this.peers.start(isFounder ? membersOfLog(bootstrapped.storage, bootstrapped.memberId) : undefined);
     this.peers.addRemotes(bootstrapped.remotes);
+    this.#verifier.start();
     this.corruption.watch({
       intervalMs: config.corruptCheckTimeMs,
       compactionIntervalMs: config.compactHashCheckTimeMs,
@@ -158,7 +171,7 @@ export class ClusterSide {
   register(server: PeerServer, leases: LeaseLoop): void {
     const { bootstrapped, log, platform, consensus, config } = this.#parts.base;
     const { state } = this.#parts;
-    const { changes, ownVersion } = this;
+    const { changes, ownVersion, integrity } = this;
     const leaseParts = { leases, leaseRequests: this.leaseRequests };
     const { promotesOnRequest } = config;
     const { clusterId } = bootstrapped;
@@ -166,7 +179,18 @@ export class ClusterSide {
     this.peers.register(server);
     registerPages(
       server,
-      peerServices({ clusterId, log, clock, promotesOnRequest, state, ownVersion, consensus, changes, ...leaseParts }),
+      peerServices({
+        clusterId,
+        log,
+        clock,
+        promotesOnRequest,
+        state,
+        ownVersion,
+        consensus,
+        changes,
+        integrity,
+        ...leaseParts,
+      }),
     );
   }
 

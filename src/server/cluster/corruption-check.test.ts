@@ -7,7 +7,8 @@ import type { ClusterMember } from "../../membership/member.ts";
 import { Store } from "../../mvcc/store.ts";
 import type { LogFields, Logger, LogLevel } from "../../platform/logger.ts";
 import { AlarmRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
-import { CorruptionCheck, hashKv } from "./corruption-check.ts";
+import { CorruptionCheck } from "./corruption-check.ts";
+import { hashKv } from "./peer-hashes.ts";
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, "latin1"));
 
@@ -104,6 +105,7 @@ class Group {
       clock,
       log,
       requestTimeoutMs: 1_000,
+      isVerified: () => true,
     });
   }
 
@@ -218,7 +220,18 @@ test("a member with other data is found by each check", async () => {
   second.put("c", "2");
   third.put("c", "1");
   expect(await group.look("all")).toEqual([2n]);
-  await expect(group.check().beforeStart()).rejects.toThrow("1 found data inconsistency with peers");
+  await group.check().beforeStart();
+  expect(group.log.messages).toContain("a majority confirms the data of this member; other members are corrupt");
   group.all((member) => member.compact(7));
   expect(await group.look("compactions")).toEqual([2n]);
+});
+
+test("a leader that differs from the majority raises the alarm for itself and cannot start", async () => {
+  const group = filled();
+  group.members.forEach((member, position) => member.put("c", position === 0 ? "2" : "1"));
+  expect(await group.look("all")).toEqual([1n]);
+  await expect(group.check().beforeStart()).rejects.toThrow("1 found data inconsistency with peers");
+  // An idle cluster that is compacted at its current revision is compared too.
+  group.all((member) => member.compact(7));
+  expect(await group.look("all")).toEqual([1n]);
 });

@@ -1,40 +1,39 @@
 /**
- * Compares this member's data with that of the others, by HashKV: before it serves (feature gate `InitialCorruptCheck`),
- * and while it leads, of everything (`--corrupt-check-time`) or of what the last compactions have hashed on their way
- * (`CompactHashCheck`). A member whose hash differs at the same revision and compaction has other data: it must not start,
- * or the CORRUPT alarm is raised, under which nothing is written any more. Source: etcd server/etcdserver/corrupt.go.
+ * Compares this member's HashKV with its peers': at startup (feature gate `InitialCorruptCheck`) and, on the leader,
+ * periodically over all data (`--corrupt-check-time`) or over the hashes of recent compactions (`CompactHashCheck`).
+ * A mismatch at the same revision and compact revision prevents the start, or raises the CORRUPT alarm, which stops all writes.
+ * Source: etcd server/etcdserver/corrupt.go.
  */
 import { AlarmType } from "../../alarm/alarm-store.ts";
+import { CorruptionError } from "../../base/corruption.ts";
 import { formatDuration } from "../../base/duration.ts";
-import { formatId } from "../../membership/member.ts";
+import { type ClusterMember, formatId } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
 import type { KeyValueHash } from "../../mvcc/hash.ts";
 import type { Store } from "../../mvcc/store.ts";
-import type { PeerClient } from "../../peer/client.ts";
 import type { RevisionHash } from "../../peer/pages.ts";
-import type { Clock, Timer } from "../../platform/clock.ts";
-import type { Logger } from "../../platform/logger.ts";
+import type { Timer } from "../../platform/clock.ts";
 import { AlarmRequest, AlarmRequest_AlarmAction as AlarmAction } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { DifferentDataError } from "../contract/start-error.ts";
+import {
+  compareHashes,
+  type HashComparison,
+  hashKv,
+  isDeclined,
+  type LocalHash,
+  type PeerHash,
+  type PeerHashesParts,
+  PRESENT,
+  requestCounterpart,
+  requestHash,
+} from "./peer-hashes.ts";
 
-/**
- * Asks for the newest revision without naming it: then the hash is computed. Asked for a revision at which it was compacted,
- * a member answers with the hash that the compaction remembers, and that is behind the compaction before.
- */
-const PRESENT = 0;
-/** Rows hashed in one turn of the loop; a few milliseconds. */
-const ROWS_PER_TURN = 5_000;
-
-export interface CorruptionCheckParts {
-  readonly memberId: bigint;
-  readonly clusterId: bigint;
+export interface CorruptionCheckParts extends PeerHashesParts {
   readonly membership: Pick<Membership, "members">;
   readonly store: Store;
-  readonly client: Pick<PeerClient, "hashKv">;
-  readonly clock: Clock;
-  readonly log: Logger;
-  readonly requestTimeoutMs: number;
+  /** False while the database is an unverified copy, which does not count toward a majority. */
+  readonly isVerified: () => boolean;
 }
 
 /** What the checks of a leader need besides. */
@@ -46,15 +45,6 @@ export interface LeaderChecks {
   readonly isLeader: () => boolean;
   readonly readIndex: () => Promise<void>;
   readonly proposeAlarm: (request: Uint8Array) => void;
-}
-
-interface PeerHash {
-  readonly id: bigint;
-  readonly urls: readonly string[];
-  /** Undefined when the peer could not be asked, or does not have the revision (any more). */
-  readonly hash: RevisionHash | undefined;
-  /** Why there is no hash. */
-  readonly error?: unknown;
 }
 
 /** A member with other data, and the lines that say so. */
@@ -80,15 +70,14 @@ export class CorruptionCheck {
     this.#parts = parts;
   }
 
-  /** @throws {DifferentDataError} by rejection. Who cannot be asked is not compared. */
+  /** @throws {DifferentDataError} by rejection, when a peer differs and no majority confirms this member. */
   async beforeStart(): Promise<void> {
-    const { log, memberId, store, requestTimeoutMs } = this.#parts;
+    const { log, memberId, requestTimeoutMs } = this.#parts;
     const local = { "local-member-id": formatId(memberId) };
     log.info("starting initial corruption check", { ...local, timeout: formatDuration(requestTimeoutMs) });
     const own = await hashKv(this.#parts, PRESENT);
-    /** How many have each of the hashes that are not ours. */
-    const others = new Map<number, number>();
-    for (const { id, urls, hash, error } of await this.#peerHashes(own.hashRevision)) {
+    const peers = await this.#counterparts(own);
+    for (const { id, urls, hash, error } of peers) {
       const fields = {
         ...local,
         "local-member-revision": own.hashRevision,
@@ -114,15 +103,18 @@ export class CorruptionCheck {
         "remote-peer-compact-revision": hash.compactRevision,
         "remote-peer-hash": hash.hash,
       });
-      // Where the last key was deleted, the hash that a compaction remembers leaves out rows that a computed one has.
-      if (isComparable && store.keyCount > 0) others.set(hash.hash, (others.get(hash.hash) ?? 0) + 1);
     }
-    if (others.size > 0) {
-      const quorum = Math.floor(this.#parts.membership.members().length / 2) + 1;
-      const isOutvoted = Math.max(...others.values()) >= quorum;
-      throw new DifferentDataError(`${formatId(memberId)} found data inconsistency with peers`, isOutvoted);
+    const comparison = compareHashes(own, peers);
+    if (comparison.differing.length === 0) return log.info("initial corruption checking passed; no corruption", local);
+    const majority = majorityOf(this.#parts, comparison);
+    if (majority !== "local") {
+      throw new DifferentDataError(`${formatId(memberId)} found data inconsistency with peers`, majority === "peers");
     }
-    log.info("initial corruption checking passed; no corruption", local);
+    const ids = comparison.differing.flat().map(formatId);
+    log.error("a majority confirms the data of this member; other members are corrupt", {
+      ...local,
+      "corrupt-member-ids": ids,
+    });
   }
 
   /** Checks again and again while this member leads. */
@@ -141,16 +133,17 @@ export class CorruptionCheck {
   }
 
   /** One that takes longer than its interval is not started again meanwhile; the two kinds do not wait for each other. */
-  #every(ms: number, { isLeader }: LeaderChecks, check: () => Promise<void>): void {
+  #every(ms: number, checks: LeaderChecks, check: () => Promise<void>): void {
     if (ms <= 0) return;
     let isRunning = false;
     const run = async (): Promise<void> => {
-      if (!isLeader() || isRunning) return;
+      if (!checks.isLeader() || isRunning) return;
       isRunning = true;
       try {
         await check();
       } catch (error) {
         this.#parts.log.warn("failed to check hash KV", { error });
+        if (error instanceof CorruptionError) raiseAlarm(checks, this.#parts.memberId);
       } finally {
         isRunning = false;
       }
@@ -176,12 +169,27 @@ export class CorruptionCheck {
   /** A follower is never ahead of what the leader has after a linearizable read. */
   async #compareAll(checks: LeaderChecks): Promise<{ mismatches: Mismatch[]; peersChecked: number }> {
     const before = await hashKv(this.#parts, PRESENT);
-    const peers = await this.#peerHashes(before.hashRevision);
+    const peers = await this.#counterparts(before);
     await checks.readIndex();
     const after = await hashKv(this.#parts, PRESENT);
     const mismatches = [...this.#mismatchOfLeader(before, after)];
+    if (majorityOf(this.#parts, compareHashes(before, peers)) === "peers") {
+      const fields = { "leader-revision": before.revision, "leader-hash": before.hash };
+      mismatches.push({
+        id: this.#parts.memberId,
+        message: "the leader's hash differs from that of a majority",
+        fields,
+      });
+    }
     let peersChecked = 0;
-    for (const { id, hash } of peers) {
+    for (const { id, hash, error } of peers) {
+      if (isDeclined(error, "corrupt")) {
+        mismatches.push({
+          id,
+          message: "a follower cannot read its database file",
+          fields: { "follower-peer-id": formatId(id), error },
+        });
+      }
       if (hash === undefined) continue;
       peersChecked++;
       mismatches.push(...mismatchesOfFollower(id, hash, before, after));
@@ -291,7 +299,8 @@ export class CorruptionCheck {
     count: number,
   ): void {
     const quorum = Math.floor(count / 2) + 1;
-    const right = [...members.values()].find((ids) => ids.length >= quorum);
+    const counts = (id: bigint): boolean => id !== this.#parts.memberId || this.#parts.isVerified();
+    const right = [...members.values()].find((ids) => ids.filter(counts).length >= quorum);
     const leader = {
       "leader-id": formatId(this.#parts.memberId),
       "leader-revision": own.revision,
@@ -316,29 +325,26 @@ export class CorruptionCheck {
   }
 
   #peerHashes(revision: number): Promise<PeerHash[]> {
-    const { membership, memberId } = this.#parts;
-    const others = membership.members().filter(({ id }) => id !== memberId);
-    return Promise.all(others.map(({ id, peerUrls }) => this.#ask(id, peerUrls, revision)));
+    return Promise.all(peersOf(this.#parts).map((peer) => requestHash(this.#parts, peer, revision)));
   }
 
-  async #ask(id: bigint, urls: readonly string[], revision: number): Promise<PeerHash> {
-    const { client, clusterId, memberId, requestTimeoutMs, log } = this.#parts;
-    let lastError: unknown;
-    for (const url of urls) {
-      try {
-        return { id, urls, hash: await client.hashKv(url, clusterId, revision, requestTimeoutMs) };
-      } catch (error) {
-        lastError = error;
-        log.warn("failed hash kv request", {
-          "local-member-id": formatId(memberId),
-          "requested-revision": revision,
-          "remote-peer-endpoint": url,
-          error,
-        });
-      }
-    }
-    return { id, urls, hash: undefined, error: lastError };
+  #counterparts(own: LocalHash): Promise<PeerHash[]> {
+    return Promise.all(peersOf(this.#parts).map((peer) => requestCounterpart(this.#parts, peer, own)));
   }
+}
+
+export function peersOf({ membership, memberId }: CorruptionCheckParts): ClusterMember[] {
+  return membership.members().filter(({ id }) => id !== memberId);
+}
+
+/** Whose data a majority of all members has. */
+export function majorityOf(
+  { membership, isVerified }: CorruptionCheckParts,
+  { agreeing, differing }: HashComparison,
+): "local" | "peers" | "none" {
+  const quorum = Math.floor(membership.members().length / 2) + 1;
+  if (agreeing.length + Number(isVerified()) >= quorum) return "local";
+  return differing.some((ids) => ids.length >= quorum) ? "peers" : "none";
 }
 
 /** What is wrong with a follower's answer, which it gave between the leader's two hashes. */
@@ -366,19 +372,7 @@ function mismatchesOfFollower(id: bigint, hash: RevisionHash, before: RevisionHa
   return mismatches;
 }
 
-function raiseAlarm({ proposeAlarm }: LeaderChecks, id: bigint): void {
+export function raiseAlarm({ proposeAlarm }: Pick<LeaderChecks, "proposeAlarm">, id: bigint): void {
   const request = { action: AlarmAction.ACTIVATE, memberID: id, alarm: AlarmType.Corrupt };
   proposeAlarm(AlarmRequest.encode(request).finish());
-}
-
-/** Hashes this member's own data, in slices. @throws {EtcdError} `compacted`, `futureRevision`. */
-export async function hashKv(
-  { store, clock }: { readonly store: Store; readonly clock: Clock },
-  revision: number,
-): Promise<RevisionHash> {
-  const { currentRevision } = store;
-  const job = store.hashKv(revision);
-  while (!job.step(ROWS_PER_TURN)) await new Promise<void>((resolve) => clock.nextTurn(resolve));
-  const { hash, compactRevision, revision: hashRevision } = job.result;
-  return { currentRevision, hash, compactRevision, hashRevision };
 }

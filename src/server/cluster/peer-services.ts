@@ -1,18 +1,20 @@
 /** What this member answers when another one asks it, on the peer port. */
+import { CorruptionError } from "../../base/corruption.ts";
 import { promised } from "../../base/promised.ts";
 import { nobody } from "../../auth/caller.ts";
 import { bareToken } from "../../auth/tokens.ts";
 import { formatVersion } from "../../membership/version.ts";
-import type { PeerServices } from "../../peer/pages.ts";
+import type { PeerServices, RevisionHash } from "../../peer/pages.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { MemberState } from "../apply/state.ts";
 import type { Consensus } from "../consensus/consensus.ts";
+import type { DataIntegrity } from "../contract/member.ts";
 import type { LeaseLoop } from "../keeping/lease-loop.ts";
-import { hashKv } from "./corruption-check.ts";
 import type { LeaseRequests } from "./lease-requests.ts";
 import type { MemberChanges } from "./member-changes.ts";
 import type { OwnVersion } from "./own-version.ts";
+import { declined, hashKv } from "./peer-hashes.ts";
 import { storageVersion } from "./version-monitor.ts";
 
 export interface PeerServicesParts {
@@ -22,6 +24,7 @@ export interface PeerServicesParts {
   readonly state: MemberState;
   readonly ownVersion: OwnVersion;
   readonly consensus: Consensus;
+  readonly integrity: DataIntegrity;
   readonly changes: MemberChanges;
   readonly leaseRequests: LeaseRequests;
   readonly leases: LeaseLoop;
@@ -30,9 +33,8 @@ export interface PeerServicesParts {
 }
 
 export function peerServices(parts: PeerServicesParts): PeerServices {
-  const { clusterId, log, clock, state, ownVersion, consensus, changes, leaseRequests, leases, promotesOnRequest } =
-    parts;
-  const { membership, auth, backend, store } = state;
+  const { clusterId, log, state, ownVersion, consensus, changes, leaseRequests, leases, promotesOnRequest } = parts;
+  const { membership, auth, backend } = state;
   return {
     clusterId,
     log,
@@ -54,10 +56,22 @@ export function peerServices(parts: PeerServicesParts): PeerServices {
     },
     renewLease: (id) => promised<number>((done) => leases.renewForOther(id, done)),
     leaseTimeToLive: (id, withKeys) => leaseRequests.timeToLiveForOther(id, withKeys),
-    hashKv: (revision) => hashKv({ store, clock }, revision),
+    hashKv: (revision) => hashForPeer(parts, revision),
     downgradeEnabled: async () => {
       await consensus.confirmRead();
       return membership.downgrade.enabled;
     },
   };
+}
+
+async function hashForPeer(
+  { integrity, state: { store }, clock }: PeerServicesParts,
+  revision: number,
+): Promise<RevisionHash> {
+  if (!integrity.isVerified) throw new Error(declined.unverified);
+  try {
+    return await hashKv({ store, clock }, revision);
+  } catch (cause) {
+    throw cause instanceof CorruptionError ? new Error(`${declined.corrupt}: ${cause.message}`, { cause }) : cause;
+  }
 }

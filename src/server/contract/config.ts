@@ -137,6 +137,8 @@ export interface MemberConfig {
   readonly watchProgressNotifyIntervalMs: number;
   /** Feature gate `InitialCorruptCheck`: compare with the other members before serving. */
   readonly initialCorruptCheck: boolean;
+  /** Set by a repair: peers that it found corrupt. They are not consulted when a snapshot is verified. */
+  readonly corruptPeerIds?: readonly bigint[];
   /** `--corrupt-check-time`: how often the leader compares all data with the other members; 0 never. */
   readonly corruptCheckTimeMs: number;
   /** `--compact-hash-check-time` with feature gate `CompactHashCheck`: the same with hashes of compactions; 0 never. */

@@ -11,6 +11,7 @@ import type { Histogram } from "../../base/histogram.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import type { ClusterMember } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
+import type { KeyValueHash } from "../../mvcc/hash.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Filling } from "../../mvcc/usage/filling.ts";
 import type { Growth } from "../../mvcc/usage/growth.ts";
@@ -171,6 +172,7 @@ export interface Member {
   whenReady(): Promise<void>;
   /** Whether a majority of the cluster has equal data, and this member has other data. Who cannot be asked is not counted. */
   isOutvoted(): Promise<boolean>;
+  readonly integrity: DataIntegrity;
 
   /**
    * Puts one request into the log and answers when it is applied here.
@@ -262,4 +264,13 @@ export interface Member {
 
   /** Stops in etcd's order: refuse, finish what is in the log, sync, close files. Idempotent. */
   stop(): Promise<void>;
+}
+
+export interface DataIntegrity {
+  /** False while the database comes from a snapshot that no second member has confirmed. */
+  readonly isVerified: boolean;
+  /** Compares the hash of a copy of this member's data with the reachable peers. `outvoted`: a majority shares another hash. */
+  compare(hash: KeyValueHash): Promise<"undisputed" | "disputed" | "outvoted">;
+  /** Runs a corruption check now, and raises the CORRUPT alarm if it fails. */
+  check(): Promise<void>;
 }

@@ -3,6 +3,8 @@ import { AlarmType } from "../../alarm/alarm-store.ts";
 import { formatDuration } from "../../base/duration.ts";
 import { humanSize } from "../../base/human-size.ts";
 import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
+import type { Steps } from "../../base/steps.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import { hashIgnores } from "../../storage/backend/schema.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -28,9 +30,6 @@ import { downgrade } from "./downgrade.ts";
 import type { ServiceContext } from "./service-context.ts";
 import { sendSnapshot } from "./snapshot-stream.ts";
 import type { MethodRegistry } from "./token-gate.ts";
-
-/** Rows hashed in one turn of the loop; a few milliseconds. */
-const hashRowsPerTurn = 5000;
 
 const alarmNames: Readonly<Record<number, string>> = { 0: "NONE", 1: "NOSPACE", 2: "CORRUPT" };
 
@@ -157,27 +156,20 @@ export class MaintenanceService {
     };
   }
 
-  #hashKv(request: HashKVRequest, reply: (answer: HashKVResponse) => void, call: UnaryCall): void {
+  async #hashKv(request: HashKVRequest, reply: (answer: HashKVResponse) => void, call: UnaryCall): Promise<void> {
     const { member } = this.#context;
     const revision = Number(request.revision);
     const { clock } = member.platform;
     const startedMs = clock.monotonic();
     // The revision of the header is the one at which hashing began, whatever is written meanwhile.
     const header = this.#context.coldHeader();
-    const job = member.store.hashKv(revision);
-    const step = (): void => {
-      if (call.cancelled) return job.close();
-      if (!job.step(hashRowsPerTurn)) return clock.nextTurn(step);
-      this.#context.metrics.hashRevisionSeconds.observe((clock.monotonic() - startedMs) / 1000);
-      const { hash, compactRevision, revision: hashRevision } = job.result;
-      reply({
-        header,
-        hash,
-        compactRevision: BigInt(compactRevision),
-        hashRevision: BigInt(hashRevision),
-      });
-    };
-    step();
+    const slicer = slicerOf(clock);
+    const steps = whileWanted(member.store.hashKv(revision).run(slicer.meter), call);
+    const result = await slicer.run("hash", steps);
+    if (result === undefined) return;
+    this.#context.metrics.hashRevisionSeconds.observe((clock.monotonic() - startedMs) / 1000);
+    const { hash, compactRevision, revision: hashRevision } = result;
+    reply({ header, hash, compactRevision: BigInt(compactRevision), hashRevision: BigInt(hashRevision) });
   }
 
   /** The database file as it is now, then its SHA-256 as one more blob. Waits for the client after every chunk it does not take. */
@@ -223,4 +215,14 @@ export class MaintenanceService {
 function alarmText(memberId: bigint, alarm: number): string {
   const member = memberId === 0n ? "" : `memberID:${memberId} `;
   return `${member}${alarm === AlarmType.None ? "" : `alarm:${alarmNames[alarm] ?? alarm} `}`;
+}
+
+/** Ends `steps` early, with no result, when the client cancels the call. */
+function* whileWanted<T>(steps: Steps<T | undefined>, call: UnaryCall): Steps<T | undefined> {
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    yield;
+    if (call.cancelled) return steps.return(undefined).value;
+  }
 }

@@ -5,6 +5,7 @@
 import type { Caller } from "../../auth/caller.ts";
 import { type LeasedKeys, requireTxn } from "../../auth/request-permissions.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
+import { CorruptionError } from "../../base/corruption.ts";
 import { DiskError } from "../../platform/disk.ts";
 import { Code, EtcdError } from "../../wire/errors.ts";
 import type { ResponseHeader } from "../../wire/gen/etcdserverpb/rpc.ts";
@@ -173,6 +174,7 @@ export class ServiceContext {
     step().catch((error: unknown) => {
       if (error instanceof EtcdError) this.fail(call, error);
       else if (error instanceof DiskError) call.fail(Code.Unknown, error.message);
+      else if (error instanceof CorruptionError) call.fail(Code.DataLoss, error.message);
       else this.raise(error);
     });
   }

@@ -46,6 +46,8 @@ const growBytes = 16 << 20;
  * commit doubled the p99 of such a sync; 16 MiB were not to be seen.
  */
 const shortenBytesMax = 16 << 20;
+/** Page IDs handled in one step while the free list is built. */
+const pageIdsPerStep = 16_384;
 const restoreAdvice = "restore the file from a snapshot, or remove the member and add it again";
 
 /** The host, with what the database replaces. */
@@ -339,9 +341,14 @@ export class BoltDb {
       corrupt: (what, page) => this.#corrupt(what, page),
     });
     if (stored === undefined) {
-      for (let id = 2; id < highWater; id++) if (reachable[id] === 0) freelist.addFree(id);
+      for (let id = 2; id < highWater; id++) {
+        if (reachable[id] === 0) freelist.addFree(id);
+        if (id % pageIdsPerStep === 0) yield;
+      }
     } else {
+      let count = 0;
       for (const id of this.#readFreelist(stored)) {
+        if (++count % pageIdsPerStep === 0) yield;
         if (id < 2 || id >= highWater) this.#corrupt(`free page ${id} outside [2, ${highWater})`, stored);
         if (reachable[id] !== 0) this.#corrupt(`page ${id} is in use and in the free list`, stored);
         if (!freelist.addFree(id)) this.#corrupt(`page ${id} is twice in the free list`, stored);
@@ -364,13 +371,14 @@ export class BoltDb {
     return { run, count };
   }
 
-  #readFreelist(id: number): number[] {
+  *#readFreelist(id: number): Generator<number> {
     const { count } = this.#freelistHeader(id);
-    const start = pageHeaderSize + (count < 0xffff ? 0 : 8);
-    const bytes = new Uint8Array(count * 8);
-    this.#file.readSync(bytes, id * this.#host.meta.pageSize + start);
-    const words = new Uint32Array(bytes.buffer);
-    return Array.from({ length: count }, (_, index) => words[index * 2] + words[index * 2 + 1] * 0x1_0000_0000);
+    const start = id * this.#host.meta.pageSize + pageHeaderSize + (count < 0xffff ? 0 : 8);
+    for (let first = 0; first < count; first += pageIdsPerStep) {
+      const words = new Uint32Array(2 * Math.min(pageIdsPerStep, count - first));
+      this.#file.readSync(new Uint8Array(words.buffer), start + first * 8);
+      for (let at = 0; at < words.length; at += 2) yield words[at] + words[at + 1] * 0x1_0000_0000;
+    }
   }
 
   async #growFile(highWater: number): Promise<void> {

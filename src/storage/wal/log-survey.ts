@@ -102,6 +102,18 @@ export function readEntries(
   return [...entries.values()].sort((a, b) => a.index - b.index);
 }
 
+/** Every readable ConfChange entry, committed or not, in WAL order. Owned. */
+export function readConfChanges(disk: Disk, directory: string): Entry[] {
+  const entries: Entry[] = [];
+  const record = (reader: RecordReader): void => {
+    if (reader.record.type !== RecordType.Entry) return;
+    const entry = decodeEntry(reader.data);
+    if (entry.type === EntryType.ConfChange) entries.push({ ...entry, data: copyBytes(entry.data) });
+  };
+  readRecords(disk, directory, { record, gap: () => undefined });
+  return entries;
+}
+
 /** Undefined when the log was not written over, or not all of it is there. */
 function tryScattered(disk: Disk, directory: string, index: number): ScatteredLog | undefined {
   return overwrittenSegments(disk, directory).length === 0 ? undefined : readScatteredLog(disk, directory, index);

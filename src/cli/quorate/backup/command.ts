@@ -65,6 +65,7 @@ async function save(invocation: Invocation): Promise<void> {
   const { name, facts, removed } = await request(
     saveBackup(host, {
       client: await connect(),
+      connect,
       endpoint: endpoints[0],
       directory: flags.text("dir"),
       recipients,

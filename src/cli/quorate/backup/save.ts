@@ -7,8 +7,9 @@
  */
 import { join } from "node:path";
 import type { Client } from "../../../client/client.ts";
+import { hashAtRevision } from "../../../client/hash-kv.ts";
 import { methods } from "../../../client/methods.ts";
-import type { HashKVResponse } from "../../../wire/gen/etcdserverpb/rpc.ts";
+import type { Member } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { formatTimestamp } from "../../../platform/node/stderr-logger.ts";
 import { tryRemove } from "../../../platform/try-remove.ts";
 import type { RestoreHost } from "../../etcdutl/restore/restore.ts";
@@ -23,6 +24,8 @@ import { createEncrypter, digestFile, encryptFile } from "../../../backup/encryp
 export interface SaveOptions {
   readonly client: Client;
   readonly endpoint: string;
+  /** Connects to another member of the cluster. */
+  readonly connect: (endpoints: readonly string[]) => Promise<Client>;
   readonly directory: string;
   /** Of age; none = not encrypted. */
   readonly recipients: readonly string[];
@@ -37,9 +40,6 @@ export interface Saved {
   readonly facts: BackupFacts;
   readonly removed: readonly string[];
 }
-
-/** To hash all keys of a large database. */
-const hashMsMax = 600_000;
 
 /** A compaction between download and comparison makes the hashes incomparable: then all is done again. */
 const attemptsMax = 3;
@@ -58,6 +58,7 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
   const cleanUp = (): void => remains.forEach((path) => void tryRemove(disk, path, host.log, { recursive: true }));
   return cleaningUp(cleanUp, async () => {
     const hash = await downloadVerified(host, options, part);
+    await compareWithPeers(host, options, hash);
     const { header } = await options.client.call(methods.status, {}, { timeoutMs: options.timeoutMs });
     const clusterId = hex(header?.clusterId ?? 0n);
     const verifiedAt = formatTimestamp();
@@ -95,7 +96,7 @@ async function downloadVerified(host: RestoreHost, options: SaveOptions, part: s
   for (let attempt = 1; ; attempt++) {
     await download(host, options, part);
     const copy = await drill(host, part, scratchOf(part));
-    const member = await hashOfMember(options, copy.hashRevision);
+    const member = await hashAtRevision(options.client, copy.hashRevision);
     const isComparable = Number(member.compactRevision) === copy.compactRevision;
     if (isComparable && member.hash === copy.hash) return copy;
     if (isComparable) {
@@ -111,17 +112,47 @@ async function downloadVerified(host: RestoreHost, options: SaveOptions, part: s
   }
 }
 
-/**
- * Asked for a revision at which it was compacted, a member answers with the hash of before; asked for the present one
- * without naming it, it computes. So that is tried first.
- */
-async function hashOfMember({ client }: SaveOptions, revision: number): Promise<HashKVResponse> {
-  const limit = { timeoutMs: hashMsMax };
-  const present = await client.call(methods.hashKv, {}, limit);
-  // Members before 3.6 do not say which revision they hashed; it is the one of the header.
-  const hashed = present.hashRevision === 0n ? present.header?.revision : present.hashRevision;
-  if (Number(hashed) === revision) return present;
-  return client.call(methods.hashKv, { revision: BigInt(revision) }, limit);
+/** The member hashes the file that it sent, so only its peers can reveal corruption on its disk. Unreachable peers are skipped. */
+async function compareWithPeers({ log }: RestoreHost, options: SaveOptions, copy: FileHash): Promise<void> {
+  const { client, endpoint, timeoutMs } = options;
+  const { header, members } = await client.call(methods.memberList, {}, { timeoutMs });
+  const peers = members.filter(
+    ({ ID, isLearner, clientURLs }) => ID !== header?.memberId && !isLearner && clientURLs.length > 0,
+  );
+  const responses = await Promise.all(
+    peers.map((peer) =>
+      hashOfPeer(options, peer, copy).catch((error: unknown) => {
+        log.warn("cannot compare the backup with a peer", { peer: peer.name, error });
+        return undefined;
+      }),
+    ),
+  );
+  const differing = responses.filter((hash) => hash !== undefined && hash !== copy.hash);
+  if (differing.length === 0) return;
+  const advice = "compare `etcdctl endpoint hashkv --cluster`";
+  if (differing.some((hash) => 2 * differing.filter((other) => other === hash).length > peers.length + 1)) {
+    throw new Error(
+      `${endpoint} is corrupt: its HashKV at revision ${copy.hashRevision} differs from that of a majority; back up another member, and ${advice}`,
+    );
+  }
+  log.warn("the members' data differs", { revision: copy.hashRevision, advice });
+}
+
+async function hashOfPeer(
+  { connect, timeoutMs }: SaveOptions,
+  { ID, clientURLs }: Member,
+  copy: FileHash,
+): Promise<number> {
+  const client = await connect(clientURLs);
+  try {
+    const { header } = await client.call(methods.status, {}, { timeoutMs });
+    if (header?.memberId !== ID) throw new Error("its client URL leads to another member");
+    const { hash, compactRevision } = await hashAtRevision(client, copy.hashRevision);
+    if (Number(compactRevision) !== copy.compactRevision) throw new Error("its compact revision differs");
+    return hash;
+  } finally {
+    client.close();
+  }
 }
 
 async function download({ disk, log }: RestoreHost, { client, endpoint }: SaveOptions, part: string): Promise<void> {

@@ -1,0 +1,72 @@
+/** Decides between copies of a database that differ. A copy is confirmed if it has the majority on every disputed row. */
+import { buckets } from "../storage/backend/bucket.ts";
+import { decodeRowKey } from "../storage/backend/row-key.ts";
+import { type DatabaseCopy, diffDatabases, isSameValue, type RowAddress } from "./database-diff.ts";
+
+/** Bounds memory. Copies that differ in more rows are judged by the first ones. */
+const disputedRowsMax = 256;
+
+export interface StoredRow extends RowAddress {
+  readonly value: Uint8Array | undefined;
+}
+
+/** A source that is not a whole database. @returns the rows that it holds with exactly this value. */
+export type RowWitness = (rows: readonly StoredRow[]) => ReadonlySet<StoredRow>;
+
+export class CopyVote {
+  /** For each copy, the copies that it differs from, and in which rows. */
+  readonly #disputes = new Map<DatabaseCopy, Map<DatabaseCopy, readonly RowAddress[]>>();
+
+  /** Compares `copy` with all earlier ones, of which it must be independent. */
+  add(copy: DatabaseCopy): void {
+    const own = new Map<DatabaseCopy, readonly RowAddress[]>();
+    for (const [other, theirs] of this.#disputes) {
+      const rows: RowAddress[] = [];
+      for (const row of diffDatabases(copy, other)) if (rows.push(row) === disputedRowsMax) break;
+      if (rows.length === 0) continue;
+      own.set(other, rows);
+      theirs.set(copy, rows);
+    }
+    this.#disputes.set(copy, own);
+  }
+
+  /** True also for an undisputed copy. @param witness - has one more vote. */
+  isConfirmed(copy: DatabaseCopy, witness?: RowWitness): boolean {
+    const opposition = new Map<string, { readonly row: StoredRow; readonly against: number }>();
+    for (const { bucket, key } of [...(this.#disputes.get(copy)?.values() ?? [])].flat()) {
+      const id = `${bucket.name}/${Buffer.from(key).toString("hex")}`;
+      opposition.set(id, {
+        row: { bucket, key, value: copy.get(bucket, key) },
+        against: (opposition.get(id)?.against ?? 0) + 1,
+      });
+    }
+    const margins = [...opposition.values()].map(({ row, against }) => ({
+      row,
+      margin: this.#support(copy, row) - against,
+    }));
+    if (margins.some(({ margin }) => margin < 0)) return false;
+    const tied = margins.filter(({ margin }) => margin === 0).map(({ row }) => row);
+    return tied.length === 0 || witness?.(tied).size === tied.length;
+  }
+
+  differ(a: DatabaseCopy, b: DatabaseCopy): boolean {
+    return this.#disputes.get(a)?.has(b) === true;
+  }
+
+  /** For example "m1 differs from m2 at revision 7". Undefined for an undisputed copy. */
+  describe(copy: DatabaseCopy): string | undefined {
+    const parts = [...(this.#disputes.get(copy) ?? [])].map(([{ name }, [{ bucket, key }]]) =>
+      bucket === buckets.key ? `${name} at revision ${decodeRowKey(key).main}` : `${name} in bucket ${bucket.name}`,
+    );
+    return parts.length === 0 ? undefined : `${copy.name} differs from ${parts.join(" and from ")}`;
+  }
+
+  /** Counts the copies that agree with `copy`, itself included. A copy that is too old to hold a row does not confirm its absence. */
+  #support(copy: DatabaseCopy, { bucket, key, value }: StoredRow): number {
+    const isRecent = (other: DatabaseCopy): boolean =>
+      other.index >= copy.index || (bucket === buckets.key && other.revision >= decodeRowKey(key).main);
+    const agrees = (other: DatabaseCopy): boolean =>
+      isSameValue(other.get(bucket, key), value) && (value !== undefined || isRecent(other));
+    return [...this.#disputes.keys()].filter(agrees).length;
+  }
+}

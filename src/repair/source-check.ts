@@ -1,0 +1,68 @@
+/** Compares the data of the voters over their client ports, before a new member copies the leader's. */
+import { messageOf } from "../base/errors.ts";
+import { ClientError } from "../client/client-error.ts";
+import { hashAtRevision } from "../client/hash-kv.ts";
+import { Code } from "../wire/errors.ts";
+import { type ClusterAccess, lookAtCluster, type MemberReport, pause, withMembers } from "./cluster-health.ts";
+
+/** A concurrent compaction makes hashes incomparable. */
+const attemptsMax = 5;
+const retryMs = 500;
+
+/** The sources of a repair differ, and none has a majority. */
+export class DisagreementError extends Error {
+  override readonly name = "DisagreementError";
+
+  constructor(difference: string) {
+    super(
+      `the members' data differs and no version has a majority (${difference}). Nothing was changed. Find the corrupt member, ` +
+        "for example by comparing `etcdctl get --consistency=s` on each, and remove it, or run `quorate recover` with all disks and a backup",
+    );
+  }
+}
+
+/**
+ * @returns the IDs of the reachable voters that differ from the majority of the reachable voters.
+ * @throws {DisagreementError} by rejection. @throws {Error} when the hashes cannot be obtained.
+ */
+export async function findCorruptVoters(access: ClusterAccess): Promise<readonly bigint[]> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await compareVoters(access);
+    } catch (cause) {
+      // A mismatch is retried too: without live keys, a hash depends on the progress of a compaction.
+      if (attempt >= (cause instanceof DisagreementError ? 2 : attemptsMax)) {
+        throw cause instanceof DisagreementError
+          ? cause
+          : new Error(`cannot compare the members' data: ${messageOf(cause)}`, { cause });
+      }
+    }
+    await pause(access.clock, retryMs);
+  }
+}
+
+async function compareVoters(access: ClusterAccess): Promise<readonly bigint[]> {
+  const voters = (await lookAtCluster(access)).members.filter(({ isUp, isLearner }) => isUp && !isLearner);
+  if (voters.length < 2) return [];
+  const revision = Math.min(...voters.map(({ status }) => Number(status?.header?.revision)));
+  const hashes = await Promise.all(voters.map((voter) => hashOf(access, voter, revision)));
+  const readable = hashes.filter((response) => response !== undefined);
+  if (new Set(readable.map(({ compactRevision }) => compactRevision)).size > 1)
+    throw new Error("their compact revisions differ");
+  const majority = readable.find(
+    ({ hash }) => 2 * readable.filter((other) => other.hash === hash).length > readable.length,
+  );
+  if (majority !== undefined) return voters.filter((_, at) => hashes[at]?.hash !== majority.hash).map(({ id }) => id);
+  const list = voters.map(({ name }, at) => `${name} ${hashes[at]?.hash ?? "unreadable"}`).join(", ");
+  throw new DisagreementError(`HashKV at revision ${revision}: ${list}`);
+}
+
+/** Undefined when the member reports that its file is corrupt. */
+async function hashOf(access: ClusterAccess, { clientUrls }: MemberReport, revision: number) {
+  try {
+    return await withMembers(access, clientUrls, (client) => hashAtRevision(client, revision));
+  } catch (error) {
+    if (error instanceof ClientError && error.code === Code.DataLoss) return undefined;
+    throw error;
+  }
+}

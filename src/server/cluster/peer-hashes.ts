@@ -1,0 +1,142 @@
+/** Requests HashKV from peers, over the endpoint that upstream etcd also serves, and compares it with a local hash. */
+import { messageOf } from "../../base/errors.ts";
+import { type ClusterMember, formatId } from "../../membership/member.ts";
+import type { HashSource, KeyValueHash } from "../../mvcc/hash.ts";
+import type { Store } from "../../mvcc/store.ts";
+import type { PeerClient } from "../../peer/client.ts";
+import type { RevisionHash } from "../../peer/pages.ts";
+import type { Clock } from "../../platform/clock.ts";
+import type { Logger } from "../../platform/logger.ts";
+import { slicerOf } from "../../platform/slicer.ts";
+import { EtcdError } from "../../wire/errors.ts";
+
+/**
+ * Requests the current revision without naming it, which forces a scan. For a named revision at which it was compacted, a
+ * member returns the hash recorded by that compaction, which refers to the previous compact revision.
+ */
+export const PRESENT = 0;
+
+/** Error texts with which a member declines to provide a hash. Upstream etcd skips such a member. */
+export const declined = {
+  unverified: "the database is an unverified copy",
+  corrupt: "the database file is corrupt",
+} as const;
+
+/** Time for a follower to apply a revision that it reported as a future one. */
+const LAG_RETRY_MS = 200;
+/** A slow disk: 20 MB/s. */
+const HASHED_BYTES_PER_MS = 20_000;
+/** Well below the time that the sender of a snapshot waits for its response. */
+const HASH_MS_MAX = 120_000;
+
+export interface PeerHashesParts {
+  readonly memberId: bigint;
+  readonly clusterId: bigint;
+  readonly client: Pick<PeerClient, "hashKv">;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly requestTimeoutMs: number;
+}
+
+export interface LocalHash extends KeyValueHash {
+  readonly keyCount: number;
+}
+
+export interface PeerHash {
+  readonly id: bigint;
+  readonly urls: readonly string[];
+  /** Undefined when the peer is unreachable, declines, or does not have the revision. */
+  readonly hash: RevisionHash | undefined;
+  readonly error?: unknown;
+}
+
+/** Peers without a comparable hash appear in none of the lists. */
+export interface HashComparison {
+  readonly agreeing: readonly bigint[];
+  /** Grouped by hash. */
+  readonly differing: readonly (readonly bigint[])[];
+  readonly declining: readonly bigint[];
+}
+
+export function isDeclined(error: unknown, reason: keyof typeof declined): boolean {
+  return error !== undefined && messageOf(error).includes(declined[reason]);
+}
+
+/** Hashes this member's store, in slices. @throws {EtcdError} `compacted`, `futureRevision`. @throws {CorruptionError} */
+export async function hashKv(
+  { store, clock }: { readonly store: Store; readonly clock: Clock },
+  revision: number,
+  source?: HashSource,
+): Promise<RevisionHash & LocalHash> {
+  const { currentRevision, keyCount } = store;
+  const slicer = slicerOf(clock);
+  const hash = await slicer.run("hash", store.hashKv(revision, source).run(slicer.meter));
+  return { ...hash, hashRevision: hash.revision, currentRevision, keyCount };
+}
+
+/** Tries each URL of the peer. Never rejects. */
+export async function requestHash(parts: PeerHashesParts, peer: ClusterMember, revision: number): Promise<PeerHash> {
+  const { client, clusterId, memberId, requestTimeoutMs, log } = parts;
+  const { id, peerUrls: urls } = peer;
+  let lastError: unknown;
+  for (const url of urls) {
+    try {
+      return { id, urls, hash: await client.hashKv(url, clusterId, revision, requestTimeoutMs) };
+    } catch (error) {
+      lastError = error;
+      log.warn("failed hash kv request", {
+        "local-member-id": formatId(memberId),
+        "requested-revision": revision,
+        "remote-peer-endpoint": url,
+        error,
+      });
+    }
+  }
+  return { id, urls, hash: undefined, error: lastError };
+}
+
+/** Requests the hash at the revision of `local`. On an idle cluster compacted at that revision, only {@link PRESENT} is comparable. */
+export async function requestCounterpart(
+  parts: PeerHashesParts,
+  peer: ClusterMember,
+  local: LocalHash,
+): Promise<PeerHash> {
+  if (local.compactRevision === local.revision && local.keyCount > 0) {
+    const present = await requestHash(parts, peer, PRESENT);
+    if (present.hash === undefined || present.hash.currentRevision === local.revision) return present;
+  }
+  return requestHash(parts, peer, local.revision);
+}
+
+/** @param databaseBytes - extends the timeout. */
+export async function compareWithPeers(
+  parts: PeerHashesParts,
+  peers: readonly ClusterMember[],
+  local: LocalHash,
+  databaseBytes: number,
+): Promise<HashComparison> {
+  const requestTimeoutMs =
+    parts.requestTimeoutMs + Math.min(Math.ceil(databaseBytes / HASHED_BYTES_PER_MS), HASH_MS_MAX);
+  const request = (peer: ClusterMember): Promise<PeerHash> =>
+    requestCounterpart({ ...parts, requestTimeoutMs }, peer, local);
+  const requestWithRetry = async (peer: ClusterMember): Promise<PeerHash> => {
+    const response = await request(peer);
+    if (!(response.error instanceof EtcdError && response.error.reason === "futureRevision")) return response;
+    await new Promise<void>((resolve) => void parts.clock.setTimer(resolve, LAG_RETRY_MS));
+    return request(peer);
+  };
+  return compareHashes(local, await Promise.all(peers.map(requestWithRetry)));
+}
+
+export function compareHashes(local: LocalHash, peers: readonly PeerHash[]): HashComparison {
+  const groups = new Map<number, bigint[]>();
+  for (const { id, hash } of peers) {
+    if (hash?.compactRevision !== local.compactRevision) continue;
+    // Without live keys the hash depends on the progress of a compaction, so a mismatch proves nothing.
+    if (hash.hash === local.hash || local.keyCount > 0) groups.set(hash.hash, [...(groups.get(hash.hash) ?? []), id]);
+  }
+  const agreeing = groups.get(local.hash) ?? [];
+  groups.delete(local.hash);
+  const declining = peers.filter(({ error }) => isDeclined(error, "unverified") || isDeclined(error, "corrupt"));
+  return { agreeing, differing: [...groups.values()], declining: declining.map(({ id }) => id) };
+}

@@ -1,0 +1,236 @@
+/**
+ * Verifies the database of a received snapshot before Raft sees it. bbolt pages have no checksums, so the sender cannot know
+ * that its file is intact. The copy's HashKV is compared with that of the witnesses: the members other than sender and receiver.
+ *
+ *     most members agree with the copy    install it
+ *     they do not                         reject it; the local database is unchanged
+ *     no witness is available             install it, because quorum may depend on this member, and mark it unverified
+ *
+ * An unverified member declines hash requests until a witness confirms it, so a copy never counts as a second vote for its source.
+ */
+import { CorruptionError } from "../../base/corruption.ts";
+import { type ClusterMember, formatId } from "../../membership/member.ts";
+import { Membership } from "../../membership/membership.ts";
+import { hashBackend } from "../../mvcc/hash-backend.ts";
+import type { PeerClient } from "../../peer/client.ts";
+import { slicerOf } from "../../platform/slicer.ts";
+import { tryRemoveAsync } from "../../platform/try-remove.ts";
+import { Backend } from "../../storage/backend/backend.ts";
+import { readConsistentIndex } from "../../storage/backend/schema.ts";
+import { EtcdError } from "../../wire/errors.ts";
+import type { MemberState } from "../apply/state.ts";
+import type { Foundation } from "../consensus/foundation.ts";
+import { requestTimeoutMs } from "../contract/config.ts";
+import { compareWithPeers, type HashComparison, hashKv, type LocalHash, PRESENT } from "./peer-hashes.ts";
+import { markerPath, readMarkers, type UnverifiedMarker, writeMarker } from "./unverified-marker.ts";
+
+/** The leader resends a rejected snapshot immediately; delaying the response limits that traffic. */
+const REJECTION_DELAY_MS = 5_000;
+const RETRY_MS_MIN = 1_000;
+const RETRY_MS_MAX = 300_000;
+const PAGE_CACHE_BYTES = 1 << 20;
+const advice = "compare `etcdctl endpoint hashkv --cluster`, then remove or repair the member whose data is wrong";
+
+export interface SnapshotVerifierParts {
+  readonly base: Foundation;
+  readonly state: MemberState;
+  readonly client: PeerClient;
+}
+
+type Verdict = "confirmed" | "disputed" | "unknown";
+
+export class SnapshotVerifier {
+  readonly #parts: SnapshotVerifierParts;
+  #markers: readonly UnverifiedMarker[];
+  #retryMs = RETRY_MS_MIN;
+
+  constructor(parts: SnapshotVerifierParts) {
+    this.#parts = parts;
+    this.#markers = readMarkers(parts.base.platform.disk, parts.base.bootstrapped.dirs.memberDir);
+  }
+
+  get isVerified(): boolean {
+    return this.#markers.length === 0;
+  }
+
+  /** Resumes the verification of a snapshot that was installed before the restart. */
+  start(): void {
+    if (!this.isVerified) this.#scheduleRetry(RETRY_MS_MIN);
+  }
+
+  /** @throws {Error} by rejection, when the database at `path` must not be installed. */
+  async verifyReceived(path: string, index: number, senderId: bigint): Promise<void> {
+    const {
+      platform: { disk, clock },
+      log,
+      life,
+    } = this.#parts.base;
+    const copy = await Backend.open(disk, clock, log, path, { readOnly: true, pageCacheBytes: PAGE_CACHE_BYTES });
+    let verdict: Verdict;
+    try {
+      const held = readConsistentIndex(copy);
+      if (held < index)
+        throw new CorruptionError({ path }, `holds index ${held}, and the snapshot that came with it ${index}`);
+      verdict = await this.#judgeCopy(copy, senderId);
+    } finally {
+      await copy.close();
+    }
+    if (life.isStopping) throw new EtcdError("stopped");
+    if (verdict === "unknown") await this.#mark({ index, senderId });
+    if (verdict !== "disputed") return;
+    await new Promise<void>((resolve) => void clock.setTimer(resolve, REJECTION_DELAY_MS));
+    throw new Error(`the data of ${formatId(senderId)} differs from that of its peers; ${advice}`);
+  }
+
+  async #judgeCopy(copy: Backend, senderId: bigint): Promise<Verdict> {
+    const {
+      platform: { clock, random },
+      log,
+    } = this.#parts.base;
+    const members = Membership.open(copy, Infinity).members();
+    const witnesses = this.#witnesses(members, senderId);
+    if (witnesses.length === 0) return "confirmed";
+    const reachable = await this.#reachable(witnesses);
+    if (reachable.length === 0) return "unknown";
+    const slicer = slicerOf(clock);
+    const hash = await slicer.run(
+      "snapshot verification",
+      hashBackend(copy, slicer.meter, { low: random.uint32(), high: random.uint32() }),
+    );
+    const comparison = await this.#compare(reachable, hash, copy.size);
+    const differing = comparison.differing.flat();
+    const verdict = verdictOf(comparison, witnesses.length);
+    if (differing.length === 0) return verdict;
+    const fields = { ...mismatchFields(senderId, hash, comparison), advice };
+    if (verdict === "confirmed" || (await this.#sidesWithSender(members, senderId, differing))) {
+      log.error("accepted a snapshot that differs from the data of a minority", fields);
+      return "confirmed";
+    }
+    log.error("rejected a snapshot that differs from the data of other members", fields);
+    return verdict;
+  }
+
+  /** The local database breaks a tie if, at its older revision, it matches the sender and not the one dissenting witness. */
+  async #sidesWithSender(
+    members: readonly ClusterMember[],
+    senderId: bigint,
+    differing: readonly bigint[],
+  ): Promise<boolean> {
+    if (!this.isVerified || differing.length > 1) return false;
+    const parties = members.filter(({ id }) => id === senderId || differing.includes(id));
+    const comparison = await this.#compare(parties, await this.#localHash(), this.#parts.state.backend.size);
+    return comparison.agreeing.includes(senderId) && comparison.differing.length > 0;
+  }
+
+  async #mark(marker: UnverifiedMarker): Promise<void> {
+    const { platform, bootstrapped, log } = this.#parts.base;
+    await writeMarker(platform.disk, bootstrapped.dirs.memberDir, marker);
+    log.warn("no second member can confirm the snapshot; excluded from corruption checks until one does", {
+      "snapshot-index": marker.index,
+      "remote-snapshot-sender-id": formatId(marker.senderId),
+    });
+    if (this.isVerified) this.#scheduleRetry(RETRY_MS_MIN);
+    this.#retryMs = RETRY_MS_MIN;
+    this.#markers = [...this.#markers, marker];
+  }
+
+  #scheduleRetry(delayMs: number): void {
+    this.#parts.base.life.after(delayMs, () => void this.#retry());
+  }
+
+  async #retry(): Promise<void> {
+    const { platform, bootstrapped, log, life } = this.#parts.base;
+    const markers = this.#markers;
+    const verdict = await this.#judgeInstalled(markers[markers.length - 1]).catch((error: unknown) => {
+      log.warn("failed to verify the installed snapshot", { error });
+    });
+    if (life.isStopping) return;
+    if (verdict !== "confirmed" || markers !== this.#markers) return this.#scheduleRetry(this.#retryMs);
+    this.#markers = [];
+    log.info("verified the installed snapshot");
+    // A marker that survives a crash only causes another verification.
+    const paths = new Set(markers.map((marker) => markerPath(bootstrapped.dirs.memberDir, marker)));
+    for (const path of paths) await tryRemoveAsync(platform.disk, path, log);
+  }
+
+  async #judgeInstalled({ index, senderId }: UnverifiedMarker): Promise<Verdict> {
+    const {
+      base: { applied, log, life },
+      state,
+    } = this.#parts;
+    if (applied.index < index) return "unknown";
+    const witnesses = this.#witnesses(state.membership.members(), senderId);
+    if (witnesses.length === 0) return "confirmed";
+    const reachable = await this.#reachable(witnesses);
+    if (reachable.length === 0 || life.isStopping) return "unknown";
+    // Probes are cheap; only hashing backs off.
+    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX);
+    const hash = await this.#localHash();
+    const comparison = await this.#compare(reachable, hash, state.backend.size);
+    if (comparison.differing.length > 0) {
+      log.error("the installed snapshot differs from the data of other members", {
+        ...mismatchFields(senderId, hash, comparison),
+        advice,
+      });
+    }
+    return verdictOf(comparison, witnesses.length);
+  }
+
+  /** A member without a name has never started, and has no data. */
+  #witnesses(members: readonly ClusterMember[], senderId: bigint): ClusterMember[] {
+    const { bootstrapped, config } = this.#parts.base;
+    const excluded = [bootstrapped.memberId, senderId, ...(config.corruptPeerIds ?? [])];
+    return members.filter(({ id, name }) => name !== "" && !excluded.includes(id));
+  }
+
+  /** Keeps a dead witness from delaying the snapshot by the long timeout of a hash request. */
+  async #reachable(members: readonly ClusterMember[]): Promise<ClusterMember[]> {
+    const { client, base } = this.#parts;
+    const probe = async (member: ClusterMember, url: string): Promise<ClusterMember[]> => {
+      await client.versions(url, base.config.electionTimeoutMs);
+      return [{ ...member, peerUrls: [url] }];
+    };
+    const probes = members.map((member) =>
+      Promise.any(member.peerUrls.map((url) => probe(member, url))).catch(() => []),
+    );
+    return (await Promise.all(probes)).flat();
+  }
+
+  #localHash(): Promise<LocalHash> {
+    const { base, state } = this.#parts;
+    return hashKv({ store: state.store, clock: base.platform.clock }, PRESENT);
+  }
+
+  #compare(peers: readonly ClusterMember[], hash: LocalHash, databaseBytes: number): Promise<HashComparison> {
+    const {
+      client,
+      base: {
+        bootstrapped: { memberId, clusterId },
+        platform: { clock },
+        log,
+        config,
+      },
+    } = this.#parts;
+    const parts = { memberId, clusterId, client, clock, log, requestTimeoutMs: requestTimeoutMs(config) };
+    return compareWithPeers(parts, peers, hash, databaseBytes);
+  }
+}
+
+/** The copy stands for its sender's vote. If every witness declines, the sender is the only source that exists. */
+function verdictOf({ agreeing, differing, declining }: HashComparison, witnessCount: number): Verdict {
+  if (differing.flat().length > agreeing.length) return "disputed";
+  return agreeing.length > 0 || declining.length === witnessCount ? "confirmed" : "unknown";
+}
+
+function mismatchFields(
+  senderId: bigint,
+  { revision }: LocalHash,
+  { agreeing, differing }: HashComparison,
+): Record<string, unknown> {
+  return {
+    "remote-snapshot-sender-id": formatId(senderId),
+    revision,
+    "agreeing-peer-ids": agreeing.map(formatId),
+    "differing-peer-ids": differing.flat().map(formatId),
+  };
+}

@@ -1,0 +1,198 @@
+/** A bit flips in the database file of a running member. Checks find it, and no repair copies it. Whole members, in virtual time. */
+import { afterEach, expect, test } from "vitest";
+import { AlarmType } from "../../src/alarm/alarm-store.ts";
+import { replaceMember } from "../../src/repair/replace-member.ts";
+import type { Member } from "../../src/server/contract/member.ts";
+import { hashIgnores } from "../../src/storage/backend/schema.ts";
+import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
+import { flipBit } from "../support/flip-bit.ts";
+import { get, hashKv, propose, put } from "../support/member.ts";
+import { VirtualFleet } from "../support/virtual-fleet.ts";
+
+const database = "/etcd/member/snap/db";
+const wal = "/etcd/member/wal/0000000000000000-0000000000000000.wal";
+const value = "AMOUNT-1000";
+const initialCheck = "--feature-gates=InitialCorruptCheck=true";
+const snapshots = ["--snapshot-count=5", "--snapshot-catchup-entries=2"];
+
+let fleet: VirtualFleet;
+afterEach(() => fleet.close());
+
+const member = (name: string): Member => fleet.machine(name).running!.member;
+const flip = (name: string, text = value): void => flipBit(fleet.diskOf(name), database, text);
+const alarms = (name: string): bigint[] =>
+  member(name)
+    .alarms.list()
+    .map(({ memberId }) => memberId);
+
+/** m1 leads. */
+async function start(flags: readonly string[] = [], size = 3): Promise<void> {
+  fleet = await VirtualFleet.found(size, flags);
+  const leader = [...fleet.machines.keys()].map(member).find(({ raft }) => raft.isLeader)!;
+  if (leader !== member("m1")) await fleet.run(leader.moveLeader(member("m1").memberId));
+  await write("pay", value);
+}
+
+async function write(key: string, text: string, padding = 12): Promise<void> {
+  await fleet.run(put(member("m1"), key, text));
+  for (let number = 0; number < padding; number++)
+    await fleet.run(put(member("m1"), `pad-${number}`, "x".repeat(1_000)));
+  await fleet.pass(300);
+}
+
+function destroyMetaPages(name: string): void {
+  fleet.kill(name);
+  const file = fleet.diskOf(name).open(database, "write");
+  file.writeSync(new Uint8Array(8192).fill(0xee), 0);
+  file.close();
+}
+
+async function until(condition: () => boolean): Promise<void> {
+  for (let waitedMs = 0; waitedMs < 30_000 && !condition(); waitedMs += 100) await fleet.pass(100);
+  expect(condition()).toBe(true);
+}
+
+test.each(["m1", "m2"])("the periodic check reads the file, and names %s", async (name) => {
+  await start(["--corrupt-check-time=1s"]);
+  flip(name);
+  await until(() => alarms("m3").length > 0);
+  expect(alarms("m3")).toEqual([member(name).memberId]);
+});
+
+test("the periodic check reports a follower whose page cannot be decoded", async () => {
+  await start(["--corrupt-check-time=1s"]);
+  flip("m2", "\0\0\0\x02_");
+  await until(() => alarms("m3").length > 0);
+  expect(alarms("m3")).toEqual([member("m2").memberId]);
+});
+
+test("the compaction hash reads the file", async () => {
+  await start(["--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=1s"]);
+  flip("m2");
+  await fleet.run(
+    propose(member("m1"), "compaction", CompactionRequest.encode({ revision: 5n, physical: false }).finish()),
+  );
+  await until(() => alarms("m3").length > 0);
+  expect(alarms("m3")).toEqual([member("m2").memberId]);
+});
+
+test("Hash reads the file, and an on-demand check needs no peer", async () => {
+  await start([], 1);
+  const { backend, integrity } = member("m1");
+  const before = await fleet.run(backend.hash(hashIgnores));
+  expect(get(member("m1"), "pay")).toBe(value);
+  flip("m1");
+  expect(await fleet.run(backend.hash(hashIgnores))).not.toBe(before);
+  await fleet.run(integrity.check());
+  await until(() => member("m1").alarms.isRaised(AlarmType.Corrupt));
+});
+
+test("the hash of a backup is compared with the peers", async () => {
+  await start();
+  const compare = (name: string) =>
+    fleet.run(
+      member(name).integrity.compare({ ...hashKv(member(name), 0), revision: member(name).store.currentRevision }),
+    );
+  expect(await compare("m2")).toBe("undisputed");
+  flip("m2");
+  expect([await compare("m2"), await compare("m3")]).toEqual(["outvoted", "disputed"]);
+  await fleet.run(member("m3").integrity.check());
+  await until(() => alarms("m1").includes(member("m2").memberId));
+});
+
+test.each([
+  ["m1", "its corrupt database"],
+  ["m3", "its corrupt database"],
+  ["m1", "its WAL"],
+])("a repair avoids the flipped bit of %s, with %s as the third source", async (corrupt, witness) => {
+  await start([initialCheck, "--snapshot-count=5"]);
+  flip(corrupt);
+  destroyMetaPages("m2");
+  if (witness === "its WAL") fleet.diskOf("m2").remove(database);
+  await fleet.run(fleet.restart("m2"));
+  expect(get(member("m2"), "pay")).toBe(value);
+  expect(fleet.machine("m2").said("the database of a peer is corrupt")).toBe(true);
+});
+
+test("without a majority neither a repair nor a replacement changes anything", async () => {
+  await start();
+  destroyMetaPages("m2");
+  await write("late", "LATE-1000");
+  flip("m1", "LATE-1000");
+  await expect(fleet.run(fleet.restart("m2"))).rejects.toThrow(database);
+  expect(fleet.machine("m2").said("no version has a majority (m1 differs from m3 at revision 15)")).toBe(true);
+  expect(fleet.diskOf("m2").list("/etcd/member/snap")).toEqual(["db"]);
+  const wish = { old: "m2", name: "m4", peerUrls: [fleet.machine("m4").peerUrl] };
+  await expect(
+    fleet.run(replaceMember({ access: fleet.access("m1"), wish, say: () => undefined, isStartedByCaller: true })),
+  ).rejects.toThrow("no version has a majority");
+  expect(
+    member("m1")
+      .membership.members()
+      .map(({ name }) => name)
+      .sort(),
+  ).toEqual(["m1", "m2", "m3"]);
+});
+
+test("a member that rejoins after WAL corruption does not copy the corrupt leader", async () => {
+  await start([...snapshots, "--quorate-repair"]);
+  await write("more", "keys", 110);
+  flip("m1");
+  fleet.kill("m2");
+  flipBit(fleet.diskOf("m2"), wal, value);
+  await fleet.run(fleet.restart("m2"));
+  expect(fleet.machine("m2").said("applied snapshot")).toBe(true);
+  expect(get(member("m2"), "pay")).toBe(value);
+});
+
+test("a follower rejects the snapshot of a corrupt leader, and accepts the next leader's", async () => {
+  await start(snapshots);
+  fleet.kill("m2");
+  await write("more", "keys", 110);
+  flip("m1");
+  const started = fleet.restart("m2");
+  await until(() => fleet.machine("m2").said("rejected a snapshot"));
+  await fleet.run(member("m1").moveLeader(member("m3").memberId));
+  await fleet.run(started);
+  expect([get(member("m2"), "pay"), get(member("m2"), "more")]).toEqual([value, "keys"]);
+});
+
+test.each([true, false])(
+  "a snapshot without a witness counts only once confirmed, also after a restart (corrupt: %s)",
+  async (isCorrupt) => {
+    await start(snapshots);
+    fleet.kill("m2");
+    await write("more", "keys", 110);
+    if (isCorrupt) flip("m1");
+    fleet.kill("m3");
+    await fleet.run(fleet.restart("m2"));
+    fleet.kill("m2", "powerFailed");
+    await fleet.run(fleet.restart("m2"));
+    expect(member("m2").integrity.isVerified).toBe(false);
+    if (isCorrupt)
+      await expect(fleet.run(fleet.restart("m3", [initialCheck]))).rejects.toThrow("found data inconsistency");
+    await fleet.run(fleet.restart("m3"));
+    await until(() =>
+      fleet.machine("m2").said(isCorrupt ? "the installed snapshot differs" : "verified the installed snapshot"),
+    );
+    await fleet.pass(100);
+    expect(
+      fleet
+        .diskOf("m2")
+        .list("/etcd/member")
+        .some((name) => name.startsWith("unverified")),
+    ).toBe(isCorrupt);
+    expect(get(member("m3"), "pay")).toBe(value);
+  },
+);
+
+test.each(["database", "WAL"])("a member whose flags name no peer repairs its %s", async (file) => {
+  await start(["--quorate-repair"]);
+  if (file === "database") destroyMetaPages("m2");
+  else {
+    fleet.kill("m2");
+    flipBit(fleet.diskOf("m2"), wal, "peerURLs");
+  }
+  await fleet.run(fleet.restart("m2", [`--initial-cluster=m2=${fleet.machine("m2").peerUrl}`]));
+  expect(get(member("m2"), "pay")).toBe(value);
+});
