@@ -430,7 +430,7 @@ export const flags = {
     "Space (of quorate)",
     duration,
     600_000,
-    "History that such a compaction leaves alone.",
+    "History that such a compaction keeps, unless leader election or deletions need the space.",
   ),
   "quorate-space-disarm": flag(
     "Space (of quorate)",
@@ -442,7 +442,7 @@ export const flags = {
     "Space (of quorate)",
     int64,
     0,
-    "End of the quota kept for deletes, leases and small updates; 0 is 1% and at least 16 MiB, negative is none.",
+    "End of the quota kept for leader election and deletions; 0 derives it from the quota and --max-request-bytes, negative is none.",
   ),
   "quorate-space-volume-reserve-bytes": flag(
     "Space (of quorate)",

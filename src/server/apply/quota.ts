@@ -7,6 +7,7 @@ import { humanSize } from "../../base/human-size.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import type { PutRequest, RequestOp, TxnRequest } from "../../wire/hot/types.ts";
+import type { MemberConfig } from "../contract/config.ts";
 
 export const QUOTA_BYTES_DEFAULT = 2 * 1024 * 1024 * 1024;
 /** Above this etcd warns that performance may suffer. */
@@ -32,21 +33,51 @@ function branchCost(operations: readonly RequestOp[]): number {
   return cost;
 }
 
+/** Below it a quota is a test of the alarm, which is then raised immediately, as in etcd. */
+const QUOTA_WITH_RESERVE_MIN = 64 << 20;
+const RESERVE_SHARE = 0.01;
+const RESERVE_BYTES_MIN = 16 << 20;
+/** For a small quota the minimum would be too much. */
+const RESERVE_SHARE_MAX = 0.05;
+/** The part of the reserve that only deletions can use must hold the largest request; see space/room.ts. */
+const RESERVE_REQUESTS = 6;
+const RESERVE_REQUESTS_SHARE_MAX = 0.25;
+
+/** @param configuredBytes - `--quorate-space-reserve-bytes`: 0 is the default reserve, negative none. */
+export function reserveOf(quotaBytes: number, configuredBytes: number, requestBytesMax: number): number {
+  if (configuredBytes < 0 || quotaBytes === Infinity) return 0;
+  if (configuredBytes > 0) return Math.min(configuredBytes, quotaBytes);
+  if (quotaBytes < QUOTA_WITH_RESERVE_MIN) return 0;
+  return Math.max(
+    quotaBytes * RESERVE_SHARE,
+    Math.min(RESERVE_BYTES_MIN, quotaBytes * RESERVE_SHARE_MAX),
+    Math.min(requestBytesMax * RESERVE_REQUESTS, quotaBytes * RESERVE_REQUESTS_SHARE_MAX),
+  );
+}
+
 export class Quota {
   readonly #backend: Backend;
   /** Infinity when switched off. */
   readonly limitBytes: number;
+  /** The end of the quota, which ordinary writes may not use. */
+  readonly reserveBytes: number;
 
   /** @param configuredBytes - `--quota-backend-bytes`: 0 means the default, negative no quota. */
-  constructor(backend: Backend, configuredBytes: number) {
+  constructor(backend: Backend, configuredBytes: number, config?: Pick<MemberConfig, "space" | "maxRequestBytes">) {
     this.#backend = backend;
     if (configuredBytes < 0) this.limitBytes = Infinity;
     else this.limitBytes = configuredBytes === 0 ? QUOTA_BYTES_DEFAULT : configuredBytes;
+    this.reserveBytes =
+      config === undefined ? 0 : reserveOf(this.limitBytes, config.space.reserveBytes, config.maxRequestBytes);
   }
 
-  /** Whether a request of this cost fits; one without cost always does. */
+  /**
+   * Whether an entry of this cost is applied without raising NOSPACE. With a reserve, admission enforces the quota and this is
+   * a backstop: free pages do not count, and members that admit writes concurrently may overshoot by one more reserve.
+   */
   isAvailable(costBytes: number): boolean {
-    return costBytes === 0 || this.#backend.size + costBytes < this.limitBytes;
+    if (costBytes === 0 || this.#backend.size + costBytes < this.limitBytes) return true;
+    return this.reserveBytes > 0 && this.#backend.sizeNeeded + costBytes < this.limitBytes + this.reserveBytes;
   }
 
   get remainingBytes(): number {

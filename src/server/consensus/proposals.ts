@@ -96,6 +96,11 @@ export class Proposals {
     return this.#pending.size;
   }
 
+  /** Bytes of entries that are proposed and not yet applied. */
+  get pendingBytes(): number {
+    return this.#pendingBytes;
+  }
+
   /** Bytes of entries that raft does not have yet. */
   get queuedBytes(): number {
     return this.#queuedBytes;

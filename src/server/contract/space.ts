@@ -27,11 +27,54 @@ export const spaceConfigDefaults: SpaceConfig = {
   volumeReserveBytes: 0,
 };
 
-/**
- * Why something does not go into the log. `full`: not now, for who makes room may go on. `exhausted`: not even for them, and the
- * alarm of the whole cluster says so.
- */
-export type SpaceRefusal = "full" | "exhausted";
+/** A write's claim to the reserve, from the weakest to the strongest. */
+export type WriteClass =
+  /** Adds data. */
+  | "ordinary"
+  /** Replaces a value without growing it. */
+  | "update"
+  /** Adds a little data that coordination needs: a lease, a lock key, a Kubernetes Lease. */
+  | "acquisition"
+  /** Marks an object for deletion or removes a finalizer. */
+  | "deletion"
+  /** Replaces a value that is small enough to be a lock. */
+  | "renewal"
+  /** Renews a Kubernetes Lease or the API server's compaction key. */
+  | "election";
+
+export interface SpaceDemand {
+  readonly costBytes: number;
+  readonly writeClass: WriteClass;
+  /** The write is classified again when the store has reached this revision. */
+  readonly revision?: number;
+}
+
+/** Why a write is not proposed now. */
+export interface SpaceRefusal {
+  /** `deferred`: it may fit in a moment. `full`: it is rejected. `exhausted`: it is rejected and raises NOSPACE. */
+  readonly kind: "deferred" | "full" | "exhausted";
+  readonly demand: SpaceDemand;
+}
+
+/** Exactly one of the callbacks is called. */
+export interface RefusedWrite {
+  /** Borrowed; `retry` gets a copy. */
+  readonly request: Uint8Array;
+  readonly retry: (request: Uint8Array) => void;
+  readonly fail: (error: EtcdError) => void;
+}
+
+/** Why ordinary writes are rejected, for the operator. */
+export interface SpaceShortage {
+  readonly cause: "history" | "live-data" | "free-pages" | "alarm" | "volume";
+  readonly reason: string;
+  /** The event that ends it. */
+  readonly until: string;
+  /** Until the automatic compaction that frees enough, if one is scheduled. */
+  readonly secondsLeft?: number;
+  /** Ends it now. */
+  readonly command: string;
+}
 
 /** Asked before anything that stores data goes into the log; undefined lets it pass. */
 export interface SpaceGate {
@@ -39,8 +82,10 @@ export interface SpaceGate {
   /** A transaction that stores nothing always passes. */
   refusalOfTxn(request: TxnRequest): SpaceRefusal | undefined;
   refusalOfLease(): SpaceRefusal | undefined;
-  /** Calls back with the error for the client: when the alarm is raised, if it has to be. */
-  refuse(refusal: SpaceRefusal, callback: (error: EtcdError) => void): void;
+  /** Defers the write or fails it, after raising the alarm if that is due. */
+  refuse(refusal: SpaceRefusal, write: RefusedWrite): void;
+  /** Undefined while ordinary writes are accepted. */
+  shortage(): SpaceShortage | undefined;
 }
 
 /** For the metrics endpoint; counts since the start. */

@@ -169,7 +169,9 @@ export class KvService {
     const { member } = this.#context;
     const request = decodeRequest(decodePutRequest, bytes);
     const refusal = member.spaceGate.refusalOfPut(request);
-    if (refusal !== undefined) return this.#context.refuseForSpace(call, refusal);
+    if (refusal !== undefined) {
+      return this.#context.refuseForSpace(call, refusal, bytes, (copy) => this.#put(call, copy));
+    }
     checkPut(request);
     call.request = summaryOf(request);
     const answer: ProposalCallback = (error, result) => {
@@ -205,7 +207,9 @@ export class KvService {
     const own = bytes.length <= ownBytesMax ? copyBriefly(bytes) : undefined;
     const request = decodeRequest(decodeTxnRequest, own ?? bytes);
     const refusal = member.spaceGate.refusalOfTxn(request);
-    if (refusal !== undefined) return this.#context.refuseForSpace(call, refusal);
+    if (refusal !== undefined) {
+      return this.#context.refuseForSpace(call, refusal, bytes, (copy) => this.#txn(call, copy));
+    }
     checkTxn(request, member.config.maxTxnOps);
     call.request = own;
     if (isReadOnly(request)) return this.#readTxn(call, request, own === undefined ? bytes : undefined);

@@ -63,7 +63,9 @@ export class LeaseService {
   #grant(request: LeaseGrantRequest, reply: (answer: LeaseGrantResponse) => void, call: UnaryCall): void {
     const { member } = this.#context;
     const refusal = member.spaceGate.refusalOfLease();
-    if (refusal !== undefined) return this.#context.refuseForSpace(call, refusal);
+    if (refusal !== undefined) {
+      return this.#context.refuseForSpace(call, refusal, new Uint8Array(), () => this.#grant(request, reply, call));
+    }
     // The id is chosen before the log, so that every member grants the same one.
     while (request.ID === 0n) request.ID = member.nextRequestId() & positive63;
     call.request = request;

@@ -15,7 +15,7 @@ import { decodeRequest } from "../../wire/wire-error.ts";
 import { assert } from "../../base/assert.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
 import type { Member, ProposalCallback } from "../contract/member.ts";
-import type { SpaceRefusal } from "../contract/space.ts";
+import type { RefusedWrite, SpaceRefusal } from "../contract/space.ts";
 import type { StreamTracer } from "../contract/stream-tracer.ts";
 import { Callers } from "./callers.ts";
 import { permissionFor } from "./method-permissions.ts";
@@ -141,8 +141,12 @@ export class ServiceContext {
   }
 
   /** For what would not fit into the database; see {@link SpaceGate}. */
-  refuseForSpace(call: AnyCall, refusal: SpaceRefusal): void {
-    this.member.spaceGate.refuse(refusal, (error) => this.fail(call, error));
+  refuseForSpace(call: AnyCall, refusal: SpaceRefusal, request: Uint8Array, retry: RefusedWrite["retry"]): void {
+    this.member.spaceGate.refuse(refusal, {
+      request,
+      retry: (copy) => this.attempt(call, () => retry(copy)),
+      fail: (error) => this.fail(call, error),
+    });
   }
 
   /** Runs a step of a call; an operational error becomes the call's status, anything else is a bug and goes up. */

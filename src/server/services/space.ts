@@ -40,6 +40,7 @@ async function usageOf(context: ServiceContext, count: number): Promise<UsageRes
     mostRevisedKeys: mostRevised.map((one) => ({ key: one.key, rows: rowsOf(one) })),
     volumeBytes: BigInt(volume?.totalBytes ?? 0),
     volumeFreeBytes: BigInt(volume?.freeBytes ?? 0),
+    shortage: context.member.spaceGate.shortage(),
   };
 }
 

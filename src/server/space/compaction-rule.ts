@@ -8,7 +8,7 @@ const FULL_SHARE = 0.97;
 const MINUTES_LEFT_MIN = 1;
 
 export interface CompactionNeed {
-  /** The space alarm is raised. */
+  /** The space alarm is raised, or writes are rejected because of history. */
   readonly isArmed: boolean;
   /** What the fullest member has in use, history included, as a share of its limit. */
   readonly usedShare: number;

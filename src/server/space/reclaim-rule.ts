@@ -20,6 +20,8 @@ export interface ReclaimNeed {
   readonly limit: number;
   /** The space alarm is raised by any member. */
   readonly isArmed: boolean;
+  /** The size of the file rejects writes for which its free pages have space. */
+  readonly isBlocking?: boolean;
   readonly last: LastReclamation | undefined;
 }
 
@@ -64,9 +66,9 @@ export function cheaperWay(costs: ReclaimCosts): ReclaimWay {
   return isStuck || (isArmed && bytesToCopy < bytesToMove * COPY_FACTOR_MAX) ? "copy" : "move";
 }
 
-export function wantsToReclaim({ nowMs, size, inUse, limit, isArmed, last }: ReclaimNeed): boolean {
+export function wantsToReclaim({ nowMs, size, inUse, limit, isArmed, isBlocking = false, last }: ReclaimNeed): boolean {
   if (size < limit * (isArmed ? shares.calm : shares.reclaim)) return false;
-  if (size - inUse < size * WORTHWHILE_SHARE) return false;
+  if (!isBlocking && size - inUse < size * WORTHWHILE_SHARE) return false;
   return last === undefined || nowMs - last.endedMs >= restAfter(last, isArmed);
 }
 

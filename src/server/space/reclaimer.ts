@@ -19,7 +19,11 @@ export interface ReclaimerParts {
   readonly clock: Clock;
   readonly log: Logger;
   readonly volume: Pick<VolumeWatch, "freeBytes">;
+  /** The quota without the reserve: no spare space is kept beyond it. */
+  readonly limitBytes: number;
   readonly isEnabled: boolean;
+  /** @see ReclaimNeed.isBlocking */
+  readonly isBlocking: () => boolean;
 }
 
 export class Reclaimer {
@@ -39,7 +43,15 @@ export class Reclaimer {
     const { backend, clock, isEnabled } = this.#parts;
     if (this.#isRunning || backend.isDefragmenting) return "running";
     const { size, sizeNeeded: inUse } = backend;
-    const need = { nowMs: clock.monotonic(), size, inUse, limit, isArmed, last: this.#last };
+    const need = {
+      nowMs: clock.monotonic(),
+      size,
+      inUse,
+      limit,
+      isArmed,
+      isBlocking: this.#parts.isBlocking(),
+      last: this.#last,
+    };
     return isEnabled && wantsToReclaim(need) ? "wanted" : "none";
   }
 
@@ -87,10 +99,12 @@ export class Reclaimer {
     const { backend } = this.#parts;
     let state = "more";
     while (state === "more" && !this.#isStopped) ({ state } = await backend.shrink({ spareBytes: this.#spareBytes }));
+    if (state === "over" && this.#parts.isBlocking()) return false;
     return state !== "over" || backend.planShrink(this.#spareBytes).bytesBack < backend.size * WORTHWHILE_SHARE;
   }
 
   get #spareBytes(): number {
-    return Math.ceil(this.#parts.backend.sizeNeeded * SPARE_SHARE);
+    const { backend, limitBytes } = this.#parts;
+    return Math.ceil(Math.max(0, Math.min(backend.sizeNeeded * SPARE_SHARE, limitBytes - backend.sizeNeeded)));
   }
 }

@@ -13,6 +13,8 @@ const USUAL_INTERVAL_MS = 300_000;
 interface Sample {
   readonly atMs: number;
   readonly revision: number;
+  /** What a compaction at this revision frees, plus what had been freed before the sample. */
+  readonly supersededBytes: number;
 }
 
 export class RevisionHistory {
@@ -22,6 +24,9 @@ export class RevisionHistory {
   readonly #gapsMs: number[] = [];
   #compactRevision: number | undefined;
   #compactedMs = 0;
+  #historyBytes = 0;
+  /** By all compactions so far. */
+  #freedBytes = 0;
   #hasSeenCompaction = false;
 
   /** @param historyMs - how long ago "old" is. */
@@ -30,11 +35,13 @@ export class RevisionHistory {
   }
 
   /** @param atMs - monotonic, never less than before. */
-  observe(atMs: number, revision: number, compactRevision: number): void {
+  observe(atMs: number, revision: number, compactRevision: number, historyBytes = 0): void {
+    this.#freedBytes += Math.max(0, this.#historyBytes - historyBytes);
+    this.#historyBytes = historyBytes;
     this.#observeCompaction(atMs, compactRevision);
     const last = this.#samples.at(-1);
     if (last === undefined || atMs - last.atMs >= Math.min(SAMPLE_MS, this.#historyMs / 4)) {
-      this.#samples.push({ atMs, revision });
+      this.#samples.push({ atMs, revision, supersededBytes: this.#freedBytes + historyBytes });
     }
     const oldestNeeded = atMs - this.#historyMs;
     while (this.#samples.length > 1 && this.#samples[1].atMs <= oldestNeeded) this.#samples.shift();
@@ -44,6 +51,12 @@ export class RevisionHistory {
   oldRevision(nowMs: number): number {
     const first = this.#samples.at(0);
     return first !== undefined && nowMs - first.atMs >= this.#historyMs ? first.revision : 0;
+  }
+
+  /** How long until more than `bytes` of the present history are old enough to be compacted. */
+  msUntilCompactable(nowMs: number, bytes: number): number {
+    const sample = this.#samples.find(({ supersededBytes }) => supersededBytes - this.#freedBytes > bytes);
+    return Math.max(0, (sample?.atMs ?? nowMs) + this.#historyMs - nowMs);
   }
 
   /** Nobody has compacted for twice the usual time. A store that was never compacted has no usual time: its history may be wanted. */

@@ -1,116 +1,117 @@
 /**
- * How much the database may grow: by the quota, of which a reserve at its end is kept for what helps to make room, and by
- * the room on its volume.
+ * How much the database may grow, by the quota and by the free space of its volume.
  *
- *     0 ───────────── ordinary writes ───────────── open limit ── reserve ── quota: the alarm, as in etcd
+ *     0 ───────────── ordinary writes ───────────── open limit ── reserve ── quota
+ *
+ * The limits apply to the pages in use. Free pages are no credit beyond a limit, and no obstacle to the reserve.
  */
-import type { Quota } from "../apply/quota.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
-import type { SpaceRefusal } from "../contract/space.ts";
+import type { SpaceDemand, WriteClass } from "../contract/space.ts";
 import type { VolumeWatch } from "./volume-watch.ts";
 
-/** Below it a quota is a test of the alarm, which then comes as in etcd, at once. */
-const QUOTA_WITH_RESERVE_MIN = 64 << 20;
-const RESERVE_SHARE = 0.01;
-const RESERVE_BYTES_MIN = 16 << 20;
-/** Of a small quota the least reserve would be too much. */
-const RESERVE_SHARE_MAX = 0.05;
-/** Of what is free, so much may be written before somebody looks again, and never more than a mebibyte. */
-const UNWATCHED_SHARE = 1 / 64;
-const UNWATCHED_BYTES_MAX = 1 << 20;
+/** A class of writes is admitted until this share of the reserve is in use, so it cannot starve the classes after it. */
+export const reserveShares: Readonly<Record<WriteClass, number>> = {
+  ordinary: 0,
+  update: 1 / 4,
+  acquisition: 11 / 16,
+  deletion: 7 / 8,
+  renewal: 15 / 16,
+  election: 1,
+};
+/** From this share on the reserve is low. A request of the maximum size still fits below the share of `deletion`. */
+const LOW_SHARE = 5 / 8;
+/** Rows take up to twice their size in pages. */
+const PAGE_OVERHEAD = 2;
+/** On a nearly full volume a write may take this share of the free space: the less is left, the smaller it must be. */
+const VOLUME_SHARE = 1 / 256;
+const VOLUME_SHARE_FOR_DELETION = 1 / 8;
 /** A smaller file is not what fills the volume: its history would be given up for nothing. */
 const SIZE_FOR_VOLUME_MIN = 64 << 20;
 
-/** @param configuredBytes - `--quorate-space-reserve-bytes`: 0 is the usual reserve, negative none. */
-export function reserveOf(quotaBytes: number, configuredBytes: number): number {
-  if (configuredBytes < 0 || quotaBytes === Infinity) return 0;
-  if (configuredBytes > 0) return Math.min(configuredBytes, quotaBytes);
-  if (quotaBytes < QUOTA_WITH_RESERVE_MIN) return 0;
-  return Math.max(quotaBytes * RESERVE_SHARE, Math.min(RESERVE_BYTES_MIN, quotaBytes * RESERVE_SHARE_MAX));
-}
-
 export type MeasuredBackend = Pick<Backend, "size" | "sizeInUse" | "sizeNeeded" | "openReaders" | "bufferedBytes">;
 
-export class Room {
-  readonly #backend: MeasuredBackend;
-  readonly #quota: Pick<Quota, "limitBytes" | "isAvailable">;
-  readonly #volume: Pick<VolumeWatch, "roomBytes" | "freeBytes">;
-  readonly reserveBytes: number;
-  /** May be written without a look at the file: a write costs less than to ask for it. */
-  #unwatchedBytes = 0;
+/** The limit that a write would exceed: free disk space, its class's limit of pages in use, or the quota by file size. */
+export type Obstacle = "volume" | "data" | "file";
 
-  constructor(parts: {
-    readonly backend: MeasuredBackend;
-    readonly quota: Pick<Quota, "limitBytes" | "isAvailable">;
-    readonly volume: Pick<VolumeWatch, "roomBytes" | "freeBytes">;
-    readonly reserveBytes: number;
-  }) {
-    this.#backend = parts.backend;
-    this.#quota = parts.quota;
-    this.#volume = parts.volume;
-    this.reserveBytes = parts.reserveBytes;
+export interface RoomParts {
+  readonly backend: MeasuredBackend;
+  readonly quota: { readonly limitBytes: number; readonly reserveBytes: number };
+  readonly volume: Pick<VolumeWatch, "roomBytes" | "freeBytes">;
+  /** An estimate of the writes that the cluster has admitted and this member has not applied. */
+  readonly inFlightBytes: () => number;
+}
+
+export class Room {
+  readonly #parts: RoomParts;
+
+  constructor(parts: RoomParts) {
+    this.#parts = parts;
   }
 
   /** What the file may become by ordinary writes; Infinity without a limit. */
   get openLimit(): number {
-    const { size } = this.#backend;
-    const byVolume = size < SIZE_FOR_VOLUME_MIN ? Infinity : size + this.#volume.roomBytes;
-    return Math.max(0, Math.min(this.#quota.limitBytes - this.reserveBytes, byVolume));
+    const { backend, volume } = this.#parts;
+    const byVolume = backend.size < SIZE_FOR_VOLUME_MIN ? Infinity : backend.size + volume.roomBytes;
+    return Math.max(0, Math.min(this.#limitAt(0), byVolume));
   }
 
-  /** Whether anybody may write so much. */
+  /** The fast path: a write of any class fits even if it reuses no free page. */
   holds(costBytes: number): boolean {
-    this.#unwatchedBytes -= costBytes;
-    return this.#unwatchedBytes >= 0 || this.#holds(costBytes);
+    const { backend, volume } = this.#parts;
+    return backend.size + this.#uncommittedBytes + costBytes < this.#limitAt(0) && costBytes <= volume.roomBytes;
   }
 
-  #holds(costBytes: number): boolean {
-    this.#unwatchedBytes = 0;
-    // As in etcd the answer to an entry beyond the quota is the alarm.
-    if (!this.#quota.isAvailable(costBytes)) return false;
-    if (this.#volume.roomBytes < costBytes) return false;
-    if (this.reserveBytes === 0) return true;
-    const { size, bufferedBytes } = this.#backend;
-    const needed = costBytes + bufferedBytes;
-    const growth = this.#quota.limitBytes - this.reserveBytes - size;
-    if (needed < growth) {
-      const free = Math.min(growth - needed, this.#volume.roomBytes);
-      this.#unwatchedBytes = Math.min(UNWATCHED_BYTES_MAX, free * UNWATCHED_SHARE);
-      return true;
-    }
-    // Free pages take the rest. Half of them, as large values need pages in a row.
-    return needed < Math.max(0, growth) + (size - this.#inUse) / 2;
+  /** Considers committed data only; see {@link isContended}. */
+  obstacleTo(demand: SpaceDemand): Obstacle | undefined {
+    const { backend, quota } = this.#parts;
+    if (!this.#volumeHolds(demand)) return "volume";
+    if (this.excessBytes(demand) >= 0) return "data";
+    if (quota.reserveBytes > 0 && demand.writeClass !== "ordinary") return undefined;
+    // Pages that an open reader holds cannot be reused.
+    const isPinned = backend.openReaders > 0 && backend.sizeInUse + demand.costBytes >= this.#limitAt(0);
+    return isPinned || this.isFileAtQuota(demand.costBytes) ? "file" : undefined;
   }
 
-  /**
-   * Whether something that helps to make room, or that keeps a lock, may take so much. The less is left, the smaller it has to
-   * be: rewriting a large object again and again does not use up what the many small ones need.
-   */
-  spares(costBytes: number): boolean {
-    if (!this.#quota.isAvailable(costBytes)) return false;
-    const left = Math.min(this.#quota.limitBytes - this.usedBytes, this.#volume.freeBytes ?? Infinity);
-    return costBytes <= left / RESERVE_PARTS;
+  /** Whether writes in flight may take the space that this write needs. Small, urgent writes never wait for them. */
+  isContended(demand: SpaceDemand): boolean {
+    if (demand.writeClass === "election") return false;
+    return this.excessBytes(demand) + this.#uncommittedBytes >= 0;
   }
 
-  /** Why so much does not fit, after {@link holds} and {@link spares} were false. */
-  refusalOf(costBytes: number): SpaceRefusal {
-    if (this.#quota.isAvailable(costBytes)) return "full";
-    // Free pages will be given back soon, so the alarm would only do harm.
-    const hasFreePages = this.reserveBytes > 0 && this.usedBytes < this.#quota.limitBytes - this.reserveBytes;
-    return hasFreePages ? "full" : "exhausted";
+  /** By how much the write would exceed the limit of its class; negative if it fits. */
+  excessBytes({ costBytes, writeClass }: SpaceDemand): number {
+    return this.#parts.backend.sizeNeeded + costBytes - this.#limitAt(reserveShares[writeClass]);
   }
 
-  /** Of the file, with what is written and not committed. */
-  get usedBytes(): number {
-    return this.#inUse + this.#backend.bufferedBytes;
+  isReserveLow(costBytes: number): boolean {
+    return this.#parts.backend.sizeNeeded + costBytes >= this.#limitAt(LOW_SHARE);
   }
 
-  /** A reader may hold pages that are free for everybody else, for as long as it reads. */
-  get #inUse(): number {
-    const { openReaders, sizeInUse, sizeNeeded } = this.#backend;
-    return openReaders > 0 ? sizeInUse : sizeNeeded;
+  isFileAtQuota(costBytes: number): boolean {
+    return this.#parts.backend.size + costBytes >= this.#limitAt(1);
+  }
+
+  /** Whether a rejected write raises NOSPACE: as in etcd without a reserve, otherwise once the reserve is used up. */
+  isExhausted(costBytes: number): boolean {
+    const { backend, quota } = this.#parts;
+    return quota.reserveBytes === 0 ? this.isFileAtQuota(costBytes) : backend.sizeNeeded >= quota.limitBytes;
+  }
+
+  #volumeHolds({ costBytes, writeClass }: SpaceDemand): boolean {
+    const { roomBytes, freeBytes = Infinity } = this.#parts.volume;
+    if (costBytes <= roomBytes) return true;
+    if (writeClass === "ordinary") return false;
+    return costBytes <= freeBytes * (writeClass === "deletion" ? VOLUME_SHARE_FOR_DELETION : VOLUME_SHARE);
+  }
+
+  #limitAt(reserveShare: number): number {
+    const { limitBytes, reserveBytes } = this.#parts.quota;
+    return limitBytes - reserveBytes * (1 - reserveShare);
+  }
+
+  /** Not counted without a reserve, as in etcd. */
+  get #uncommittedBytes(): number {
+    const { backend, quota, inFlightBytes } = this.#parts;
+    return quota.reserveBytes === 0 ? 0 : PAGE_OVERHEAD * (backend.bufferedBytes + inFlightBytes());
   }
 }
-
-/** 16 MiB let 64 KiB pass; the last 256 KiB still a Kubernetes lease of 1 KiB. */
-const RESERVE_PARTS = 256;

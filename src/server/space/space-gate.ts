@@ -1,103 +1,128 @@
 /**
- * What may go into the log when the quota is near. Ordinary writes end at the open limit (room.ts); from the reserve behind it
- * live requests that help to make room, or keep what is there:
- *
- *     deletes, compactions, renewals of leases      cost nothing, and are never asked about
- *     new leases, and small keys of a lease         locks and elections
- *     a key's new value that is not larger          Kubernetes' `compact_rev_key` and leases, objects on their way to deletion
- *
- * Whether an entry of the log is applied is another matter, decided as in Go's etcd.
+ * Admits, defers or rejects a write before it is proposed. Near the quota that depends on its class (write-class.ts) and on
+ * the limit of that class (room.ts). Deletes, compactions and lease renewals store nothing and are never checked.
  */
-import type { Clock } from "../../platform/clock.ts";
-import type { Logger } from "../../platform/logger.ts";
 import type { Store } from "../../mvcc/store.ts";
+import type { Clock } from "../../platform/clock.ts";
 import { EtcdError } from "../../wire/errors.ts";
-import type { PutRequest, RequestOp, TxnRequest } from "../../wire/hot/types.ts";
+import { decodeKeyValue } from "../../wire/hot/key-value.ts";
+import { CompareResult, type PutRequest, type TxnRequest } from "../../wire/hot/types.ts";
 import { LEASE_GRANT_COST_BYTES, putCost, txnCost } from "../apply/quota.ts";
-import type { SpaceGate, SpaceRefusal } from "../contract/space.ts";
-import type { Room } from "./room.ts";
+import type {
+  RefusedWrite,
+  SpaceDemand,
+  SpaceGate,
+  SpaceRefusal,
+  SpaceShortage,
+  WriteClass,
+} from "../contract/space.ts";
+import { DeferredWrites } from "./deferred-writes.ts";
+import type { ReserveCompactor } from "./reserve-compactor.ts";
+import { reserveShares, type Room } from "./room.ts";
+import type { ShortageMonitor } from "./shortage-monitor.ts";
+import { classifyPut } from "./write-class.ts";
 
-/** By so much a value may grow and still count as the same size: a time of deletion is added to an object that goes. */
-const GROWTH_BYTES_MAX = 256;
-/** Of a new key that belongs to a lease: what a lock or a candidate writes. */
-const LEASED_BYTES_MAX = 1_024;
-const LOG_INTERVAL_MS = 60_000;
+/** Classifying a put reads the key's value, so a transaction with more puts than this counts as ordinary. */
+const CLASSIFIED_PUTS_MAX = 16;
 
 export interface SpaceGateParts {
   readonly room: Room;
   readonly store: Pick<Store, "keyValueAt" | "currentRevision">;
   readonly clock: Clock;
-  readonly log: Logger;
+  readonly timeoutMs: number;
+  readonly compactor: Pick<ReserveCompactor, "canHelp" | "start">;
+  readonly monitor: Pick<ShortageMonitor, "current" | "noteRejection">;
   readonly raiseAlarm: (callback: () => void) => void;
-  /** What fills the database, for the log. */
-  readonly describe: () => Record<string, unknown>;
 }
 
 export class RequestGate implements SpaceGate {
-  /** Requests refused since the start. */
-  refused = 0;
   readonly #parts: SpaceGateParts;
-  #loggedMs = -Infinity;
-  #refusedAtLog = 0;
+  readonly #deferred: DeferredWrites;
 
   constructor(parts: SpaceGateParts) {
     this.#parts = parts;
+    const mustWait = (demand: SpaceDemand): boolean =>
+      (demand.revision ?? 0) > parts.store.currentRevision || this.#refusalOf(demand)?.kind === "deferred";
+    this.#deferred = new DeferredWrites(parts.clock, parts.timeoutMs, mustWait);
   }
 
   refusalOfPut(request: PutRequest): SpaceRefusal | undefined {
-    const { room } = this.#parts;
-    const cost = putCost(request);
-    if (room.holds(cost) || (room.spares(cost) && this.#isModest(request))) return undefined;
-    return room.refusalOf(cost);
+    const costBytes = putCost(request);
+    if (this.#parts.room.holds(costBytes)) return undefined;
+    return this.#refusalOf({ costBytes, writeClass: this.#classOfPut(request) });
   }
 
   refusalOfTxn(request: TxnRequest): SpaceRefusal | undefined {
-    const { room } = this.#parts;
-    const cost = txnCost(request);
-    if (cost === 0 || room.holds(cost) || (room.spares(cost) && this.#areModest(request))) return undefined;
-    return room.refusalOf(cost);
+    const costBytes = txnCost(request);
+    if (costBytes === 0 || this.#parts.room.holds(costBytes)) return undefined;
+    const writeClass = this.#classOfTxn(request);
+    const refusal = this.#refusalOf({ costBytes, writeClass });
+    const revision = comparedRevision(request);
+    if (refusal?.kind !== "full" || revision <= this.#parts.store.currentRevision) return refusal;
+    // The client has seen a newer value than this member, so the class may be wrong.
+    return { kind: "deferred", demand: { costBytes, writeClass, revision } };
   }
 
   refusalOfLease(): SpaceRefusal | undefined {
-    const { room } = this.#parts;
-    if (room.holds(LEASE_GRANT_COST_BYTES) || room.spares(LEASE_GRANT_COST_BYTES)) return undefined;
-    return room.refusalOf(LEASE_GRANT_COST_BYTES);
+    if (this.#parts.room.holds(LEASE_GRANT_COST_BYTES)) return undefined;
+    return this.#refusalOf({ costBytes: LEASE_GRANT_COST_BYTES, writeClass: "acquisition" });
   }
 
-  refuse(refusal: SpaceRefusal, callback: (error: EtcdError) => void): void {
-    this.refused++;
-    this.#tell();
-    const error = new EtcdError("noSpace");
-    if (refusal === "exhausted") this.#parts.raiseAlarm(() => callback(error));
-    else callback(error);
+  refuse({ kind, demand }: SpaceRefusal, write: RefusedWrite): void {
+    if (kind === "deferred") return this.#deferred.add(demand, write);
+    this.#parts.monitor.noteRejection(demand.costBytes);
+    const fail = (): void => write.fail(new EtcdError("noSpace"));
+    if (kind === "exhausted") this.#parts.raiseAlarm(fail);
+    else fail();
   }
 
-  #areModest({ success, failure }: TxnRequest): boolean {
-    const isModest = (operation: RequestOp): boolean => {
-      if (operation.kind === "txn") return this.#areModest(operation.txn);
-      return operation.kind !== "put" || this.#isModest(operation.put);
-    };
-    return success.every(isModest) && failure.every(isModest);
+  shortage(): SpaceShortage | undefined {
+    return this.#parts.monitor.current();
   }
 
-  #isModest({ key, value, lease }: PutRequest): boolean {
+  stop(): void {
+    this.#deferred.stop();
+  }
+
+  #refusalOf(demand: SpaceDemand): SpaceRefusal | undefined {
+    const { room, compactor } = this.#parts;
+    const { costBytes, writeClass } = demand;
+    const isEssential = reserveShares[writeClass] > reserveShares.update;
+    const compacts = isEssential && room.isReserveLow(costBytes) && compactor.canHelp;
+    if (compacts) compactor.start();
+    const obstacle = room.obstacleTo(demand);
+    if (obstacle === undefined) return room.isContended(demand) ? { kind: "deferred", demand } : undefined;
+    if (obstacle === "data" && compacts) return { kind: "deferred", demand };
+    return { kind: room.isExhausted(costBytes) && !compactor.canHelp ? "exhausted" : "full", demand };
+  }
+
+  /** The lowest class among its puts. */
+  #classOfTxn(request: TxnRequest): WriteClass {
+    let lowest: WriteClass = "election";
+    let count = 0;
+    for (const put of putsOf(request)) {
+      if (++count > CLASSIFIED_PUTS_MAX) return "ordinary";
+      const writeClass = this.#classOfPut(put);
+      if (reserveShares[writeClass] < reserveShares[lowest]) lowest = writeClass;
+    }
+    return lowest;
+  }
+
+  #classOfPut(put: PutRequest): WriteClass {
     const { store } = this.#parts;
-    const bytes = key.length + value.length;
-    const present = store.keyValueAt(key, store.currentRevision);
-    if (present !== undefined) return bytes <= present.length + GROWTH_BYTES_MAX;
-    return lease !== 0n && bytes <= LEASED_BYTES_MAX;
+    const row = store.keyValueAt(put.key, store.currentRevision);
+    return classifyPut(put, row === undefined ? undefined : decodeKeyValue(row).value.length);
   }
+}
 
-  /** Once a minute, however many are refused. */
-  #tell(): void {
-    const { clock, log, describe } = this.#parts;
-    const nowMs = clock.monotonic();
-    if (nowMs - this.#loggedMs < LOG_INTERVAL_MS) return;
-    log.warn("refused to store more: the database has no space left", {
-      refused: this.refused - this.#refusedAtLog,
-      ...describe(),
-    });
-    this.#loggedMs = nowMs;
-    this.#refusedAtLog = this.refused;
+/** The revision at which the client of a compare-and-swap read the key; 0 for any other transaction. */
+function comparedRevision({ compare }: TxnRequest): number {
+  return compare.length === 1 && compare[0].result === CompareResult.Equal ? compare[0].modRevision : 0;
+}
+
+function* putsOf({ success, failure }: TxnRequest): Generator<PutRequest> {
+  for (const operation of [...success, ...failure]) {
+    if (operation.kind === "put") yield operation.put;
+    else if (operation.kind === "txn") yield* putsOf(operation.txn);
   }
 }

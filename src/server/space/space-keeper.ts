@@ -50,6 +50,8 @@ export interface SpaceKeeperParts {
   readonly reclaimer: Pick<Reclaimer, "run">;
   /** This member's own. */
   readonly report: () => SpaceReport;
+  /** This member rejects writes that a compaction would let in. */
+  readonly isFullOfHistory: () => boolean;
   readonly use: Pick<SpaceUse, "whatFills">;
   readonly describe: () => Record<string, unknown>;
 }
@@ -105,7 +107,7 @@ export class SpaceKeeper {
     if (!config.space.compacts || store.pendingCompactions > 0) return false;
     const spaces = members.flatMap(({ space }) => space ?? []);
     const revision = revisionToCompact({
-      isArmed: this.#isArmed,
+      isArmed: this.#isArmed || this.#parts.isFullOfHistory(),
       usedShare: Math.max(...spaces.map(usedShare)),
       minutesLeft: use.whatFills()?.minutesLeft,
       isOverdue: history.isCompactionOverdue(clock.monotonic()),

@@ -9,13 +9,16 @@ import type { MemberState } from "../apply/state.ts";
 import { peerDial } from "../cluster/peer-dial.ts";
 import { peerDialTimeoutMs } from "../cluster/peers.ts";
 import type { Foundation } from "../consensus/foundation.ts";
+import { requestTimeoutMs } from "../contract/config.ts";
 import type { SpaceUse } from "../contract/member.ts";
 import type { SpaceCounters, SpaceGate } from "../contract/space.ts";
 import { historyToKeepMs } from "./compaction-rule.ts";
 import { OtherMembers } from "./others.ts";
 import { Reclaimer } from "./reclaimer.ts";
+import { ReserveCompactor } from "./reserve-compactor.ts";
 import { RevisionHistory } from "./revision-history.ts";
-import { reserveOf, Room } from "./room.ts";
+import { Room } from "./room.ts";
+import { ShortageMonitor } from "./shortage-monitor.ts";
 import { RequestGate } from "./space-gate.ts";
 import { SpaceKeeper } from "./space-keeper.ts";
 import { VolumeWatch } from "./volume-watch.ts";
@@ -38,13 +41,15 @@ export class SpaceSide {
   readonly #volume: VolumeWatch;
   readonly #room: Room;
   readonly #gate: RequestGate;
+  readonly #monitor: ShortageMonitor;
+  readonly #compactor: ReserveCompactor;
   readonly #history: RevisionHistory;
   readonly #reclaimer: Reclaimer;
   readonly #keeper: SpaceKeeper;
   readonly #dialer: HttpDialer;
 
   constructor(parts: SpaceSideParts) {
-    const { config, platform, log: memberLog, bootstrapped, consensus } = parts.base;
+    const { config, platform, log: memberLog, bootstrapped, consensus, applied } = parts.base;
     const { backend, quota, store, alarms, membership } = parts.state;
     const { clock, disk } = platform;
     const { memberId, clusterId, dirs } = bootstrapped;
@@ -55,12 +60,47 @@ export class SpaceSide {
     this.#parts = parts;
     this.#dialer = new HttpDialer({ platform, dialTimeoutMs: peerDialTimeoutMs(config), dial });
     this.#volume = new VolumeWatch(disk, dirs.snapDir, log, space.volumeReserveBytes);
-    const reserveBytes = reserveOf(quota.limitBytes, space.reserveBytes);
-    this.#room = new Room({ backend, quota, volume: this.#volume, reserveBytes });
-    const raiseAlarm = (callback: () => void): void => parts.spaceAlarm.raise(callback);
-    this.#gate = new RequestGate({ room: this.#room, store, clock, log, raiseAlarm, describe });
+    // The proposals of the peers are unknown here; they are assumed to be as large as this member's.
+    const inFlightBytes = (): number => consensus.proposals.pendingBytes * applied.confState.voters.length;
+    const room = new Room({ backend, quota, volume: this.#volume, inFlightBytes });
+    this.#room = room;
     this.#history = new RevisionHistory(historyToKeepMs(space.historyMs, config.autoCompaction));
-    this.#reclaimer = new Reclaimer({ backend, clock, log, volume: this.#volume, isEnabled: space.reclaims });
+    const monitor = new ShortageMonitor({
+      config,
+      state: parts.state,
+      room,
+      history: this.#history,
+      clock,
+      log,
+      describe,
+    });
+    this.#monitor = monitor;
+    this.#compactor = new ReserveCompactor({
+      config,
+      reserveBytes: quota.reserveBytes,
+      store,
+      log,
+      isAlarmRaised: () => alarms.isRaised(AlarmType.NoSpace),
+      compact: (revision) => this.#keeper.compact(revision),
+    });
+    this.#gate = new RequestGate({
+      room,
+      store,
+      clock,
+      timeoutMs: requestTimeoutMs(config),
+      compactor: this.#compactor,
+      monitor,
+      raiseAlarm: (callback) => parts.spaceAlarm.raise(callback),
+    });
+    this.#reclaimer = new Reclaimer({
+      backend,
+      clock,
+      log,
+      volume: this.#volume,
+      limitBytes: quota.limitBytes - quota.reserveBytes,
+      isEnabled: space.reclaims,
+      isBlocking: () => quota.reserveBytes > 0 && monitor.current()?.cause === "free-pages",
+    });
     this.#keeper = new SpaceKeeper({
       memberId,
       config,
@@ -83,6 +123,7 @@ export class SpaceSide {
       }),
       reclaimer: this.#reclaimer,
       report: () => this.#report(),
+      isFullOfHistory: () => monitor.current()?.cause === "history",
       use: parts.use,
       describe,
     });
@@ -94,8 +135,9 @@ export class SpaceSide {
 
   get counters(): SpaceCounters {
     const { reclaimedBytes } = this.#reclaimer;
-    const { compactions, disarmed } = this.#keeper;
-    const { refused } = this.#gate;
+    const { disarmed } = this.#keeper;
+    const compactions = this.#keeper.compactions + this.#compactor.compactions;
+    const refused = this.#monitor.rejected;
     return { refused, reclaimedBytes, compactions, disarmed, volumeFreeBytes: this.#volume.freeBytes };
   }
 
@@ -120,14 +162,16 @@ export class SpaceSide {
   }
 
   stop(): void {
+    this.#gate.stop();
     this.#reclaimer.stop();
     this.#dialer.close();
   }
 
   #tick(): void {
     const { base, state } = this.#parts;
-    const { store } = state;
-    this.#history.observe(base.platform.clock.monotonic(), store.currentRevision, store.compactRevision);
+    const { currentRevision, compactRevision, usage } = state.store;
+    this.#history.observe(base.platform.clock.monotonic(), currentRevision, compactRevision, usage.historyBytes);
+    this.#monitor.tick();
     void this.#keeper.tick();
   }
 
@@ -151,6 +195,7 @@ export class SpaceSide {
     const { size, sizeNeeded } = backend;
     const { freeBytes } = this.#volume;
     const filling = describeFilling(this.#parts.use.whatFills() ?? nothingKnown);
+    const shortage = this.#monitor.current();
     return {
       "quota-size": quota.limitBytes === Infinity ? "none" : humanSize(quota.limitBytes),
       "current-db-size": humanSize(size),
@@ -158,6 +203,7 @@ export class SpaceSide {
       ...(freeBytes === undefined ? {} : { "volume-free": humanSize(freeBytes) }),
       history: humanSize(store.usage.historyBytes),
       ...(filling === "" ? {} : { "what-fills-it": filling }),
+      ...(shortage && { reason: shortage.reason, until: shortage.until, "to-end-it-now": shortage.command }),
     };
   }
 }

@@ -34,7 +34,10 @@ export interface Question {
 }
 
 /** @throws {ClientError} by rejection. */
-export async function askMember(client: Client, { endpoint, limit, timeoutMs }: Question): Promise<MemberSpace> {
+export async function askMember(
+  client: Pick<Client, "call">,
+  { endpoint, limit, timeoutMs }: Question,
+): Promise<MemberSpace> {
   const status = await client.call(methods.status, {}, { timeoutMs });
   const told = Number(status.dbSizeQuota);
   const quotaBytes = told === 0 ? undefined : told < 0 ? Infinity : told;

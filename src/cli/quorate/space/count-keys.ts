@@ -32,7 +32,7 @@ export interface KeyCounts {
 }
 
 /** @throws {ClientError} by rejection. */
-export async function countKeys(client: Client, timeoutMs: number): Promise<KeyCounts> {
+export async function countKeys(client: Pick<Client, "call">, timeoutMs: number): Promise<KeyCounts> {
   const counter = new Counter(client, timeoutMs);
   const keys = await counter.count(zero, zero);
   let parent: KeyCount = { prefix: emptyBytes, keys };
@@ -46,10 +46,10 @@ export async function countKeys(client: Client, timeoutMs: number): Promise<KeyC
 }
 
 class Counter {
-  readonly #client: Client;
+  readonly #client: Pick<Client, "call">;
   readonly #timeoutMs: number;
 
-  constructor(client: Client, timeoutMs: number) {
+  constructor(client: Pick<Client, "call">, timeoutMs: number) {
     this.#client = client;
     this.#timeoutMs = timeoutMs;
   }

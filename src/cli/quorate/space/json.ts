@@ -32,6 +32,7 @@ function usageObject(usage: UsageResponse): object {
   return {
     volume: isVolumeKnown ? Number(usage.volumeBytes) : undefined,
     volumeFree: isVolumeKnown ? Number(usage.volumeFreeBytes) : undefined,
+    shortage: usage.shortage,
     ...rowsObject(usage.total),
     bytesPerMinute: numberOf(usage.bytesPerMinute),
     prefixes: usage.prefixes.map(({ prefix, isKey, rows, bytesPerMinute }) => ({

@@ -13,7 +13,7 @@ export function spaceText(members: readonly MemberSpace[]): string {
   const teller = members.find(({ usage }) => usage !== undefined) ?? members[0];
   const sentence = teller.filling === undefined ? "" : describeFilling(teller.filling);
   const parts = [sentence === "" ? "" : `${sentence}\n`, ...new Set(members.flatMap(({ status }) => alarms(status)))];
-  parts.push(columns([memberHeader, ...members.map(memberRow)]));
+  parts.push(...shortages(members), columns([memberHeader, ...members.map(memberRow)]));
   const source = members.length > 1 ? `As ${teller.endpoint} has it; the data of all members is the same.\n` : "";
   if (teller.usage !== undefined) parts.push(source + usageText(teller.usage));
   else if (teller.counts !== undefined) parts.push(source + countsText(teller.counts));
@@ -24,6 +24,22 @@ function alarms({ errors }: MemberSpace["status"]): string[] {
   return errors.some((error) => error.includes("NOSPACE"))
     ? ["The alarm NOSPACE is raised: writes are refused.\n"]
     : [];
+}
+
+/** One paragraph for each cause, with the figures of the first member that reports it. */
+function shortages(members: readonly MemberSpace[]): string[] {
+  return members.flatMap((member) => {
+    const shortage = member.usage?.shortage;
+    if (shortage === undefined) return [];
+    const affected = members.filter(({ usage }) => usage?.shortage?.cause === shortage.cause);
+    if (affected[0] !== member) return [];
+    return (
+      `Writes that add data are rejected by ${affected.map(({ endpoint }) => endpoint).join(", ")}.\n` +
+      `  Why:            ${shortage.reason}\n` +
+      `  Until:          ${shortage.until}\n` +
+      `  To end it now:  ${shortage.command}\n`
+    );
+  });
 }
 
 const memberHeader = ["MEMBER", "FILE", "QUOTA", "LIVE", "HISTORY", "FREE", "VOLUME FREE", "GROWTH", "FULL IN"];

@@ -36,6 +36,23 @@ export interface UsageResponse {
   /** Of the file system that the database is on; 0 when the system does not say. */
   volumeBytes: bigint;
   volumeFreeBytes: bigint;
+  /** Absent while ordinary writes are accepted. */
+  shortage: Shortage | undefined;
+}
+
+/** Why the member rejects writes for lack of space. */
+export interface Shortage {
+  /** history, live-data, free-pages, alarm or volume. */
+  cause: string;
+  reason: string;
+  /** The event that ends it. */
+  until: string;
+  /** Until the automatic compaction that frees enough, if one is scheduled. */
+  secondsLeft?:
+    | number
+    | undefined;
+  /** Ends it now. */
+  command: string;
 }
 
 /** What rows take in the database. Live is the newest row of each key that exists, history all the rest. */
@@ -136,6 +153,7 @@ function createBaseUsageResponse(): UsageResponse {
     mostRevisedKeys: [],
     volumeBytes: 0n,
     volumeFreeBytes: 0n,
+    shortage: undefined,
   };
 }
 
@@ -173,6 +191,9 @@ export const UsageResponse: MessageFns<UsageResponse> = {
         throw new globalThis.Error("value provided for field message.volumeFreeBytes of type uint64 too large");
       }
       writer.uint32(64).uint64(message.volumeFreeBytes);
+    }
+    if (message.shortage !== undefined) {
+      Shortage.encode(message.shortage, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -254,6 +275,14 @@ export const UsageResponse: MessageFns<UsageResponse> = {
             message.volumeFreeBytes = reader.uint64() as bigint;
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.shortage = Shortage.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -282,6 +311,7 @@ export const UsageResponse: MessageFns<UsageResponse> = {
         : [],
       volumeBytes: isSet(object.volume_bytes) ? BigInt(object.volume_bytes) : 0n,
       volumeFreeBytes: isSet(object.volume_free_bytes) ? BigInt(object.volume_free_bytes) : 0n,
+      shortage: isSet(object.shortage) ? Shortage.fromJSON(object.shortage) : undefined,
     };
   },
 
@@ -311,6 +341,9 @@ export const UsageResponse: MessageFns<UsageResponse> = {
     if (message.volumeFreeBytes !== 0n) {
       obj.volume_free_bytes = message.volumeFreeBytes.toString();
     }
+    if (message.shortage !== undefined) {
+      obj.shortage = Shortage.toJSON(message.shortage);
+    }
     return obj;
   },
 
@@ -335,6 +368,142 @@ export const UsageResponse: MessageFns<UsageResponse> = {
     message.volumeFreeBytes = (object.volumeFreeBytes !== undefined && object.volumeFreeBytes !== null)
       ? BigInt(object.volumeFreeBytes)
       : 0n;
+    message.shortage = (object.shortage !== undefined && object.shortage !== null)
+      ? Shortage.fromPartial(object.shortage)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseShortage(): Shortage {
+  return { cause: "", reason: "", until: "", secondsLeft: undefined, command: "" };
+}
+
+export const Shortage: MessageFns<Shortage> = {
+  encode(message: Shortage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.cause !== "") {
+      writer.uint32(10).string(message.cause);
+    }
+    if (message.reason !== "") {
+      writer.uint32(18).string(message.reason);
+    }
+    if (message.until !== "") {
+      writer.uint32(26).string(message.until);
+    }
+    if (message.secondsLeft !== undefined) {
+      writer.uint32(32).uint32(message.secondsLeft);
+    }
+    if (message.command !== "") {
+      writer.uint32(42).string(message.command);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Shortage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseShortage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.cause = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.until = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.secondsLeft = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.command = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Shortage {
+    return {
+      cause: isSet(object.cause) ? globalThis.String(object.cause) : "",
+      reason: isSet(object.reason) ? globalThis.String(object.reason) : "",
+      until: isSet(object.until) ? globalThis.String(object.until) : "",
+      secondsLeft: isSet(object.seconds_left) ? globalThis.Number(object.seconds_left) : undefined,
+      command: isSet(object.command) ? globalThis.String(object.command) : "",
+    };
+  },
+
+  toJSON(message: Shortage): unknown {
+    const obj: any = {};
+    if (message.cause !== "") {
+      obj.cause = message.cause;
+    }
+    if (message.reason !== "") {
+      obj.reason = message.reason;
+    }
+    if (message.until !== "") {
+      obj.until = message.until;
+    }
+    if (message.secondsLeft !== undefined) {
+      obj.seconds_left = Math.round(message.secondsLeft);
+    }
+    if (message.command !== "") {
+      obj.command = message.command;
+    }
+    return obj;
+  },
+
+  create<I extends Exact<DeepPartial<Shortage>, I>>(base?: I): Shortage {
+    return Shortage.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<Shortage>, I>>(object: I): Shortage {
+    const message = createBaseShortage();
+    message.cause = object.cause ?? "";
+    message.reason = object.reason ?? "";
+    message.until = object.until ?? "";
+    message.secondsLeft = object.secondsLeft ?? undefined;
+    message.command = object.command ?? "";
     return message;
   },
 };

@@ -1,0 +1,101 @@
+/** Explains to the operator why writes are rejected, until when, and how to end it now. Pure. */
+import { formatDuration } from "../../base/duration.ts";
+import { humanSize } from "../../base/human-size.ts";
+import type { SpaceShortage } from "../contract/space.ts";
+import type { Obstacle } from "./room.ts";
+
+export interface ShortageFacts {
+  /** Undefined if only the alarm rejects writes. */
+  readonly obstacle: Obstacle | undefined;
+  readonly isAlarmRaised: boolean;
+  readonly isFileAtQuota: boolean;
+  readonly reclaims: boolean;
+  readonly disarms: boolean;
+  /** What must be freed. */
+  readonly excessBytes: number;
+  readonly historyBytes: number;
+  readonly liveBytes: number;
+  readonly usedBytes: number;
+  /** The quota without the reserve. */
+  readonly limitBytes: number;
+  readonly revision: number;
+  /** Wall clock. */
+  readonly nowMs: number;
+  /** Until the cluster compacts enough history; undefined if that is not scheduled. */
+  readonly compactionInMs: number | undefined;
+}
+
+export function explainShortage(facts: ShortageFacts): SpaceShortage {
+  const { obstacle, historyBytes, excessBytes } = facts;
+  if (obstacle === "volume") return fullVolume(facts);
+  if (obstacle === "file") return freePages(facts);
+  if (obstacle === undefined) return alarmOnly(facts);
+  return historyBytes > excessBytes ? history(facts) : liveData(facts);
+}
+
+function history(facts: ShortageFacts): SpaceShortage {
+  const { compactionInMs, nowMs, historyBytes, isAlarmRaised, isFileAtQuota } = facts;
+  const known = {
+    cause: "history",
+    reason: `${usage(facts)}; ${humanSize(historyBytes)} are history (deleted and overwritten values), which only a compaction frees`,
+    command: isAlarmRaised || isFileAtQuota ? `${compaction(facts)} && ${defrag(facts)}` : compaction(facts),
+  } as const;
+  const andAlarm = isAlarmRaised ? `, and then until ${alarmOnly(facts).until}` : "";
+  if (compactionInMs === undefined) return { ...known, until: `the next compaction${andAlarm}` };
+  const seconds = Math.ceil(compactionInMs / 1_000);
+  const time = new Date(nowMs + compactionInMs).toISOString().replace(/\.\d+/, "");
+  const until = `the automatic compaction, due by ${time} (in ${formatDuration(seconds * 1_000)})${andAlarm}`;
+  return { ...known, until, secondsLeft: seconds };
+}
+
+function liveData(facts: ShortageFacts): SpaceShortage {
+  return {
+    cause: "live-data",
+    reason: `${usage(facts)}; ${humanSize(facts.liveBytes)} are live data, and there is too little history for a compaction to help`,
+    until: "keys are deleted and compacted, or --quota-backend-bytes is raised on all members",
+    command: `delete keys (Kubernetes: kubectl delete), then etcdctl compaction --physical REVISION && ${defrag(facts)}`,
+  };
+}
+
+function freePages(facts: ShortageFacts): SpaceShortage {
+  return {
+    cause: "free-pages",
+    reason: `the database file has reached its limit, although only ${humanSize(facts.usedBytes)} of it are in use`,
+    until: facts.reclaims
+      ? "the member has shrunk its file, which it does automatically when no snapshot or long read is in progress"
+      : "the member is defragmented",
+    command: defrag(facts),
+  };
+}
+
+function alarmOnly(facts: ShortageFacts): SpaceShortage {
+  return {
+    cause: "alarm",
+    reason: "the NOSPACE alarm is raised",
+    until: facts.disarms
+      ? "all members have been below 70 % of their quota for a minute, or below 90 % for five (longer after repeated alarms)"
+      : "the alarm is disarmed",
+    command: defrag(facts),
+  };
+}
+
+function fullVolume(facts: ShortageFacts): SpaceShortage {
+  return {
+    cause: "volume",
+    reason: "the volume of the data directory is nearly full",
+    until: "files on the volume are deleted, the volume is enlarged, or the database shrinks",
+    command: `${compaction(facts)} && ${defrag(facts)}`,
+  };
+}
+
+function usage({ usedBytes, limitBytes }: ShortageFacts): string {
+  return `${humanSize(usedBytes)} are in use and ordinary writes are limited to ${humanSize(limitBytes)}`;
+}
+
+function compaction({ revision }: ShortageFacts): string {
+  return `etcdctl compaction --physical ${revision}`;
+}
+
+function defrag({ isAlarmRaised }: ShortageFacts): string {
+  return `etcdctl defrag --cluster${isAlarmRaised ? " && etcdctl alarm disarm" : ""}`;
+}

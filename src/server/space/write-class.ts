@@ -1,0 +1,38 @@
+/** Classifies a write by its claim to the space reserve. Pure. */
+import { asBuffer } from "../../base/bytes.ts";
+import type { PutRequest } from "../../wire/hot/types.ts";
+import type { WriteClass } from "../contract/space.ts";
+import { objectStateOf } from "./kubernetes-value.ts";
+
+/** A value may grow by this much and still count as not growing. */
+const GROWTH_BYTES_MAX = 256;
+/** A terminating object also gains conditions and managed fields, as a namespace does. */
+const TERMINATING_GROWTH_BYTES_MAX = 4_096;
+/** Key and value of a lock or an election candidate. */
+const LOCK_BYTES_MAX = 1_024;
+/** Key and value of a Kubernetes Lease. */
+const LEASE_BYTES_MAX = 4_096;
+/** The API server's compaction key, Lease objects and API server endpoints, under any `--etcd-prefix`. */
+const COORDINATION_KEY = /^compact_rev_key$|\/leases\/[^/]+\/[^/]+$|\/masterleases\/[^/]+$/;
+
+/** @param presentBytes - the size of the key's current value; undefined if the key does not exist. */
+export function classifyPut(put: PutRequest, presentBytes: number | undefined): WriteClass {
+  const { key, value, lease } = put;
+  const bytes = key.length + value.length;
+  const state = objectStateOf(value);
+  const isCoordination = bytes <= LEASE_BYTES_MAX && COORDINATION_KEY.test(asBuffer(key).toString("latin1"));
+  // Kubernetes Events are small and have a lease too, but they are ordinary data.
+  const mayBeLock = state === undefined && bytes <= LOCK_BYTES_MAX;
+  if (presentBytes === undefined) return isCoordination || (mayBeLock && lease !== 0n) ? "acquisition" : "ordinary";
+  // The stored value is written again, which the request's cost does not show.
+  if (put.ignoreValue && presentBytes > LOCK_BYTES_MAX) return "ordinary";
+  const growth = value.length - presentBytes;
+  if (growth <= GROWTH_BYTES_MAX && (isCoordination || mayBeLock)) return isCoordination ? "election" : "renewal";
+  if (isCoordination) return "acquisition";
+  const mayTerminate = state === "terminating" || state === "opaque";
+  if (mayTerminate && growth <= GROWTH_BYTES_MAX) return "deletion";
+  if (mayTerminate && growth <= TERMINATING_GROWTH_BYTES_MAX) return state === "opaque" ? "acquisition" : "deletion";
+  if (growth > GROWTH_BYTES_MAX) return "ordinary";
+  // In an unknown format, adding a deletion mark or removing a finalizer shows only as a change of size.
+  return state === undefined && growth !== 0 ? "deletion" : "update";
+}
