@@ -22,6 +22,7 @@ import { wrap } from "../world/wrap.ts";
 import { clientMutations } from "./client-mutations.ts";
 import { consensusMutations } from "./consensus-mutations.ts";
 import { every, type Mutation, onConsistentIndex, onFiles, partitions, restarts } from "./mutation.ts";
+import { spaceMutations } from "./space-mutations.ts";
 import { stateMutations } from "./state-mutations.ts";
 
 export const mutations = {
@@ -272,6 +273,7 @@ export const mutations = {
     },
   },
   ...consensusMutations,
+  ...spaceMutations,
   ...stateMutations,
   ...clientMutations,
 } as const satisfies Record<string, Mutation>;

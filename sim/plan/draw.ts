@@ -13,8 +13,8 @@ export interface DrawOptions {
   readonly failpoints?: readonly FailpointName[] | undefined;
   /** Mean time between faults, and the longest that one lasts. */
   readonly pace?: { readonly meanMs: number; readonly longestMs: number } | undefined;
-  /** Whether the database fills; drawn when left out. */
-  readonly fills?: boolean | undefined;
+  /** Whether the database fills, or fills and has a reserve; drawn when left out. */
+  readonly fills?: boolean | "reserve" | undefined;
   /** Win over those that are drawn. */
   readonly flags?: readonly string[] | undefined;
 }
@@ -138,6 +138,7 @@ export function drawPlan(options: DrawOptions): Plan {
     keepers: seeds(random, 1 + random.below(2)),
     libraryUsers: seeds(random, 1),
     fillers: filling.fillers,
+    reserveUsers: filling.reserveUsers ?? [],
   };
 }
 
@@ -161,16 +162,17 @@ function drawFlags(random: SeededRandom): string[] {
  * In one run of five the quota is enough for what lives, and full of history within half a minute. A draw of its own, so that
  * the rest of a seed's plan does not hang on it.
  */
-function drawFilling(seed: number, fills: boolean | undefined): Pick<Plan, "fillers" | "flags"> {
+function drawFilling(seed: number, fills: DrawOptions["fills"]): Pick<Plan, "fillers" | "reserveUsers" | "flags"> {
   const random = new SeededRandom(seed ^ 0x5bace);
   const isDrawn = random.below(5) === 0;
   if (!(fills ?? isDrawn)) return { fillers: [], flags: [] };
+  const hasReserve = random.below(2) === 0 || fills === "reserve";
   const flags = [
     `--quota-backend-bytes=${pick(random, [500_000, 800_000])}`,
-    `--quorate-space-reserve-bytes=${pick(random, [-1, 60_000])}`,
+    `--quorate-space-reserve-bytes=${hasReserve ? 200_000 : -1}`,
     `--quorate-space-history=${pick(random, [2, 10])}s`,
   ];
-  return { fillers: seeds(random, 1 + random.below(2)), flags };
+  return { fillers: seeds(random, 1 + random.below(2)), reserveUsers: seeds(random, hasReserve ? 1 : 0), flags };
 }
 
 /** Storms of faults with calm between them, in which the cluster may catch up; few kinds in each run, so that runs differ. */

@@ -110,6 +110,8 @@ export interface Plan {
   readonly libraryUsers: readonly number[];
   /** Clients that fill the database; none where the quota is large. */
   readonly fillers: readonly number[];
+  /** Clients that fill the database with live data and rely on the space reserve. */
+  readonly reserveUsers?: readonly number[];
   readonly faults: readonly Fault[];
   /** Limits of the members, made small so that they are met. */
   readonly flags: readonly string[];

@@ -21,6 +21,7 @@ import { KvClient } from "../workload/kv-client.ts";
 import { keepLeases } from "../workload/lease-keeper.ts";
 import { useLibrary } from "../workload/library-user.ts";
 import { probeRemoval } from "../workload/removal-probe.ts";
+import { useReserve } from "../workload/reserve-user.ts";
 import { runWatcher } from "../workload/watcher.ts";
 import { dataDir, type Ending, type Machine } from "../world/machine.ts";
 import { observeRaft } from "../world/observe-raft.ts";
@@ -163,6 +164,7 @@ class Simulation {
       for (const [position, seed] of keepers.entries()) work.push(keepLeases(this.#partsOf(50 + position, seed)));
       for (const [position, seed] of libraryUsers.entries()) work.push(useLibrary(this.#partsOf(70 + position, seed)));
       for (const [position, seed] of fillers.entries()) work.push(fillDatabase(this.#partsOf(80 + position, seed)));
+      for (const seed of this.#plan.reserveUsers ?? []) work.push(this.#useReserve(seed));
       const isOver = (): boolean => this.#phase === "over";
       for (const [position, seed] of watchers.entries())
         void runWatcher({ position, ...this.#partsOf(100 + position, seed, isOver) });
@@ -362,6 +364,14 @@ class Simulation {
     // A supervisor starts it again.
     this.#world.scheduler.after(500 + this.#random.below(2_000), () => {
       if (this.#operator.machines.includes(machine) && this.#phase !== "over") void machine.boot();
+    });
+  }
+
+  /** The reserve is part of the quota; it cannot help on a full disk. */
+  #useReserve(seed: number): Promise<void> {
+    return useReserve(this.#partsOf(90, seed), (violation) => {
+      const mayBeDisk = this.#plan.faults.some(({ kind, atMs }) => kind === "fullDisk" && atMs <= this.#world.nowMs);
+      if (!mayBeDisk) this.#report(violation);
     });
   }
 

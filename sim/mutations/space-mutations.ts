@@ -1,0 +1,16 @@
+/** Bugs in the admission of writes near the quota. */
+import { Room } from "../../src/server/space/room.ts";
+import { wrap } from "../world/wrap.ts";
+import type { Mutation } from "./mutation.ts";
+
+export const spaceMutations = {
+  "reserve-credits-free-pages": {
+    what: "ordinary writes are admitted beyond their limit, as if the pages that each commit frees could hold them",
+    hints: { faults: ["compareHashes"], fills: "reserve" },
+    plant: () =>
+      wrap(Room.prototype, "excessBytes", function (this: Room, excessBytes, demand) {
+        const isCredited = demand.writeClass === "ordinary" && !this.isFileAtQuota(demand.costBytes);
+        return isCredited ? -Infinity : excessBytes.call(this, demand);
+      }),
+  },
+} as const satisfies Record<string, Mutation>;
