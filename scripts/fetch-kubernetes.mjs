@@ -1,6 +1,6 @@
-// Builds what `npm run test:kubernetes` runs from the Go modules, into a cache folder outside git: Kubernetes' API server,
-// kwok (which plays nodes and kubelets), and the tests of the API server's storage layer, linked with test/kubernetes/embed
-// so that they start members of ours. What was built from the same things is left alone.
+// Builds what `npm run test:kubernetes` runs from the Go modules, into a cache folder outside git: Kubernetes' API server and
+// controller manager, kwok (which plays nodes and kubelets), and the tests of the API server's storage layer, linked with
+// test/kubernetes/embed so that they start members of ours. What was built from the same things is left alone.
 // Usage: node scripts/fetch-kubernetes.mjs [--to FOLDER]     (default node_modules/.cache/kubernetes)
 // Result: the programs, NAME.test for each package of storage tests, and kwok-stages.yaml.
 import { spawnSync } from "node:child_process";
@@ -15,6 +15,7 @@ const KWOK = "v0.8.0";
 /** Programs by the name of their file. */
 const PROGRAMS = {
   "kube-apiserver": "k8s.io/kubernetes/cmd/kube-apiserver",
+  "kube-controller-manager": "k8s.io/kubernetes/cmd/kube-controller-manager",
   kwok: "sigs.k8s.io/kwok/cmd/kwok",
 };
 

@@ -62,18 +62,18 @@ export class ApiServer {
     ];
   }
 
-  static async start(folder: string, members: Members): Promise<ApiServer> {
+  static async start(folder: string, members: Members, flags: readonly string[] = []): Promise<ApiServer> {
     const [port] = await freePorts(1);
     const server = new ApiServer(folder, port, members);
-    await server.restart();
+    await server.restart(flags);
     return server;
   }
 
   /** Starts it, and waits until it is ready. */
-  async restart(): Promise<void> {
+  async restart(flags: readonly string[] = []): Promise<void> {
     const command = built("kube-apiserver");
     const { port } = this.access;
-    const process = ServerProcess.spawn({ command, flags: this.#flags, env: {}, port, peerUrl: "" });
+    const process = ServerProcess.spawn({ command, flags: [...this.#flags, ...flags], env: {}, port, peerUrl: "" });
     this.#process = process;
     const ready = patiently("the API server is ready", () => this.#checkReady());
     const ended = process.exit().then((code) => Promise.reject(new Error(`the API server ended with ${code}`)));

@@ -3,6 +3,7 @@
  * whether it was carried out; the counter reads the object and repeats what is missing, as controllers do. So each step happens
  * once, whatever is killed meanwhile, and {@link Witness} can check that it is seen once.
  */
+import { setTimeout } from "node:timers/promises";
 import { type ApiClient, type KubeObject, RefusedError } from "./api-client.ts";
 import type { Kind } from "./kinds.ts";
 import { patiently } from "./patiently.ts";
@@ -38,12 +39,13 @@ export class Counter {
   }
 
   /** Goes on until the signal, and leaves an object. */
-  async run(signal: AbortSignal): Promise<void> {
+  async run(signal: AbortSignal, pauseMs = 0): Promise<void> {
     while (!signal.aborted || this.#object === undefined) {
       const start = performance.now();
       await this.#step();
       this.writes++;
       this.slowestMs = Math.max(this.slowestMs, performance.now() - start);
+      if (pauseMs > 0) await setTimeout(pauseMs);
     }
   }
 

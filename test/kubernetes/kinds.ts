@@ -40,7 +40,9 @@ export const widgetDefinition = {
         schema: {
           openAPIV3Schema: {
             type: "object",
-            properties: { spec: { type: "object", properties: { size: { type: "integer" } } } },
+            properties: {
+              spec: { type: "object", properties: { size: { type: "integer" }, text: { type: "string" } } },
+            },
           },
         },
       },

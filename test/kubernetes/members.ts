@@ -1,7 +1,10 @@
 /** Three members of ours under TLS on all sides, with the certificates that kubeadm gives them. */
+import { writeFileSync } from "node:fs";
+import { Agent } from "node:https";
+import { join } from "node:path";
 import { CertificateAuthority, type Pair } from "../support/certificates.ts";
 import { freePorts, program, runBeside } from "../support/process.ts";
-import { clientFlags, memberFiles, TlsMember } from "../support/tls-member.ts";
+import { clientFlags, fetchPage, memberFiles, TlsMember } from "../support/tls-member.ts";
 import { patiently } from "./patiently.ts";
 
 const memberCount = 3;
@@ -11,6 +14,10 @@ interface StatusOfEndpoint {
   readonly Status: { readonly header: { readonly member_id: number }; readonly leader?: number };
 }
 
+interface GatewayResponse {
+  readonly header: { readonly member_id: string; readonly revision: string };
+}
+
 export class Members {
   readonly authority: CertificateAuthority;
   /** What an API server shows to them. */
@@ -18,27 +25,29 @@ export class Members {
   readonly #folder: string;
   readonly #ports: readonly number[];
   readonly #flags: readonly string[];
+  readonly #removed = new Set<number>();
+  readonly #agent = new Agent({ keepAlive: true });
   #running: TlsMember[] = [];
 
-  private constructor(folder: string, ports: readonly number[]) {
+  private constructor(folder: string, ports: readonly number[], flags: readonly string[]) {
     this.#folder = folder;
     this.#ports = ports;
     this.authority = new CertificateAuthority(folder, "etcd-ca");
     const names = ["DNS:localhost", "IP:127.0.0.1"];
     const server = this.authority.sign("server", { usage: ["serverAuth", "clientAuth"], names });
-    this.#flags = memberFiles(server, this.authority);
+    this.#flags = [...memberFiles(server, this.authority), ...flags];
     this.client = this.authority.sign("kube-apiserver-etcd-client");
   }
 
-  static async start(folder: string): Promise<Members> {
-    const members = new Members(folder, await freePorts(2 * memberCount));
+  static async start(folder: string, flags: readonly string[] = []): Promise<Members> {
+    const members = new Members(folder, await freePorts(2 * memberCount), flags);
     members.#running = await Promise.all(Array.from({ length: memberCount }, (_, index) => members.#launch(index)));
     await Promise.all(members.#running.map((member) => member.ready()));
     return members;
   }
 
   get endpoints(): string[] {
-    return this.#running.map(({ endpoint }) => endpoint);
+    return this.#running.filter((_, index) => !this.#removed.has(index)).map(({ endpoint }) => endpoint);
   }
 
   /** Flags of etcdctl for all of them. */
@@ -49,16 +58,64 @@ export class Members {
   /** Which one leads. */
   leader(): Promise<number> {
     return patiently("the members agree on a leader", async () => {
-      const question = ["endpoint", "status", "-w", "json"];
-      const { code, stdout, stderr } = await runBeside(program("etcdctl"), [...this.clientFlags, ...question]);
-      if (code !== 0) throw new Error(stderr);
-      const all = JSON.parse(stdout) as StatusOfEndpoint[];
+      const all = JSON.parse(await this.run("etcdctl", "endpoint", "status", "-w", "json")) as StatusOfEndpoint[];
       const found = all.find(({ Status }) => Status.leader === Status.header.member_id);
       if (found === undefined || all.some(({ Status }) => Status.leader !== found.Status.leader)) {
         throw new Error("not yet");
       }
-      return this.endpoints.indexOf(found.Endpoint);
+      return this.#running.findIndex(({ endpoint }) => endpoint === found.Endpoint);
     });
+  }
+
+  /** Runs a command against all members. @returns its output. @throws if it fails. */
+  async run(name: "etcdctl" | "quorate", ...args: string[]): Promise<string> {
+    const { code, stdout, stderr } = await runBeside(program(name), [
+      ...args,
+      ...this.clientFlags,
+      "--command-timeout=30s",
+      "--dial-timeout=10s",
+    ]);
+    if (code !== 0) throw new Error(stderr);
+    return stdout;
+  }
+
+  /** A request to the JSON gateway of one member. @throws if it fails. */
+  async call<T = unknown>(index: number, method: string, request: object): Promise<T & GatewayResponse> {
+    const { authority, client: pair } = this;
+    const { port } = this.#running[index];
+    const { status, text } = await fetchPage({
+      port,
+      path: `/v3/${method}`,
+      authority,
+      pair,
+      body: JSON.stringify(request),
+      agent: this.#agent,
+    });
+    if (status !== 200) throw new Error(text);
+    return JSON.parse(text) as T & GatewayResponse;
+  }
+
+  /** The log lines with this message, from the current process of each member. */
+  logged(message: string): Record<string, unknown>[] {
+    return this.#running.flatMap((member) => member.lines(message));
+  }
+
+  /** Overwrites both meta pages of a stopped member's database. */
+  corruptDatabase(index: number): void {
+    writeFileSync(join(this.#running[index].dataDir, "member", "snap", "db"), Buffer.alloc(8192, 0xee), { flag: "r+" });
+  }
+
+  /** Removes a member from the cluster and waits until it has exited. */
+  async remove(index: number): Promise<void> {
+    const { member_id: ID } = (await this.call(index, "maintenance/status", {})).header;
+    this.#removed.add(index);
+    const other = this.#running.findIndex((_, each) => !this.#removed.has(each));
+    await patiently(`m${index} is removed`, () =>
+      this.call(other, "cluster/member/remove", { ID }).catch((error: unknown) => {
+        if (!String(error).includes("member not found")) throw error;
+      }),
+    );
+    await this.#running[index].end();
   }
 
   /** `kill -9`. */
@@ -73,6 +130,7 @@ export class Members {
   }
 
   async stop(): Promise<void> {
+    this.#agent.destroy();
     await Promise.all(this.#running.map((member) => member.stop()));
   }
 

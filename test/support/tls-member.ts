@@ -151,7 +151,7 @@ export function etcdctl(args: readonly string[], command: string = program("etcd
   return runToEnd(command, ["--command-timeout=3s", "--dial-timeout=3s", ...args]);
 }
 
-export interface HttpsOptions extends Pick<RequestOptions, "headers"> {
+export interface HttpsOptions extends Pick<RequestOptions, "headers" | "agent"> {
   readonly port: number;
   readonly path: string;
   readonly authority: CertificateAuthority;
@@ -168,7 +168,7 @@ export function fetchPage(options: HttpsOptions): Promise<{ status: number; text
   const own = pair === undefined ? {} : { cert: readFileSync(pair.cert), key: readFileSync(pair.key) };
   const method = body === undefined ? "GET" : "POST";
   return new Promise((resolve, reject) => {
-    const all = { ...rest, ...own, host, method, agent: false, ca: readFileSync(authority.cert) };
+    const all = { agent: false, ...rest, ...own, host, method, ca: readFileSync(authority.cert) };
     const sent = request(all, (response) => {
       let text = "";
       response.on("data", (chunk: Buffer) => (text += chunk.toString()));
