@@ -65,6 +65,20 @@ test.each([
   },
 );
 
+test("a file that deletions have grown beyond the quota is shrunk, and accepts writes again", async () => {
+  await start(1);
+  const { client } = cluster;
+  const status = () => cluster.run(client.call(methods.status, {}));
+  const keys = await fill((count) => `object-${count}`);
+  await cluster.run(Promise.all(keys.map((key) => client.put(key, `${value}deleted`))));
+  for (const key of keys.slice(0, 3)) await cluster.run(client.delete(key));
+  await cluster.run(client.call(methods.compact, { revision: (await status()).header!.revision, physical: true }));
+  expect((await space()).usage?.shortage?.cause).toBe("free-pages");
+  await cluster.advance(13_000);
+  expect((await status()).dbSize).toBeLessThan(quotaBytes);
+  expect(await cluster.run(tryPut("new", value))).toBe(true);
+});
+
 test("a burst through all members fills the database up to the reserve and no further", async () => {
   await start(3);
   const burst = Array.from({ length: 60 }, (_, count) => tryPut(`object-${count}`, value, count));

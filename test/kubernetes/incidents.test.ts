@@ -83,15 +83,19 @@ test("full of live data: leader election, compaction and deletions work", async 
     "--physical",
     (await members.call(0, "kv/range", { key: btoa("key") })).header.revision,
   );
-  await untilRejected(create(megabyte));
-  expect(await members.run("quorate", "space")).toMatch(/Why: /);
+  // The members may first have to shrink files that these rewrites have fragmented.
+  await patiently("live data fills the quota again", async () => {
+    await untilRejected(create(megabyte));
+    expect((await members.run("quorate", "space")).match(/Why: .*/g)).toEqual([
+      expect.stringContaining("in use and ordinary writes are limited"),
+    ]);
+  });
 });
 
 test("a namespace of 60 MB is deleted; the command from `quorate space` ends the rejections", async () => {
   await deleteNamespace("bulk");
   expect(await store("POST", "kept", "after-deletion", megabyte)).toBe(false);
   const text = await members.run("quorate", "space");
-  console.log(text);
   expect(text).toMatch(/Why: .* [67]\d MB are history.*\n +Until: +the automatic compaction, due by /);
   await patiently("the log explains it", () =>
     members

@@ -69,7 +69,7 @@ export function cheaperWay(costs: ReclaimCosts): ReclaimWay {
 export function wantsToReclaim({ nowMs, size, inUse, limit, isArmed, isBlocking = false, last }: ReclaimNeed): boolean {
   if (size < limit * (isArmed ? shares.calm : shares.reclaim)) return false;
   if (!isBlocking && size - inUse < size * WORTHWHILE_SHARE) return false;
-  return last === undefined || nowMs - last.endedMs >= restAfter(last, isArmed);
+  return last === undefined || nowMs - last.endedMs >= restAfter(last, isArmed || isBlocking);
 }
 
 /**

@@ -69,11 +69,16 @@ export class Reclaimer {
     const { size } = backend;
     const { bytesToMove, bytesToCopy } = backend.planShrink(this.#spareBytes);
     const hasRoomForCopy = volume.freeBytes === undefined || volume.freeBytes > bytesToCopy + COPY_SPARE_BYTES;
-    const way = cheaperWay({ isArmed, isStuck: this.#isStuck, hasRoomForCopy, bytesToMove, bytesToCopy });
+    let way = cheaperWay({ isArmed, isStuck: this.#isStuck, hasRoomForCopy, bytesToMove, bytesToCopy });
     let failures = 0;
     try {
-      if (way === "copy") await backend.defragment();
-      this.#isStuck = way === "move" && !(await this.#movePages());
+      if (way === "move") this.#isStuck = !(await this.#movePages());
+      // While writes are rejected, the copy does not wait for the next round.
+      if (this.#isStuck && hasRoomForCopy && !this.#isStopped && this.#parts.isBlocking()) way = "copy";
+      if (way === "copy") {
+        await backend.defragment();
+        this.#isStuck = false;
+      }
     } catch (error) {
       if (error instanceof InvariantError) throw error;
       failures = (this.#last?.failures ?? 0) + 1;
