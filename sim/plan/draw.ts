@@ -13,7 +13,7 @@ export interface DrawOptions {
   readonly failpoints?: readonly FailpointName[] | undefined;
   /** Mean time between faults, and the longest that one lasts. */
   readonly pace?: { readonly meanMs: number; readonly longestMs: number } | undefined;
-  /** Whether the database fills, or fills and has a reserve; drawn when left out. */
+  /** Whether the database fills, or fills with live data up to a reserve; drawn when left out. */
   readonly fills?: boolean | "reserve" | undefined;
   /** Win over those that are drawn. */
   readonly flags?: readonly string[] | undefined;
@@ -138,7 +138,7 @@ export function drawPlan(options: DrawOptions): Plan {
     keepers: seeds(random, 1 + random.below(2)),
     libraryUsers: seeds(random, 1),
     fillers: filling.fillers,
-    reserveUsers: filling.reserveUsers ?? [],
+    reserveUser: filling.reserveUser,
   };
 }
 
@@ -162,17 +162,21 @@ function drawFlags(random: SeededRandom): string[] {
  * In one run of five the quota is enough for what lives, and full of history within half a minute. A draw of its own, so that
  * the rest of a seed's plan does not hang on it.
  */
-function drawFilling(seed: number, fills: DrawOptions["fills"]): Pick<Plan, "fillers" | "reserveUsers" | "flags"> {
+function drawFilling(seed: number, fills: DrawOptions["fills"]): Pick<Plan, "fillers" | "reserveUser" | "flags"> {
   const random = new SeededRandom(seed ^ 0x5bace);
   const isDrawn = random.below(5) === 0;
   if (!(fills ?? isDrawn)) return { fillers: [], flags: [] };
+  const [quotaBytes, reserveBytes] = [pick(random, [500_000, 800_000]), 200_000];
   const hasReserve = random.below(2) === 0 || fills === "reserve";
   const flags = [
-    `--quota-backend-bytes=${pick(random, [500_000, 800_000])}`,
-    `--quorate-space-reserve-bytes=${hasReserve ? 200_000 : -1}`,
+    `--quota-backend-bytes=${quotaBytes}`,
+    `--quorate-space-reserve-bytes=${hasReserve ? reserveBytes : -1}`,
     `--quorate-space-history=${pick(random, [2, 10])}s`,
   ];
-  return { fillers: seeds(random, 1 + random.below(2)), reserveUsers: seeds(random, hasReserve ? 1 : 0), flags };
+  if (!hasReserve) return { fillers: seeds(random, 1 + random.below(2)), flags };
+  // A lagging member may admit a write beyond the limit.
+  const reserveUser = { seed: random.uint32(), liveBytesMax: quotaBytes - reserveBytes * 0.9 };
+  return { fillers: seeds(random, fills === "reserve" ? 0 : random.below(2)), reserveUser, flags };
 }
 
 /** Storms of faults with calm between them, in which the cluster may catch up; few kinds in each run, so that runs differ. */

@@ -110,8 +110,8 @@ export interface Plan {
   readonly libraryUsers: readonly number[];
   /** Clients that fill the database; none where the quota is large. */
   readonly fillers: readonly number[];
-  /** Clients that fill the database with live data and rely on the space reserve. */
-  readonly reserveUsers?: readonly number[];
+  /** A client that fills the database with live data and relies on the space reserve. */
+  readonly reserveUser?: { readonly seed: number; readonly liveBytesMax: number } | undefined;
   readonly faults: readonly Fault[];
   /** Limits of the members, made small so that they are met. */
   readonly flags: readonly string[];

@@ -164,7 +164,7 @@ class Simulation {
       for (const [position, seed] of keepers.entries()) work.push(keepLeases(this.#partsOf(50 + position, seed)));
       for (const [position, seed] of libraryUsers.entries()) work.push(useLibrary(this.#partsOf(70 + position, seed)));
       for (const [position, seed] of fillers.entries()) work.push(fillDatabase(this.#partsOf(80 + position, seed)));
-      for (const seed of this.#plan.reserveUsers ?? []) work.push(this.#useReserve(seed));
+      if (this.#plan.reserveUser !== undefined) work.push(this.#useReserve(this.#plan.reserveUser));
       const isOver = (): boolean => this.#phase === "over";
       for (const [position, seed] of watchers.entries())
         void runWatcher({ position, ...this.#partsOf(100 + position, seed, isOver) });
@@ -368,11 +368,12 @@ class Simulation {
   }
 
   /** The reserve is part of the quota; it cannot help on a full disk. */
-  #useReserve(seed: number): Promise<void> {
-    return useReserve(this.#partsOf(90, seed), (violation) => {
+  #useReserve({ seed, liveBytesMax }: NonNullable<Plan["reserveUser"]>): Promise<void> {
+    const report = (violation: Violation): void => {
       const mayBeDisk = this.#plan.faults.some(({ kind, atMs }) => kind === "fullDisk" && atMs <= this.#world.nowMs);
       if (!mayBeDisk) this.#report(violation);
-    });
+    };
+    return useReserve({ ...this.#partsOf(90, seed), liveBytesMax, report });
   }
 
   /** Starts the probe of a member, or extends it. */

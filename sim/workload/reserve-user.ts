@@ -8,12 +8,18 @@ import type { FillerParts } from "./filler.ts";
 
 /** Outside the range that other clients list. */
 const prefix = "zz";
-const objectBytes = 14_000;
+const objectBytes = 16_000;
 const rejectionsPerRound = 20;
 const pauseMs = 60;
 
-export async function useReserve(parts: FillerParts, report: (violation: Violation) => void): Promise<void> {
-  const { id, random, connect, sleep, isOver } = parts;
+export interface ReserveUserParts extends FillerParts {
+  /** More live data than this must not be accepted. */
+  readonly liveBytesMax: number;
+  readonly report: (violation: Violation) => void;
+}
+
+export async function useReserve(parts: ReserveUserParts): Promise<void> {
+  const { liveBytesMax, report, id, random, connect, sleep, isOver } = parts;
   let writes = 0;
   const put = (key: string, bytes: number): Promise<Outcome> =>
     connect(random.below(1_000)).perform({ kind: "put", key, value: `c${id}-${++writes}`.padEnd(bytes, ".") });
@@ -24,12 +30,15 @@ export async function useReserve(parts: FillerParts, report: (violation: Violati
     const outcome = await client.perform({ kind: "put", key, value: `c${id}-${++writes}`.padEnd(bytes, ".") });
     if (isNoSpace(outcome)) report({ checker: "space", message: `the reserve did not admit ${key}`, story: [] });
   };
-  while (!isOver()) {
+  for (let round = 0; !isOver(); round++) {
     const objects: string[] = [];
     for (let rejections = 0; rejections < rejectionsPerRound && !isOver(); await sleep(pauseMs)) {
-      const key = `${prefix}/objects/${objects.length}`;
+      const key = `${prefix}/objects/${round}/${objects.length}`;
       const outcome = await put(key, objectBytes);
       if (outcome.kind === "ok") objects.push(key);
+      if (objects.length * objectBytes > liveBytesMax) {
+        return report({ checker: "space", message: "ordinary writes have used the reserve", story: [] });
+      }
       if (isNoSpace(outcome)) rejections++;
       await putEssential(`${prefix}/leases/kube-system/leader`, 100);
     }
