@@ -5,6 +5,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, test } from "vitest";
+import { runAtOnce } from "../src/base/steps.ts";
 import { AlarmType } from "../src/alarm/alarm-store.ts";
 import type { MemberConfig } from "../src/server/contract/config.ts";
 import type { Member } from "../src/server/contract/member.ts";
@@ -144,7 +145,7 @@ async function observe(member: Member, expected: Shows): Promise<Shows> {
       .map((id) => ({
         id: String(id),
         granted_ttl: String(lessor.lookup(id)!.ttlSeconds),
-        keys: lessor.keysOf(id).map(base64).sort(), // as recorded: by text
+        keys: runAtOnce(lessor.keysOf(id)).map(base64).sort(), // as recorded: by text
       })),
     members: membership.members().map((known) => ({
       ID: String(known.id),

@@ -2,6 +2,7 @@
  * Bugs to plant, each of which the checkers must catch. They are put between methods of production classes (or of the
  * virtual platform below them) and their callers; the product itself has no place for them.
  */
+import { runAtOnce } from "../../src/base/steps.ts";
 import { EtcdMember } from "../../src/server/etcd-member.ts";
 import { LeaderLease } from "../../src/server/consensus/leader-lease.ts";
 import { Applier } from "../../src/server/apply/applier.ts";
@@ -94,7 +95,7 @@ export const mutations = {
     plant: () => {
       const isTime = every(60);
       return wrap(Applier.prototype, "apply", function (this: Applier, apply, request, isProposer) {
-        if (request.kind === "put" && isTime()) apply.call(this, request, isProposer);
+        if (request.kind === "put" && isTime()) runAtOnce(apply.call(this, request, isProposer));
         return apply.call(this, request, isProposer);
       });
     },

@@ -10,7 +10,7 @@ import type { Caller } from "./caller.ts";
 
 /** The keys attached to a lease; none when there is no such lease. */
 export interface LeasedKeys {
-  keysOf(leaseId: bigint): readonly Uint8Array[];
+  keysOf(leaseId: bigint): Iterable<Uint8Array>;
 }
 
 /** @throws {EtcdError} as `AuthStore.requireRead`. */

@@ -7,44 +7,64 @@
  * input looks sorted; elements shuffled by a xorshift seeded with the length when partitions come out unbalanced;
  * heapsort when that happens too often. See Go's src/sort/zsortinterface.go and Orson Peters' pdqsort.
  */
+import { runAtOnce, type Steps, WorkMeter } from "./steps.ts";
 
+/** Work units of one comparison or swap. */
+const moveUnits = 1 / 16;
 const insertionMax = 12;
 const nintherMin = 50;
+
+interface Sortable<Item> {
+  readonly length: number;
+  [index: number]: Item;
+}
 
 type Hint = "unknown" | "increasing" | "decreasing";
 
 /** Sorts `items` in place as Go would with `less`. */
 export function goSort<Item>(items: Item[], less: (a: Item, b: Item) => boolean): void {
-  new PatternDefeatingSort(items, less).sort(0, items.length, 32 - Math.clz32(items.length));
+  runAtOnce(goSortInSteps(items, less, new WorkMeter(Infinity)));
+}
+
+/** As {@link goSort}, in steps. An expensive `less` charges the meter for its own work. */
+export function goSortInSteps<Item>(
+  items: Sortable<Item>,
+  less: (a: Item, b: Item) => boolean,
+  meter: WorkMeter,
+): Steps<void> {
+  return new PatternDefeatingSort(items, less, meter).sort(0, items.length, 32 - Math.clz32(items.length));
 }
 
 class PatternDefeatingSort<Item> {
-  readonly #items: Item[];
+  readonly #items: Sortable<Item>;
+  readonly #meter: WorkMeter;
   readonly #lessThan: (a: Item, b: Item) => boolean;
   /** Outputs of the pivot choice and of partitioning, beside the place they return. */
   #hint: Hint = "unknown";
   #wasPartitioned = false;
   #swaps = 0;
 
-  constructor(items: Item[], less: (a: Item, b: Item) => boolean) {
+  constructor(items: Sortable<Item>, less: (a: Item, b: Item) => boolean, meter: WorkMeter) {
+    this.#meter = meter;
     this.#items = items;
     this.#lessThan = less;
   }
 
-  sort(from: number, to: number, badAllowed: number): void {
+  *sort(from: number, to: number, badAllowed: number): Steps<void> {
     let start = from;
     let end = to;
     let limit = badAllowed;
     let wasBalanced = true;
     let wasPartitioned = true;
     for (;;) {
+      if (this.#isDue()) yield;
       const length = end - start;
       if (length <= insertionMax) {
-        this.#insertionSort(start, end);
+        yield* this.#insertionSort(start, end);
         return;
       }
       if (limit === 0) {
-        this.#heapSort(start, end);
+        yield* this.#heapSort(start, end);
         return;
       }
       if (!wasBalanced) {
@@ -54,34 +74,40 @@ class PatternDefeatingSort<Item> {
       let pivot = this.#choosePivot(start, end);
       let hint = this.#hint;
       if (hint === "decreasing") {
-        this.#reverse(start, end);
+        yield* this.#reverse(start, end);
         pivot = end - 1 - (pivot - start);
         hint = "increasing";
       }
-      if (wasBalanced && wasPartitioned && hint === "increasing" && this.#partialInsertionSort(start, end)) return;
+      if (wasBalanced && wasPartitioned && hint === "increasing" && (yield* this.#partialInsertionSort(start, end)))
+        return;
       // Equal to the pivot on the left of this part: everything equal goes to the front and is done.
       if (start > 0 && !this.#less(start - 1, pivot)) {
-        start = this.#partitionEqual(start, end, pivot);
+        start = yield* this.#partitionEqual(start, end, pivot);
         continue;
       }
-      const middle = this.#partition(start, end, pivot);
+      const middle = yield* this.#partition(start, end, pivot);
       wasPartitioned = this.#wasPartitioned;
       const left = middle - start;
       const right = end - middle;
       const balanced = Math.floor(length / 8);
       if (left < right) {
         wasBalanced = left >= balanced;
-        this.sort(start, middle, limit);
+        yield* this.sort(start, middle, limit);
         start = middle + 1;
       } else {
         wasBalanced = right >= balanced;
-        this.sort(middle + 1, end, limit);
+        yield* this.sort(middle + 1, end, limit);
         end = middle;
       }
     }
   }
 
+  #isDue(): boolean {
+    return this.#meter.spend(moveUnits);
+  }
+
   #less(a: number, b: number): boolean {
+    this.#meter.charge(moveUnits);
     return this.#lessThan(this.#items[a], this.#items[b]);
   }
 
@@ -91,22 +117,32 @@ class PatternDefeatingSort<Item> {
     this.#items[b] = item;
   }
 
-  #reverse(start: number, end: number): void {
-    for (let low = start, high = end - 1; low < high; low++, high--) this.#swap(low, high);
-  }
-
-  #insertionSort(start: number, end: number): void {
-    for (let index = start + 1; index < end; index++) {
-      for (let place = index; place > start && this.#less(place, place - 1); place--) this.#swap(place, place - 1);
+  *#reverse(start: number, end: number): Steps<void> {
+    for (let low = start, high = end - 1; low < high; low++, high--) {
+      this.#swap(low, high);
+      if (this.#isDue()) yield;
     }
   }
 
-  #heapSort(start: number, end: number): void {
+  *#insertionSort(start: number, end: number): Steps<void> {
+    for (let index = start + 1; index < end; index++) {
+      for (let place = index; place > start && this.#less(place, place - 1); place--) {
+        this.#swap(place, place - 1);
+        if (this.#isDue()) yield;
+      }
+    }
+  }
+
+  *#heapSort(start: number, end: number): Steps<void> {
     const length = end - start;
-    for (let root = (length - 1) >> 1; root >= 0; root--) this.#siftDown(root, length, start);
+    for (let root = (length - 1) >> 1; root >= 0; root--) {
+      this.#siftDown(root, length, start);
+      if (this.#isDue()) yield;
+    }
     for (let last = length - 1; last >= 0; last--) {
       this.#swap(start, start + last);
       this.#siftDown(0, last, start);
+      if (this.#isDue()) yield;
     }
   }
 
@@ -123,12 +159,12 @@ class PatternDefeatingSort<Item> {
   }
 
   /** Elements below the pivot go left of the returned place, the pivot to it, the others right. */
-  #partition(start: number, end: number, pivot: number): number {
+  *#partition(start: number, end: number, pivot: number): Steps<number> {
     this.#swap(start, pivot);
     let low = start + 1;
     let high = end - 1;
-    while (low <= high && this.#less(low, start)) low++;
-    while (low <= high && !this.#less(high, start)) high--;
+    for (; low <= high && this.#less(low, start); low++) if (this.#isDue()) yield;
+    for (; low <= high && !this.#less(high, start); high--) if (this.#isDue()) yield;
     this.#wasPartitioned = low > high;
     if (this.#wasPartitioned) {
       this.#swap(high, start);
@@ -136,43 +172,51 @@ class PatternDefeatingSort<Item> {
     }
     this.#swap(low++, high--);
     for (;;) {
-      while (low <= high && this.#less(low, start)) low++;
-      while (low <= high && !this.#less(high, start)) high--;
+      for (; low <= high && this.#less(low, start); low++) if (this.#isDue()) yield;
+      for (; low <= high && !this.#less(high, start); high--) if (this.#isDue()) yield;
       if (low > high) break;
       this.#swap(low++, high--);
+      if (this.#isDue()) yield;
     }
     this.#swap(high, start);
     return high;
   }
 
   /** Elements equal to the pivot go left (none is below it); returns where the greater ones start. */
-  #partitionEqual(start: number, end: number, pivot: number): number {
+  *#partitionEqual(start: number, end: number, pivot: number): Steps<number> {
     this.#swap(start, pivot);
     let low = start + 1;
     let high = end - 1;
     for (;;) {
-      while (low <= high && !this.#less(start, low)) low++;
-      while (low <= high && this.#less(start, high)) high--;
+      for (; low <= high && !this.#less(start, low); low++) if (this.#isDue()) yield;
+      for (; low <= high && this.#less(start, high); high--) if (this.#isDue()) yield;
       if (low > high) return low;
       this.#swap(low++, high--);
+      if (this.#isDue()) yield;
     }
   }
 
   /** Repairs an almost sorted part with at most five moves; true when it is sorted then. */
-  #partialInsertionSort(start: number, end: number): boolean {
+  *#partialInsertionSort(start: number, end: number): Steps<boolean> {
     const movesMax = 5;
     const shiftMin = 50;
     let index = start + 1;
     for (let move = 0; move < movesMax; move++) {
-      while (index < end && !this.#less(index, index - 1)) index++;
+      for (; index < end && !this.#less(index, index - 1); index++) if (this.#isDue()) yield;
       if (index === end) return true;
       if (end - start < shiftMin) return false;
       this.#swap(index, index - 1);
       if (index - start >= 2) {
-        for (let place = index - 1; place >= 1 && this.#less(place, place - 1); place--) this.#swap(place, place - 1);
+        for (let place = index - 1; place >= 1 && this.#less(place, place - 1); place--) {
+          this.#swap(place, place - 1);
+          if (this.#isDue()) yield;
+        }
       }
       if (end - index >= 2) {
-        for (let place = index + 1; place < end && this.#less(place, place - 1); place++) this.#swap(place, place - 1);
+        for (let place = index + 1; place < end && this.#less(place, place - 1); place++) {
+          this.#swap(place, place - 1);
+          if (this.#isDue()) yield;
+        }
       }
     }
     return false;

@@ -31,6 +31,26 @@ export class WorkMeter {
     return this.#total;
   }
 
+  /** How many bytes one step may copy. */
+  get bytesPerStep(): number {
+    return this.unitsPerStep * 1024;
+  }
+
+  /** Whether the next {@link spend} ends the step. */
+  get isDue(): boolean {
+    return this.#total - this.#stepStart >= this.unitsPerStep;
+  }
+
+  /** Counts work where the caller cannot yield. */
+  charge(units: number): void {
+    this.#total += units;
+  }
+
+  /** As {@link charge}, for one item of `length` bytes. */
+  chargeBytes(length: number): void {
+    this.#total += 1 + (length >>> 10);
+  }
+
   /** Starts a step with a full allowance. */
   beginStep(): void {
     this.#stepStart = this.#total;
@@ -39,7 +59,7 @@ export class WorkMeter {
   /** @returns whether the step is over and the caller must yield. */
   spend(units = 1): boolean {
     this.#total += units;
-    if (this.#total - this.#stepStart < this.unitsPerStep) return false;
+    if (!this.isDue) return false;
     this.beginStep();
     return true;
   }

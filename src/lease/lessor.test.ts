@@ -1,5 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { Store } from "../mvcc/store.ts";
+import { runAtOnce } from "../base/steps.ts";
 import { MemoryBackend } from "../../test/support/memory-backend.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
@@ -10,7 +12,7 @@ const options: LessorOptions = { minTtlSeconds: 2, persistCheckpoints: false };
 
 function open(more: Partial<LessorOptions> = {}, backend = new MemoryBackend()): Lessor {
   const lessor = Lessor.open(backend, { ...options, ...more });
-  lessor.bind({ keyOf: (item) => new Uint8Array([item]), deleteKeys: (_keys, alongside) => alongside() });
+  Store.open(new MemoryBackend(), lessor);
   return lessor;
 }
 
@@ -38,8 +40,8 @@ test("grants are checked, raised to the minimum TTL, and stored as etcd stores t
     return true;
   });
   expect(rows).toEqual(["0000000000000001 08011002", "7ffffffffffffff1 08f1ffffffffffffff7f10ac02"]);
-  lessor.revoke(1n);
-  expect(reasonOf(() => lessor.revoke(1n))).toBe("leaseNotFound");
+  runAtOnce(lessor.revoke(1n));
+  expect(reasonOf(() => runAtOnce(lessor.revoke(1n)))).toBe("leaseNotFound");
   expect(open({}, backend).leaseIds()).toEqual([0x7fff_ffff_ffff_fff1n]);
 });
 
@@ -64,7 +66,7 @@ test("expired leases come in batches, soonest first, and again after a pause unt
   expect(lessor.takeExpired(20_000, 2)).toEqual([5n, 4n]);
   expect(lessor.takeExpired(20_000, 10)).toEqual([3n, 2n, 1n]);
   expect(lessor.takeExpired(26_999, 10)).toEqual([]);
-  lessor.revoke(5n);
+  runAtOnce(lessor.revoke(5n));
   expect(new Set(lessor.takeExpired(27_000, 10))).toEqual(new Set([1n, 2n, 3n, 4n]));
 });
 
@@ -77,7 +79,7 @@ test("a renewal starts the time again; of an expired lease it must wait for the 
   expect(lessor.renew(1n, 19_999)).toBe("expired");
   const revoked: bigint[] = [];
   lessor.onRevoked = (id) => revoked.push(id);
-  lessor.revoke(1n);
+  runAtOnce(lessor.revoke(1n));
   expect(revoked).toEqual([1n]);
   expect(reasonOf(() => lessor.renew(1n, 20_000))).toBe("leaseNotFound");
 });
@@ -126,17 +128,19 @@ test("promotion spreads thousands of equal expiries so that no second has more t
 });
 
 test("leases are listed soonest expiry first, and keys of a lease in byte order", () => {
-  const lessor = open();
+  const lessor = Lessor.open(new MemoryBackend(), options);
+  const store = Store.open(new MemoryBackend(), lessor);
   lessor.promote(0, 0);
   lessor.grant(1n, 30, 0);
   lessor.grant(2n, 10, 0);
   expect(lessor.leaseIds()).toEqual([2n, 1n]);
-  for (const item of [200, 3, 70]) expect(lessor.attach(1n, item)).toBe(true);
-  expect(lessor.attach(9n, 1)).toBe(false);
-  expect(lessor.detach(9n, 3)).toBe(false);
-  lessor.detach(1n, 70);
-  expect([lessor.leaseOf(3), lessor.leaseOf(70)]).toEqual([1n, 0n]);
-  expect(lessor.keysOf(1n)).toEqual([new Uint8Array([3]), new Uint8Array([200])]);
+  const put = { value: new Uint8Array(0), lease: 1n, prevKv: false, ignoreValue: false, ignoreLease: false };
+  for (const key of [200, 70, 3]) store.applyPut({ ...put, key: Uint8Array.of(key) });
+  expect(lessor.attach(9n, 5)).toBe(false);
+  expect(lessor.detach(9n, 0)).toBe(false);
+  lessor.detach(1n, 1);
+  expect([lessor.leaseOf(0), lessor.leaseOf(1)]).toEqual([1n, 0n]);
+  expect(runAtOnce(lessor.keysOf(1n))).toEqual([new Uint8Array([3]), new Uint8Array([200])]);
 });
 
 test("the heap gives entries in order of due time through any schedule, move and removal", () => {

@@ -10,10 +10,11 @@
  * Source: etcd server/lease/{lessor,lease,lease_queue}.go.
  */
 import { assert } from "../base/assert.ts";
-import { compareBytes, copyBytes } from "../base/bytes.ts";
+import type { Steps } from "../base/steps.ts";
 import { exponentialBounds, Histogram } from "../base/histogram.ts";
 import { EtcdError } from "../wire/errors.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
+import { Attachments } from "./attachments.ts";
 import { DueHeap, type Due } from "./due-heap.ts";
 import { deleteLeaseRow, readLeaseRows, writeLeaseRow, type LeaseBackend } from "./lease-rows.ts";
 
@@ -52,14 +53,15 @@ export interface LeaseCheckpoint {
 /** What the lessor asks of the store; the shape of LeasedKeys in src/mvcc/lease-book.ts. */
 interface AttachedKeys {
   keyOf(item: number): Uint8Array;
-  deleteKeys(keys: readonly Uint8Array[], alongside: () => void): void;
+  listKeys(leaseId: bigint, items: readonly number[]): Steps<Uint8Array[]>;
+  deleteKeys(items: readonly number[]): Steps<void>;
 }
 
 class GrantedLease implements Lease {
   readonly id: bigint;
   readonly ttlSeconds: number;
   remainingTtlSeconds: number;
-  readonly items = new Set<number>();
+  readonly items: number[] = [];
   /** Infinity while this member is not the primary. */
   expiryMs = Infinity;
   readonly expiry: Due;
@@ -74,7 +76,7 @@ class GrantedLease implements Lease {
   }
 
   get keyCount(): number {
-    return this.items.size;
+    return this.items.length;
   }
 
   get effectiveTtlMs(): number {
@@ -85,28 +87,15 @@ class GrantedLease implements Lease {
 /** Leases that were read beside those in use; keys are attached to them as to a lessor. */
 export class PreparedLeases {
   readonly leases: Map<bigint, GrantedLease>;
-  readonly leaseByItem = new Map<number, bigint>();
+  readonly attachments = new Attachments();
 
   constructor(leases: Map<bigint, GrantedLease>) {
     this.leases = leases;
   }
 
   attach(leaseId: bigint, item: number): boolean {
-    return attachTo(this.leases, this.leaseByItem, leaseId, item);
+    return this.attachments.set(item, this.leases.get(leaseId));
   }
-}
-
-function attachTo(
-  leases: ReadonlyMap<bigint, GrantedLease>,
-  leaseByItem: Map<number, bigint>,
-  leaseId: bigint,
-  item: number,
-): boolean {
-  const lease = leases.get(leaseId);
-  if (lease === undefined) return false;
-  lease.items.add(item);
-  leaseByItem.set(item, leaseId);
-  return true;
 }
 
 function readLeases(reader: BackendReader, minTtlSeconds: number): Map<bigint, GrantedLease> {
@@ -123,7 +112,7 @@ export class Lessor {
   readonly #checkpointIntervalMs: number;
   readonly #expiredRetryMs: number;
   #leases = new Map<bigint, GrantedLease>();
-  #leaseByItem = new Map<number, bigint>();
+  #attachments = new Attachments();
   readonly #expiries = new DueHeap();
   readonly #checkpoints = new DueHeap();
   #keys: AttachedKeys | undefined = undefined;
@@ -156,10 +145,10 @@ export class Lessor {
   }
 
   /** Goes on with what was prepared: the database was replaced by that one. The store, which adopts too, binds again. */
-  adopt({ leases, leaseByItem }: PreparedLeases): void {
+  adopt({ leases, attachments }: PreparedLeases): void {
     this.demote();
     this.#leases = leases;
-    this.#leaseByItem = leaseByItem;
+    this.#attachments = attachments;
     this.#keys = undefined;
   }
 
@@ -198,11 +187,12 @@ export class Lessor {
    *
    * @throws {EtcdError} `leaseNotFound`.
    */
-  revoke(id: bigint): void {
+  *revoke(id: bigint): Steps<void> {
     const lease = this.#leases.get(id);
     if (lease === undefined) throw new EtcdError("leaseNotFound");
     assert(this.#keys !== undefined, "lessor without a store");
-    this.#keys.deleteKeys(this.#sortedKeys(lease), () => deleteLeaseRow(this.#backend, id));
+    yield* this.#keys.deleteKeys(lease.items);
+    deleteLeaseRow(this.#backend, id);
     this.#leases.delete(id);
     this.#expiries.remove(lease.expiry);
     this.#checkpoints.remove(lease.checkpoint);
@@ -263,18 +253,18 @@ export class Lessor {
     return lease === undefined ? undefined : Math.trunc((lease.expiryMs - nowMs) / 1000);
   }
 
-  /** Attached keys in byte order, owned; empty for an unknown lease. */
-  keysOf(id: bigint): Uint8Array[] {
+  /** The attached keys as of the first step, sorted, as views of bytes that never change; empty for an unknown lease. */
+  *keysOf(id: bigint): Steps<Uint8Array[]> {
     const lease = this.#leases.get(id);
-    return lease === undefined ? [] : this.#sortedKeys(lease).map(copyBytes);
+    return lease === undefined || this.#keys === undefined ? [] : yield* this.#keys.listKeys(id, lease.items);
   }
 
-  /** As {@link keysOf}, in no order and as views: for looking at them before anything is written. */
-  attachedKeys(id: bigint): Uint8Array[] {
+  /** Unordered views. Keys may be attached and detached during the iteration: one that stays is visited at least once. */
+  *attachedKeys(id: bigint): Iterable<Uint8Array> {
     const keys = this.#keys;
-    const lease = this.#leases.get(id);
-    if (keys === undefined || lease === undefined) return [];
-    return Array.from(lease.items, (item) => keys.keyOf(item));
+    const items = this.#leases.get(id)?.items;
+    if (keys === undefined || items === undefined) return;
+    for (let at = items.length - 1; at >= 0; at = Math.min(at, items.length) - 1) yield keys.keyOf(items[at]);
   }
 
   /** Ids of all leases, soonest expiry first. */
@@ -330,27 +320,19 @@ export class Lessor {
 
   /** For the store. */
   attach(leaseId: bigint, item: number): boolean {
-    return attachTo(this.#leases, this.#leaseByItem, leaseId, item);
+    return this.#attachments.set(item, this.#leases.get(leaseId));
   }
 
   /** For the store. */
   detach(leaseId: bigint, item: number): boolean {
-    const lease = this.#leases.get(leaseId);
-    if (lease === undefined) return false;
-    lease.items.delete(item);
-    this.#leaseByItem.delete(item);
+    if (!this.#leases.has(leaseId)) return false;
+    this.#attachments.set(item, undefined);
     return true;
   }
 
   /** For the store: 0n when the key is attached to none. */
   leaseOf(item: number): bigint {
-    return this.#leaseByItem.get(item) ?? 0n;
-  }
-
-  #sortedKeys(lease: GrantedLease): Uint8Array[] {
-    const keys = this.#keys;
-    if (keys === undefined) return [];
-    return Array.from(lease.items, (item) => keys.keyOf(item)).sort(compareBytes);
+    return this.#attachments.leaseOf(item);
   }
 
   #refresh(lease: GrantedLease, extendMs: number, nowMs: number): void {

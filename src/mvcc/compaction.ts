@@ -117,7 +117,7 @@ export class Compaction {
     switch (this.#phase) {
       case "waiting":
         if (this.#core.indexReaders.some((revision) => revision < job.revision)) return "idle";
-        if (this.#sendAway(job, maxUnits)) this.#start();
+        if (this.#sendAway(job)) this.#start();
         return "more";
       case "index":
         this.#stepIndex(job, maxUnits);
@@ -137,9 +137,9 @@ export class Compaction {
   }
 
   /** Lets slow readers take along what they need of the index. @returns true when none is left. */
-  #sendAway(job: Job, maxUnits: number): boolean {
+  #sendAway(job: Job): boolean {
     for (const reader of this.#core.slowReaders) {
-      if (reader.readRevision < job.revision) return reader.leaveIndex(maxUnits) && this.#sendAway(job, maxUnits);
+      if (reader.readRevision < job.revision) return reader.leaveIndex() && this.#sendAway(job);
     }
     return true;
   }

@@ -1,11 +1,11 @@
 /** What the parts of the store share. One instance a store; nobody outside src/mvcc sees it. */
+import { WorkMeter } from "../base/steps.ts";
 import { CorruptionError } from "../base/corruption.ts";
 import type { FailpointSlots } from "../base/failpoints.ts";
 import { EtcdError } from "../wire/errors.ts";
 import type { Change } from "./change.ts";
 import type { KeyIndex } from "./index/key-index.ts";
 import { KeyRanges } from "./index/key-ranges.ts";
-import { RevisionList } from "./index/revision-list.ts";
 import type { LeaseBook } from "./lease-book.ts";
 import type { RowStore } from "./row-store.ts";
 import { PairEncoder, PairReader } from "./stored-pair.ts";
@@ -34,9 +34,9 @@ export interface SlowReader {
   /** Holds the rows of now fast, as some may go. Idempotent. */
   pin(): void;
   /**
-   * Looks up to `maxKeys` more keys up ahead; true when it needs the index no more. It is no longer among the readers then.
+   * Looks up one more step of keys in advance; true when it needs the index no more. It is no longer among the readers then.
    */
-  leaveIndex(maxKeys: number): boolean;
+  leaveIndex(): boolean;
 }
 
 export interface CoreParts {
@@ -44,6 +44,7 @@ export interface CoreParts {
   readonly index: KeyIndex;
   readonly leases: LeaseBook;
   readonly failpoints: FailpointSlots;
+  readonly meter?: WorkMeter;
   /** Those of the core before. */
   readonly counters?: StoreCounters;
 }
@@ -55,9 +56,10 @@ export class Core {
   /** Of those who still read it when another core has taken its place: {@link noLeases}. */
   leases: LeaseBook;
   readonly failpoints: FailpointSlots;
+  readonly meter: WorkMeter;
   currentRevision = 1;
   compactRevision = -1;
-  onCommit: ((main: number, changes: readonly Change[]) => void) | undefined = undefined;
+  onCommit: ((main: number, changes: readonly Change[] | undefined) => void) | undefined = undefined;
   onWork: (() => void) | undefined = undefined;
   onCompacted: ((revision: number) => void) | undefined = undefined;
   readonly counters: StoreCounters;
@@ -71,15 +73,15 @@ export class Core {
   /** For pairs that are answered and not kept. */
   readonly keyPairs = new PairEncoder();
   readonly pair = new PairReader();
-  readonly list = new RevisionList();
 
   constructor(parts: CoreParts) {
-    const { rows, index, leases, failpoints, counters = newCounters() } = parts;
+    const { rows, index, leases, failpoints, meter = new WorkMeter(), counters = newCounters() } = parts;
     this.counters = counters;
     this.failpoints = failpoints;
     this.rows = rows;
     this.index = index;
-    this.ranges = new KeyRanges(index);
+    this.meter = meter;
+    this.ranges = new KeyRanges(index, meter);
     this.leases = leases;
   }
 
@@ -93,6 +95,12 @@ export class Core {
     const revision = requested <= 0 ? current : requested;
     if (revision < this.compactRevision) throw new EtcdError("compacted");
     return revision;
+  }
+
+  /** Whether the key exists at revision `main`; if so, `index.foundMain` and `index.foundSub` identify its row. */
+  exists(key: Uint8Array, main: number): boolean {
+    const slot = this.index.find(key);
+    return slot >= 0 && this.index.findAt(slot, main);
   }
 
   /** Starts a commit. When one fails the backend stops the member (`onFatal`), and `whenDurable` is never called. */
@@ -120,11 +128,6 @@ function newCounters(): StoreCounters {
 /** The row of a put that the index knows. @throws {CorruptionError} when it is missing. */
 export function requireRow(reader: BackendReader, main: number, sub: number, use?: RowUse): Uint8Array {
   return reader.getRow(main, sub, false, use) ?? missingRow(main, sub);
-}
-
-/** How long that row is. @throws {CorruptionError} when it is missing. */
-export function requireSizeOfRow(reader: BackendReader, main: number, sub: number): number {
-  return reader.sizeOfRow(main, sub) ?? missingRow(main, sub);
 }
 
 function missingRow(main: number, sub: number): never {

@@ -7,6 +7,7 @@
 import { createHash } from "node:crypto";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { runAtOnce } from "../base/steps.ts";
 import { fixtureText, removeDirectory, temporaryDirectory, unpackFixture } from "../../test/support/fixture.ts";
 import { base64, rangeRequest } from "../../test/support/kv-json.ts";
 import { Lessor } from "../lease/lessor.ts";
@@ -140,7 +141,7 @@ test.each(committed)("the database of %s shows what etcd showed", async (name) =
   const leases = lessor.leaseIds().map((id) => ({
     id: `${id}`,
     granted_ttl: `${lessor.lookup(id)?.ttlSeconds}`,
-    keys: lessor.keysOf(id).map(base64).sort(),
+    keys: runAtOnce(lessor.keysOf(id)).map(base64).sort(),
   }));
   const byId = (a: { id: string }, b: { id: string }): number => (BigInt(a.id) < BigInt(b.id) ? -1 : 1);
   expect(leases.sort(byId)).toEqual(

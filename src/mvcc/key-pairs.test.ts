@@ -1,4 +1,6 @@
 import { afterEach, beforeEach, expect, test } from "vitest";
+import { encodedPairs } from "../../test/support/deferred-pairs.ts";
+import { runAtOnce } from "../base/steps.ts";
 import { MemoryBackend } from "../../test/support/memory-backend.ts";
 import { setVerify } from "../base/assert.ts";
 import { Lessor } from "../lease/lessor.ts";
@@ -86,7 +88,7 @@ test("a range of keys reads no row, keeps the lease, and reads those that have c
   ]);
   expect(readsOf(() => show(keysOf({ sortTarget: SortTarget.Value })))).toBe(3);
   const inTxn = { compare: [], success: [{ kind: "range" as const, range: keysOf() }], failure: [] };
-  expect(readsOf(() => store.readTxn(inTxn))).toBe(0);
+  expect(readsOf(() => runAtOnce(store.readTxn(inTxn)))).toBe(0);
 });
 
 test.each(["as a whole", "sorted", "as a stream"])("a list of many keys %s reads none of their rows", (form) => {
@@ -95,13 +97,9 @@ test.each(["as a whole", "sorted", "as a stream"])("a list of many keys %s reads
   const reads = readsOf(() => {
     if (form !== "as a stream") {
       const sortOrder = form === "sorted" ? SortOrder.Descend : SortOrder.None;
-      const cursor = store.rangeCursor(keysOf({ sortOrder }));
-      while (!cursor.measure(1000));
-      for (let chunk = cursor.next(1 << 20); chunk !== undefined; chunk = cursor.next(1 << 20))
-        pairs.push(chunk.slice());
-      cursor.close();
+      pairs.push(encodedPairs(runAtOnce(store.rangeInSteps(keysOf({ sortOrder }), 0))));
     } else {
-      const range = store.streamRange(keysOf());
+      const range = runAtOnce(store.streamRange(keysOf()));
       while (range.left > 0) range.next(1000, Infinity, (pair) => pairs.push(pair));
       range.close();
     }
@@ -118,14 +116,8 @@ test("keys of any length are listed right", () => {
   for (const length of [1, 60, 117, 118, 119, 130, 20_000, 70_000]) {
     store.applyPut({ key: bytes(`key${"x".repeat(length)}`), ...plain });
   }
-  const cursor = store.rangeCursor(keysOf());
-  while (!cursor.measure(3));
-  const parts: Uint8Array[] = [];
-  for (let part = cursor.next(1000); part !== undefined; part = cursor.next(1000)) parts.push(part.slice());
-  const whole = Buffer.concat(parts);
-  expect(whole.length).toBe(cursor.bytes);
+  const whole = encodedPairs(runAtOnce(store.rangeInSteps(keysOf(), 0)));
   const { kvs } = RangeResponse.decode(new Uint8Array(whole));
   const expected = store.range(keysOf()).response.kvs.map((row) => KeyValue.decode(row));
   expect(kvs).toEqual(expected);
-  cursor.close();
 });

@@ -5,21 +5,33 @@
 import { assert, isVerified } from "../base/assert.ts";
 import { compareBytes, emptyBytes } from "../base/bytes.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
-import { SortTarget, type RangeRequest } from "../wire/hot/types.ts";
 import { sizeOfLength, writeBytes } from "../wire/hot/wire-writer.ts";
 import type { PairMemory } from "./index/newest-pairs.ts";
 import type { RevisionList } from "./index/revision-list.ts";
 import { requireRow, type Core } from "./core.ts";
+import type { ReadView } from "./read-view.ts";
+import { sizeOfKeyPair } from "./stored-pair.ts";
 
-/** Whether values are neither answered nor looked at. */
-export function needsNoValues({ keysOnly, sortTarget }: RangeRequest): boolean {
-  return keysOnly && sortTarget !== SortTarget.Value;
+/** The length of {@link pairWithoutValue}. */
+export function sizeWithoutValue(view: ReadView, slot: number, main: number, sub: number): number {
+  const lease = knownLease(view.core, slot, main, sub);
+  if (lease === undefined) return view.pair(main, sub).sizeWithoutValue;
+  const { index } = view.core;
+  return sizeOfKeyPair(index.keyLength(slot), index.createRevision(slot), main, index.version(slot), lease);
+}
+
+export function leaseAt(view: ReadView, slot: number, main: number, sub: number): bigint {
+  return knownLease(view.core, slot, main, sub) ?? view.pair(main, sub).lease;
 }
 
 /** @returns bytes that nobody changes. */
 export function pairWithoutValue(core: Core, rows: BackendReader, slot: number, main: number, sub: number): Uint8Array {
   const lease = knownLease(core, slot, main, sub);
-  if (lease === undefined) return core.pair.read(requireRow(rows, main, sub)).withoutValue();
+  if (lease === undefined) {
+    const row = requireRow(rows, main, sub);
+    core.meter.chargeBytes(row.length);
+    return core.pair.read(row).withoutValue();
+  }
   const { index } = core;
   const pair = core.keyPairs.encode(
     index.key(slot),

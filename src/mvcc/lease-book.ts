@@ -1,3 +1,5 @@
+import type { Steps } from "../base/steps.ts";
+
 /**
  * What the store needs from leases. The lessor (src/lease) implements it; the two layers do not import each other.
  *
@@ -6,7 +8,7 @@
 export interface LeaseBook {
   /** Whether the lease is granted and not revoked. */
   has(leaseId: bigint): boolean;
-  /** Returns false, and does nothing, when the lease is unknown. */
+  /** Replaces the key's lease. Returns false if the lease is unknown: the key then has none. */
   attach(leaseId: bigint, item: number): boolean;
   detach(leaseId: bigint, item: number): boolean;
   /** 0n when the key is attached to none. */
@@ -19,11 +21,10 @@ export interface LeaseBook {
 export interface LeasedKeys {
   /** The key of an attached item: a view of bytes nobody writes to. */
   keyOf(item: number): Uint8Array;
-  /**
-   * Deletes live keys in one write transaction, in the order given, and runs `alongside` before the transaction ends so
-   * that its backend writes are part of it.
-   */
-  deleteKeys(keys: readonly Uint8Array[], alongside: () => void): void;
+  /** The keys of a lease at the current revision, sorted, as views. Reads `items` in its first step. */
+  listKeys(leaseId: bigint, items: readonly number[]): Steps<Uint8Array[]>;
+  /** Deletes the keys in key order in one revision, which the last step publishes. */
+  deleteKeys(items: readonly number[]): Steps<void>;
 }
 
 /** For a store without leases: knows none, so a put that names one is refused. */

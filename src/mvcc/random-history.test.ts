@@ -5,6 +5,8 @@
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
 import { expect, test } from "vitest";
+import { encodedPairs } from "../../test/support/deferred-pairs.ts";
+import { runAtOnce, WorkMeter } from "../base/steps.ts";
 import {
   base64,
   bytesOf,
@@ -42,10 +44,20 @@ const refusedByApi = new Set<string>(
   ),
 );
 
+/** Interrupts after almost every key, but defers no pairs. */
+class InterruptingMeter extends WorkMeter {
+  override get bytesPerStep(): number {
+    return Infinity;
+  }
+}
+
 class Replay {
   readonly #backend = new MemoryBackend();
   readonly #lessor = Lessor.open(this.#backend, { minTtlSeconds: 2, persistCheckpoints: false });
-  #store = Store.open(this.#backend, this.#lessor, { hashSeed: { low: 1, high: 2 } });
+  #store = Store.open(this.#backend, this.#lessor, {
+    hashSeed: { low: 1, high: 2 },
+    meter: new InterruptingMeter(0.25),
+  });
 
   run(step: Step): Json {
     try {
@@ -66,7 +78,7 @@ class Replay {
         return putJson(revision, response);
       }
       case "KV/DeleteRange": {
-        const { revision, response } = store.applyDeleteRange(deleteRangeRequest(req));
+        const { revision, response } = runAtOnce(store.applyDeleteRange(deleteRangeRequest(req)));
         return deleteRangeJson(revision, response);
       }
       case "KV/Txn":
@@ -80,7 +92,7 @@ class Replay {
         return { header: header(store.currentRevision), ID: `${lease.id}`, TTL: `${lease.ttlSeconds}` };
       }
       case "Lease/LeaseRevoke":
-        this.#lessor.revoke(BigInt(req["ID"] as number));
+        runAtOnce(this.#lessor.revoke(BigInt(req["ID"] as number)));
         return { header: header(store.currentRevision) };
       case "Lease/LeaseTimeToLive":
         return this.#timeToLive(BigInt(req["ID"] as number), req["keys"] === true);
@@ -98,33 +110,24 @@ class Replay {
     }
   }
 
-  /** Answers directly and through a cursor, which must agree. */
+  /** Answers directly and with deferred pairs, which must agree. */
   #range(request: RangeRequest): Json {
     const { revision, response } = this.#store.range(request);
     const answer = rangeJson(revision, response);
     if (request.countOnly) return answer;
-    const cursor = this.#store.rangeCursor(request);
-    while (!cursor.measure(3));
-    const kvs: Uint8Array[] = [];
-    for (let chunk = cursor.next(64); chunk !== undefined; chunk = cursor.next(64)) kvs.push(chunk.slice());
-    const expected = response.kvs.map((kv) => Buffer.concat([Buffer.from([0x12, kv.length]), kv]));
-    if (expected.every(({ length }) => length < 130)) expect(Buffer.concat(kvs)).toEqual(Buffer.concat(expected));
-    const { more, count, pairCount, bytes } = cursor;
-    expect({ more, count, pairCount }).toEqual({
-      more: response.more,
-      count: response.count,
-      pairCount: response.kvs.length,
-    });
-    expect(Buffer.concat(kvs).length).toBe(bytes);
-    cursor.close();
+    const deferred = runAtOnce(this.#store.rangeInSteps(request, 0));
+    expect(deferred.response).toMatchObject({ more: response.more, count: response.count });
+    expect(base64(encodedPairs(deferred))).toBe(base64(encodedPairs({ revision, response })));
     expect(this.#backend.openViews).toBe(0);
     return answer;
   }
 
   #txn(request: TxnRequest): Json {
     const isReadOnly = [...request.success, ...request.failure].every((op) => op.kind === "range");
-    if (!isReadOnly) this.#store.checkTxn(request);
-    const { revision, response } = isReadOnly ? this.#store.readTxn(request) : this.#store.applyTxn(request, true);
+    if (!isReadOnly) runAtOnce(this.#store.checkTxn(request));
+    const { revision, response } = isReadOnly
+      ? runAtOnce(this.#store.readTxn(request))
+      : runAtOnce(this.#store.applyTxn(request, true));
     return txnJson(header(revision), response);
   }
 
@@ -132,7 +135,7 @@ class Replay {
     const lease = this.#lessor.lookup(id);
     const head = { header: header(this.#store.currentRevision), ID: `${id}` };
     if (lease === undefined) return { ...head, TTL: "-1" };
-    const keys = withKeys ? this.#lessor.keysOf(id).map(base64).sort() : []; // the recording sorts the base64 text
+    const keys = withKeys ? runAtOnce(this.#lessor.keysOf(id)).map(base64).sort() : []; // the recording sorts the base64 text
     return { ...head, TTL: "<TTL>", grantedTTL: `${lease.ttlSeconds}`, ...(keys.length > 0 && { keys }) };
   }
 

@@ -1,71 +1,128 @@
 /**
- * Range requests: index lookup, row lookup, then etcd's order of work on the pairs: drop by revision bounds, sort, cut to
- * the limit, strip values. Pairs stay encoded throughout; only fields that decide something are read.
+ * Range requests, in upstream's order: select keys, filter by revision, sort, apply the limit. All of that works on the
+ * index where it can, so only the rows that are returned are read.
  *
- * etcd's quirks, kept: with a limit, no order and no bounds only limit + 1 keys are fetched, so a sort target other
- * than KEY then sorts among those; a target without an order sorts ascending; `count` ignores limit and bounds.
+ * Upstream's quirks are kept: with a limit, no order and no filter only limit + 1 keys are selected, so a sort target other
+ * than KEY sorts among those; `count` ignores the limit and the filters.
  * Source: etcd server/etcdserver/txn/txn.go (executeRange), release 3.6.
  */
 import { assert, isVerified } from "../base/assert.ts";
 import { compareBytes } from "../base/bytes.ts";
-import { SortOrder, SortTarget, type RangeRequest, type RangeResponse } from "../wire/hot/types.ts";
-import { requireRow, type Core } from "./core.ts";
-import { needsNoValues, pairWithoutValue } from "./key-pairs.ts";
-import { goSort } from "../base/go-sort.ts";
-import { PairReader } from "./stored-pair.ts";
+import type { Steps } from "../base/steps.ts";
+import { SortOrder, type RangeRequest, type RangeResponse } from "../wire/hot/types.ts";
+import { type Core, requireRow } from "./core.ts";
+import type { KeyRange } from "./index/key-ranges.ts";
+import { pairWithoutValue } from "./key-pairs.ts";
+import { needsSort, sortPairs } from "./range-sort.ts";
+import type { Answer, ReadView } from "./read-view.ts";
+import { Selection } from "./selection.ts";
+import type { PairReader } from "./stored-pair.ts";
 
 const noPairs: readonly Uint8Array[] = [];
-/** More keys than this are not answered at once when the caller sets a byte limit: collecting them alone takes too long. */
-const keysAtOnceMax = 4000;
 
-/**
- * @param current - what revision 0 means: the store's, or one more inside a transaction that has changed something.
- * @param bytesMax - gives up with undefined when the fetched rows exceed this (or are too many); Infinity: never.
- * @throws {EtcdError} `compacted`, `futureRevision`.
- */
-export function executeRange(
-  core: Core,
-  request: RangeRequest,
-  current: number,
-  bytesMax: number,
-): RangeResponse | undefined {
-  core.counters.ranges++;
-  const revision = core.readableRevision(request.revision, current);
-  const { ranges, rows, list } = core;
-  if (request.countOnly) {
-    return { kvs: noPairs, more: false, count: ranges.count(request.key, request.rangeEnd, revision) };
-  }
-  const limit = fetchLimit(request);
-  if (bytesMax !== Infinity && request.rangeEnd.length > 0 && (limit === 0 || limit > keysAtOnceMax)) {
-    if (ranges.count(request.key, request.rangeEnd, revision) > keysAtOnceMax) return undefined;
-  }
-  list.clear();
-  const count = ranges.collect(request.key, request.rangeEnd, revision, limit, list);
-  // The sentinel beyond the limit only says `more`; it needs no row unless a sort may bring it forward.
-  const isPlain = !hasBounds(request) && sortOf(request) === SortOrder.None;
-  const fetched = isPlain && request.limit > 0 ? Math.min(request.limit, list.length) : list.length;
-  const isWithoutValues = needsNoValues(request);
-  let kvs: Uint8Array[] = [];
-  let bytes = 0;
-  for (let at = 0; at < fetched; at++) {
-    const row = isWithoutValues
-      ? pairWithoutValue(core, rows, list.slot[at], list.main[at], list.sub[at])
-      : requireRow(rows, list.main[at], list.sub[at]);
-    bytes += row.length;
-    if (bytes > bytesMax) return undefined;
-    if (isVerified("assert")) checkRead(core.pair.read(row), request, revision);
-    kvs.push(row);
-  }
-  let more = list.length > fetched;
-  if (!isPlain) {
-    if (hasBounds(request)) kvs = kvs.filter((row) => isWithinBounds(request, core.pair.read(row)));
-    sortPairs(kvs, request);
-    more = request.limit > 0 && kvs.length > request.limit;
-    if (more) kvs.length = request.limit;
-  }
-  if (request.keysOnly && !isWithoutValues)
-    for (let at = 0; at < kvs.length; at++) kvs[at] = core.pair.read(kvs[at]).withoutValue();
+/** The fast path for one key. @returns undefined if the request needs {@link executeRange}. */
+export function readKey(core: Core, request: RangeRequest, revision: number): RangeResponse | undefined {
+  if (request.rangeEnd.length > 0 || request.countOnly || hasFilter(request)) return undefined;
+  const { index, rows, meter } = core;
+  const slot = index.find(request.key);
+  if (slot < 0 || !index.findAt(slot, revision)) return { kvs: noPairs, more: false, count: 0 };
+  const { foundMain: main, foundSub: sub } = index;
+  if (index.rowBytesAt(slot, main) > meter.bytesPerStep) return undefined;
+  const pair = request.keysOnly ? pairWithoutValue(core, rows, slot, main, sub) : requireRow(rows, main, sub);
+  if (isVerified("assert")) checkRead(core.pair.read(pair), request, revision);
+  return { kvs: [pair], more: false, count: 1 };
+}
+
+/** @throws {EtcdError} `compacted`, `futureRevision`. */
+export function* answerRange(view: ReadView, request: RangeRequest): Steps<Answer<RangeResponse>> {
+  view.core.counters.ranges++;
+  const revision = view.core.readableRevision(request.revision, view.revision);
+  return view.answer(view.revision, yield* executeRange(view, request, revision));
+}
+
+/** @param revision - what to read at; the caller has checked that it is readable. */
+export function* executeRange(view: ReadView, request: RangeRequest, revision: number): Steps<RangeResponse> {
+  const count = yield* view.core.ranges.scan(request, revision);
+  if (request.countOnly || count === 0) return { kvs: noPairs, more: false, count };
+  const limit = request.limit > 0 ? Math.min(request.limit, count) : count;
+  const { pairs, more } = needsSort(request)
+    ? yield* selectSorted(view, request, revision, limit, count)
+    : yield* select(view, request, revision, limit);
+  if (!view.admit(pairs.length, pairs.bytes)) return { kvs: noPairs, deferred: pairs, more, count };
+  const kvs = yield* pairs.read();
+  if (isVerified("assert")) for (const pair of kvs) checkRead(view.core.pair.read(pair), request, revision);
   return { kvs, more, count };
+}
+
+/** The request for all pairs of a range. */
+export function wholeRange({ key, rangeEnd }: KeyRange): RangeRequest {
+  return {
+    key,
+    rangeEnd,
+    limit: 0,
+    revision: 0,
+    sortOrder: 0,
+    sortTarget: 0,
+    serializable: false,
+    keysOnly: false,
+    countOnly: false,
+    minModRevision: 0,
+    maxModRevision: 0,
+    minCreateRevision: 0,
+    maxCreateRevision: 0,
+  };
+}
+
+interface Selected {
+  readonly pairs: Selection;
+  readonly more: boolean;
+}
+
+/** The first `limit` pairs that pass the filters, in key order. */
+function* select(view: ReadView, request: RangeRequest, revision: number, limit: number): Steps<Selected> {
+  const pairs = new Selection(view, limit, request.keysOnly);
+  let more = false;
+  yield* view.core.ranges.scan(request, revision, (slot, main, sub) => {
+    if (!passesFilters(view, request, slot, main, sub)) return true;
+    more = pairs.length === limit;
+    if (!more) pairs.push(slot, main, sub);
+    return !more;
+  });
+  return { pairs, more };
+}
+
+function* selectSorted(
+  view: ReadView,
+  request: RangeRequest,
+  revision: number,
+  limit: number,
+  count: number,
+): Steps<Selected> {
+  const candidates = request.sortOrder === SortOrder.None && !hasFilter(request) ? limit + 1 : count;
+  const { pairs: all } = yield* select(view, { ...request, keysOnly: false }, revision, candidates);
+  const positions = (yield* sortPairs(view, all, request)).subarray(0, limit);
+  const pairs = new Selection(view, positions.length, request.keysOnly);
+  for (const at of positions) {
+    pairs.push(all.slot[at], all.main[at], all.sub[at]);
+    if (view.core.meter.spend(1 / 4)) yield;
+  }
+  return { pairs, more: all.length > limit };
+}
+
+export function hasFilter(request: RangeRequest): boolean {
+  const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
+  return minModRevision !== 0 || maxModRevision !== 0 || minCreateRevision !== 0 || maxCreateRevision !== 0;
+}
+
+function passesFilters(view: ReadView, request: RangeRequest, slot: number, main: number, sub: number): boolean {
+  const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
+  if (!isWithin(main, minModRevision, maxModRevision)) return false;
+  if (minCreateRevision === 0 && maxCreateRevision === 0) return true;
+  return isWithin(view.createRevision(slot, main, sub), minCreateRevision, maxCreateRevision);
+}
+
+function isWithin(revision: number, min: number, max: number): boolean {
+  return revision >= min && (max === 0 || revision <= max);
 }
 
 /** What a client gets is what it asked for, as of the revision it asked for. */
@@ -77,82 +134,4 @@ function checkRead({ key, modRevision, createRevision }: PairReader, request: Ra
   assert(rangeEnd.length === 0 ? order === 0 : order >= 0, "a read begins at its key");
   const isToTheEnd = rangeEnd.length === 1 && rangeEnd[0] === 0;
   assert(rangeEnd.length === 0 || isToTheEnd || compareBytes(key, rangeEnd) < 0, "a read ends before the range's end");
-}
-
-/** How many keys to fetch: one more than asked shows `more`; 0 is all. */
-export function fetchLimit(request: RangeRequest): number {
-  if (request.sortOrder !== SortOrder.None || hasBounds(request) || request.limit <= 0) return 0;
-  return request.limit + 1;
-}
-
-export function hasBounds(request: RangeRequest): boolean {
-  return (
-    request.minModRevision !== 0 ||
-    request.maxModRevision !== 0 ||
-    request.minCreateRevision !== 0 ||
-    request.maxCreateRevision !== 0
-  );
-}
-
-export function isWithinBounds(request: RangeRequest, pair: PairReader): boolean {
-  const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
-  return (
-    (maxModRevision === 0 || pair.modRevision <= maxModRevision) &&
-    (minModRevision === 0 || pair.modRevision >= minModRevision) &&
-    (maxCreateRevision === 0 || pair.createRevision <= maxCreateRevision) &&
-    (minCreateRevision === 0 || pair.createRevision >= minCreateRevision)
-  );
-}
-
-/** The order to sort in; None when pairs are already right. Unknown numbers (refused by the API) do not sort. */
-export function sortOf(request: RangeRequest): number {
-  const { sortOrder, sortTarget } = request;
-  if (sortOrder === SortOrder.None && sortTarget !== SortTarget.Key) return SortOrder.Ascend;
-  if (sortOrder === SortOrder.Ascend && sortTarget === SortTarget.Key) return SortOrder.None;
-  return sortOrder;
-}
-
-function sortPairs(kvs: Uint8Array[], request: RangeRequest): void {
-  const order = sortOf(request);
-  if (order !== SortOrder.Ascend && order !== SortOrder.Descend) return;
-  const isAscending = order === SortOrder.Ascend;
-  const target = request.sortTarget;
-  if (target === SortTarget.Key) {
-    // Fetched in key order.
-    if (!isAscending) kvs.reverse();
-  } else if (target === SortTarget.Value) {
-    sortBy(
-      kvs,
-      isAscending,
-      (pair) => pair.value,
-      (a, b) => compareBytes(a, b) < 0,
-    );
-  } else {
-    sortBy(
-      kvs,
-      isAscending,
-      (pair) => numericTarget(pair, target),
-      (a, b) => a < b,
-    );
-  }
-}
-
-/** The number a numeric sort target names; 0 for an unknown one, which keeps the order. */
-export function numericTarget(pair: PairReader, sortTarget: number): number {
-  if (sortTarget === SortTarget.Version) return pair.version;
-  if (sortTarget === SortTarget.Create) return pair.createRevision;
-  return sortTarget === SortTarget.Mod ? pair.modRevision : 0;
-}
-
-function sortBy<Target>(
-  kvs: Uint8Array[],
-  isAscending: boolean,
-  targetOf: (pair: PairReader) => Target,
-  less: (a: Target, b: Target) => boolean,
-): void {
-  const pair = new PairReader();
-  const keyed = kvs.map((row) => ({ row, target: targetOf(pair.read(row)) }));
-  if (isAscending) goSort(keyed, (a, b) => less(a.target, b.target));
-  else goSort(keyed, (a, b) => less(b.target, a.target));
-  for (let at = 0; at < kvs.length; at++) kvs[at] = keyed[at].row;
 }

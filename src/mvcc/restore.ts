@@ -7,12 +7,12 @@ import { assert } from "../base/assert.ts";
 import type { Steps } from "../base/steps.ts";
 import type { BackendReader, RowPosition, RowVisitor } from "../storage/backend/bucket.ts";
 import { readFinishedCompact, readScheduledCompact } from "../storage/backend/schema.ts";
-import type { Core } from "./core.ts";
+import { type Core, requireRow } from "./core.ts";
 import type { LeaseBook } from "./lease-book.ts";
 import { sizeOfRow } from "./stored-pair.ts";
 
-/** Leases attached between two yields. */
-const attachedPerStep = 5_000;
+/** Large rows end a step early: each counts as one row per KiB. */
+const rowBytesShift = 10;
 
 export interface RestoreSource {
   /** The database; the core's own, or one that will become it. */
@@ -30,32 +30,29 @@ export interface RestoreSource {
  * @returns the revision of a compaction to run again, or 0.
  */
 export function* restore(core: Core, source: RestoreSource): Steps<number> {
-  const { rows, leases, warn } = source;
+  const { rows } = source;
   const { index } = core;
   const finished = readFinishedCompact(rows) ?? -1;
   const scheduled = readScheduledCompact(rows) ?? 0;
   index.beginLoad();
-  const { newest, leased } = yield* loadRows(core, source);
+  const { newest, orphans } = yield* loadRows(core, source);
   yield* index.endLoad();
   core.compactRevision = finished;
   // Rows up to the compact revision may all be gone, and then even the newest revision ever given out has none.
   core.currentRevision = Math.max(newest, finished, scheduled);
-  let attached = 0;
-  for (const [slot, lease] of leased) {
-    if (!leases.attach(lease, slot)) warn("failed to attach a lease", { "lease-id": lease.toString(16) });
-    if (++attached % attachedPerStep === 0) yield;
-  }
+  yield* warnOfOrphans(core, source, orphans);
   return scheduled > finished ? scheduled : 0;
 }
 
 interface Loaded {
   readonly newest: number;
-  /** Slot → lease of its newest row, for keys that name one. */
-  readonly leased: ReadonlyMap<number, bigint>;
+  /** Slots of keys that named an unknown lease. Usually it was revoked, and a later row deletes the key. */
+  readonly orphans: readonly number[];
 }
 
-function* loadRows({ index, pair: reader }: Core, { rows, rowsPerStep }: RestoreSource): Steps<Loaded> {
-  const leased = new Map<number, bigint>();
+function* loadRows({ index, pair: reader }: Core, { rows, leases, rowsPerStep }: RestoreSource): Steps<Loaded> {
+  const orphans: number[] = [];
+  let hasLeases = false;
   let next: RowPosition | undefined = { main: 1, sub: 0 };
   let newest = 1;
   while (next !== undefined) {
@@ -63,21 +60,35 @@ function* loadRows({ index, pair: reader }: Core, { rows, rowsPerStep }: Restore
     next = undefined;
     let left = rowsPerStep;
     const visit: RowVisitor = (main, sub, isTombstone, value) => {
-      if (left-- === 0) {
+      if (left <= 0) {
         next = { main, sub };
         return false;
       }
+      left -= 1 + (value.length >>> rowBytesShift);
       const pair = reader.read(value);
       const { key, createRevision, version, hasLease } = pair;
       const slot = index.load(key, main, sub, isTombstone, createRevision, version, hasLease, sizeOfRow(value));
       assert(main >= newest, "rows are read in the order of their revisions");
-      if (hasLease) leased.set(slot, pair.lease);
-      else if (leased.size > 0) leased.delete(slot);
+      hasLeases ||= hasLease;
+      if (hasLeases && slot >= 0 && !leases.attach(pair.lease, slot) && hasLease) orphans.push(slot);
       newest = main;
       return true;
     };
     rows.scanRows(from, undefined, visit, "transient");
     yield;
   }
-  return { newest, leased };
+  return { newest, orphans };
+}
+
+function* warnOfOrphans(core: Core, { rows, leases, warn }: RestoreSource, slots: readonly number[]): Steps<void> {
+  const { index, meter } = core;
+  const seen = new Uint8Array(slots.length > 0 ? index.slotCount : 0);
+  for (const slot of slots) {
+    if (seen[slot] === 0 && index.isLeased(slot) && index.findAt(slot, core.currentRevision)) {
+      const { lease } = core.pair.read(requireRow(rows, index.foundMain, index.foundSub, "transient"));
+      if (!leases.attach(lease, slot)) warn("failed to attach a lease", { "lease-id": lease.toString(16) });
+    }
+    seen[slot] = 1;
+    if (meter.spend()) yield;
+  }
 }

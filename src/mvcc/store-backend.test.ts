@@ -1,6 +1,7 @@
 /** The store on the real backend: what is read after a compaction and a restart is what was there before. */
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { runAtOnce } from "../base/steps.ts";
 import { removeDirectory, temporaryDirectory } from "../../test/support/fixture.ts";
 import { pairJson, putRequest, rangeRequest, deleteRangeRequest, base64 } from "../../test/support/kv-json.ts";
 import { Lessor } from "../lease/lessor.ts";
@@ -41,7 +42,7 @@ test("revisions, leases and hashes outlive a compaction, a commit and a restart 
     await first.backend.commit();
   }
   for (let number = 0; number < keyCount; number += 3)
-    first.store.applyDeleteRange(deleteRangeRequest({ key: keyOf(number) }));
+    runAtOnce(first.store.applyDeleteRange(deleteRangeRequest({ key: keyOf(number) })));
   const compactAt = 2 + 2 * keyCount;
   const done = new Promise<void>((resolve) => {
     first.store.compact(compactAt, resolve);
@@ -49,7 +50,11 @@ test("revisions, leases and hashes outlive a compaction, a commit and a restart 
   while (first.store.stepCompaction(64) !== "idle");
   await done;
   const { currentRevision } = first.store;
-  const before = [contents(first.store, compactAt), contents(first.store, 0), first.lessor.keysOf(7n).map(base64)];
+  const before = [
+    contents(first.store, compactAt),
+    contents(first.store, 0),
+    runAtOnce(first.lessor.keysOf(7n)).map(base64),
+  ];
   const hash = hashOf(first.store);
   await first.backend.close();
 
@@ -57,10 +62,14 @@ test("revisions, leases and hashes outlive a compaction, a commit and a restart 
   expect(second.store.currentRevision).toBe(currentRevision);
   expect(second.store.compactRevision).toBe(compactAt);
   expect(second.store.pendingCompactions).toBe(0);
-  const after = [contents(second.store, compactAt), contents(second.store, 0), second.lessor.keysOf(7n).map(base64)];
+  const after = [
+    contents(second.store, compactAt),
+    contents(second.store, 0),
+    runAtOnce(second.lessor.keysOf(7n)).map(base64),
+  ];
   expect(after).toEqual(before);
   expect(hashOf(second.store)).toBe(hash);
-  second.lessor.revoke(7n);
+  runAtOnce(second.lessor.revoke(7n));
   expect(second.store.currentRevision).toBe(currentRevision + 1);
   await second.backend.close();
   removeDirectory(directory);

@@ -6,6 +6,7 @@
  */
 import { join } from "node:path";
 import { performance } from "node:perf_hooks";
+import { runAtOnce } from "../base/steps.ts";
 import { createNodePlatform, createStderrLogger } from "../platform/node/index.ts";
 import { Backend } from "../storage/backend/backend.ts";
 import type { Bucket, PairVisitor, PinnedView, RowPosition, RowVisitor } from "../storage/backend/bucket.ts";
@@ -27,9 +28,6 @@ class ArrayRows implements RowStore {
   }
   getRow(main: number): Uint8Array | undefined {
     return this.#rows[main];
-  }
-  sizeOfRow(main: number): number | undefined {
-    return this.#rows[main]?.length;
   }
   scanRows(from: RowPosition, to: RowPosition | undefined, visit: RowVisitor): void {
     const end = Math.min(to?.main ?? Infinity, this.#rows.length);
@@ -166,7 +164,7 @@ const updates = targets.map(({ key }): TxnRequest => {
 });
 measure("kubernetes' update transaction", samples, (operation) => {
   const update = updates[operation];
-  const { revision } = store.applyTxn(update, true);
+  const { revision } = runAtOnce(store.applyTxn(update, true));
   update.compare[0].modRevision = revision;
 });
 console.log(`index with histories: ${(store.indexBytes / keyCount).toFixed(1)} bytes a key`);

@@ -1,5 +1,8 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { RangeResponse } from "../wire/gen/etcdserverpb/rpc.ts";
+import { encodedPairs } from "../../test/support/deferred-pairs.ts";
+import { runAtOnce, WorkMeter } from "../base/steps.ts";
 import { MemoryBackend } from "../../test/support/memory-backend.ts";
 import { Lessor } from "../lease/lessor.ts";
 import { EtcdError } from "../wire/errors.ts";
@@ -182,7 +185,7 @@ test("the store answers as a map kept at every revision does, with compactions r
             model.apply(matching);
             const request = { key: bytes(step.key), rangeEnd: bytes(step.end), prevKv: false };
             for (const each of [store, twin])
-              expect(each.applyDeleteRange(request).response.deleted).toBe(matching.length);
+              expect(runAtOnce(each.applyDeleteRange(request)).response.deleted).toBe(matching.length);
             break;
           }
           case "txn": {
@@ -190,7 +193,7 @@ test("the store answers as a map kept at every revision does, with compactions r
             const ops = step.changes.map((change) =>
               change.value === undefined ? deleteOp(change.key) : putOp(change.key, change.value),
             );
-            for (const each of [store, twin]) each.applyTxn(txnOf(ops), true);
+            for (const each of [store, twin]) runAtOnce(each.applyTxn(txnOf(ops), true));
             break;
           }
           case "range": {
@@ -287,42 +290,40 @@ test("whenDone of a compaction comes after its last commit", async () => {
 test("large values are measured a few at a time where each has to be read for that", () => {
   const store = Store.open(new MemoryBackend());
   for (let number = 0; number < 10; number++) store.applyPut(putOf(`key${number}`, "v".repeat(600_000)));
-  const turnsOf = (changes: Partial<RangeRequest>): [number, number] => {
-    const cursor = store.rangeCursor({ ...rangeOf("key", "kez"), ...changes });
-    let turns = 1;
-    while (!cursor.measure(2_000)) turns++;
-    cursor.close();
-    return [turns, cursor.pairCount];
-  };
-  expect(turnsOf({ minModRevision: 1 })).toEqual([5, 10]);
-  expect(turnsOf({})).toEqual([1, 10]);
+  const yieldsOf = (changes: Partial<RangeRequest>): number =>
+    [...store.rangeInSteps(rangeOf("key", "kez", changes))].length;
+  expect(yieldsOf({ sortTarget: 4 })).toBeGreaterThanOrEqual(10);
+  expect(yieldsOf({ minModRevision: 1 })).toBe(0);
 });
 
 test("a compaction waits for a hash and for a cursor that still reads the index below it", () => {
-  const store = Store.open(new MemoryBackend());
+  const store = Store.open(new MemoryBackend(), undefined, { meter: new WorkMeter(1) });
   for (let round = 0; round < 20; round++) store.applyPut(putOf(`key${round}`, "1"));
   for (let round = 0; round < 20; round++) store.applyPut(putOf(`key${round}`, "2"));
   const before = hashOf(store, 21);
   let worked = 0;
   const job = store.hashKv(21);
-  const cursor = store.rangeCursor(rangeOf("\0", toTheEnd, { revision: 21 }));
+  const cursor = store.rangeInSteps(rangeOf("\0", toTheEnd, { revision: 21 }));
   store.onWork = () => worked++;
   job.step(5);
-  cursor.measure(5);
+  cursor.next();
   store.compact(30);
   expect(store.stepCompaction(100)).toBe("idle");
   expect(store.pendingCompactions).toBe(1);
   while (!job.step(5));
   expect(job.result.hash).toBe(before);
   expect(store.stepCompaction(100)).toBe("idle");
-  while (!cursor.measure(5));
+  const answer = runAtOnce(cursor);
   expect(worked).toBe(3); // ordered, hash done, cursor measured
   runCompactions(store);
   expect(store.pendingCompactions).toBe(0);
   // The cursor reads on from its pinned view.
-  expect(cursor.pairCount).toBe(20);
-  expect(cursor.next(1_000_000)!.length).toBe(cursor.bytes);
-  cursor.close();
+  expect(answer.response.deferred).toBeDefined();
+  expect(
+    RangeResponse.decode(encodedPairs(answer))
+      .kvs.map(({ value }) => text(value))
+      .join(""),
+  ).toBe("1".repeat(20));
 });
 
 test("only the last ten compaction hashes are remembered", () => {
@@ -345,10 +346,10 @@ test("changes of one transaction come in execution order with the bytes of their
     const pair = new PairReader().read(kv);
     return `${kind} ${text(changed)} ${main}.${sub}${isCreate ? " create" : ""} mod ${pair.modRevision} value ${text(pair.value)}`;
   };
-  store.onCommit = (main, changes) => seen.push(`${main}:`, ...changes.map(line));
+  store.onCommit = (main, changes = []) => seen.push(`${main}:`, ...changes.map(line));
   store.applyPut(putOf("a", "1"));
-  store.applyTxn(txnOf([putOp("a", "2"), deleteOp("a", toTheEnd), putOp("b", "3")]), true);
-  store.applyDeleteRange({ key: bytes("none"), rangeEnd: bytes(""), prevKv: false });
+  runAtOnce(store.applyTxn(txnOf([putOp("a", "2"), deleteOp("a", toTheEnd), putOp("b", "3")]), true));
+  runAtOnce(store.applyDeleteRange({ key: bytes("none"), rangeEnd: bytes(""), prevKv: false }));
   const expected = [
     "put a 2.0 create mod 2 value 1",
     "put a 3.0 mod 3 value 2",
@@ -375,16 +376,16 @@ test("without a waiting client top-level ranges are dropped before the checks; w
   const request = txnOf([rangeOp("foo", "", { revision: 2 }), putOp("x", "y")]);
   const proposer = open();
   const other = open();
-  expect(reasonOf(() => proposer.checkTxn(request))).toBe("compacted");
+  expect(reasonOf(() => runAtOnce(proposer.checkTxn(request)))).toBe("compacted");
   expect(proposer.currentRevision).toBe(4);
-  expect(reasonOf(() => proposer.applyTxn(request, true))).toBe("compacted");
-  expect(other.applyTxn(request, false).revision).toBe(5);
+  expect(reasonOf(() => runAtOnce(proposer.applyTxn(request, true)))).toBe("compacted");
+  expect(runAtOnce(other.applyTxn(request, false)).revision).toBe(5);
   expect(proposer.currentRevision).toBe(5);
   expect(hashOf(proposer, 0)).toBe(hashOf(other, 0));
 
   const nested = txnOf([{ kind: "txn", txn: request }, putOp("z", "y")]);
   for (const store of [proposer, other])
-    expect(reasonOf(() => store.applyTxn(nested, store === proposer))).toBe("compacted");
+    expect(reasonOf(() => runAtOnce(store.applyTxn(nested, store === proposer)))).toBe("compacted");
   expect(proposer.currentRevision).toBe(5);
 });
 
@@ -406,8 +407,8 @@ test("of several faults in a transaction the first one in its order is told", ()
         txnOf([nested, second]),
         txnOf([putOp("x", "1"), first, second]),
       ]) {
-        expect(reasonOf(() => store.checkTxn(request))).toBe(reason);
-        if (second.kind === "put") expect(reasonOf(() => store.applyTxn(request, true))).toBe(reason);
+        expect(reasonOf(() => runAtOnce(store.checkTxn(request)))).toBe(reason);
+        if (second.kind === "put") expect(reasonOf(() => runAtOnce(store.applyTxn(request, true)))).toBe(reason);
       }
     }
   }
@@ -418,40 +419,31 @@ test("a put with ignore_value of a key that the transaction itself deleted does 
   const store = Store.open(new MemoryBackend());
   store.applyPut(putOf("foo", "1"));
   const request = txnOf([deleteOp("\0", toTheEnd), putOp("foo", "", { ignoreValue: true }), putOp("bar", "2")]);
-  expect(reasonOf(() => store.applyTxn(request, true))).toBe("keyNotFound");
+  expect(reasonOf(() => runAtOnce(store.applyTxn(request, true)))).toBe("keyNotFound");
   expect(show(store, rangeOf("\0", toTheEnd))).toEqual(["bar=2@3/3/1"]);
 });
 
-test("a big range gives up at its byte limit, and a cursor reads it in bounded chunks of exactly the announced size", () => {
+test("the pairs of a large range are deferred, and are those of its revision", () => {
   const backend = new MemoryBackend();
   const store = Store.open(backend);
   for (let number = 0; number < 200; number++) store.applyPut(putOf(`key${number}`, "v".repeat(number)));
   const request = rangeOf("key", "kez");
-  expect(store.rangeWithin(request, 1000)).toBeUndefined();
-  expect(store.rangeWithin(request, 1_000_000)?.response.kvs.length).toBe(200);
-  const cursor = store.rangeCursor(request);
-  while (!cursor.measure(7)) store.applyPut(putOf(`other${store.currentRevision}`, "while measuring"));
-  store.applyDeleteRange({ key: bytes("key"), rangeEnd: bytes("kez"), prevKv: false });
-  let size = 0;
-  for (let chunk = cursor.next(512); chunk !== undefined; chunk = cursor.next(512)) {
-    expect(chunk.length).toBeLessThanOrEqual(512);
-    size += chunk.length;
-  }
-  expect(cursor.count).toBe(200);
-  expect(size).toBe(cursor.bytes);
-  cursor.close();
-  cursor.close();
+  const expected = encodedPairs(store.range(request));
+  const answer = runAtOnce(store.rangeInSteps(request, 1000));
+  expect(answer.response).toMatchObject({ kvs: [], count: 200 });
+  runAtOnce(store.applyDeleteRange({ key: bytes("key"), rangeEnd: bytes("kez"), prevKv: false }));
+  expect(text(encodedPairs(answer))).toBe(text(expected));
   expect(backend.openViews).toBe(0);
 });
 
-test("a range of very many keys is left to a cursor without collecting them, unless its limit is small", () => {
+test("a range of very many keys is deferred, unless its limit is small", () => {
   const store = Store.open(new MemoryBackend());
   for (let number = 0; number < 4001; number++) store.applyPut(putOf(`key${number}`, ""));
   const request = rangeOf("key", "kez");
-  expect(store.rangeWithin(request, 1e9)).toBeUndefined();
-  const limited = store.rangeWithin({ ...request, limit: 10 }, 1e9);
+  expect(runAtOnce(store.rangeInSteps(request)).response.deferred).toBeDefined();
+  const limited = runAtOnce(store.rangeInSteps({ ...request, limit: 10 }));
   expect([limited?.response.kvs.length, limited?.response.count, limited?.response.more]).toEqual([10, 4001, true]);
-  expect(store.rangeWithin({ ...request, countOnly: true }, 1e9)?.response.count).toBe(4001);
+  expect(runAtOnce(store.rangeInSteps({ ...request, countOnly: true })).response.count).toBe(4001);
 });
 
 test("leases follow their keys through puts, deletes, revocation and reopening", () => {
@@ -459,7 +451,7 @@ test("leases follow their keys through puts, deletes, revocation and reopening",
   const options = { minTtlSeconds: 2, persistCheckpoints: false };
   const lessor = Lessor.open(backend, options);
   const store = Store.open(backend, lessor);
-  const keysOf = (of: Lessor, id: bigint): string[] => of.keysOf(id).map(text);
+  const keysOf = (of: Lessor, id: bigint): string[] => runAtOnce(of.keysOf(id)).map(text);
   lessor.grant(1n, 10, 0);
   lessor.grant(2n, 10, 0);
   expect(reasonOf(() => store.applyPut(putOf("x", "", { lease: 9n })))).toBe("leaseNotFound");
@@ -477,14 +469,14 @@ test("leases follow their keys through puts, deletes, revocation and reopening",
   expect([keysOf(reopened, 1n), keysOf(reopened, 2n)]).toEqual([["b", "c"], ["d"]]);
 
   const changes: string[] = [];
-  store.onCommit = (main, all) =>
+  store.onCommit = (main, all = []) =>
     changes.push(...all.map((change) => `${main}.${change.sub} ${change.kind} ${text(change.key)}`));
-  lessor.revoke(1n);
+  runAtOnce(lessor.revoke(1n));
   expect(changes).toEqual(["9.0 delete b", "9.1 delete c"]);
   expect(lessor.lookup(1n)).toBeUndefined();
-  store.applyDeleteRange({ key: bytes("d"), rangeEnd: bytes(""), prevKv: false });
+  runAtOnce(store.applyDeleteRange({ key: bytes("d"), rangeEnd: bytes(""), prevKv: false }));
   expect(keysOf(lessor, 2n)).toEqual([]);
-  lessor.revoke(2n);
+  runAtOnce(lessor.revoke(2n));
   expect(store.currentRevision).toBe(10); // nothing was attached: no revision
 });
 
@@ -503,7 +495,7 @@ test("counters count operations as etcd's metrics do", () => {
   store.onCompacted = (revision) => (compacted = revision);
   store.applyPut(putOf("a", "12"));
   store.applyPut(putOf("a", "3", { prevKv: true }));
-  store.applyTxn(txnOf([putOp("b", "4"), deleteOp("a"), rangeOp("b")]), true);
+  runAtOnce(store.applyTxn(txnOf([putOp("b", "4"), deleteOp("a"), rangeOp("b")]), true));
   store.range(rangeOf("a"));
   store.compact(4);
   runCompactions(store);

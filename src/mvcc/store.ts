@@ -6,7 +6,8 @@
  * that a read is an index lookup and one row lookup, and a count needs no row at all.
  *
  * Pure: no clock, no timers. Long work (compaction, hashes, big ranges) comes as step functions that the server calls in
- * slices. This file is the face; the work is in the files named by the imports.
+ * slices. A read sees the revision of its first step. The steps of a write must run to their end before the next write, and
+ * the backend must not commit between them. Requests must stay unchanged until the last step.
  *
  * Source of the rules: etcd server/storage/mvcc/kvstore.go and server/etcdserver/txn/txn.go, release 3.6.
  */
@@ -21,7 +22,7 @@ import type {
   TxnResponse,
 } from "../wire/hot/types.ts";
 import { type FailpointSlots, failpointsOff } from "../base/failpoints.ts";
-import { runAtOnce, type Steps } from "../base/steps.ts";
+import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
 import type { Change, Revision } from "./change.ts";
 import { Compaction, type StepResult } from "./compaction.ts";
@@ -30,14 +31,15 @@ import { CompactionHashes, HashJob, type HashSource, type KeyValueHash } from ".
 import { eventsSince } from "./history.ts";
 import type { HashSeed } from "./index/key-hash.ts";
 import { KeyIndex } from "./index/key-index.ts";
-import { KeysCursor } from "./keys-cursor.ts";
 import { noLeases, type LeaseBook } from "./lease-book.ts";
-import { type LongRange, RangeCursor } from "./range-cursor.ts";
-import { executeRange } from "./range.ts";
+import { leasedKeys } from "./leased-keys.ts";
+import { answerRange, readKey } from "./range.ts";
+import { type Answer, ReadView } from "./read-view.ts";
 import { restore } from "./restore.ts";
 import type { RowStore } from "./row-store.ts";
 import { StreamedRange } from "./streamed-range.ts";
-import { applyDeleteRange, applyPut, applyTxn, checkTxn, currentRow, readTxn, type Answer } from "./txn.ts";
+import { applyDeleteRange, applyPut, applyTxn, currentRow, readTxn } from "./txn.ts";
+import { TxnPlan } from "./txn-plan.ts";
 import { largestPrefixes, totalUsage } from "./usage/largest-prefixes.ts";
 import { topKeys, type TopKeys } from "./usage/top-keys.ts";
 import type { Usage, UsageReport } from "./usage/usage.ts";
@@ -51,6 +53,8 @@ export interface StoreOptions {
   /** Told of things an operator should know; the store goes on. */
   readonly warn?: (message: string, fields: Record<string, unknown>) => void;
   readonly failpoints?: FailpointSlots;
+  /** Decides where steps end. */
+  readonly meter?: WorkMeter;
 }
 
 const defaultCompactionBatchRows = 1000;
@@ -86,8 +90,8 @@ export class Store {
    * @throws {CorruptionError} when a row cannot be read.
    */
   static open(rows: RowStore, leases: LeaseBook = noLeases, options: StoreOptions = {}): Store {
-    const { hashSeed, failpoints = failpointsOff } = options;
-    const store = new Store(new Core({ rows, index: new KeyIndex(hashSeed), leases, failpoints }), options);
+    const { hashSeed, failpoints = failpointsOff, meter = new WorkMeter() } = options;
+    const store = new Store(new Core({ rows, index: new KeyIndex(hashSeed), leases, failpoints, meter }), options);
     store.#bind(runAtOnce(store.#restore(store.#core, rows, leases, Infinity)));
     return store;
   }
@@ -100,11 +104,11 @@ export class Store {
    * @throws {CorruptionError} from a step, when a row cannot be read.
    */
   *prepare(rows: BackendReader, leases: Pick<LeaseBook, "attach">): Steps<PreparedStore> {
-    const { rows: own, leases: book, failpoints, counters, slowReaders } = this.#core;
+    const { rows: own, leases: book, failpoints, meter, counters, slowReaders } = this.#core;
     this.#core.isLeaving = true;
     for (const reader of slowReaders) reader.pin();
     const index = new KeyIndex(this.#options.hashSeed);
-    const core = new Core({ rows: own, index, leases: book, failpoints, counters });
+    const core = new Core({ rows: own, index, leases: book, failpoints, meter, counters });
     const unfinished = yield* this.#restore(core, rows, leases, rowsPerStep);
     return { core, unfinished };
   }
@@ -137,11 +141,7 @@ export class Store {
 
   /** Lets leases find their keys, and goes on with a compaction that was not finished. */
   #bind(unfinished: number): void {
-    const core = this.#core;
-    core.leases.bind({
-      keyOf: (item) => core.index.key(item),
-      deleteKeys: (keys, alongside) => this.#deleteKeys(keys, alongside),
-    });
+    this.#core.leases.bind(leasedKeys(this.#core, this.#write));
     if (unfinished > 0) this.compact(unfinished);
   }
 
@@ -157,7 +157,7 @@ export class Store {
 
   /** Keys that exist now. */
   get keyCount(): number {
-    return this.#core.index.liveCount;
+    return this.#write.publishedKeyCount;
   }
 
   /** Memory of the key index in bytes. */
@@ -182,9 +182,10 @@ export class Store {
 
   /**
    * Called at the end of a write transaction that changed something, after `currentRevision` has moved; `changes` are in
-   * execution order, all of one main revision. Set by the watch hub. Must not write to the store.
+   * execution order, all of one main revision, or undefined if there are too many to keep.
+   * Set by the watch hub. Must not write to the store.
    */
-  set onCommit(callback: ((main: number, changes: readonly Change[]) => void) | undefined) {
+  set onCommit(callback: ((main: number, changes: readonly Change[] | undefined) => void) | undefined) {
     this.#core.onCommit = callback;
   }
 
@@ -203,31 +204,28 @@ export class Store {
   }
 
   /**
-   * Answers a range request at `request.revision` (0: now). Sort options are validated by the API, not here.
+   * Reads a range at `request.revision` (0: the current revision). The API validates the sort options.
    *
-   * @returns `kvs` are views of stored bytes: use them before the loop turns.
+   * @param inlineBytes - the pairs of a larger response are deferred; see {@link ReadView}.
    * @throws {EtcdError} `compacted`, `futureRevision`.
    */
+  *rangeInSteps(request: RangeRequest, inlineBytes?: number): Steps<Answer<RangeResponse>> {
+    const view = new ReadView(this.#core, inlineBytes);
+    return yield* view.isolate(answerRange(view, request));
+  }
+
+  /** A whole range without a pause and without deferred pairs: for tools, and ranges that are known to be small. */
   range(request: RangeRequest): Answer<RangeResponse> {
-    const { currentRevision } = this.#core;
-    return { revision: currentRevision, response: executeRange(this.#core, request, currentRevision, Infinity)! };
+    return this.readKey(request) ?? runAtOnce(this.rangeInSteps(request, Infinity));
   }
 
-  /** As {@link range}, but gives up with undefined when the rows exceed `bytesMax`: then use {@link rangeCursor}. */
-  rangeWithin(request: RangeRequest, bytesMax: number): Answer<RangeResponse> | undefined {
-    const { currentRevision } = this.#core;
-    const response = executeRange(this.#core, request, currentRevision, bytesMax);
-    return response === undefined ? undefined : { revision: currentRevision, response };
-  }
-
-  /**
-   * A big range in slices: pins the state of now, measures, then yields chunks. The caller must `close()` it.
-   *
-   * @throws {EtcdError} as {@link range}.
-   */
-  rangeCursor(request: RangeRequest): LongRange {
+  /** The fast path for one key. @returns undefined if the request needs {@link rangeInSteps}. */
+  readKey(request: RangeRequest): Answer<RangeResponse> | undefined {
     const core = this.#core;
-    return KeysCursor.fits(core, request) ? new KeysCursor(core, request) : new RangeCursor(core, request);
+    const response = readKey(core, request, core.readableRevision(request.revision, core.currentRevision));
+    if (response === undefined) return undefined;
+    core.counters.ranges++;
+    return { revision: core.currentRevision, response };
   }
 
   /**
@@ -235,8 +233,8 @@ export class Store {
    *
    * @throws {EtcdError} as {@link range}.
    */
-  streamRange(request: RangeRequest): StreamedRange {
-    return new StreamedRange(this.#core, request);
+  *streamRange(request: RangeRequest): Steps<StreamedRange> {
+    return yield* StreamedRange.open(this.#core, request);
   }
 
   /**
@@ -253,8 +251,9 @@ export class Store {
     return applyPut(this.#core, this.#write, request);
   }
 
-  applyDeleteRange(request: DeleteRangeRequest): Answer<DeleteRangeResponse> {
-    return applyDeleteRange(this.#core, this.#write, request);
+  /** @param isProposer - whether a local client waits for the response; if not, prev_kv is ignored. */
+  applyDeleteRange(request: DeleteRangeRequest, isProposer = true): Steps<Answer<DeleteRangeResponse>> {
+    return applyDeleteRange(this.#core, this.#write, request, isProposer);
   }
 
   /**
@@ -265,18 +264,20 @@ export class Store {
    *   so that all members write the same; call {@link checkTxn} before proposing to refuse such a transaction whole.
    * @throws {EtcdError} `compacted`, `futureRevision`, `keyNotFound`, `leaseNotFound`.
    */
-  applyTxn(request: TxnRequest, isProposer: boolean): Answer<TxnResponse> {
+  applyTxn(request: TxnRequest, isProposer: boolean): Steps<Answer<TxnResponse>> {
     return applyTxn(this.#core, this.#write, request, isProposer);
   }
 
   /** The checks of {@link applyTxn}, top-level ranges included, against the state of now. @throws {EtcdError} as there. */
-  checkTxn(request: TxnRequest): void {
-    checkTxn(this.#core, this.#write, request);
+  *checkTxn(request: TxnRequest): Steps<void> {
+    const view = new ReadView(this.#core);
+    yield* view.isolate(new TxnPlan(view, "throw").add(request));
   }
 
   /** A transaction of top-level ranges only, served without the log. @throws {EtcdError} `compacted`, `futureRevision`. */
-  readTxn(request: TxnRequest): Answer<TxnResponse> {
-    return readTxn(this.#core, this.#write, request);
+  *readTxn(request: TxnRequest): Steps<Answer<TxnResponse>> {
+    const view = new ReadView(this.#core);
+    return yield* view.isolate(readTxn(view, request));
   }
 
   /**
@@ -333,13 +334,5 @@ export class Store {
    */
   eventsSince(from: Revision, end: number, maxRows: number, visit: (change: Change) => boolean): Revision | undefined {
     return eventsSince(this.#core, from, end, maxRows, visit);
-  }
-
-  #deleteKeys(keys: readonly Uint8Array[], alongside: () => void): void {
-    const write = this.#write.begin();
-    const single = new Uint8Array(0);
-    for (const key of keys) write.deleteRange(key, single);
-    alongside();
-    write.end();
   }
 }

@@ -32,7 +32,7 @@ function put(store: Store, index: number, value: string): void {
 }
 
 const del = (store: Store, index: number): unknown =>
-  store.applyDeleteRange({ key: bytes(keyOf(index)), rangeEnd: bytes(""), prevKv: false });
+  runAtOnce(store.applyDeleteRange({ key: bytes(keyOf(index)), rangeEnd: bytes(""), prevKv: false }));
 
 const keys = 20;
 const step = fc.oneof(
@@ -55,7 +55,7 @@ test("whatever is written and compacted between two reads, a stream gives what a
       for (let index = 0; index < keys; index += 3) del(store, index);
       const asked = { ...request, keysOnly, revision: store.currentRevision - age };
       const expected = store.range(asked).response.kvs.map((row) => Buffer.from(row).toString("latin1"));
-      const stream = store.streamRange(asked);
+      const stream = runAtOnce(store.streamRange(asked));
       const seen: string[] = [];
       const read = (pairs: number): void => {
         stream.next(pairs, Infinity, (row) => void seen.push(Buffer.from(row).toString("latin1")));
@@ -81,7 +81,7 @@ test("a stream goes on when the database of a snapshot takes the place of the on
   const backend = new MemoryBackend();
   const store = Store.open(backend);
   for (let index = 0; index < keys; index++) put(store, index, "first");
-  const stream = store.streamRange(request);
+  const stream = runAtOnce(store.streamRange(request));
   const count = (range: StreamedRange, pairsMax: number): number => {
     let pairs = 0;
     range.next(pairsMax, Infinity, () => pairs++);
@@ -90,7 +90,7 @@ test("a stream goes on when the database of a snapshot takes the place of the on
   expect(count(stream, 10)).toBe(10);
   const leases = Lessor.open(new MemoryBackend(), { minTtlSeconds: 2, persistCheckpoints: false });
   const prepared = runAtOnce(store.prepare(new MemoryBackend(), leases));
-  const late = store.streamRange({ ...request, keysOnly: true });
+  const late = runAtOnce(store.streamRange({ ...request, keysOnly: true }));
   for (let row = backend.rows.at(-1); row !== undefined; row = backend.rows.at(-1)) {
     backend.deleteRow(row.main, row.sub, row.tombstone);
   }

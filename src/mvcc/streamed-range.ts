@@ -5,19 +5,16 @@
  * revision stays readable until it is compacted. When a compaction is about to drop it, the range notes which revisions are still to
  * come and pins their rows.
  */
+import type { Steps } from "../base/steps.ts";
 import { assert } from "../base/assert.ts";
 import type { PinnedView } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
 import type { RangeRequest } from "../wire/hot/types.ts";
 import { requireRow, type Core, type SlowReader } from "./core.ts";
-import type { RangeWalk } from "./index/key-ranges.ts";
+import type { KeyRange } from "./index/key-ranges.ts";
 import { RevisionList } from "./index/revision-list.ts";
 import { pairWithoutValue } from "./key-pairs.ts";
 
-/** Keys looked up in the index at once. */
-const keysAhead = 1024;
-/** Keys looked at in one call: a range may hold many that are deleted. */
-const keysLookedAtMax = 4096;
 /** Most revisions noted for a compaction: 64 MiB. A range that has more to come ends, as etcd's do at any compaction. */
 const keysNotedMax = 4 << 20;
 
@@ -26,14 +23,14 @@ export class StreamedRange implements SlowReader {
   readonly revision: number;
   readonly readRevision: number;
   /** Keys of the range, whatever the limit. */
-  readonly count: number;
+  count = 0;
   /** The limit leaves some of them out. */
-  readonly isCut: boolean;
+  isCut = false;
   /** Pairs not given out yet. */
-  left: number;
+  left = 0;
   readonly #core: Core;
-  readonly #walk: RangeWalk;
-  readonly #rangeEnd: Uint8Array;
+  /** Fills `#found`; undefined once it is complete. */
+  #scan: Steps<number> | undefined;
   readonly #keysOnly: boolean;
   /** Revisions that were looked up, from `#next` on not given out yet. */
   #found = new RevisionList();
@@ -41,17 +38,32 @@ export class StreamedRange implements SlowReader {
   #view: PinnedView | undefined;
 
   /** @throws {EtcdError} `compacted`, `futureRevision`. */
-  constructor(core: Core, request: RangeRequest) {
+  static *open(core: Core, request: RangeRequest): Steps<StreamedRange> {
+    const keys = { key: new Uint8Array(request.key), rangeEnd: new Uint8Array(request.rangeEnd) };
+    const range = new StreamedRange(core, request, keys);
+    let count: number | undefined;
+    core.addIndexReader(range.readRevision);
+    try {
+      count = yield* core.ranges.scan(keys, range.readRevision);
+    } finally {
+      core.removeIndexReader(range.readRevision);
+      if (count === undefined) range.close();
+    }
+    range.count = count;
+    range.isCut = request.limit > 0 && request.limit < count;
+    range.left = range.isCut ? request.limit : count;
+    return range;
+  }
+
+  private constructor(core: Core, request: RangeRequest, keys: KeyRange) {
     this.#core = core;
     this.revision = core.currentRevision;
     this.readRevision = core.readableRevision(request.revision, core.currentRevision);
-    const key = new Uint8Array(request.key);
-    this.#rangeEnd = new Uint8Array(request.rangeEnd);
-    this.#walk = { nextKey: key };
     this.#keysOnly = request.keysOnly;
-    this.count = core.ranges.count(key, this.#rangeEnd, this.readRevision);
-    this.isCut = request.limit > 0 && request.limit < this.count;
-    this.left = this.isCut ? request.limit : this.count;
+    this.#scan = core.ranges.scan(keys, this.readRevision, (slot, main, sub) => {
+      this.#found.push(main, sub, slot);
+      return this.#found.length - this.#next < this.left;
+    });
     core.slowReaders.add(this);
     if (core.isLeaving) this.pin();
   }
@@ -68,14 +80,14 @@ export class StreamedRange implements SlowReader {
     const most = Math.min(pairsMax, this.left);
     let count = 0;
     let bytes = 0;
-    let looked = 0;
+    let hasScanned = false;
     while (count < most && bytes < bytesMax) {
       if (this.#next === this.#found.length) {
-        if (looked >= keysLookedAtMax) break;
+        if (hasScanned) break;
         this.#found.clear();
         this.#next = 0;
-        this.#lookUp(keysAhead);
-        looked += keysAhead;
+        this.#lookUp();
+        hasScanned = true;
         continue;
       }
       const { main, sub, slot } = this.#found;
@@ -94,10 +106,10 @@ export class StreamedRange implements SlowReader {
     this.#view ??= this.#core.rows.pin();
   }
 
-  leaveIndex(maxKeys: number): boolean {
+  leaveIndex(): boolean {
     this.pin();
     const ahead = this.#found.length - this.#next;
-    if (this.#walk.nextKey !== undefined && ahead < Math.min(this.left, keysNotedMax)) this.#lookUp(maxKeys);
+    if (this.#scan !== undefined && ahead < Math.min(this.left, keysNotedMax)) this.#lookUp();
     else this.#core.slowReaders.delete(this);
     return !this.#core.slowReaders.has(this);
   }
@@ -110,17 +122,11 @@ export class StreamedRange implements SlowReader {
     this.left = 0;
   }
 
-  /** Looks at up to `maxKeys` more keys of the index. */
-  #lookUp(maxKeys: number): void {
-    const { ranges, slowReaders } = this.#core;
-    const { nextKey } = this.#walk;
-    if (!slowReaders.has(this)) throw new EtcdError("compacted");
-    assert(nextKey !== undefined, "the index has fewer keys than it counted");
-    if (this.#rangeEnd.length > 0) {
-      ranges.collectSome(this.#walk, this.#rangeEnd, this.readRevision, maxKeys, this.#found);
-    } else {
-      ranges.collect(nextKey, this.#rangeEnd, this.readRevision, 0, this.#found);
-      this.#walk.nextKey = undefined;
-    }
+  /** Runs one step of the index scan. */
+  #lookUp(): void {
+    if (!this.#core.slowReaders.has(this)) throw new EtcdError("compacted");
+    assert(this.#scan !== undefined, "the index has fewer keys than it counted");
+    this.#core.meter.beginStep();
+    if (this.#scan.next().done === true) this.#scan = undefined;
   }
 }

@@ -1,27 +1,29 @@
 /**
  * The write transaction: all changes of one main revision, numbered by `sub` in execution order.
  *
- * There is one writer (the apply loop) and no interleaving, so changes go to index and backend at once; `end` only
- * publishes the new revision. Reads inside see them because they read at begin + 1 once something changed. Source: etcd
- * server/storage/mvcc/kvstore_txn.go.
+ * There is one writer. Changes go to the index and the backend's buffer immediately, at revision begin + 1. Other readers
+ * run between its steps but never read above `currentRevision`, which only `end` advances, so they see all changes or none.
+ * Source: etcd server/storage/mvcc/kvstore_txn.go.
  */
+import type { Steps } from "../base/steps.ts";
 import { assert, isVerified } from "../base/assert.ts";
 import { compareBytes } from "../base/bytes.ts";
 import { withItem } from "../base/short-list.ts";
 import type { Change } from "./change.ts";
 import type { Core } from "./core.ts";
-import { RevisionList } from "./index/revision-list.ts";
+import type { KeyRange } from "./index/key-ranges.ts";
 import { sizeOfRow } from "./stored-pair.ts";
 
 export class WriteTxn {
   readonly #core: Core;
-  readonly #doomed = new RevisionList();
+  /** Slots that the open transaction has detached from a lease. */
+  detached: number[] = [];
   #isOpen = false;
   #begin = 0;
   #changeCount = 0;
   #operations = 0;
-  #rangesBefore = 0;
-  /** Collected only for a hub that listens. */
+  #keysBefore = 0;
+  /** For `onCommit`. Dropped if it grows too long: watchers then read the revision from history. */
   #changes: Change[] | undefined = undefined;
 
   constructor(core: Core) {
@@ -33,8 +35,15 @@ export class WriteTxn {
     return this.#changeCount > 0 ? this.#begin + 1 : this.#begin;
   }
 
-  get changeCount(): number {
-    return this.#changeCount;
+  /** Number of keys at the store's current revision. */
+  get publishedKeyCount(): number {
+    return this.#isOpen ? this.#keysBefore : this.#core.index.liveCount;
+  }
+
+  /** Counts a read inside the transaction for the metrics. */
+  countRange(): void {
+    this.#core.counters.ranges++;
+    this.#operations++;
   }
 
   begin(): this {
@@ -43,7 +52,7 @@ export class WriteTxn {
     this.#begin = this.#core.currentRevision;
     this.#changeCount = 0;
     this.#operations = 0;
-    this.#rangesBefore = this.#core.counters.ranges;
+    this.#keysBefore = this.#core.index.liveCount;
     this.#changes = this.#core.onCommit === undefined ? undefined : [];
     return this;
   }
@@ -68,9 +77,10 @@ export class WriteTxn {
     }
     const row = pairs.encode(key, create, main, version, value, leaseId);
     this.#core.rows.putRow(main, sub, false, row);
+    this.#core.meter.chargeBytes(row.length);
     const slot = index.put(known, key, main, sub, leaseId !== 0n, sizeOfRow(row));
     if (oldLease !== leaseId) {
-      if (oldLease !== 0n) leases.detach(oldLease, slot);
+      if (oldLease !== 0n) this.#detach(oldLease, slot);
       // The lease was checked before. One kept by ignore_lease may be gone only when the database was inconsistent
       // already at start (a row naming no lease); etcd panics here, we keep the number in the row.
       if (leaseId !== 0n) leases.attach(leaseId, slot);
@@ -80,16 +90,23 @@ export class WriteTxn {
     return main;
   }
 
-  /** Deletes the live keys of the range (empty `rangeEnd`: one key; one zero byte: to the end); returns how many. */
-  deleteRange(key: Uint8Array, rangeEnd: Uint8Array): number {
-    assert(this.#isOpen, "delete outside of a write transaction");
-    this.#core.counters.deletes++;
-    this.#operations++;
-    const doomed = this.#doomed;
-    doomed.clear();
-    const count = this.#core.ranges.collect(key, rangeEnd, this.readRevision, 0, doomed);
-    for (let at = 0; at < count; at++) this.#delete(doomed.slot[at]);
-    return count;
+  /** @returns the number of keys deleted. */
+  deleteRange(range: KeyRange): Steps<number> {
+    this.#countDelete();
+    return this.#core.ranges.scan(range, this.readRevision, (slot) => {
+      this.#delete(slot);
+      return true;
+    });
+  }
+
+  /** Deletes keys in the given order. */
+  *deleteSlots(slots: Uint32Array): Steps<void> {
+    const { index, meter } = this.#core;
+    for (const slot of slots) {
+      this.#countDelete();
+      if (index.isLive(slot)) this.#delete(slot);
+      if (meter.spend(0)) yield;
+    }
   }
 
   /** Publishes the changes; returns the store's revision after it. */
@@ -97,7 +114,8 @@ export class WriteTxn {
     assert(this.#isOpen, "end without begin");
     this.#isOpen = false;
     const { counters } = this.#core;
-    if (this.#operations + counters.ranges - this.#rangesBefore > 1) counters.txns++;
+    if (this.#operations > 1) counters.txns++;
+    if (this.detached.length > 0) this.detached = [];
     if (this.#changeCount === 0) return this.#begin;
     const main = this.#begin + 1;
     assert(this.#core.currentRevision === this.#begin, "there is one writer at a time");
@@ -107,7 +125,7 @@ export class WriteTxn {
     afterWritebackBuf?.hit();
     const changes = this.#changes;
     this.#changes = undefined;
-    if (changes !== undefined) this.#core.onCommit?.(main, changes);
+    this.#core.onCommit?.(main, changes);
     return main;
   }
 
@@ -134,11 +152,26 @@ export class WriteTxn {
     const row = pairs.encodeTombstone(key);
     rows.putRow(main, sub, true, row);
     index.tombstone(slot, main, sub, sizeOfRow(row));
-    if (lease !== 0n) leases.detach(lease, slot);
+    if (lease !== 0n) this.#detach(lease, slot);
+    this.#core.meter.chargeBytes(row.length);
+    if (this.#changes === undefined) return;
     this.#add({ kind: "delete", key, kv: pairs.encodeDeletion(key, main), main, sub, isCreate: false });
   }
 
+  #countDelete(): void {
+    assert(this.#isOpen, "delete outside of a write transaction");
+    this.#core.counters.deletes++;
+    this.#operations++;
+  }
+
+  #detach(leaseId: bigint, slot: number): void {
+    this.#core.leases.detach(leaseId, slot);
+    this.detached = withItem(this.detached, slot);
+  }
+
   #add(change: Change): void {
-    if (this.#changes !== undefined) this.#changes = withItem(this.#changes, change);
+    if (this.#changes === undefined) return;
+    const isFull = this.#changes.length >= 2 * this.#core.meter.unitsPerStep;
+    this.#changes = isFull ? undefined : withItem(this.#changes, change);
   }
 }

@@ -1,6 +1,7 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, writeFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, test } from "vitest";
+import { runAtOnce } from "../base/steps.ts";
 import { createEmptyWal } from "../../test/support/empty-wal.ts";
 import { eventually } from "../../test/support/eventually.ts";
 import { removeDirectory, temporaryDirectory } from "../../test/support/fixture.ts";
@@ -246,7 +247,7 @@ describe("after a restart", () => {
     const left = leftByKill(directory);
     const reopened = await start({ dataDir: left });
     expect(hashKv(reopened, 0)).toEqual(hash);
-    expect(reopened.lessor.keysOf(77n).map((key) => Buffer.from(key).toString())).toEqual(["leased"]);
+    expect(runAtOnce(reopened.lessor.keysOf(77n)).map((key) => Buffer.from(key).toString())).toEqual(["leased"]);
   });
 
   test("request ids of the last run answer nobody in this one", async () => {

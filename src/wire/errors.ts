@@ -55,6 +55,7 @@ export const reasons = {
   compacted: { code: Code.OutOfRange, message: "etcdserver: mvcc: required revision has been compacted" },
   futureRevision: { code: Code.OutOfRange, message: "etcdserver: mvcc: required revision is a future revision" },
   noSpace: { code: Code.ResourceExhausted, message: "etcdserver: mvcc: database space exceeded" },
+  responseTooLarge: { code: Code.ResourceExhausted, message: "etcdserver: too many keys in txn response" },
   tooManyRequests: { code: Code.Unknown, message: "etcdserver: too many requests" },
   corrupt: { code: Code.DataLoss, message: "etcdserver: corrupt cluster" },
 

@@ -1,5 +1,6 @@
 /** A member takes a leader's snapshot into use: in many short turns of its loop, and as a whole. */
 import { expect, test } from "vitest";
+import { runAtOnce } from "../../src/base/steps.ts";
 import { leaseGrant, get, propose, put, putRequest } from "../support/member.ts";
 import { VirtualCluster } from "../support/virtual-cluster.ts";
 
@@ -51,6 +52,6 @@ test("the index of a received snapshot is built in many turns; meanwhile the old
 
   await cluster.run(put(leader.member, "after", "2"));
   await cluster.scheduler.runUntil(() => get(behind.member, "after") === "2");
-  expect(behind.member.lessor.keysOf(7n)).toHaveLength(keyCount / 10);
+  expect(runAtOnce(behind.member.lessor.keysOf(7n))).toHaveLength(keyCount / 10);
   expect(get(behind.member, "key/11999")).toBe("x".repeat(50));
 });

@@ -34,10 +34,6 @@ export class MemoryBackend implements RowStore, PinnedView {
     this.#rows.splice(at, 1);
   }
 
-  sizeOfRow(main: number, sub: number): number | undefined {
-    return this.getRow(main, sub, false)?.length;
-  }
-
   getRow(main: number, sub: number, tombstone?: boolean): Uint8Array | undefined {
     const row = this.#rows[this.#lowerBound(main, sub)];
     if (row?.main !== main || row.sub !== sub) return undefined;

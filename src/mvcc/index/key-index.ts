@@ -102,6 +102,15 @@ export class KeyIndex {
     return this.#slabs.view(this.#columns.address(slot));
   }
 
+  keyLength(slot: number): number {
+    return this.#slabs.length(this.#columns.address(slot));
+  }
+
+  /** Sorts distinct slots in place. */
+  sortByKey(slots: Uint32Array): Steps<void> {
+    return sortSlots(slots, new SlotKeyBytes(this.#columns, this.#slabs));
+  }
+
   /** Whether the key exists now. */
   isLive(slot: number): boolean {
     return this.#columns.isLive(slot);
@@ -133,6 +142,14 @@ export class KeyIndex {
   /** Size of the row that holds what is there now; 0 when there is nothing. */
   liveBytes(slot: number): number {
     return this.#columns.isLive(slot) ? this.#columns.page(slot).words[2 * this.#columns.at(slot) + 1] : 0;
+  }
+
+  /** Size of the key's row at revision `main`, where it must exist. */
+  rowBytesAt(slot: number, main: number): number {
+    const page = this.#columns.page(slot);
+    const at = this.#columns.at(slot);
+    if (page.main[at] <= main) return page.words[2 * at + 1];
+    return this.#pool.bytes(page.history[at], this.#pool.lastUpTo(page.history[at], main));
   }
 
   /** Revisions before the newest; 0 for an unused slot. */
@@ -315,7 +332,7 @@ export class KeyIndex {
       slots[slot] = slot;
       if (slot % slotsPerStep === 0) yield;
     }
-    yield* sortSlots(slots, new SlotKeyBytes(this.#columns, this.#slabs));
+    yield* this.sortByKey(slots);
     for (let start = 0; start < slotCount; start += bulkSlots) {
       this.#appendChunk(slots.subarray(start, start + bulkSlots));
       if (this.order.chunks.length % chunksPerStep === 0) yield;

@@ -1,105 +1,56 @@
 /**
- * Ranges over the key index: what keys of an interval exist at a revision, and how many.
+ * Ranges over the key index: which keys of an interval exist at a revision, and how many.
  *
- * Counting takes a step per chunk of the order where it can (see sorted-slots.ts): a list with a limit also tells how
- * many keys there are beyond it, and clients page through hundreds of thousands of keys with it.
+ * A scan resumes by key, so the index may change between its steps, as long as its revision is not compacted. Counting
+ * uses the totals of whole chunks where it can (see sorted-slots.ts): every page of a paginated list reports the count.
  */
+import type { Steps, WorkMeter } from "../../base/steps.ts";
 import type { KeyIndex } from "./key-index.ts";
-import type { RevisionList } from "./revision-list.ts";
-import type { OrderPosition, SortedSlots } from "./sorted-slots.ts";
+import type { OrderPosition } from "./sorted-slots.ts";
 
-/** Where a walk over the order goes on; see {@link KeyRanges.collectSome}. */
-export interface RangeWalk {
-  /** First key not looked at yet; undefined at the end. */
-  nextKey: Uint8Array | undefined;
+export interface KeyRange {
+  readonly key: Uint8Array;
+  /** Empty: only `key`. One zero byte: all keys from `key` on. */
+  readonly rangeEnd: Uint8Array;
 }
+
+/** Receives a key and its revision. Must not add keys to the index or remove any. @returns false to end the scan. */
+export type KeyVisitor = (slot: number, main: number, sub: number) => boolean;
+
+/** Work units for checking one key, or one chunk total, in the index. */
+const lookupUnits = 1 / 8;
 
 export class KeyRanges {
   readonly #index: KeyIndex;
-  readonly #order: SortedSlots;
-  /** The interval being worked on. */
-  readonly #from: OrderPosition = { chunk: 0, position: 0 };
-  readonly #to: OrderPosition = { chunk: 0, position: 0 };
+  readonly #meter: WorkMeter;
 
-  constructor(index: KeyIndex) {
+  constructor(index: KeyIndex, meter: WorkMeter) {
     this.#index = index;
-    this.#order = index.order;
+    this.#meter = meter;
   }
 
   /**
-   * Appends the revisions of the keys in the range at `main` to `list`, in key order, at most `limit` (0: all).
+   * Visits the keys that exist at revision `main`, in key order. The visitor charges the meter for its own work.
    *
-   * @param rangeEnd - empty: only `key`; one zero byte: to the end.
-   * @returns how many keys there are, whatever the limit.
+   * @param visit - omit it to count only.
+   * @returns the number of keys up to where the scan ended.
    */
-  collect(key: Uint8Array, rangeEnd: Uint8Array, main: number, limit: number, list: RevisionList): number {
+  *scan({ key, rangeEnd }: KeyRange, main: number, visit?: KeyVisitor): Steps<number> {
+    const index = this.#index;
     if (rangeEnd.length === 0) {
-      const slot = this.#index.find(key);
-      if (slot < 0 || !this.#index.findAt(slot, main)) return 0;
-      list.push(this.#index.foundMain, this.#index.foundSub, slot);
+      const slot = index.find(key);
+      if (slot < 0 || !index.findAt(slot, main)) return 0;
+      visit?.(slot, index.foundMain, index.foundSub);
       return 1;
     }
-    if (!this.#locate(key, rangeEnd)) return 0;
-    const { chunks } = this.#order;
-    let { chunk, position } = this.#from;
-    const to = this.#to;
-    let collected = 0;
-    while (chunk < to.chunk || (chunk === to.chunk && position < to.position)) {
-      const { slots, length } = chunks[chunk];
-      const end = chunk === to.chunk ? to.position : length;
-      for (; position < end; position++) {
-        if (!this.#index.findAt(slots[position], main)) continue;
-        if (limit > 0 && collected === limit) return collected + this.#countFrom(chunk, position, main);
-        list.push(this.#index.foundMain, this.#index.foundSub, slots[position]);
-        collected++;
-      }
-      chunk++;
-      position = 0;
-    }
-    return collected;
-  }
-
-  /** Number of keys of the range at `main`. */
-  count(key: Uint8Array, rangeEnd: Uint8Array, main: number): number {
-    if (rangeEnd.length === 0) {
-      const slot = this.#index.find(key);
-      return slot >= 0 && this.#index.findAt(slot, main) ? 1 : 0;
-    }
-    if (!this.#locate(key, rangeEnd)) return 0;
-    return this.#countFrom(this.#from.chunk, this.#from.position, main);
-  }
-
-  /**
-   * As {@link collect}, in slices: looks at `maxKeys` keys from `walk.nextKey` on and says there where to go on. Other
-   * work may change the index in between, as long as nothing at or below `main` is compacted.
-   */
-  collectSome(walk: RangeWalk, rangeEnd: Uint8Array, main: number, maxKeys: number, list: RevisionList): void {
-    if (walk.nextKey === undefined) return;
-    if (!this.#locate(walk.nextKey, rangeEnd)) {
-      walk.nextKey = undefined;
-      return;
-    }
-    const { chunks } = this.#order;
-    let { chunk, position } = this.#from;
-    const to = this.#to;
-    for (let looked = 0; chunk < to.chunk || (chunk === to.chunk && position < to.position); looked++) {
-      const slot = chunks[chunk].slots[position];
-      if (looked === maxKeys) {
-        walk.nextKey = this.#index.key(slot);
-        return;
-      }
-      if (this.#index.findAt(slot, main)) list.push(this.#index.foundMain, this.#index.foundSub, slot);
-      if (++position === chunks[chunk].length) {
-        chunk++;
-        position = 0;
-      }
-    }
-    walk.nextKey = undefined;
+    const progress = { key, count: 0 };
+    while (this.#scanStep(progress, rangeEnd, main, visit)) yield;
+    return progress.count;
   }
 
   /** Whether any key exists at `main`. */
   hasAnyAt(main: number): boolean {
-    for (const { slots, length, live, maxMain } of this.#order.chunks) {
+    for (const { slots, length, live, maxMain } of this.#index.order.chunks) {
       if (maxMain <= main) {
         if (live > 0) return true;
         continue;
@@ -109,32 +60,47 @@ export class KeyRanges {
     return false;
   }
 
-  /** Sets `#from` and `#to`; false when the range is empty. `rangeEnd` is not empty. */
-  #locate(key: Uint8Array, rangeEnd: Uint8Array): boolean {
-    this.#order.lowerBound(key, this.#from);
-    if (rangeEnd.length === 1 && rangeEnd[0] === 0) {
-      this.#to.chunk = this.#order.chunks.length;
-      this.#to.position = 0;
-    } else {
-      this.#order.lowerBound(rangeEnd, this.#to);
+  /** @returns whether keys remain, from `progress.key` on. */
+  #scanStep(
+    progress: { key: Uint8Array; count: number },
+    rangeEnd: Uint8Array,
+    main: number,
+    visit: KeyVisitor | undefined,
+  ): boolean {
+    const index = this.#index;
+    const meter = this.#meter;
+    const { chunks } = index.order;
+    const isToTheEnd = rangeEnd.length === 1 && rangeEnd[0] === 0;
+    const to = isToTheEnd ? { chunk: chunks.length, position: 0 } : this.#lowerBound(rangeEnd);
+    let { chunk, position } = this.#lowerBound(progress.key);
+    for (; chunk <= to.chunk && chunk < chunks.length; chunk++, position = 0) {
+      const { slots, length, live, maxMain } = chunks[chunk];
+      const end = chunk === to.chunk ? to.position : length;
+      const usesTotal = maxMain <= main && (live === 0 || (visit === undefined && end - position === length));
+      if (usesTotal && !meter.isDue) {
+        progress.count += live;
+        meter.charge(lookupUnits);
+        continue;
+      }
+      for (; position < end; position++) {
+        const slot = slots[position];
+        if (meter.spend(0)) {
+          progress.key = index.key(slot);
+          return true;
+        }
+        if (index.findAt(slot, main)) {
+          progress.count++;
+          if (visit?.(slot, index.foundMain, index.foundSub) === false) return false;
+        }
+        meter.charge(lookupUnits);
+      }
     }
-    const { chunk, position } = this.#from;
-    return chunk < this.#to.chunk || (chunk === this.#to.chunk && position < this.#to.position);
+    return false;
   }
 
-  /** Counts from a place to `#to`. */
-  #countFrom(fromChunk: number, fromPosition: number, main: number): number {
-    const { chunks } = this.#order;
-    const to = this.#to;
-    let count = 0;
-    let position = fromPosition;
-    for (let index = fromChunk; index <= to.chunk && index < chunks.length; index++) {
-      const { slots, length, live, maxMain } = chunks[index];
-      const end = index === to.chunk ? to.position : length;
-      if (position === 0 && end === length && maxMain <= main) count += live;
-      else for (; position < end; position++) if (this.#index.findAt(slots[position], main)) count++;
-      position = 0;
-    }
-    return count;
+  #lowerBound(key: Uint8Array): OrderPosition {
+    const result = { chunk: 0, position: 0 };
+    this.#index.order.lowerBound(key, result);
+    return result;
   }
 }

@@ -84,6 +84,10 @@ export class RevisionPool {
     return this.#page(handle).words[2 * ((this.#blockInPage(handle) << (handle >>> classShift)) + index)];
   }
 
+  bytes(handle: number, index: number): number {
+    return this.#page(handle).words[2 * ((this.#blockInPage(handle) << (handle >>> classShift)) + index) + 1];
+  }
+
   /** Size of the rows of the oldest `count` entries. */
   bytesOfOldest(handle: number, count: number): number {
     if (count === 0) return 0;

@@ -84,7 +84,7 @@ test("the figures are those of the rows after every change, compaction, restart 
         if (step.do === "put") {
           store.applyPut({ ...put, key: bytes(step.key), value: new Uint8Array(step.size) });
         } else if (step.do === "delete") {
-          store.applyDeleteRange({ key: bytes(step.key), rangeEnd: bytes(step.end), prevKv: false });
+          runAtOnce(store.applyDeleteRange({ key: bytes(step.key), rangeEnd: bytes(step.end), prevKv: false }));
         } else if (step.do === "compact") {
           const revision = store.currentRevision - step.back;
           if (revision <= store.compactRevision || revision < 1) continue;

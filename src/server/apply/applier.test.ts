@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, test } from "vitest";
+import { runAtOnce } from "../../base/steps.ts";
 import { MemoryBackend } from "../../../test/support/memory-backend.ts";
 import { AlarmStore, AlarmType } from "../../alarm/alarm-store.ts";
 import { AuthStore } from "../../auth/auth-store.ts";
@@ -69,7 +70,7 @@ beforeEach(() => {
 /** The reason of the refusal, or the result. */
 function apply(request: RaftRequest): ReasonName | ApplyResult | undefined {
   try {
-    return applier.apply(request, true);
+    return runAtOnce(applier.apply(request, true));
   } catch (error) {
     if (error instanceof EtcdError) return error.reason;
     throw error;
@@ -126,10 +127,12 @@ test("what exceeds the quota is written all the same, and only the answer says s
 
 test("a read that stands in the log answers nobody", () => {
   const range = decodeRangeRequest(Uint8Array.of(0x0a, 1, 0x6b));
-  expect(applier.apply({ ...header, kind: "range", range }, false)).toBeUndefined();
-  expect(applier.apply({ ...header, kind: "authUserList", payload: new Uint8Array(0) }, false)).toBeUndefined();
+  expect(runAtOnce(applier.apply({ ...header, kind: "range", range }, false))).toBeUndefined();
+  expect(
+    runAtOnce(applier.apply({ ...header, kind: "authUserList", payload: new Uint8Array(0) }, false)),
+  ).toBeUndefined();
 });
 
 test("an entry that this version does not know stops the member", () => {
-  expect(() => applier.apply({ ...header, kind: "none" }, false)).toThrow("does not know");
+  expect(() => runAtOnce(applier.apply({ ...header, kind: "none" }, false))).toThrow("does not know");
 });

@@ -8,6 +8,7 @@
  * when it does not fit, and the error tells the proposer to raise the alarm, which then comes through the log as well.
  * Source: etcd server/etcdserver/apply.
  */
+import type { Steps } from "../../base/steps.ts";
 import { type AlarmMember, type AlarmStore, AlarmType } from "../../alarm/alarm-store.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
 import { InvariantError } from "../../base/assert.ts";
@@ -71,7 +72,7 @@ export class Applier {
    * @returns undefined for a request that only reads: nobody proposes those, and they change nothing.
    * @throws {EtcdError} the outcome for the proposer. With `noSpace` the request may have been carried out.
    */
-  apply(request: RaftRequest, isProposer: boolean): ApplyResult | undefined {
+  *apply(request: RaftRequest, isProposer: boolean): Steps<ApplyResult | undefined> {
     if (this.#alarms.isRaised(AlarmType.Corrupt)) refuseWhileCorrupt(request);
     if (this.#alarms.isRaised(AlarmType.NoSpace)) refuseWhileFull(request);
     this.#auth.requirePermission(request);
@@ -79,17 +80,17 @@ export class Applier {
       case "put":
         return this.#put(request.put);
       case "deleteRange": {
-        const { revision, response } = this.#store.applyDeleteRange(request.deleteRange);
-        return { kind: "deleteRange", revision, response };
+        const { revision, response, pin } = yield* this.#store.applyDeleteRange(request.deleteRange, isProposer);
+        return { kind: "deleteRange", revision, response, pin };
       }
       case "txn":
-        return this.#txn(request, request.txn, isProposer);
+        return yield* this.#txn(request, request.txn, isProposer);
       case "compaction":
         return this.#compaction(request.compaction);
       case "leaseGrant":
         return this.#leaseGrant(request.leaseGrant);
       case "leaseRevoke":
-        this.#lessor.revoke(request.leaseRevoke.ID);
+        yield* this.#lessor.revoke(request.leaseRevoke.ID);
         return { kind: "leaseRevoke", revision: this.#store.currentRevision };
       case "leaseCheckpoint":
         return this.#leaseCheckpoint(request.leaseCheckpoint);
@@ -116,13 +117,14 @@ export class Applier {
     return { kind: "put", revision, response };
   }
 
-  #txn(request: RaftRequest, txn: TxnRequest, isProposer: boolean): ApplyResult {
+  *#txn(request: RaftRequest, txn: TxnRequest, isProposer: boolean): Steps<ApplyResult> {
     const isAvailable = this.#quota.isAvailable(txnCost(txn));
     const refusal = isProposer ? this.#auth.topRangeRefusal(request, txn) : undefined;
-    const { revision, response } = this.#store.applyTxn(txn, isProposer);
+    const { revision, response, pin } = yield* this.#store.applyTxn(txn, isProposer);
+    if (refusal !== undefined || !isAvailable) pin?.release();
     if (refusal !== undefined) throw refusal;
     if (!isAvailable) throw new EtcdError("noSpace");
-    return { kind: "txn", revision, response };
+    return { kind: "txn", revision, response, pin };
   }
 
   #compaction(request: CompactionRequest): ApplyResult {

@@ -1,4 +1,5 @@
 /** The request of one log entry finds who applies it: membership and versions stand outside the chain of client requests. */
+import type { Steps } from "../../base/steps.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
 import type { Applier } from "./applier.ts";
 import type { EntryRequest } from "./entry-request.ts";
@@ -13,11 +14,11 @@ export interface Appliers {
  * @param isProposer - somebody here waits for the answer.
  * @throws {EtcdError} the outcome for the proposer, as {@link Applier.apply} has it.
  */
-export function applyRequest(
+export function* applyRequest(
   { applier, membershipApplier }: Appliers,
   request: EntryRequest,
   isProposer: boolean,
-): ApplyResult | undefined {
+): Steps<ApplyResult | undefined> {
   switch (request.kind) {
     case "clusterVersionSet":
       membershipApplier.setClusterVersion(request.clusterVersionSet.ver);
@@ -36,6 +37,6 @@ export function applyRequest(
       membershipApplier.applyOld(request.old);
       return undefined;
     default:
-      return applier.apply(request, isProposer);
+      return yield* applier.apply(request, isProposer);
   }
 }

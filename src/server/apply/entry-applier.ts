@@ -7,6 +7,7 @@
  *            ├─ conf change    validated on the membership as of this entry, then told to raft
  *            └─ request        membership and versions, or the chain of applier.ts; then the waiter is answered
  */
+import type { Steps } from "../../base/steps.ts";
 import { assert, InvariantError } from "../../base/assert.ts";
 import { formatId, type ClusterMember } from "../../membership/member.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -39,7 +40,8 @@ export interface EntryApplierParts {
 }
 
 interface LastRequest {
-  kind: string;
+  /** Undefined if the entry contained no request that had to be applied. */
+  request: EntryRequest | undefined;
   hasSucceeded: boolean;
   /** To be used before the loop turns. */
   result: ApplyResult | undefined;
@@ -56,8 +58,8 @@ export class EntryApplier {
   readonly #groupChanges: GroupChanges;
   /** Answers to proposers of changes, kept until raft knows that these are applied: the next change is refused before. */
   #answers: (() => void)[] = [];
-  /** What the last entry was and gave; the kind is empty when it was no request that had to be applied. */
-  readonly lastRequest: LastRequest = { kind: "", hasSucceeded: true, result: undefined, error: undefined };
+  /** What the last entry was and gave. */
+  readonly lastRequest: LastRequest = { request: undefined, hasSucceeded: true, result: undefined, error: undefined };
 
   constructor(parts: EntryApplierParts) {
     this.#parts = parts;
@@ -74,16 +76,16 @@ export class EntryApplier {
   }
 
   /** @throws whatever is not an outcome for a client: the member cannot go on. */
-  apply(entry: Entry): void {
+  *apply(entry: Entry): Steps<void> {
     const { consistentIndex, leadership } = this.#parts;
     assert(entry.index === this.#applied.index + 1, "entries are applied in order and without gap");
     const isNew = entry.index > consistentIndex.index;
-    this.lastRequest.kind = "";
+    this.lastRequest.request = undefined;
     if (isNew) consistentIndex.moveTo(entry.index, entry.term);
     if (entry.type === EntryType.Normal) {
       if (entry.data.length === 0) leadership.termStarted();
       else if (isNew)
-        this.#applyRequest(this.#consensus.proposals.requestIn(entry.data) ?? decodeEntryRequest(entry.data));
+        yield* this.#applyRequest(this.#consensus.proposals.requestIn(entry.data) ?? decodeEntryRequest(entry.data));
     } else if (entry.type === EntryType.ConfChange) {
       this.#applyConfChange(decodeConfChange(entry.data), isNew);
     } else {
@@ -93,28 +95,30 @@ export class EntryApplier {
   }
 
   /** The entry was applied in this time. */
-  applied(entry: Entry, tookMs: number): void {
-    const { kind, hasSucceeded, result, error } = this.lastRequest;
-    if (kind === "") return;
-    this.durations.observe(kind, hasSucceeded, tookMs / 1000);
+  applied(tookMs: number): void {
+    const { request, hasSucceeded, result, error } = this.lastRequest;
+    if (request === undefined) return;
+    // A large response must not stay in memory until the next entry.
+    this.lastRequest.request = this.lastRequest.result = undefined;
+    this.durations.observe(request.kind, hasSucceeded, tookMs / 1000);
     const { config, log } = this.#parts.base;
-    if (!hasSucceeded) warnOfFailedApply(log, { result, error, tookMs, entry });
+    if (!hasSucceeded) warnOfFailedApply(log, { result, error, tookMs, request });
     const expectedMs = config.warningApplyDurationMs;
     if (tookMs <= expectedMs) return;
     this.slow++;
-    warnOfSlowApply(log, { result, error, tookMs, expectedMs, entry });
+    warnOfSlowApply(log, { result, error, tookMs, expectedMs, request });
   }
 
-  #applyRequest(request: EntryRequest): void {
+  *#applyRequest(request: EntryRequest): Steps<void> {
     const { ids, proposals } = this.#consensus;
     const sequence = ids.sequenceOfId(request.id);
     const isProposer = proposals.has(sequence);
     let result: ApplyResult | undefined;
-    this.lastRequest.kind = request.kind;
+    this.lastRequest.request = request;
     this.lastRequest.hasSucceeded = true;
     this.lastRequest.error = undefined;
     try {
-      result = applyRequest(this.#parts, request, isProposer);
+      result = yield* applyRequest(this.#parts, request, isProposer);
       this.lastRequest.result = result;
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error;
@@ -130,6 +134,7 @@ export class EntryApplier {
       return;
     }
     if (isProposer) proposals.settle(sequence, undefined, result);
+    if (result?.kind === "txn" || result?.kind === "deleteRange") result.pin?.release();
   }
 
   #applyConfChange(change: ConfChange, isNew: boolean): void {

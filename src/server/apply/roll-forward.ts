@@ -2,6 +2,7 @@
  * Applies log entries to a database that no member runs on, with the same effect as on every member. Nobody waits for an answer,
  * nobody votes, and no time passes: leases neither end nor are renewed.
  */
+import { runAtOnce } from "../../base/steps.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { Membership } from "../../membership/membership.ts";
 import type { Platform } from "../../platform/platform.ts";
@@ -42,7 +43,7 @@ export async function rollForward(platform: Platform, backend: Backend, entries:
         if (membership.validate(change) === undefined) membership.apply(change);
       } else if (entry.data.length > 0) {
         try {
-          applyRequest(appliers, decodeEntryRequest(entry.data), false);
+          runAtOnce(applyRequest(appliers, decodeEntryRequest(entry.data), false));
         } catch (error) {
           // An outcome for the client, which has it or will never get it.
           if (!(error instanceof EtcdError)) throw error;

@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
+import { decodeEntryRequest } from "./entry-request.ts";
 import { createStderrLogger } from "../../platform/node/stderr-logger.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { LeaseGrantRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { encodeRaftRequest, type RequestKind } from "../../wire/hot/raft-request.ts";
-import { EntryType } from "../../wire/raft/types.ts";
 import { putRequest } from "../../../test/support/member.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
 import { warnOfFailedApply, warnOfSlowApply } from "./slow-apply.ts";
@@ -12,8 +12,7 @@ function warning(kind: RequestKind, request: Uint8Array, result: ApplyResult | u
   const lines: Record<string, unknown>[] = [];
   const log = createStderrLogger("warn", (line) => void lines.push(JSON.parse(line) as Record<string, unknown>));
   const data = encodeRaftRequest(kind, request, { id: 5n, username: "root", authRevision: 7n });
-  const entry = { type: EntryType.Normal, term: 2, index: 9, data };
-  warnOfSlowApply(log, { tookMs: 123.5, expectedMs: 100, entry, result, error });
+  warnOfSlowApply(log, { tookMs: 123.5, expectedMs: 100, request: decodeEntryRequest(data), result, error });
   expect(lines).toHaveLength(1);
   return lines[0];
 }
@@ -44,8 +43,12 @@ test("a request that fails has a warning of its own", () => {
   const lines: string[] = [];
   const log = createStderrLogger("warn", (line) => void lines.push(line));
   const data = encodeRaftRequest("put", putRequest("key", "secret"), { id: 5n, username: "", authRevision: 0n });
-  const entry = { type: EntryType.Normal, term: 2, index: 9, data };
-  warnOfFailedApply(log, { tookMs: 0.5, entry, result: undefined, error: new EtcdError("permissionDenied") });
+  warnOfFailedApply(log, {
+    tookMs: 0.5,
+    request: decodeEntryRequest(data),
+    result: undefined,
+    error: new EtcdError("permissionDenied"),
+  });
   expect(JSON.parse(lines[0])).toMatchObject({
     msg: "failed to apply request",
     took: "500\u00b5s",

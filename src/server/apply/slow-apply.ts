@@ -8,16 +8,19 @@ import type { Logger } from "../../platform/logger.ts";
 import type { EtcdError } from "../../wire/errors.ts";
 import { sizeOfDeleteRangeResponse, sizeOfPutResponse } from "../../wire/hot/kv-responses.ts";
 import { sizeOfTxnResponse } from "../../wire/hot/txn-response.ts";
-import { type Entry, EntryType } from "../../wire/raft/types.ts";
+import type { TxnRequest } from "../../wire/hot/types.ts";
 import { deleteRangeText, putText, txnText } from "../../wire/hot/request-text.ts";
-import { decodeEntryRequest, type EntryRequest } from "./entry-request.ts";
+import type { EntryRequest } from "./entry-request.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
+
+/** Formatting a larger transaction would itself block the event loop. */
+const loggedOpsMax = 1024;
 
 export interface SlowApply {
   readonly tookMs: number;
   /** `--warning-apply-duration`. */
   readonly expectedMs: number;
-  readonly entry: Entry;
+  readonly request: EntryRequest;
   readonly result: ApplyResult | undefined;
   readonly error: EtcdError | undefined;
 }
@@ -35,18 +38,28 @@ export function warnOfFailedApply(log: Logger, { tookMs, ...applied }: Omit<Slow
   log.warn("failed to apply request", { took: formatDuration(tookMs), ...outcome(applied) });
 }
 
-function outcome({ entry, result, error }: Pick<SlowApply, "entry" | "result" | "error">): Record<string, string> {
+function outcome({ request, result, error }: Pick<SlowApply, "request" | "result" | "error">): Record<string, string> {
   return {
-    request: entryText(entry),
-    response: result === undefined ? "" : sizeText(result),
+    request: entryText(request),
+    response: result === undefined || isTooWide(request) ? "" : sizeText(result),
     ...(error === undefined ? {} : { error: error.message }),
   };
 }
 
-function entryText(entry: Entry): string {
-  if (entry.type !== EntryType.Normal) return "configuration change";
-  if (entry.data.length === 0) return "";
-  const request = decodeEntryRequest(entry.data);
+function isTooWide(request: EntryRequest): boolean {
+  return request.kind === "txn" && opsLeftAfter(request.txn, loggedOpsMax) < 0;
+}
+
+/** Stops counting below zero. */
+function opsLeftAfter({ compare, success, failure }: TxnRequest, allowed: number): number {
+  let left = allowed - compare.length - success.length - failure.length;
+  for (const ops of [success, failure]) {
+    for (const op of ops) if (left >= 0 && op.kind === "txn") left = opsLeftAfter(op.txn, left);
+  }
+  return left;
+}
+
+function entryText(request: EntryRequest): string {
   return request.kind === "old" ? "" : `header:<${headerText(request)}> ${bodyText(request)}`;
 }
 
@@ -63,7 +76,7 @@ function bodyText(request: EntryRequest): string {
     case "deleteRange":
       return `delete_range:<${deleteRangeText(request.deleteRange)}>`;
     case "txn":
-      return `txn:<${txnText(request.txn)}>`;
+      return `txn:<${isTooWide(request) ? `more than ${loggedOpsMax} operations` : txnText(request.txn)}>`;
     case "compaction":
       return `compaction:<revision:${request.compaction.revision} >`;
     case "leaseGrant":

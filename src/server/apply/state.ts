@@ -1,4 +1,5 @@
 /** The replicated state of a member, opened from its database: what applying entries changes. */
+import { slicerOf } from "../../platform/slicer.ts";
 import { failpointsOff } from "../../base/failpoints.ts";
 import { AlarmStore } from "../../alarm/alarm-store.ts";
 import { Lessor } from "../../lease/lessor.ts";
@@ -57,6 +58,7 @@ export function openState(
     expiredRetryMs: requestTimeoutMs(config),
   });
   const store = Store.open(backend, lessor, {
+    meter: slicerOf(platform.clock).meter,
     compactionBatchRows: config.compactionBatchLimit,
     hashSeed: { low: random.uint32(), high: random.uint32() },
     warn: (message, fields) => storeLog.warn(message, fields),

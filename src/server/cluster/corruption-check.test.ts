@@ -1,5 +1,6 @@
 /** Members that hold the same must never be told apart, whatever each has compacted; one that holds something else must be. */
 import { expect, test } from "vitest";
+import { runAtOnce } from "../../base/steps.ts";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
 import { MemoryBackend } from "../../../test/support/memory-backend.ts";
 import { AlarmType } from "../../alarm/alarm-store.ts";
@@ -24,7 +25,7 @@ class Replica {
   }
 
   delete(key: string): this {
-    this.store.applyDeleteRange({ key: bytes(key), rangeEnd: new Uint8Array(0), prevKv: false });
+    runAtOnce(this.store.applyDeleteRange({ key: bytes(key), rangeEnd: new Uint8Array(0), prevKv: false }));
     return this;
   }
 

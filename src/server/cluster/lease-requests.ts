@@ -1,4 +1,5 @@
 /** Renewals and times of leases, which the leader alone knows: asked for there, or answered here. */
+import { slicerOf } from "../../platform/slicer.ts";
 import type { Failpoint, FailpointSlots } from "../../base/failpoints.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import type { PeerClient } from "../../peer/client.ts";
@@ -63,7 +64,7 @@ export class LeaseRequests {
     return {
       ttlSeconds: lessor.remainingSeconds(id, clock.monotonic()) ?? -1,
       grantedTtlSeconds: lease.ttlSeconds,
-      keys: withKeys ? lessor.keysOf(id) : [],
+      keys: withKeys ? await slicerOf(clock).run("lease keys", lessor.keysOf(id)) : [],
     };
   }
 }

@@ -1,6 +1,13 @@
-/** Committed entries on their way into the state machine: in order, in slices, so that the loop has other turns between them. */
+/**
+ * Applies committed entries in order. Entries that take one step are applied directly, for a limited time per event-loop
+ * iteration. A longer entry continues in the slicer; later entries and backend commits wait until it is complete.
+ */
+import { asError } from "../../base/errors.ts";
+import type { Steps } from "../../base/steps.ts";
 import { type FailpointSlots, failpointsOff } from "../../base/failpoints.ts";
 import type { Clock } from "../../platform/clock.ts";
+import { type Slicer, slicerOf } from "../../platform/slicer.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
 import { type Entry, EntryType, type Message } from "../../wire/raft/types.ts";
 import type { LoopTurns } from "./loop-turns.ts";
 
@@ -9,15 +16,16 @@ const APPLY_SLICE_MS = 5;
 
 /** The state machine, as far as the loop drives it. */
 export interface CommittedEntries {
-  apply(entry: Entry): void;
+  apply(entry: Entry): Steps<void>;
   /** After each entry, with the time it took. */
-  applied(entry: Entry, tookMs: number): void;
+  applied(tookMs: number): void;
   /** Answers the proposers of changes of the group: the core knows now that these are applied. */
   answerConfChanges(): void;
 }
 
 export interface ApplyQueueParts {
   readonly entries: CommittedEntries;
+  readonly backend: Pick<Backend, "pauseCommits" | "resumeCommits" | "abortCommits">;
   readonly clock: Clock;
   readonly failpoints: FailpointSlots;
   readonly turns: LoopTurns;
@@ -39,9 +47,16 @@ export class ApplyQueue {
   /** A failpoint holds applying before the entry of this index. */
   #isHeld = false;
   #heldIndex = 0;
+  readonly #slicer: Slicer;
+  /** The slicer is applying an entry. */
+  #isInEntry = false;
+  #failure: Error | undefined;
+  /** Time spent since the queue last yielded. The Raft loop may call {@link applySlice} many times in one iteration. */
+  #spentMs = 0;
 
   constructor(parts: ApplyQueueParts) {
     this.#parts = parts;
+    this.#slicer = slicerOf(parts.clock);
   }
 
   push(message: Message): void {
@@ -53,29 +68,70 @@ export class ApplyQueue {
     return this.#applying.length === 1 && this.#applying[0].message.entries.length <= entriesMax;
   }
 
-  /** Applies for one slice; false when something is left. At least one entry is applied. */
+  /**
+   * @returns false if the caller must continue in the next iteration.
+   * @throws what applying an entry threw: the member cannot continue.
+   */
   applySlice(): boolean {
-    if (this.#applying.length === 0 || this.#isHeld) return true;
+    if (this.#failure !== undefined) throw this.#failure;
+    if (this.#applying.length === 0 || this.#isHeld || this.#isInEntry) return true;
+    const spentBeforeMs = this.#spentMs;
+    this.#applyEntries();
+    this.#slicer.onStep?.("apply", this.#spentMs - spentBeforeMs);
+    if (this.#spentMs < APPLY_SLICE_MS || this.#applying.length === 0) return true;
+    this.#spentMs = 0;
+    return false;
+  }
+
+  #applyEntries(): void {
     const { clock, entries: state, done } = this.#parts;
     let nowMs = clock.monotonic();
-    const deadlineMs = nowMs + APPLY_SLICE_MS;
     for (let applying = this.#applying[0]; applying !== undefined; applying = this.#applying[0]) {
       const { entries } = applying.message;
       while (applying.next < entries.length) {
         const entry = entries[applying.next];
-        if (this.#isHeldBefore(entry)) return true;
+        if (this.#spentMs >= APPLY_SLICE_MS || this.#isHeldBefore(entry)) return;
         applying.next++;
         if (entry.index <= this.installedIndex) continue;
-        state.apply(entry);
         const startedMs = nowMs;
+        const steps = state.apply(entry);
+        const isComplete = this.#runFirstStep(steps);
         nowMs = clock.monotonic();
-        state.applied(entry, nowMs - startedMs);
-        if (nowMs >= deadlineMs && applying.next < entries.length) return false;
+        this.#spentMs += nowMs - startedMs;
+        if (!isComplete) return this.#continueInSlicer(steps, startedMs);
+        state.applied(nowMs - startedMs);
       }
       this.#applying.shift();
       done(applying.message);
     }
-    return true;
+  }
+
+  #runFirstStep(steps: Steps<void>): boolean {
+    this.#slicer.meter.beginStep();
+    try {
+      return steps.next().done === true;
+    } catch (error) {
+      this.#parts.backend.abortCommits(asError(error));
+      throw error;
+    }
+  }
+
+  /** The job is never cancelled: shutdown and snapshot installation wait for it, because they wait for a commit. */
+  #continueInSlicer(steps: Steps<void>, startedMs: number): void {
+    const { backend, clock, entries, turns } = this.#parts;
+    this.#isInEntry = true;
+    backend.pauseCommits();
+    const completed = (): void => {
+      this.#isInEntry = false;
+      backend.resumeCommits();
+      entries.applied(clock.monotonic() - startedMs);
+      turns.ask();
+    };
+    this.#slicer.defer("apply", steps, completed, (error) => {
+      this.#failure = asError(error);
+      backend.abortCommits(this.#failure);
+      turns.ask();
+    });
   }
 
   /** Failpoints are passed once before each entry, and may hold it and all behind it. */

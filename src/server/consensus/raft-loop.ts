@@ -140,6 +140,7 @@ export class RaftLoop {
     const { turns } = consensus;
     this.#applying = new ApplyQueue({
       entries: parts.entries,
+      backend: bootstrapped.backend,
       clock,
       failpoints,
       turns,

@@ -2,6 +2,7 @@
  * What applying an entry gives to the one who proposed it. `revision` is the value for the response header. Bytes are
  * views of what the store keeps, to be used before the loop turns.
  */
+import type { RowPin } from "../../mvcc/read-view.ts";
 import type { AlarmMember } from "../../alarm/alarm-store.ts";
 import type { Permission } from "../../wire/gen/authpb/auth.ts";
 import type { DeleteRangeResponse, PutResponse, TxnResponse } from "../../wire/hot/types.ts";
@@ -27,12 +28,16 @@ export interface DeleteRangeResult {
   readonly kind: "deleteRange";
   readonly revision: number;
   readonly response: DeleteRangeResponse;
+  /** Released after the proposer's callback, which must retain it to read deferred pairs later. */
+  readonly pin?: RowPin | undefined;
 }
 
 export interface TxnResult {
   readonly kind: "txn";
   readonly revision: number;
   readonly response: TxnResponse;
+  /** Released after the proposer's callback, which must retain it to read deferred pairs later. */
+  readonly pin?: RowPin | undefined;
 }
 
 export interface CompactionResult {

@@ -1,3 +1,4 @@
+import { runAtOnce } from "../../base/steps.ts";
 import { failpointsOff } from "../../base/failpoints.ts";
 import { beforeEach, expect, test } from "vitest";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
@@ -82,7 +83,7 @@ const revoked = (): bigint[] => proposed.map(({ request }) => LeaseRevokeRequest
 
 /** As if the entry had been applied. */
 function applyRevoke(entry: Proposed): void {
-  lessor.revoke(LeaseRevokeRequest.decode(entry.request).ID);
+  runAtOnce(lessor.revoke(LeaseRevokeRequest.decode(entry.request).ID));
   entry.callback(undefined, undefined);
 }
 

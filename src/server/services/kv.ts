@@ -1,9 +1,10 @@
 /** `etcdserverpb.KV`: the hot path. Requests are views of the socket's bytes; what goes on later is copied first. */
+import type { RowPin } from "../../mvcc/read-view.ts";
 import { AlarmType } from "../../alarm/alarm-store.ts";
 import type { Caller } from "../../auth/caller.ts";
 import { copyBriefly, copyBytes } from "../../base/bytes.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
-import type { Answer } from "../../mvcc/txn.ts";
+import type { Steps } from "../../base/steps.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { CompactionRequest, CompactionResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import {
@@ -13,22 +14,14 @@ import {
   decodePutRequest,
   decodeRangeRequest,
 } from "../../wire/hot/kv-requests.ts";
-import {
-  sizeOfDeleteRangeResponse,
-  sizeOfPutResponse,
-  sizeOfRangeResponse,
-  writeDeleteRangeResponse,
-  writePutResponse,
-  writeRangeResponse,
-} from "../../wire/hot/kv-responses.ts";
+import { sizeOfPutResponse, writePutResponse } from "../../wire/hot/kv-responses.ts";
 import { canonicalTxnRequest, decodeTxnRequest } from "../../wire/hot/txn-request.ts";
-import { sizeOfTxnResponse, writeTxnResponse } from "../../wire/hot/txn-response.ts";
-import type { PutRequest, RangeRequest, RangeResponse, TxnRequest, TxnResponse } from "../../wire/hot/types.ts";
+import type { PutRequest, RangeRequest, TxnRequest } from "../../wire/hot/types.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
 import type { DeleteRangeResult, PutResult, TxnResult } from "../contract/apply-result.ts";
 import type { ProposalCallback } from "../contract/member.ts";
 import { txnCost } from "../apply/quota.ts";
-import { respondBigRange } from "./big-range.ts";
+import { respondDeleteRange, respondRange, respondTxn } from "./kv-respond.ts";
 import type { LeaderGuard } from "./leader-guard.ts";
 import { streamRange } from "./range-stream.ts";
 import type { ServiceContext } from "./service-context.ts";
@@ -45,11 +38,6 @@ import {
   isSerializable,
 } from "./txn-check.ts";
 
-/**
- * Answers up to this size are made in one piece, in less than a millisecond; larger ones under flow control
- * (big-range.ts), which looks at every pair twice.
- */
-const onePieceBytesMax = 512 * 1024;
 /**
  * Transactions up to this size are copied and kept until they are answered: they are decoded once, and shown should they turn out slow.
  * To decode a larger one twice costs less than to copy it once more.
@@ -122,47 +110,57 @@ export class KvService {
   /** @param startedMs - -1: this one is not timed. */
   #answerRange(call: UnaryCall, request: RangeRequest, startedMs: number): void {
     if (call.cancelled) return;
-    try {
-      const caller = this.#context.callers.of(call);
-      this.#context.requireRead(caller, request.key, request.rangeEnd);
-      const answer = this.#rangeWithin(request, startedMs >= 0);
-      if (answer !== undefined) this.#respondRange(call, answer);
-      else respondBigRange(this.#context, call, request, caller);
-    } catch (error) {
-      this.#rangeEnded(startedMs, false);
-      throw error;
-    }
-    this.#rangeEnded(startedMs, true);
+    if (request.rangeEnd.length === 0 && this.#answerKey(call, request, startedMs)) return;
+    request.key = copyBytes(request.key);
+    request.rangeEnd = copyBytes(request.rangeEnd);
+    this.#context.attemptInSlices(call, "range", this.#answerInSteps(call, request, startedMs));
   }
 
-  #rangeEnded(startedMs: number, isOk: boolean): void {
+  /** The fast path. @returns false if the request needs {@link #answerInSteps}. */
+  #answerKey(call: UnaryCall, request: RangeRequest, startedMs: number): boolean {
+    const context = this.#context;
+    let readMs = -1;
+    try {
+      context.requireRead(context.callers.of(call), request.key, request.rangeEnd);
+      if (startedMs >= 0) readMs = context.member.platform.clock.monotonic();
+      const answer = context.member.store.readKey(request);
+      if (answer === undefined) return false;
+      respondRange(context, call, answer);
+    } catch (error) {
+      this.#rangeEnded(startedMs, false, readMs);
+      throw error;
+    }
+    this.#rangeEnded(startedMs, true, readMs);
+    return true;
+  }
+
+  *#answerInSteps(call: UnaryCall, request: RangeRequest, startedMs: number): Steps<void> {
+    const context = this.#context;
+    let readMs = -1;
+    let isOk = false;
+    let pin: RowPin | undefined;
+    try {
+      const caller = context.callers.of(call);
+      context.requireRead(caller, request.key, request.rangeEnd);
+      if (startedMs >= 0) readMs = context.member.platform.clock.monotonic();
+      const answer = yield* context.member.store.rangeInSteps(request);
+      ({ pin } = answer);
+      context.requireCurrent(caller);
+      respondRange(context, call, answer);
+      isOk = true;
+    } finally {
+      pin?.release();
+      this.#rangeEnded(startedMs, isOk, readMs);
+    }
+  }
+
+  /** @param readMs - when reading the store began; -1 if it did not. */
+  #rangeEnded(startedMs: number, isOk: boolean, readMs = -1): void {
     if (startedMs < 0) return;
     const { member, metrics } = this.#context;
+    if (readMs >= 0) metrics.rangeEvaluated(member.platform.clock, readMs, isOk);
     const tookMs = member.platform.clock.monotonic() - startedMs;
     member.requestDurations.observe("range", tookMs, isOk, metrics.ranges.weight);
-  }
-
-  #respondRange(call: UnaryCall, { response, revision }: Answer<RangeResponse>): void {
-    const header = this.#context.header(revision);
-    call.response = response.count;
-    call.respondWith(sizeOfRangeResponse(response, header), (target, offset) =>
-      writeRangeResponse(response, header, target, offset),
-    );
-  }
-
-  #rangeWithin(request: RangeRequest, isTimed: boolean): Answer<RangeResponse> | undefined {
-    const { metrics, member } = this.#context;
-    const { clock } = member.platform;
-    if (!isTimed) return member.store.rangeWithin(request, onePieceBytesMax);
-    const startedMs = clock.monotonic();
-    try {
-      const answer = member.store.rangeWithin(request, onePieceBytesMax);
-      metrics.rangeEvaluated(clock, startedMs, true);
-      return answer;
-    } catch (error) {
-      metrics.rangeEvaluated(clock, startedMs, false);
-      throw error;
-    }
   }
 
   #put(call: UnaryCall, bytes: Uint8Array): void {
@@ -191,12 +189,7 @@ export class KvService {
     call.request = { ...request, key: copyBytes(request.key), rangeEnd: copyBytes(request.rangeEnd) };
     const answer: ProposalCallback = (error, result) => {
       if (error !== undefined) return this.#context.fail(call, error);
-      const { revision, response } = result as DeleteRangeResult;
-      call.response = response.deleted;
-      const header = this.#context.header(revision);
-      call.respondWith(sizeOfDeleteRangeResponse(response, header), (target, offset) =>
-        writeDeleteRangeResponse(response, header, target, offset),
-      );
+      respondDeleteRange(this.#context, call, result as DeleteRangeResult);
     };
     const canonical = canonicalDeleteRangeRequest(bytes, request);
     this.#context.member.propose("deleteRange", canonical, answer, this.#context.callers.of(call));
@@ -212,23 +205,34 @@ export class KvService {
     }
     checkTxn(request, member.config.maxTxnOps);
     call.request = own;
-    if (isReadOnly(request)) return this.#readTxn(call, request, own === undefined ? bytes : undefined);
+    if (isReadOnly(request))
+      return this.#readTxn(call, own === undefined ? decodeTxnRequest(copyBytes(bytes)) : request);
     const caller = this.#context.callers.of(call);
-    if (hasRange(request) && !this.#isRefusedAnyway(request, bytes)) this.#checkRanges(caller, request);
-    const answer: ProposalCallback = (error, result) => {
-      if (error !== undefined) return this.#context.fail(call, error);
-      const { revision, response } = result as TxnResult;
-      this.#respondTxn(call, revision, response);
-    };
-    const canonical = canonicalTxnRequest(bytes, request);
-    const decoded = own !== undefined && canonical === bytes ? { kind: "txn" as const, txn: request } : undefined;
-    member.propose("txn", canonical, answer, caller, decoded);
+    // Members that do not answer the client skip top-level ranges, so whether those fail is decided before the proposal.
+    if (hasRange(request) && !this.#isRefusedAnyway(request, bytes)) {
+      this.#context.requireTxn(caller, request);
+      if (hasRevisionRange(request)) {
+        return this.#context.attemptInSlices(call, "txn", this.#checkAndPropose(call, caller, own ?? copyBytes(bytes)));
+      }
+    }
+    this.#proposeTxn(call, caller, request, bytes, own !== undefined);
   }
 
-  /** Members that do not answer the client skip ranges at the top, so whether they fail is decided before the log. */
-  #checkRanges(caller: Caller, request: TxnRequest): void {
-    this.#context.requireTxn(caller, request);
-    if (hasRevisionRange(request)) this.#context.member.store.checkTxn(request);
+  *#checkAndPropose(call: UnaryCall, caller: Caller, owned: Uint8Array): Steps<void> {
+    const request = decodeTxnRequest(owned);
+    yield* this.#context.member.store.checkTxn(request);
+    this.#proposeTxn(call, caller, request, owned, true);
+  }
+
+  /** @param isOwned - `request` stays valid, so applying it need not decode it again. */
+  #proposeTxn(call: UnaryCall, caller: Caller, request: TxnRequest, bytes: Uint8Array, isOwned: boolean): void {
+    const answer: ProposalCallback = (error, result) => {
+      if (error !== undefined) return this.#context.fail(call, error);
+      respondTxn(this.#context, call, result as TxnResult);
+    };
+    const canonical = canonicalTxnRequest(bytes, request);
+    const decoded = isOwned && canonical === bytes ? { kind: "txn" as const, txn: request } : undefined;
+    this.#context.member.propose("txn", canonical, answer, caller, decoded);
   }
 
   /** For its size, or on every member for an alarm: those reasons come first. */
@@ -238,51 +242,41 @@ export class KvService {
     return alarms.isRaised(AlarmType.NoSpace) && txnCost(request) > 0;
   }
 
-  /** @param borrowed - the bytes of which the request is a view, when they are gone after this. */
-  #readTxn(call: UnaryCall, request: TxnRequest, borrowed: Uint8Array | undefined): void {
+  /** @param request - owned. */
+  #readTxn(call: UnaryCall, request: TxnRequest): void {
     const { member } = this.#context;
     const { clock } = member.platform;
     const startedMs = clock.monotonic();
     const ended = (isOk: boolean): void =>
       member.requestDurations.observe("readonlyTxn", clock.monotonic() - startedMs, isOk);
-    const answer = (readable: TxnRequest): void => {
-      if (call.cancelled) return;
-      try {
-        this.#answerReadTxn(call, readable);
-      } catch (error) {
-        ended(false);
-        throw error;
-      }
-      ended(true);
+    const answer = (): void => {
+      if (!call.cancelled) this.#context.attemptInSlices(call, "txn", this.#answerReadTxn(call, request, ended));
     };
-    if (isSerializable(request)) return answer(request);
-    let hasReturned = false;
-    let owned: Uint8Array | undefined;
+    if (isSerializable(request)) return answer();
     member.readIndex((error) => {
-      if (error !== undefined) {
-        ended(false);
-        return this.#context.fail(call, error);
-      }
-      this.#context.attempt(call, () => answer(owned === undefined ? request : decodeTxnRequest(owned)));
-      hasReturned = true;
+      if (error === undefined) return answer();
+      ended(false);
+      this.#context.fail(call, error);
     });
-    if (!hasReturned && borrowed !== undefined) owned = copyBytes(borrowed);
   }
 
-  #answerReadTxn(call: UnaryCall, request: TxnRequest): void {
-    const caller = this.#context.callers.of(call);
-    this.#context.requireTxn(caller, request);
-    this.#context.requireCurrent(caller);
-    const { revision, response } = this.#context.member.store.readTxn(request);
-    this.#respondTxn(call, revision, response);
-  }
-
-  #respondTxn(call: UnaryCall, revision: number, response: TxnResponse): void {
-    const header = this.#context.header(revision);
-    call.response = response.succeeded;
-    call.respondWith(sizeOfTxnResponse(response, header), (target, offset) =>
-      writeTxnResponse(response, header, target, offset),
-    );
+  *#answerReadTxn(call: UnaryCall, request: TxnRequest, ended: (isOk: boolean) => void): Steps<void> {
+    const context = this.#context;
+    let isOk = false;
+    let pin: RowPin | undefined;
+    try {
+      const caller = context.callers.of(call);
+      context.requireTxn(caller, request);
+      context.requireCurrent(caller);
+      const answer = yield* context.member.store.readTxn(request);
+      ({ pin } = answer);
+      context.requireCurrent(caller);
+      respondTxn(context, call, answer);
+      isOk = true;
+    } finally {
+      pin?.release();
+      ended(isOk);
+    }
   }
 
   #compact(request: CompactionRequest, reply: (answer: CompactionResponse) => void, call: UnaryCall): void {

@@ -3,6 +3,8 @@
  * goes through the same doors as a client's request. Errors keep etcd's text and lose their code: those services answer
  * `Unknown`, because in etcd the inner client's error is not mapped.
  */
+import { runAtOnce } from "../../base/steps.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import { promised } from "../../base/promised.ts";
 import { copyBytes, emptyBytes } from "../../base/bytes.ts";
 import type { UnaryCall, StreamCall } from "../../grpc/calls.ts";
@@ -21,6 +23,7 @@ import {
   type Compare,
   type KeyValue,
   type RangeRequest,
+  type RangeResponse,
   type RequestOp,
   type ResponseOp,
 } from "../../wire/hot/types.ts";
@@ -84,7 +87,8 @@ export class LocalClient {
   async range(request: RangeRequest): Promise<{ kvs: KeyValue[]; revision: number }> {
     await promised((done) => this.#member.readIndex(done));
     this.#member.auth.requireRead(this.#context.callers.of(this.#call), request.key, request.rangeEnd);
-    const { response, revision } = this.#member.store.range(request);
+    const { store, platform } = this.#member;
+    const { response, revision } = await slicerOf(platform.clock).run("range", store.rangeInSteps(request, Infinity));
     return { kvs: response.kvs.map((kv) => decodeKeyValue(copyBytes(kv))), revision };
   }
 
@@ -132,9 +136,14 @@ export class LocalClient {
 function ownedPairs<Result extends ApplyResult>(result: Result): Result {
   if (result.kind !== "txn") return result;
   const responses = result.response.responses.map((op) =>
-    op.kind === "range" ? { ...op, range: { ...op.range, kvs: op.range.kvs.map(copyBytes) } } : op,
+    op.kind === "range" ? { ...op, range: ownedRange(op.range) } : op,
   );
   return { ...result, response: { ...result.response, responses } };
+}
+
+/** The transactions of locks and elections read one pair per range. */
+function ownedRange({ kvs, deferred, more, count }: RangeResponse): RangeResponse {
+  return { kvs: (deferred === undefined ? kvs : runAtOnce(deferred.read())).map(copyBytes), more, count };
 }
 
 export function createRevisionIs(key: Uint8Array, createRevision: number): Compare {

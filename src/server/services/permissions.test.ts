@@ -3,6 +3,7 @@
  * on some etcd, and must not work here.
  */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { runAtOnce } from "../../base/steps.ts";
 import { call, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
 import { type Method, methods } from "../../client/methods.ts";
 import type { GrpcClient } from "../../grpc/client.ts";
@@ -137,7 +138,7 @@ describe("holes of etcd", () => {
     const stream = new TypedStream(client, methods.leaseKeepAlive, as.al);
     stream.send({ ID: 7n });
     await expect(running.run(stream.next())).rejects.toThrow(denied);
-    expect(running.member.lessor.keysOf(7n).map((key) => Buffer.from(key).toString())).toEqual(["leased"]);
+    expect(runAtOnce(running.member.lessor.keysOf(7n)).map((key) => Buffer.from(key).toString())).toEqual(["leased"]);
   });
 
   test("the keys of a lease are told only to who may read them all", async () => {

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { runAtOnce } from "../../base/steps.ts";
 import { call, put, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
 import { methods } from "../../client/methods.ts";
 import type { GrpcClient } from "../../grpc/client.ts";
@@ -51,7 +52,7 @@ test("a stretch of deleted keys delays nobody and ends nothing", async () => {
   const { store } = running.member;
   const change = { value: new Uint8Array(0), lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
   for (let index = 2; index < 10_000; index++) store.applyPut({ ...change, key: Buffer.from(keyOf(index)) });
-  store.applyDeleteRange({ key: Buffer.from(keyOf(2)), rangeEnd: Buffer.from(keyOf(9_999)), prevKv: false });
+  runAtOnce(store.applyDeleteRange({ key: Buffer.from(keyOf(2)), rangeEnd: Buffer.from(keyOf(9_999)), prevKv: false }));
   const answers = await running.run(stream(client, everything));
   expect(answers.flatMap(({ kvs }) => kvs).map(({ key }) => Buffer.from(key).toString())).toEqual(
     [0, 9_999].map(keyOf),

@@ -7,8 +7,10 @@
  * Source: etcd server/etcdserver/v3_server.go, release 3.7. There each piece is a range of its own, and a compaction between two ends
  * the stream with an error; here all of it is read from one state of the store.
  */
+import { hasFilter } from "../../mvcc/range.ts";
+import type { Steps } from "../../base/steps.ts";
 import type { Caller } from "../../auth/caller.ts";
-import { emptyBytes } from "../../base/bytes.ts";
+import { copyBytes, emptyBytes } from "../../base/bytes.ts";
 import type { StreamCall } from "../../grpc/calls.ts";
 import type { StreamedRange } from "../../mvcc/streamed-range.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -26,20 +28,16 @@ const messageBytes = 64 * 1024;
 
 /** @throws {EtcdError} */
 export function streamRange(context: ServiceContext, call: StreamCall, bytes: Uint8Array): void {
-  const request = decodeRequest(decodeRangeRequest, bytes);
+  const request = decodeRequest(decodeRangeRequest, copyBytes(bytes));
   checkRangeStream(request);
   call.request = request;
   const answer = (): void => {
-    if (call.cancelled) return;
-    const caller = context.callers.of(call);
-    context.requireRead(caller, request.key, request.rangeEnd);
-    if (request.countOnly) return answerCount(context, call, request);
-    new Sender(context, call, caller, request).send();
+    if (!call.cancelled) context.attemptInSlices(call, "range", begin(context, call, request));
   };
   if (request.serializable) return answer();
   context.member.readIndex((error) => {
     if (error !== undefined) return context.fail(call, error);
-    context.attempt(call, answer);
+    answer();
   });
 }
 
@@ -49,13 +47,15 @@ export function checkRangeStream(request: RangeRequest): void {
   const { sortOrder, sortTarget } = request;
   const isInOrder = sortOrder === SortOrder.None || (sortOrder === SortOrder.Ascend && sortTarget === SortTarget.Key);
   if (!isInOrder) throw new EtcdError("rangeStreamSortOrder");
-  const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
-  const hasBounds = [minModRevision, maxModRevision, minCreateRevision, maxCreateRevision].some((bound) => bound !== 0);
-  if (hasBounds) throw new EtcdError("rangeStreamRevisionFilter");
+  if (hasFilter(request)) throw new EtcdError("rangeStreamRevisionFilter");
 }
 
-function answerCount(context: ServiceContext, call: StreamCall, request: RangeRequest): void {
-  const { response, revision } = context.member.store.range(request);
+function* begin(context: ServiceContext, call: StreamCall, request: RangeRequest): Steps<void> {
+  const { store } = context.member;
+  const caller = context.callers.of(call);
+  context.requireRead(caller, request.key, request.rangeEnd);
+  if (!request.countOnly) return new Sender(context, call, caller, yield* store.streamRange(request)).send();
+  const { response, revision } = yield* store.rangeInSteps(request);
   call.send(new RangeMessage().finish(context.header(revision), false, response.count));
   call.end();
 }
@@ -70,11 +70,11 @@ class Sender {
   #pairsMax = firstPairs;
   #isComplete = false;
 
-  constructor(context: ServiceContext, call: StreamCall, caller: Caller, request: RangeRequest) {
+  constructor(context: ServiceContext, call: StreamCall, caller: Caller, range: StreamedRange) {
     this.#context = context;
     this.#call = call;
     this.#caller = caller;
-    this.#range = context.member.store.streamRange(request);
+    this.#range = range;
     call.onClose(() => this.#range.close());
   }
 

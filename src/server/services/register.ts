@@ -43,7 +43,8 @@ export interface ServiceOptions {
 export function registerServices(server: GrpcServer, member: Member, options: ServiceOptions = {}): Services {
   const context = new ServiceContext(member, options.streamTracer);
   const hub = new WatchHub(member.store);
-  member.store.onCommit = (main, changes) => hub.onCommit(main, changes);
+  member.store.onCommit = (main, changes) =>
+    changes === undefined ? hub.resync(main - 1) : hub.onCommit(main, changes);
   member.life.onCongested = (isCongested) => server.holdWindows(isCongested);
   member.life.onReloaded = (revision) => hub.resync(revision);
   driveInTurns(hub, member);

@@ -2,10 +2,12 @@
  * What every service shares: the member, response headers, the checks that every call passes first, and how errors
  * become statuses.
  */
+import type { Steps } from "../../base/steps.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import type { Caller } from "../../auth/caller.ts";
 import { type LeasedKeys, requireTxn } from "../../auth/request-permissions.ts";
-import type { UnaryCall } from "../../grpc/calls.ts";
 import { CorruptionError } from "../../base/corruption.ts";
+import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
 import { DiskError } from "../../platform/disk.ts";
 import { Code, EtcdError } from "../../wire/errors.ts";
 import type { ResponseHeader } from "../../wire/gen/etcdserverpb/rpc.ts";
@@ -157,6 +159,17 @@ export class ServiceContext {
       if (!(error instanceof EtcdError)) throw error;
       this.fail(call, error);
     }
+  }
+
+  /** As {@link attempt} for sliced work, which ends early if the call does. */
+  attemptInSlices(call: UnaryCall | StreamCall, operation: string, steps: Steps<void>): void {
+    const failed = (error: unknown): void => {
+      if (!(error instanceof EtcdError)) throw error;
+      this.fail(call, error);
+    };
+    const job = slicerOf(this.member.platform.clock).start(operation, steps, () => undefined, failed);
+    if ("onCancel" in call) call.onCancel(() => job.cancel());
+    else call.onClose(() => job.cancel());
   }
 
   /** As {@link attempt} for a request of a stream; counts those that fail. */

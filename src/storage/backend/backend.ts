@@ -109,16 +109,14 @@ export class Backend implements BackendReader {
 
   /** Adds one row. `value` belongs to the backend from now on. Rows normally come in ascending order (fast path). */
   putRow(main: number, sub: number, tombstone: boolean, value: Uint8Array): void {
-    let stage = this.#stages.current;
-    if (stage.appends(main, sub, tombstone)) stage.appendRow(main, sub, tombstone, value);
-    else {
-      stage = this.#changeable();
-      stage.setRow(main, sub, tombstone, value);
-    }
+    if (!this.#stages.current.appends(main, sub, tombstone)) this.#seal();
+    const stage = this.#stages.current;
+    stage.appendRow(main, sub, tombstone, value);
     if (stage.operations >= this.#batchLimit) this.#commits.schedule();
   }
 
   deleteRow(main: number, sub: number, tombstone: boolean): void {
+    if (!this.#stages.current.acceptsDelete(main, sub, tombstone)) this.#seal();
     const stage = this.#changeable();
     stage.deleteRow(main, sub, tombstone);
     if (stage.operations >= this.#batchLimit) this.#commits.schedule();
@@ -135,10 +133,6 @@ export class Backend implements BackendReader {
 
   getRow(main: number, sub: number, tombstone?: boolean, use?: RowUse): Uint8Array | undefined {
     return this.#stages.reader.getRow(main, sub, tombstone, use);
-  }
-
-  sizeOfRow(main: number, sub: number): number | undefined {
-    return this.#stages.reader.sizeOfRow(main, sub);
   }
 
   scanRows(from: RowPosition, to: RowPosition | undefined, visit: RowVisitor, mode?: ScanMode): void {
@@ -171,6 +165,20 @@ export class Backend implements BackendReader {
    */
   commit(): Promise<void> {
     return this.#commits.commit();
+  }
+
+  /** The buffer contains part of an entry: no commit starts before {@link resumeCommits}. */
+  pauseCommits(): void {
+    this.#commits.pause();
+  }
+
+  resumeCommits(): void {
+    this.#commits.resume();
+  }
+
+  /** The buffer contains part of an entry that failed: nothing is committed again, not even by {@link close}. */
+  abortCommits(error: Error): void {
+    this.#commits.abort(error);
   }
 
   /** Exactly the state now, buffered writes included. Cheap (no copy). Release it. */
@@ -309,6 +317,8 @@ export class Backend implements BackendReader {
     prepare: (reader: BackendReader) => Promise<T>,
     replaced: (prepared: T) => void,
   ): Promise<void> {
+    // An entry that is being applied finishes first.
+    if (this.#commits.isPaused) await this.commit();
     await this.#defragmentation;
     while (this.#commits.activity.kind === "commit") await this.#commits.activity.ended;
     this.#commits.begin({ kind: "replacement" });
@@ -404,11 +414,12 @@ export class Backend implements BackendReader {
   /** The current stage; a new one when a pinned view must not see a change of it. */
   #changeable(): Stage {
     assert(this.#options.readOnly !== true, "backend: opened for reading only");
-    const stages = this.#stages;
-    if (stages.current.pinned) {
-      stages.seal();
-      if (stages.sealedCount >= sealedStagesMax) this.#commits.schedule();
-    }
-    return stages.current;
+    if (this.#stages.current.pinned) this.#seal();
+    return this.#stages.current;
+  }
+
+  #seal(): void {
+    this.#stages.seal();
+    if (this.#stages.sealedCount >= sealedStagesMax) this.#commits.schedule();
   }
 }

@@ -67,8 +67,6 @@ export interface BackendReader {
    * @returns a view: nobody writes to it; it pins the page it lies in, so copy what is kept.
    */
   getRow(main: number, sub: number, tombstone?: boolean, use?: RowUse): Uint8Array | undefined;
-  /** How long the value of a row is that is no tombstone; a large one is not read for it. */
-  sizeOfRow(main: number, sub: number): number | undefined;
   /**
    * Visits the rows of `[from, to)` in order; `to` undefined = to the end. The visitor must not write to the backend.
    */

@@ -76,6 +76,9 @@ export class Commits {
   #rider: Rider | undefined;
   #isDue = false;
   #isStopped = false;
+  #isPaused = false;
+  /** The batch interval elapsed during a pause. */
+  #isOverdue = false;
 
   constructor(parts: CommitsParts) {
     const { options, clock } = parts;
@@ -150,11 +153,26 @@ export class Commits {
     if (this.#activity.kind !== "failure" && this.#parts.options.readOnly !== true) await this.commit();
   }
 
+  get isPaused(): boolean {
+    return this.#isPaused;
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  /** Starts a commit that is due immediately, because the next entry may pause commits again. */
+  resume(): void {
+    this.#isPaused = false;
+    this.#continue();
+  }
+
   get #hasWork(): boolean {
     return this.#parts.stages.hasWrites || this.#rider !== undefined;
   }
 
   #tick(): void {
+    this.#isOverdue ||= this.#isPaused;
     if (this.#hasWork) this.#startWithHook();
   }
 
@@ -175,7 +193,7 @@ export class Commits {
   }
 
   #mayCommit(): boolean {
-    if (this.#activity.kind !== "idle") return false;
+    if (this.#activity.kind !== "idle" || this.#isPaused) return false;
     if (this.#failpoints === failpointsOff) return true;
     const { commitBeforePreCommitHook: before, commitAfterPreCommitHook: after } = this.#failpoints;
     const held = [before?.ahead(), after?.ahead()].filter((one) => one !== undefined);
@@ -197,6 +215,7 @@ export class Commits {
   }
 
   #runHook(): void {
+    this.#isOverdue = false;
     this.#failpoints.commitBeforePreCommitHook?.hit();
     this.hook();
     this.#failpoints.commitAfterPreCommitHook?.hit();
@@ -252,7 +271,7 @@ export class Commits {
       this.#drainWaiters = [];
     }
     if (!this.#mayCommit()) return;
-    const called = this.#waiters.length > 0 || this.#drainWaiters.length > 0;
+    const called = this.#isOverdue || this.#waiters.length > 0 || this.#drainWaiters.length > 0;
     const { current, sealedCount } = this.#parts.stages;
     if (!called && current.operations < this.#batchLimit && sealedCount < sealedStagesMax) return;
     this.#runHook();
@@ -266,13 +285,18 @@ export class Commits {
   /** Nothing more can be stored safely. */
   fail(thrown: unknown, waiters: readonly Waiter[] = []): void {
     const error = asError(thrown);
+    this.abort(error, waiters);
+    this.#parts.log.error("failed to commit tx", { path: this.#parts.path, error });
+    this.#parts.options.onFatal?.(error);
+  }
+
+  /** Rejects all waiting and future commits. */
+  abort(error: Error, waiters: readonly Waiter[] = []): void {
     this.#activity = { kind: "failure", error };
     for (const { reject } of [...waiters, ...this.#waiters, ...this.#drainWaiters]) reject(error);
     this.#rider?.reject(error);
     this.#rider = undefined;
     this.#waiters = [];
     this.#drainWaiters = [];
-    this.#parts.log.error("failed to commit tx", { path: this.#parts.path, error });
-    this.#parts.options.onFatal?.(error);
   }
 }

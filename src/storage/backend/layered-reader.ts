@@ -55,18 +55,10 @@ export class LayeredReader implements BackendReader {
     this.#tree = tree;
   }
 
-  sizeOfRow(main: number, sub: number): number | undefined {
-    for (const { stage, rows } of this.#layers) {
-      const isHere = stage.puts.find(main, sub, false, rows) >= 0 || stage.deletes.length > 0;
-      if (isHere) return this.getRow(main, sub, false, "transient")?.length;
-    }
-    return this.#tree.sizeOfRow(main, sub);
-  }
-
   getRow(main: number, sub: number, tombstone?: boolean, use: RowUse = "kept"): Uint8Array | undefined {
     for (const { stage, rows } of this.#layers) {
       const put = stage.puts.find(main, sub, tombstone, rows);
-      if (put >= 0) return stage.puts.values[put];
+      if (put >= 0) return stage.puts.value(put);
       const { deletes } = stage;
       if (deletes.length > 0 && deletes.find(main, sub, tombstone, deletes.length) >= 0) return undefined;
     }
@@ -92,15 +84,15 @@ export class LayeredReader implements BackendReader {
       if (layer < 0) return;
       const { puts } = this.#layers[layer].stage;
       const index = next[layer];
-      const main = puts.mains[index];
-      const sub = puts.subs[index];
-      const tombstone = puts.tombstones[index] === 1;
+      const main = puts.main(index);
+      const sub = puts.sub(index);
+      const tombstone = puts.isTombstone(index);
       if (main > endMain || (main === endMain && sub >= endSub)) return;
       // The newest layer that has the row decides; older ones and the tree are passed over.
       if (treeRow && tree !== undefined && this.#compare(layer, index, tree) === 0) treeRow = tree.next();
       this.#passOver(next, main, sub, tombstone);
-      const value = puts.values[index];
-      if (value !== undefined && !this.#isDeleted(main, sub, tombstone, layer) && !visit(main, sub, tombstone, value)) {
+      const value = puts.value(index);
+      if (!this.#isDeleted(main, sub, tombstone, layer) && !visit(main, sub, tombstone, value)) {
         return;
       }
     }
@@ -111,11 +103,10 @@ export class LayeredReader implements BackendReader {
     for (const [depth, { stage, rows }] of this.#layers.entries()) {
       const { puts } = stage;
       for (let index = rows - 1; index >= 0; index--) {
-        const main = puts.mains[index];
-        const sub = puts.subs[index];
+        const main = puts.main(index);
+        const sub = puts.sub(index);
         if (last !== undefined && (main < last.main || (main === last.main && sub <= last.sub))) break;
-        const deleted =
-          puts.values[index] === undefined || this.#isDeleted(main, sub, puts.tombstones[index] === 1, depth);
+        const deleted = this.#isDeleted(main, sub, puts.isTombstone(index), depth);
         if (!deleted) {
           last = { main, sub };
           break;
@@ -172,7 +163,7 @@ export class LayeredReader implements BackendReader {
       const b = this.#layers[first].stage.puts;
       const i = next[depth];
       const j = next[first];
-      const order = a.mains[i] - b.mains[j] || a.subs[i] - b.subs[j] || a.tombstones[i] - b.tombstones[j];
+      const order = a.compare(i, b.main(j), b.sub(j), b.isTombstone(j));
       if (order < 0) first = depth;
     }
     return first;
@@ -182,16 +173,14 @@ export class LayeredReader implements BackendReader {
     for (let depth = 0; depth < this.#layers.length; depth++) {
       const { stage, rows } = this.#layers[depth];
       const at = next[depth];
-      if (at >= rows || stage.puts.mains[at] !== main || stage.puts.subs[at] !== sub) continue;
-      if ((stage.puts.tombstones[at] === 1) === tombstone) next[depth]++;
+      if (at >= rows || stage.puts.main(at) !== main || stage.puts.sub(at) !== sub) continue;
+      if (stage.puts.isTombstone(at) === tombstone) next[depth]++;
     }
   }
 
   #compare(layer: number, index: number, tree: TreeRows): number {
     const { puts } = this.#layers[layer].stage;
-    return (
-      puts.mains[index] - tree.main || puts.subs[index] - tree.sub || puts.tombstones[index] - (tree.tombstone ? 1 : 0)
-    );
+    return puts.compare(index, tree.main, tree.sub, tree.tombstone);
   }
 
   /** Deleted by one of the `depth` newest layers. */
@@ -208,11 +197,7 @@ export class LayeredReader implements BackendReader {
     if (tree === undefined) return undefined;
     for (let more = tree.last(); more; more = tree.previous()) {
       const { main, sub, tombstone } = tree;
-      const hole = this.#layers.some(({ stage, rows }) => {
-        const put = stage.puts.find(main, sub, tombstone, rows);
-        return put >= 0 && stage.puts.values[put] === undefined;
-      });
-      if (!hole && !this.#isDeleted(main, sub, tombstone, this.#layers.length)) return { main, sub };
+      if (!this.#isDeleted(main, sub, tombstone, this.#layers.length)) return { main, sub };
     }
     return undefined;
   }

@@ -1,7 +1,6 @@
 /**
  * Rows of leaves that are not in the page cache, read one by one: only the table in the first page, the keys that are compared, and
  * the value. A small row beside a large one does not cost what that one does, and large leaves do not drive others out of the cache.
- * Long lists learn so how large values of older revisions are, and read each once.
  *
  * Rows that are looked at for the last time are read so from small leaves too: from a cache that holds less than is written
  * between two writes of a key, each of them would drive out another that is still to come.
@@ -48,16 +47,11 @@ export class LeafOnDisk {
   }
 
   /**
-   * The size of a row in the leaf that was {@link look}ed at.
+   * A row in the leaf that was {@link look}ed at.
    *
    * @param first - main revision of the leaf's first row, for the first guess.
    * @returns undefined when it is to be looked for in the ordinary way: in a small leaf or a damaged one.
    */
-  sizeOfRow(id: number, first: number, main: number, sub: number): number | undefined {
-    return this.#find(id, first, main, sub, largePages) ? this.#valueSize : undefined;
-  }
-
-  /** As {@link sizeOfRow}, the row itself. */
   row(id: number, first: number, main: number, sub: number, use: RowUse): Uint8Array | undefined {
     if (!this.#find(id, first, main, sub, use === "last" ? 1 : largePages)) return undefined;
     const end = this.#valueAt + this.#valueSize;

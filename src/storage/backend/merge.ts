@@ -1,12 +1,12 @@
 /** Brings a closed stage into the tree, in slices. */
-import { verify } from "../../base/assert.ts";
 import type { Bucket as TreeBucket } from "../bbolt/bucket.ts";
 import { LeafSweeper } from "../bbolt/sweep.ts";
 import type { Pace } from "../../platform/slicer.ts";
 import type { Tx } from "../bbolt/tx.ts";
 import { allBuckets, buckets } from "./bucket.ts";
 import { encodeRowKey, rowKeySize, tombstoneKeySize, writeRowKey } from "./row-key.ts";
-import type { RowColumns, Stage } from "./stage.ts";
+import type { Stage } from "./stage.ts";
+import type { StagedRows } from "./staged-rows.ts";
 
 /** So many rows, or bytes, lie between two looks at the clock. */
 const rowsPerStep = 256;
@@ -15,14 +15,12 @@ const bytesPerStep = 256 << 10;
 export const sequentialFill = 0.9;
 
 export async function mergeStage(tx: Tx, stage: Stage, pace: Pace): Promise<void> {
-  verify(() => stage.puts.checkOrder());
-  verify(() => stage.deletes.checkOrder());
   const tree = tx.root.createBucket(buckets.key.bytes);
   await deleteRows(tx, tree, stage.deletes, pace);
   if (stage.puts.length > 0) {
     tree.fillPercent = sequentialFill;
-    const first = encodeRowKey(stage.puts.mains[0], stage.puts.subs[0], stage.puts.tombstones[0] === 1);
-    if (!stage.hasHoles && tree.canAppend(first)) await appendRows(tree, stage.puts, pace);
+    const first = encodeRowKey(stage.puts.main(0), stage.puts.sub(0), stage.puts.isTombstone(0));
+    if (tree.canAppend(first)) await appendRows(tree, stage.puts, pace);
     else await putRows(tree, stage.puts, pace);
   }
   for (const bucket of allBuckets) {
@@ -37,13 +35,13 @@ export async function mergeStage(tx: Tx, stage: Stage, pace: Pace): Promise<void
   }
 }
 
-async function deleteRows(tx: Tx, tree: TreeBucket, rows: RowColumns, pace: Pace): Promise<void> {
+async function deleteRows(tx: Tx, tree: TreeBucket, rows: StagedRows, pace: Pace): Promise<void> {
   const plain = new Uint8Array(rowKeySize);
   const tombstone = new Uint8Array(tombstoneKeySize);
   const keyAt = (index: number): Uint8Array => {
-    const isTombstone = rows.tombstones[index] === 1;
+    const isTombstone = rows.isTombstone(index);
     const key = isTombstone ? tombstone : plain;
-    writeRowKey(key, 0, rows.mains[index], rows.subs[index], isTombstone);
+    writeRowKey(key, 0, rows.main(index), rows.sub(index), isTombstone);
     return key;
   };
   const sweeper = new LeafSweeper(tx, tree, { length: rows.length, keyAt });
@@ -53,25 +51,23 @@ async function deleteRows(tx: Tx, tree: TreeBucket, rows: RowColumns, pace: Pace
   }
 }
 
-async function appendRows(tree: TreeBucket, rows: RowColumns, pace: Pace): Promise<void> {
+async function appendRows(tree: TreeBucket, rows: StagedRows, pace: Pace): Promise<void> {
   const appender = tree.appender(rows);
   for (let from = 0; from < rows.length;) {
     let to = from;
     for (let bytes = 0; to < rows.length && to < from + rowsPerStep && bytes < bytesPerStep; to++)
-      bytes += rows.value(to).length;
+      bytes += rows.valueSize(to);
     appender.append(from, to);
     from = to;
     if (pace.due()) await pace.turn();
   }
 }
 
-/** Rows that do not simply come last, or that were deleted again. */
-async function putRows(tree: TreeBucket, rows: RowColumns, pace: Pace): Promise<void> {
+/** Rows that do not simply come last. */
+async function putRows(tree: TreeBucket, rows: StagedRows, pace: Pace): Promise<void> {
   for (let index = 0; index < rows.length; index++) {
-    const key = encodeRowKey(rows.mains[index], rows.subs[index], rows.tombstones[index] === 1);
-    const value = rows.values[index];
-    if (value === undefined) tree.delete(key);
-    else tree.put(key, value);
+    const key = encodeRowKey(rows.main(index), rows.sub(index), rows.isTombstone(index));
+    tree.put(key, rows.value(index));
     if (pace.due()) await pace.turn();
   }
 }

@@ -93,15 +93,6 @@ async function inMixed(look: (finder: RowFinder, reader: Tx) => void): Promise<v
   removeDirectory(directory);
 }
 
-test("how large a row is, is known without reading it, wherever it lies", () =>
-  inMixed((finder, reader) => {
-    expect(finder.get(1, 0)).toHaveLength(sizeOf(1));
-    const readPart = vi.spyOn(reader, "readPart");
-    for (const main of everywhere)
-      expect(finder.sizeOf(main, 0), `${main}`).toBe(has(main) && !isTombstone(main) ? sizeOf(main) : undefined);
-    expect(readPart.mock.calls.length).toBeGreaterThan(3_000);
-  }));
-
 test.each(["kept", "transient", "last"] as const)(
   "rows of large leaves are read without what lies beside them (%s)",
   (use) =>

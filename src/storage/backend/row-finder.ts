@@ -68,27 +68,6 @@ export class RowFinder {
     return alone ?? (this.#leaf && valueIn(this.#leaf, this.#leafFirst, main, sub));
   }
 
-  /** Size of what {@link get} gives, mostly without reading it. */
-  sizeOf(main: number, sub: number): number | undefined {
-    const isInLeaf = main >= this.#leafFirst && main < this.#leafNext && this.#leaf !== undefined;
-    if (this.#leafDepth <= 0 || isInLeaf) return this.get(main, sub, "transient")?.length;
-    let page = this.#root;
-    let first = 0;
-    let child = 0;
-    for (let depth = 1; depth <= this.#leafDepth; depth++) {
-      const mains = (page.keyNumbers ??= readMains(page));
-      const index = childIndex(page, mains, main, sub);
-      first = mains[index];
-      child = page.childAt(index);
-      if (depth < this.#leafDepth) page = this.#tx.page(child);
-    }
-    // What is measured is read soon after: small leaves belong into the cache.
-    this.#nearLeaves = 0;
-    const isLooked = this.#onDisk.look(child) !== undefined;
-    const size = isLooked ? this.#onDisk.sizeOfRow(child, first, main, sub) : undefined;
-    return size ?? this.get(main, sub, "transient")?.length;
-  }
-
   /**
    * Goes to the leaf in which the row must lie. What the branch says of it saves reading its first and last key.
    *

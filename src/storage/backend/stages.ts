@@ -12,7 +12,7 @@ export class Stages {
   /** Over all stages and the tree; another one whenever the list of stages changes. */
   reader: LayeredReader;
   #tree: TreeReader;
-  /** Closed because a pinned view reads them, and not being merged yet. */
+  /** Closed because of a pinned view or a row out of order, and not being merged yet. */
   #sealed: Stage[] = [];
   #merging: Stage[] = [];
 

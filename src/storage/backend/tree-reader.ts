@@ -45,13 +45,6 @@ export class TreeReader {
     return tree ?? undefined;
   }
 
-  /** Of a row that is no tombstone. */
-  sizeOfRow(main: number, sub: number): number | undefined {
-    const tree = this.bucket(buckets.key);
-    const size = tree === undefined ? undefined : this.#finderIn(tree)?.sizeOf(main, sub);
-    return size ?? this.getRow(main, sub, false, "transient")?.length;
-  }
-
   #finderIn(tree: TreeBucket): RowFinder | null {
     if (this.#finder === undefined) this.#finder = RowFinder.of(this.#tx, tree) ?? null;
     return this.#finder;

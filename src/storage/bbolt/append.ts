@@ -15,6 +15,8 @@ export interface AppendSource {
   keySize(index: number): number;
   writeKey(index: number, target: Uint8Array, offset: number): void;
   value(index: number): Uint8Array;
+  /** For a source whose `value` allocates. */
+  valueSize?(index: number): number;
 }
 
 /** A page is cut off only while more than so many rows are left, and two of them stay for the next. */
@@ -118,7 +120,8 @@ export class LeafAppender {
   }
 
   #rowSize(index: number): number {
-    return elementSize + this.#source.keySize(index) + this.#source.value(index).length;
+    const source = this.#source;
+    return elementSize + source.keySize(index) + (source.valueSize?.(index) ?? source.value(index).length);
   }
 
   #sizeOf(from: number, to: number): number {

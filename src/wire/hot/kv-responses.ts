@@ -14,7 +14,7 @@ import {
 } from "./wire-writer.ts";
 
 export function sizeOfRangeResponse(response: RangeResponse, header: Uint8Array): number {
-  let size = header.length + sizeOfRangeTail(response.more, response.count);
+  let size = header.length + sizeOfRangeTail(response.more, response.count) + (response.deferred?.bytes ?? 0);
   for (const kv of response.kvs) size += sizeOfLength(kv.length);
   return size;
 }
@@ -40,8 +40,8 @@ export function writeRangeTail(more: boolean, count: number, target: Uint8Array,
   return writeNumberField(target, writeBoolField(target, offset, 0x18, more), 0x20, count);
 }
 
-export function sizeOfPutResponse({ prevKv }: PutResponse, header: Uint8Array): number {
-  return header.length + (prevKv === undefined ? 0 : sizeOfLength(prevKv.length));
+export function sizeOfPutResponse({ prevKv, deferred }: PutResponse, header: Uint8Array): number {
+  return header.length + (prevKv === undefined ? (deferred?.bytes ?? 0) : sizeOfLength(prevKv.length));
 }
 
 export function writePutResponse(
@@ -56,7 +56,7 @@ export function writePutResponse(
 }
 
 export function sizeOfDeleteRangeResponse(response: DeleteRangeResponse, header: Uint8Array): number {
-  let size = header.length + sizeOfNumberField(response.deleted);
+  let size = header.length + sizeOfNumberField(response.deleted) + (response.deferred?.bytes ?? 0);
   for (const kv of response.prevKvs) size += sizeOfLength(kv.length);
   return size;
 }

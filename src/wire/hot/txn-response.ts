@@ -17,7 +17,8 @@ import {
   writeVarint,
 } from "./wire-writer.ts";
 
-const emptyHeader = new Uint8Array([0x0a, 0]);
+export const opTags = { range: 0x0a, put: 0x12, deleteRange: 0x1a, txn: 0x22 } as const;
+export const emptyHeader = new Uint8Array([0x0a, 0]);
 
 export function sizeOfTxnResponse(response: TxnResponse, header: Uint8Array): number {
   let size = header.length + sizeOfBoolField(response.succeeded);
@@ -37,7 +38,7 @@ export function writeTxnResponse(
     const inner = sizeOfInner(op);
     target[at] = 0x1a;
     at = writeVarint(target, at + 1, sizeOfLength(inner));
-    target[at] = op.kind === "range" ? 0x0a : op.kind === "put" ? 0x12 : op.kind === "deleteRange" ? 0x1a : 0x22;
+    target[at] = opTags[op.kind];
     at = writeInner(op, target, writeVarint(target, at + 1, inner));
   }
   return at;
@@ -73,7 +74,7 @@ let lastRevision = -1;
 let lastHeader = new Uint8Array(0);
 
 /** Header field with a revision alone, good until the next one. Answers of one transaction mostly share it. */
-function revisionHeader(revision: number): Uint8Array {
+export function revisionHeader(revision: number): Uint8Array {
   if (revision === lastRevision) return lastHeader;
   const size = sizeOfNumberField(revision);
   if (lastHeader.length !== 2 + size) lastHeader = new Uint8Array(2 + size);

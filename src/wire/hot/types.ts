@@ -9,6 +9,7 @@
  * - Enums are plain numbers: a client may send values that no version knows, and etcd looks at them late.
  * - Decoded bytes are views of the input and live as long as it does.
  */
+import type { Steps } from "../../base/steps.ts";
 
 export const SortOrder = { None: 0, Ascend: 1, Descend: 2 } as const;
 export const SortTarget = { Key: 0, Version: 1, Create: 2, Mod: 3, Value: 4 } as const;
@@ -104,15 +105,28 @@ export interface RangeResponse {
   kvs: readonly Uint8Array[];
   more: boolean;
   count: number;
+  deferred?: DeferredPairs | undefined;
+}
+
+/** Replaces the pairs of a response if they are too large to keep in memory. Only response-parts.ts encodes them. */
+export interface DeferredPairs {
+  /** Encoded size, including tags and lengths. */
+  readonly bytes: number;
+  /** The pairs as fields with `tag`. Each chunk is valid until the next is requested. */
+  encode(tag: number): Iterable<Uint8Array>;
+  /** Reads all pairs into memory. */
+  read(): Steps<Uint8Array[]>;
 }
 
 export interface PutResponse {
   prevKv: Uint8Array | undefined;
+  deferred?: DeferredPairs | undefined;
 }
 
 export interface DeleteRangeResponse {
   deleted: number;
   prevKvs: readonly Uint8Array[];
+  deferred?: DeferredPairs | undefined;
 }
 
 /** `revision` is all that the header of an answer inside a transaction says; that of a nested transaction is empty. */

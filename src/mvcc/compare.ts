@@ -1,0 +1,63 @@
+/** The compares of a transaction. Source: etcd server/etcdserver/txn/txn.go (applyCompare), release 3.6. */
+import { compareBytes } from "../base/bytes.ts";
+import type { Steps } from "../base/steps.ts";
+import { type Compare, CompareResult, CompareTarget } from "../wire/hot/types.ts";
+import { leaseAt } from "./key-pairs.ts";
+import type { ReadView } from "./read-view.ts";
+
+const noSlot = -1;
+
+export function holdsForKey(view: ReadView, compare: Compare): boolean {
+  const { index } = view.core;
+  const slot = index.find(compare.key);
+  if (slot < 0 || !index.findAt(slot, view.revision)) return holdsWithoutKey(view, compare);
+  return isResult(compare, order(view, compare, slot, index.foundMain, index.foundSub));
+}
+
+/** A compare over a range holds if it holds for every key. */
+export function* holdsForRange(view: ReadView, compare: Compare): Steps<boolean> {
+  let holds = true;
+  const count = yield* view.core.ranges.scan(compare, view.revision, (slot, main, sub) => {
+    holds = isResult(compare, order(view, compare, slot, main, sub));
+    return holds;
+  });
+  return count === 0 ? holdsWithoutKey(view, compare) : holds;
+}
+
+/** The numbers of a missing key are zero, and every comparison of its value fails. */
+function holdsWithoutKey(view: ReadView, compare: Compare): boolean {
+  return compare.target !== CompareTarget.Value && isResult(compare, order(view, compare, noSlot, 0, 0));
+}
+
+/** The sign of the key's field minus the compare's operand. */
+function order(view: ReadView, compare: Compare, slot: number, main: number, sub: number): number {
+  switch (compare.target) {
+    case CompareTarget.Version:
+      return (slot === noSlot ? 0 : view.version(slot, main, sub)) - compare.version;
+    case CompareTarget.Create:
+      return (slot === noSlot ? 0 : view.createRevision(slot, main, sub)) - compare.createRevision;
+    case CompareTarget.Mod:
+      return main - compare.modRevision;
+    case CompareTarget.Value:
+      return compareBytes(view.pair(main, sub).value, compare.value);
+    case CompareTarget.Lease:
+      return Number((slot === noSlot ? 0n : leaseAt(view, slot, main, sub)) - compare.lease);
+    default:
+      return 0;
+  }
+}
+
+function isResult(compare: Compare, sign: number): boolean {
+  switch (compare.result) {
+    case CompareResult.Equal:
+      return sign === 0;
+    case CompareResult.NotEqual:
+      return sign !== 0;
+    case CompareResult.Greater:
+      return sign > 0;
+    case CompareResult.Less:
+      return sign < 0;
+    default:
+      return true;
+  }
+}

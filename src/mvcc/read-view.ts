@@ -1,0 +1,128 @@
+/**
+ * The state that one request reads, kept stable across steps, and the limits on what its response holds in memory.
+ * A request that finishes in one step with a small response pins nothing.
+ */
+import { assert } from "../base/assert.ts";
+import type { Steps } from "../base/steps.ts";
+import type { BackendReader, PinnedView, RowUse } from "../storage/backend/bucket.ts";
+import { EtcdError } from "../wire/errors.ts";
+import { type Core, requireRow } from "./core.ts";
+import type { PairReader } from "./stored-pair.ts";
+
+/** Keeps the rows of a response's deferred pairs readable. Reference-counted; the creator has one reference. */
+export interface RowPin {
+  retain(): void;
+  release(): void;
+}
+
+export interface Answer<Response> {
+  /** For the response header. */
+  readonly revision: number;
+  readonly response: Response;
+  /** Set if the response is too large to encode in one step. The caller must release it. */
+  readonly pin?: RowPin | undefined;
+}
+
+/** Counted for each pair and each operation of a response in addition to its bytes. */
+const overheadBytes = 128;
+/** A response may list every key twice, or this many pairs if that is more. Each takes 20 bytes until it is sent. */
+const deferredPairsMin = 4_000_000;
+
+export class ReadView implements RowPin {
+  readonly core: Core;
+  /** The store's revisions when the request began. */
+  readonly revision: number;
+  readonly compactRevision: number;
+  #inlineBytesLeft: number;
+  #deferredPairs = 0;
+  #pinned: PinnedView | undefined;
+  #references = 0;
+
+  /** @param inlineBytes - pairs beyond this size are deferred. Default: what one step can copy. */
+  constructor(core: Core, inlineBytes = core.meter.bytesPerStep) {
+    this.core = core;
+    this.revision = core.currentRevision;
+    this.compactRevision = core.compactRevision;
+    this.#inlineBytesLeft = inlineBytes;
+  }
+
+  get rows(): BackendReader {
+    return this.#pinned ?? this.core.rows;
+  }
+
+  get isOverLimit(): boolean {
+    return this.#deferredPairs > Math.max(deferredPairsMin, 2 * this.core.index.slotCount);
+  }
+
+  /**
+   * Runs a read. If it takes more than one step, later compactions wait for it, and it survives the installation of a
+   * snapshot. Writes need neither: no entry or snapshot is applied before they finish.
+   */
+  *isolate<T>(steps: Steps<T>): Steps<T> {
+    const first = steps.next();
+    if (first.done === true) return first.value;
+    this.retain();
+    this.core.addIndexReader(this.compactRevision);
+    try {
+      yield;
+      return yield* steps;
+    } finally {
+      this.core.removeIndexReader(this.compactRevision);
+      this.release();
+    }
+  }
+
+  /** Accounts for one operation's part of the response. @returns whether its pairs may be read into memory. */
+  admit(pairs: number, bytes: number): boolean {
+    this.#inlineBytesLeft -= bytes + (pairs + 1) * overheadBytes;
+    // Deferring a few bytes takes more memory than copying them.
+    if (this.#inlineBytesLeft >= 0 || (pairs <= 2 && bytes <= 2 * overheadBytes)) return true;
+    this.#deferredPairs += pairs;
+    return false;
+  }
+
+  /** Call it after the request's last write, so that the pin includes it. @throws {EtcdError} `responseTooLarge`. */
+  answer<Response>(revision: number, response: Response): Answer<Response> {
+    if (this.#inlineBytesLeft >= 0) return { revision, response };
+    if (this.isOverLimit) throw new EtcdError("responseTooLarge");
+    this.retain();
+    return { revision, response, pin: this };
+  }
+
+  retain(): void {
+    if (this.#references++ === 0) this.#pinned = this.core.rows.pin();
+  }
+
+  release(): void {
+    assert(this.#references > 0, "a pin is released once per reference");
+    if (--this.#references === 0) this.#pinned?.release();
+  }
+
+  /** Reads a row and charges the meter. */
+  row(main: number, sub: number, use?: RowUse): Uint8Array {
+    const row = requireRow(this.rows, main, sub, use);
+    this.core.meter.chargeBytes(row.length);
+    return row;
+  }
+
+  /** A row for the response. A view keeps its whole page in memory, so a large response gets copies. */
+  responseRow(main: number, sub: number): Uint8Array {
+    return this.#inlineBytesLeft >= 0 ? this.row(main, sub) : new Uint8Array(this.row(main, sub, "transient"));
+  }
+
+  /** Valid until the next row is read. */
+  pair(main: number, sub: number): PairReader {
+    return this.core.pair.read(this.row(main, sub, "transient"));
+  }
+
+  /** The index has this for the newest revision of a key only. */
+  version(slot: number, main: number, sub: number): number {
+    const { index } = this.core;
+    return index.isNewest(slot, main, sub) ? index.version(slot) : this.pair(main, sub).version;
+  }
+
+  createRevision(slot: number, main: number, sub: number): number {
+    const { index } = this.core;
+    return index.isNewest(slot, main, sub) ? index.createRevision(slot) : this.pair(main, sub).createRevision;
+  }
+}

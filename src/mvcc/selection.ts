@@ -1,0 +1,109 @@
+/** The pairs that a range returns, as 20 bytes each instead of their contents, which are read as the client receives them. */
+import { assert } from "../base/assert.ts";
+import type { Steps } from "../base/steps.ts";
+import type { DeferredPairs } from "../wire/hot/types.ts";
+import { sizeOfLength, writeBytes } from "../wire/hot/wire-writer.ts";
+import { requireRow } from "./core.ts";
+import { PairMemory } from "./index/newest-pairs.ts";
+import { pairWithoutValue, sizeWithoutValue, writeWithoutValues } from "./key-pairs.ts";
+import type { ReadView } from "./read-view.ts";
+import { lengthOfRow } from "./stored-pair.ts";
+
+const chunkBytes = 128 << 10;
+/** An overwritten key is cut out of its row, which may be far larger than the key: a chunk has at most 32 of them. */
+const oldKeyCostBytes = chunkBytes / 32;
+
+export class Selection implements DeferredPairs {
+  readonly main: Float64Array<ArrayBuffer>;
+  readonly sub: Uint32Array<ArrayBuffer>;
+  readonly slot: Uint32Array<ArrayBuffer>;
+  length = 0;
+  bytes = 0;
+  /** Encoded size of each pair with its tag and length. */
+  readonly #size: Uint32Array;
+  readonly #view: ReadView;
+  readonly #keysOnly: boolean;
+  /** The first keys whose rows had to be read for their size, by position, so that a small response reads them once. */
+  #oldKeys: Map<number, Uint8Array> | undefined;
+
+  constructor(view: ReadView, capacity: number, keysOnly: boolean) {
+    this.main = new Float64Array(capacity);
+    this.sub = new Uint32Array(capacity);
+    this.slot = new Uint32Array(capacity);
+    this.#size = new Uint32Array(capacity);
+    this.#view = view;
+    this.#keysOnly = keysOnly;
+  }
+
+  push(slot: number, main: number, sub: number): void {
+    const view = this.#view;
+    const length = this.#keysOnly
+      ? this.#sizeOfKey(slot, main, sub)
+      : lengthOfRow(view.core.index.rowBytesAt(slot, main));
+    const at = this.length++;
+    this.main[at] = main;
+    this.sub[at] = sub;
+    this.slot[at] = slot;
+    this.#size[at] = sizeOfLength(length);
+    this.bytes += this.#size[at];
+  }
+
+  *read(): Steps<Uint8Array[]> {
+    const view = this.#view;
+    const { main, sub, slot } = this;
+    const pairs: Uint8Array[] = [];
+    for (let at = 0; at < this.length; at++) {
+      pairs.push(
+        this.#keysOnly
+          ? (this.#oldKeys?.get(at) ?? pairWithoutValue(view.core, view.rows, slot[at], main[at], sub[at]))
+          : view.responseRow(main[at], sub[at]),
+      );
+      if (view.core.meter.spend(1 / 4)) yield;
+    }
+    return pairs;
+  }
+
+  *encode(tag: number): Generator<Uint8Array, void, undefined> {
+    const { index } = this.#view.core;
+    let memory = new PairMemory(Math.min(this.bytes, chunkBytes));
+    for (let from = 0; from < this.length;) {
+      let size = 0;
+      let to = from;
+      for (
+        let cost = 0;
+        to < this.length && cost < chunkBytes && (to === from || size + this.#size[to] <= chunkBytes);
+        to++
+      ) {
+        size += this.#size[to];
+        if (this.#keysOnly && !index.isNewest(this.slot[to], this.main[to], this.sub[to])) cost += oldKeyCostBytes;
+      }
+      if (size > memory.bytes.length) memory = new PairMemory(size);
+      memory.end = 0;
+      this.#write(tag, from, to, memory);
+      assert(memory.end === size, "pairs have the size that the index recorded");
+      yield memory.bytes.subarray(0, size);
+      from = to;
+    }
+  }
+
+  #sizeOfKey(slot: number, main: number, sub: number): number {
+    const { core, rows } = this.#view;
+    if (this.bytes >= chunkBytes || core.index.isNewest(slot, main, sub))
+      return sizeWithoutValue(this.#view, slot, main, sub);
+    const pair = pairWithoutValue(core, rows, slot, main, sub);
+    (this.#oldKeys ??= new Map()).set(this.length, pair);
+    return pair.length;
+  }
+
+  #write(tag: number, from: number, to: number, memory: PairMemory): void {
+    const { core, rows } = this.#view;
+    if (this.#keysOnly) {
+      writeWithoutValues(core, rows, tag, this, from, to, memory);
+      return;
+    }
+    for (let at = from; at < to; at++) {
+      const row = requireRow(rows, this.main[at], this.sub[at], "transient");
+      memory.end = writeBytes(memory.bytes, memory.end, tag, row);
+    }
+  }
+}

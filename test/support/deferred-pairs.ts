@@ -1,0 +1,19 @@
+import type { Answer } from "../../src/mvcc/read-view.ts";
+import { ResponseParts } from "../../src/wire/hot/response-parts.ts";
+import type { RangeResponse } from "../../src/wire/hot/types.ts";
+
+/** All chunks, joined. @throws if their size is not the announced one. */
+export function joinParts(parts: ResponseParts): Uint8Array {
+  const whole = new Uint8Array(Buffer.concat(Array.from(parts.chunks(), (chunk) => new Uint8Array(chunk))));
+  if (whole.length !== parts.size) throw new Error(`${whole.length} bytes instead of ${parts.size}`);
+  return whole;
+}
+
+/** The encoded `kvs` fields of a range, deferred or not. Releases the pin. */
+export function encodedPairs({ response, pin }: Answer<RangeResponse>): Uint8Array {
+  const parts = new ResponseParts();
+  parts.addRange({ ...response, more: false, count: 0 }, new Uint8Array(0));
+  const whole = joinParts(parts);
+  pin?.release();
+  return whole;
+}
