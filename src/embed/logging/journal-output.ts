@@ -11,6 +11,8 @@ import { statSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { dirname, join } from "node:path";
 import type { LogLevel } from "../../platform/logger.ts";
+import { isFatal } from "./line-queue.ts";
+import type { Output } from "./output.ts";
 
 const systemSocket = "/run/systemd/journal/stdout";
 /** syslog's numbers. */
@@ -19,13 +21,13 @@ const head = `etcd\n\n${priorities.info}\n1\n0\n0\n0\n`;
 /** More than that is not held for a journal that does not read. */
 const bufferedBytesMax = 1 << 20;
 
-export class JournalOutput {
+export class JournalOutput implements Output {
   readonly #socket: Socket;
-  readonly #fallback: (line: string) => void;
+  readonly #fallback: Output["write"];
   #isOpen = false;
 
   /** @throws {Error} with etcd's text when there is no journal. */
-  constructor(fallback: (line: string) => void, path: string = systemSocket) {
+  constructor(fallback: Output["write"], path: string = systemSocket) {
     if (statSync(path, { throwIfNoEntry: false }) === undefined) {
       // etcd's words, and its socket, which lies beside ours.
       const socket = join(dirname(path), "socket");
@@ -40,13 +42,17 @@ export class JournalOutput {
       this.#isOpen = true;
     });
     this.#socket.on("close", () => (this.#isOpen = false));
-    this.#socket.on("error", (error) => this.#fallback(`etcd: the journal is lost: ${error.message}\n`));
+    this.#socket.on("error", (error) => this.#fallback(`etcd: the journal is lost: ${error.message}\n`, "error"));
   }
 
-  write(level: LogLevel, line: string): void {
-    // A write to a socket with room goes to the system at once, so that what is said before an exit arrives.
-    if (this.#isOpen && this.#socket.writableLength < bufferedBytesMax) {
-      this.#socket.write(`<${priorities[level]}>${line}`);
-    } else this.#fallback(line);
+  write(line: string, level: LogLevel): void {
+    const isAccepted = this.#isOpen && this.#socket.writableLength < bufferedBytesMax;
+    if (isAccepted) this.#socket.write(`<${priorities[level]}>${line}`);
+    // What the kernel did not take immediately is lost at exit.
+    if (!isAccepted || (isFatal(level) && this.#socket.writableLength > 0)) this.#fallback(line, level);
+  }
+
+  finish(): boolean {
+    return true;
   }
 }

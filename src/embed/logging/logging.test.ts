@@ -4,9 +4,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { afterEach, beforeEach, expect, test } from "vitest";
+import { patienceMs } from "../../../test/support/process.ts";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
 import type { Logger } from "../../platform/logger.ts";
+import { FileOutput } from "./file-output.ts";
 import { JournalOutput } from "./journal-output.ts";
+import { LineQueue } from "./line-queue.ts";
 import { checkRotationOutputs, type LogRotation, parseLogRotation } from "./log-rotation.ts";
 import { createLogger } from "./logging.ts";
 import { RotatingFile } from "./rotating-file.ts";
@@ -15,12 +18,17 @@ const dayMs = 86_400_000;
 const start = Date.parse("2026-11-25T03:12:58.294Z");
 let folder: string;
 let clock: ManualClock;
+let exitListeners: number;
 beforeEach(() => {
+  exitListeners = process.listenerCount("exit");
   folder = mkdtempSync(join(tmpdir(), "quorate-"));
   clock = new ManualClock();
   clock.advance(start);
 });
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
+afterEach(() => {
+  for (const listener of process.listeners("exit").slice(exitListeners)) process.off("exit", listener);
+  rmSync(folder, { recursive: true, force: true });
+});
 
 function names(): string[] {
   return readdirSync(folder).sort();
@@ -30,24 +38,32 @@ function text(name: string): string {
   return readFileSync(join(folder, name), "utf8");
 }
 
-function open(changes: Partial<LogRotation>, complaints: string[] = []): RotatingFile {
+function open(changes: Partial<LogRotation>, complaints: string[] = []) {
   const rotation = { maxBytes: 20, maxAgeDays: 0, maxBackups: 0, localTime: false, compress: false, ...changes };
-  return new RotatingFile(join(folder, "etcd.log"), rotation, clock, (line) => complaints.push(line));
+  const complain = (line: string): void => void complaints.push(line);
+  const file = new RotatingFile(join(folder, "etcd.log"), rotation, clock, complain);
+  const queue = new LineQueue((count) => complain(`dropped ${count}`));
+  const output = new FileOutput({ descriptor: file.open(), rotation: file, queue, complain });
+  const write = (line: string): Promise<void> => {
+    output.write(line, "info");
+    return output.settled();
+  };
+  return { write, settled: () => output.settled() };
 }
 
-test("a line that does not fit any more goes into a new file; the old one has the time in its name", () => {
+test("a line that does not fit any more goes into a new file; the old one has the time in its name", async () => {
   writeFileSync(join(folder, "etcd.log"), "of before\n");
   chmodSync(join(folder, "etcd.log"), 0o640);
   const file = open({});
-  file.write("ten bytes\n");
+  await file.write("ten bytes\n");
   expect(names()).toEqual(["etcd.log"]);
-  file.write("next\n");
+  await file.write("next\n");
   expect(names()).toEqual(["etcd-2026-11-25T03-12-58.294.log", "etcd.log"]);
   expect(text("etcd-2026-11-25T03-12-58.294.log")).toBe("of before\nten bytes\n");
   expect(text("etcd.log")).toBe("next\n");
   expect(statSync(join(folder, "etcd.log")).mode & 0o777).toBe(0o640);
   // Longer than any file may be, and in the same millisecond.
-  file.write(`${"x".repeat(30)}\n`);
+  await file.write(`${"x".repeat(30)}\n`);
   expect(names()).toContain("etcd-2026-11-25T03-12-58.295.log");
   expect(text("etcd.log")).toHaveLength(31);
 });
@@ -56,7 +72,7 @@ test("only the newest old files stay", async () => {
   writeFileSync(join(folder, "etcd-notes.log"), "somebody's");
   const file = open({ maxBackups: 2 });
   for (let round = 0; round < 5; round++) {
-    file.write(`${"x".repeat(15)}${round}\n`);
+    await file.write(`${"x".repeat(15)}${round}\n`);
     clock.advance(1000);
   }
   await file.settled();
@@ -76,8 +92,8 @@ test("old files go when they are too old, also at a start", async () => {
   await file.settled();
   expect(names()).toEqual(["etcd-2026-11-24T00-00-00.000.log", "etcd.log"]);
   clock.advance(3 * dayMs);
-  file.write("x".repeat(20));
-  file.write("x");
+  await file.write("x".repeat(20));
+  await file.write("x");
   await file.settled();
   expect(names()).toEqual(["etcd-2026-11-28T03-12-58.294.log", "etcd.log"]);
 });
@@ -94,7 +110,7 @@ test("an old file that cannot be removed does not keep the others", async () => 
 test("old files are compressed", async () => {
   const file = open({ compress: true, maxBackups: 2 });
   for (let round = 0; round < 4; round++) {
-    file.write(`${"x".repeat(15)}${round}\n`);
+    await file.write(`${"x".repeat(15)}${round}\n`);
     clock.advance(1000);
     await file.settled();
   }
@@ -103,20 +119,24 @@ test("old files are compressed", async () => {
   expect(gunzipSync(readFileSync(join(folder, first))).toString()).toBe(`${"x".repeat(15)}1\n`);
 });
 
-test("with localtime names bear local time", () => {
+test("with localtime names bear local time", async () => {
   const file = open({ localTime: true });
-  file.write("x".repeat(20));
-  file.write("x");
+  await file.write("x".repeat(20));
+  await file.write("x");
   const local = new Date(start - new Date(start).getTimezoneOffset() * 60_000).toISOString();
   expect(names()[0]).toBe(`etcd-${local.slice(0, -1).replaceAll(":", "-")}.log`);
 });
 
-test("without its directory the log loses lines, and says so once", () => {
+test("without its directory the log loses lines, and says so once", async () => {
   const complaints: string[] = [];
   const file = open({}, complaints);
+  await file.settled();
   rmSync(folder, { recursive: true });
-  for (let round = 0; round < 5; round++) file.write("x".repeat(15));
+  for (let round = 0; round < 5; round++) await file.write("x".repeat(15));
   expect(complaints).toEqual([expect.stringMatching(/^lines are lost: ENOENT/)]);
+  mkdirSync(folder);
+  await file.write("y".repeat(15));
+  expect(complaints.slice(1)).toEqual(["the log file can be written again", "dropped 4"]);
 });
 
 test.each([
@@ -193,23 +213,28 @@ test("an empty level is info", () => {
   expect([log.enabled("debug"), log.enabled("info")]).toEqual([false, true]);
 });
 
-test("a file can be given as a URL, of this machine", () => {
+test("a file can be given as a URL, of this machine", async () => {
   const open = (output: string): Logger => createLogger({ level: "info", format: "console", outputs: [output] }, clock);
   open(`file://${folder}/a%20url.log`).info("here", { logger: "raft", list: ["a,b", 1], deep: { x: "\n" } });
-  expect(text("a url.log")).toContain('\tinfo\traft\t\there\t{"list": ["a,b", 1], "deep": {"x": "\\n"}}\n');
+  await expect
+    .poll(() => text("a url.log"), { timeout: patienceMs })
+    .toContain('\tinfo\traft\t\there\t{"list": ["a,b", 1], "deep": {"x": "\\n"}}\n');
   expect(() => open("file://relative.log")).toThrow("file URLs must leave host empty or use localhost");
 });
 
-test("lines go to every file, from the level on, in the form asked for", () => {
+test("lines go to every file, from the level on, in the form asked for", async () => {
   const outputs = [join(folder, "a.log"), join(folder, "b.log")];
   const log = createLogger({ level: "warn", format: "console", outputs }, clock).withCaller("x/y.ts");
   log.info("not this");
   log.warn("but this", { size: 3 });
-  expect(text("a.log")).toBe('2026-11-25T03:12:58.294000Z\twarn\tx/y.ts\tbut this\t{"size": 3}\n');
-  expect(text("b.log")).toBe(text("a.log"));
+  await expect
+    .poll(() => text("a.log"), { timeout: patienceMs })
+    .toBe('2026-11-25T03:12:58.294000Z\twarn\tx/y.ts\tbut this\t{"size": 3}\n');
+  await expect.poll(() => text("b.log"), { timeout: patienceMs }).toBe(text("a.log"));
   const rotation = { ...parseLogRotation("{}"), maxBytes: 150 };
   const json = createLogger({ level: "debug", format: "json", outputs: [join(folder, "c.log")], rotation }, clock);
   for (const word of ["one", "two"]) json.withCaller("x/y.ts").debug(word);
+  await expect.poll(() => text("c.log"), { timeout: patienceMs }).toContain("two");
   const lines = names()
     .filter((name) => name.startsWith("c"))
     .map((name) => JSON.parse(text(name)) as object);
@@ -241,11 +266,11 @@ test("the journal gets lines with their priority; standard error those from befo
   await new Promise<void>((resolve) => server.listen(path, resolve));
   const fallback: string[] = [];
   const output = new JournalOutput((line) => fallback.push(line), path);
-  output.write("info", "early\n");
+  output.write("early\n", "info");
   const head = "etcd\n\n6\n1\n0\n0\n0\n";
   while (received !== head) await new Promise<void>((resolve) => (changed = resolve));
-  output.write("warn", "careful\n");
-  output.write("fatal", "the end\n");
+  output.write("careful\n", "warn");
+  output.write("the end\n", "fatal");
   while (!received.endsWith("the end\n")) await new Promise<void>((resolve) => (changed = resolve));
   expect(received).toBe(`${head}<4>careful\n<2>the end\n`);
   expect(fallback).toEqual(["early\n"]);

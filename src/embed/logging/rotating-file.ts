@@ -5,26 +5,13 @@
  *     etcd-2026-11-25T03-12-58.294.log          put aside then
  *     etcd-2026-11-24T20-01-07.015.log.gz       compressed, with `compress`
  *
- * Putting aside is two renames' worth of work and done at once; compressing and removing old ones goes on beside.
- * When the disk takes nothing, lines are lost and the member goes on.
+ * Old files are compressed and removed in the background. `FileOutput` does the writing.
  */
-import {
-  chmodSync,
-  closeSync,
-  createReadStream,
-  createWriteStream,
-  fstatSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  renameSync,
-  rmSync,
-  statSync,
-  unlinkSync,
-  writeSync,
-} from "node:fs";
+import { createReadStream, createWriteStream, mkdirSync, open, openSync } from "node:fs";
+import { chmod, readdir, rename, rm, stat, unlink } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
+import { promisify } from "node:util";
 import { createGzip } from "node:zlib";
 import { messageOf } from "../../base/errors.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -45,44 +32,28 @@ export class RotatingFile {
   readonly #rotation: LogRotation;
   readonly #clock: Clock;
   readonly #complain: (text: string) => void;
-  #descriptor: number;
-  #size: number;
-  #isBroken = false;
   /** The one tidying under way, and whether another is to follow it. */
   #tidying: Promise<void> | undefined;
   #tidyAgain = false;
 
-  /**
-   * @param complain - gets one line when the file cannot be written, and one when it can again.
-   * @throws {Error} when the file cannot be opened. Missing directories are made.
-   */
+  /** @param complain - receives a line when an old file cannot be compressed or removed. */
   constructor(path: string, rotation: LogRotation, clock: Clock, complain: (text: string) => void) {
     this.#path = path;
     this.#rotation = rotation;
     this.#clock = clock;
     this.#complain = complain;
-    mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
-    this.#descriptor = openSync(path, "a", 0o600);
-    this.#size = fstatSync(this.#descriptor).size;
-    this.#tidy();
   }
 
-  write(line: string): void {
-    const bytes = Buffer.from(line, "utf8");
-    try {
-      // A line that is too long for any file has one for itself.
-      if (this.#size > 0 && this.#size + bytes.length > this.#rotation.maxBytes) this.#rotate();
-      for (let done = 0; done < bytes.length;) {
-        const count = writeSync(this.#descriptor, bytes, done);
-        done += count;
-        this.#size += count;
-      }
-      if (this.#isBroken) this.#complain(`${this.#path} can be written again`);
-      this.#isBroken = false;
-    } catch (error) {
-      if (!this.#isBroken) this.#complain(`lines are lost: ${messageOf(error)}`);
-      this.#isBroken = true;
-    }
+  get maxBytes(): number {
+    return this.#rotation.maxBytes;
+  }
+
+  /** Opens the file at startup, creating missing directories. @returns its descriptor. */
+  open(): number {
+    mkdirSync(dirname(this.#path), { recursive: true, mode: 0o755 });
+    const descriptor = openSync(this.#path, "a", 0o600);
+    this.#tidy();
+    return descriptor;
   }
 
   /** Resolves when old files are compressed and removed as configured. */
@@ -90,17 +61,16 @@ export class RotatingFile {
     while (this.#tidying !== undefined) await this.#tidying;
   }
 
-  #rotate(): void {
-    const { mode } = fstatSync(this.#descriptor);
-    renameSync(this.#path, this.#nameAside());
-    const descriptor = openSync(this.#path, "a", mode);
-    closeSync(this.#descriptor);
-    this.#descriptor = descriptor;
-    this.#size = 0;
+  /** Renames the file and creates a new one with `mode`. @returns the new descriptor. */
+  async rotate(mode: number): Promise<number> {
+    // It is missing if it was deleted, or if the previous attempt failed after the rename.
+    if (await exists(this.#path)) await rename(this.#path, await this.#nameAside());
+    const descriptor = await promisify(open)(this.#path, "a", mode);
     this.#tidy();
+    return descriptor;
   }
 
-  #nameAside(): string {
+  async #nameAside(): Promise<string> {
     const [stem, extension] = this.#parts();
     const { localTime } = this.#rotation;
     const now = this.#clock.now();
@@ -109,7 +79,7 @@ export class RotatingFile {
     for (let time = shown; ; time++) {
       const text = new Date(time).toISOString().slice(0, -1).replaceAll(":", "-");
       const path = join(dirname(this.#path), `${stem}${text}${extension}`);
-      if (!exists(path) && !exists(path + compressed)) return path;
+      if (!(await exists(path)) && !(await exists(path + compressed))) return path;
     }
   }
 
@@ -138,13 +108,13 @@ export class RotatingFile {
 
   async #removeAndCompress(): Promise<void> {
     const { maxBackups, maxAgeDays, compress } = this.#rotation;
-    const files = this.#oldFiles();
+    const files = await this.#oldFiles();
     const times = [...new Set(files.map(({ time }) => time))];
     const keptTimes = new Set(maxBackups === 0 ? times : times.slice(0, maxBackups));
     const oldest = maxAgeDays === 0 ? Number.NEGATIVE_INFINITY : this.#clock.now() - maxAgeDays * dayMs;
     for (const { path, time, isCompressed } of files) {
       try {
-        if (!keptTimes.has(time) || this.#epochOf(time) < oldest) unlinkSync(path);
+        if (!keptTimes.has(time) || this.#epochOf(time) < oldest) await unlink(path);
         else if (compress && !isCompressed) await gzip(path);
       } catch (error) {
         this.#complain(`${path} is not tidied: ${messageOf(error)}`);
@@ -158,10 +128,10 @@ export class RotatingFile {
   }
 
   /** Newest first. */
-  #oldFiles(): OldFile[] {
+  async #oldFiles(): Promise<OldFile[]> {
     const [stem, extension] = this.#parts();
     const files: OldFile[] = [];
-    for (const name of readdirSync(dirname(this.#path))) {
+    for (const name of await readdir(dirname(this.#path))) {
       const isCompressed = name.endsWith(extension + compressed);
       const end = isCompressed ? extension + compressed : extension;
       if (!name.startsWith(stem) || !name.endsWith(end)) continue;
@@ -175,18 +145,21 @@ export class RotatingFile {
 /** The compressed file has its name only when it is whole; the plain one goes after that. */
 async function gzip(path: string): Promise<void> {
   const part = `${path}${compressed}.part`;
-  const { mode } = statSync(path);
+  const { mode } = await stat(path);
   try {
     await pipeline(createReadStream(path), createGzip(), createWriteStream(part, { mode }));
-    chmodSync(part, mode);
-    renameSync(part, path + compressed);
+    await chmod(part, mode);
+    await rename(part, path + compressed);
   } catch (error) {
-    rmSync(part, { force: true });
+    await rm(part, { force: true });
     throw error;
   }
-  unlinkSync(path);
+  await unlink(path);
 }
 
-function exists(path: string): boolean {
-  return statSync(path, { throwIfNoEntry: false }) !== undefined;
+function exists(path: string): Promise<boolean> {
+  return stat(path).then(
+    () => true,
+    () => false,
+  );
 }

@@ -6,6 +6,7 @@ import { constants, PerformanceObserver } from "node:perf_hooks";
 import { availableParallelism } from "node:os";
 import { getHeapStatistics } from "node:v8";
 import type { Disk } from "../../platform/disk.ts";
+import { processMetrics } from "../../platform/node/process-metrics.ts";
 import type { MetricsRegistry } from "./registry.ts";
 
 /** So many of the last pauses are remembered, as in Go. */
@@ -48,6 +49,21 @@ interface PerformanceEntryWithKind {
 export function registerRuntimeMetrics(registry: MetricsRegistry, disk: Disk, startedAt: number): void {
   registerProcessMetrics(registry, disk, startedAt);
   registerHeapMetrics(registry, startedAt);
+  registry.histogram(
+    "quorate_event_loop_delay_seconds",
+    "How late a timer ran, sampled every 20 ms.",
+    () => processMetrics.eventLoopDelay,
+  );
+  registry.counter(
+    "quorate_log_lines_dropped_total",
+    "Log lines dropped because an output was too slow or failed.",
+    () => processMetrics.droppedLogLines,
+  );
+  registry.gauge(
+    "quorate_memory_limit_bytes",
+    "The limit from which the memory budget is derived; 0 without a limit.",
+    () => processMetrics.memoryLimitBytes,
+  );
 }
 
 function registerProcessMetrics(registry: MetricsRegistry, disk: Disk, startedAt: number): void {

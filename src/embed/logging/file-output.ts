@@ -1,0 +1,133 @@
+/** Log output to a regular file. One write at a time runs in the thread pool; lines that cannot be written are dropped. */
+import { close, fstat, fstatSync, write, writeSync } from "node:fs";
+import { promisify } from "node:util";
+import { messageOf } from "../../base/errors.ts";
+import type { LogLevel } from "../../platform/logger.ts";
+import { isFatal, type LineQueue } from "./line-queue.ts";
+import { type Output, pollUntil } from "./output.ts";
+import type { RotatingFile } from "./rotating-file.ts";
+
+/** At exit, a write that takes longer is considered hung. */
+const hungAfterMs = 2000;
+/** At exit, the time allowed for a write whose completion may not be visible in the file size. */
+const unobservedWriteMs = 100;
+const newline = 0x0a;
+
+export interface FileOutputParts {
+  readonly descriptor: number;
+  readonly queue: LineQueue;
+  /** Reports problems with the file to another output. */
+  readonly complain: (text: string) => void;
+  readonly rotation?: RotatingFile | undefined;
+}
+
+export class FileOutput implements Output {
+  readonly #parts: FileOutputParts;
+  #descriptor: number;
+  /** Before the write in flight, if there is one. */
+  #size: number;
+  #draining: Promise<void> | undefined;
+  #isWriting = false;
+  #lastWriteGrewFile = false;
+  #endsMidLine = false;
+  #isFailing = false;
+  #fatalLine: string | undefined;
+
+  constructor(parts: FileOutputParts) {
+    this.#parts = parts;
+    this.#descriptor = parts.descriptor;
+    this.#size = fstatSync(parts.descriptor).size;
+  }
+
+  write(line: string, level: LogLevel): void {
+    if (isFatal(level)) this.#fatalLine = line;
+    this.#parts.queue.push(line, level);
+    this.#draining ??= this.#drain();
+  }
+
+  /** Resolves when the queue is empty and rotated files are cleaned up. */
+  async settled(): Promise<void> {
+    while (this.#draining !== undefined) await this.#draining;
+    await this.#parts.rotation?.settled();
+  }
+
+  finish(): boolean {
+    let isHung = false;
+    try {
+      isHung = !this.#writeAtExit(this.#encode(this.#parts.queue.take(Infinity)));
+    } catch {
+      this.#isFailing = true;
+    }
+    if ((isHung || this.#isFailing) && this.#fatalLine !== undefined) this.#parts.complain(this.#fatalLine.trimEnd());
+    return !isHung;
+  }
+
+  /** No callback runs at exit, so the completion of a write is detected by the file size. @returns false if one hangs. */
+  #writeAtExit(rest: Buffer): boolean {
+    const hasGrown = (): boolean => fstatSync(this.#descriptor).size !== this.#size;
+    if (!this.#lastWriteGrewFile) {
+      if (this.#isWriting) pollUntil(hasGrown, unobservedWriteMs);
+      writeSync(this.#descriptor, rest);
+      return true;
+    }
+    if (this.#isWriting && !pollUntil(hasGrown, hungAfterMs)) return false;
+    if (rest.length === 0) return true;
+    this.#size = fstatSync(this.#descriptor).size;
+    write(this.#descriptor, rest, () => undefined);
+    return pollUntil(hasGrown, hungAfterMs);
+  }
+
+  async #drain(): Promise<void> {
+    const { queue } = this.#parts;
+    do await this.#writeBatch();
+    while (!queue.isEmpty);
+    this.#draining = undefined;
+    if (!this.#isFailing) queue.reportDropped();
+  }
+
+  async #writeBatch(): Promise<void> {
+    const { queue, rotation, complain } = this.#parts;
+    const sizeMax = rotation?.maxBytes ?? Infinity;
+    let lines: string[] | undefined;
+    try {
+      // A line that is longer than the limit gets a file of its own.
+      if (rotation !== undefined && this.#size > 0 && this.#size + queue.nextBytes > sizeMax)
+        await this.#rotate(rotation);
+      lines = queue.take(sizeMax - this.#size);
+      await this.#append(this.#encode(lines));
+      if (this.#isFailing) complain("the log file can be written again");
+      this.#isFailing = false;
+    } catch (error) {
+      queue.countDropped((lines ?? queue.take(Infinity)).length);
+      if (!this.#isFailing) complain(`lines are lost: ${messageOf(error)}`);
+      this.#isFailing = true;
+      this.#lastWriteGrewFile = false;
+    }
+  }
+
+  #encode(lines: readonly string[]): Buffer {
+    return Buffer.from((this.#endsMidLine ? "\n" : "") + lines.join(""));
+  }
+
+  async #append(bytes: Buffer): Promise<void> {
+    this.#isWriting = true;
+    try {
+      for (let done = 0; done < bytes.length;) {
+        done += (await promisify(write)(this.#descriptor, bytes.subarray(done))).bytesWritten;
+        this.#endsMidLine = bytes[done - 1] !== newline;
+      }
+    } finally {
+      this.#isWriting = false;
+    }
+    const { size } = await promisify(fstat)(this.#descriptor);
+    this.#lastWriteGrewFile = size > this.#size;
+    this.#size = size;
+  }
+
+  async #rotate(rotation: RotatingFile): Promise<void> {
+    const previous = this.#descriptor;
+    this.#descriptor = await rotation.rotate((await promisify(fstat)(previous)).mode);
+    this.#size = 0;
+    await promisify(close)(previous);
+  }
+}
