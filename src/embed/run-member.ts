@@ -29,6 +29,7 @@ import { MemberPages } from "./doors/member-pages.ts";
 import { joinSettings } from "./settings/join-settings.ts";
 import type { Settings } from "./settings/settings.ts";
 import { memberTls } from "./settings/tls-settings.ts";
+import type { StallMonitor } from "./stall-monitor.ts";
 import { Tracer } from "./tracing/tracer.ts";
 
 /** gRPC's own share on top of the largest request, as etcd. */
@@ -40,6 +41,8 @@ const drainTimeoutMs = 5_000;
 export interface RunOptions {
   readonly settings: Settings;
   readonly platform: Platform;
+  /** Started when the member has opened its data. */
+  readonly stalls?: StallMonitor;
   /** The member asks a discovery service, and waits there for the other founders. */
   readonly onDiscovery?: () => void;
   /** The member stopped by itself and cannot go on. */
@@ -78,7 +81,11 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
   const doors = new Doors(platform, values, log);
   const tracer = Tracer.start(values, platform);
   const requestLog = requestLogOf(settings, platform);
-  const onHandled = tracer === undefined ? requestLog.onHandled : both(requestLog.onHandled, tracer.onHandled);
+  const onHandled: HandledListener = (call, code, tookMs, message) => {
+    requestLog.onHandled(call, code, tookMs);
+    tracer?.onHandled(call, code, tookMs, message);
+    options.stalls?.recordCall(call.method.path, tookMs);
+  };
   const grpc = grpcServerOf(settings, platform, onHandled);
   try {
     const tls = await memberTls(values, platform, log);
@@ -112,6 +119,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
       "listen-client-urls": values["listen-client-urls"],
       "listen-metrics-urls": values["listen-metrics-urls"],
     });
+    options.stalls?.start();
     options.onStarted?.(member);
     await member.whenReady();
     log.info("ready to serve client requests");
@@ -155,10 +163,11 @@ function requestLogOf({ member }: Settings, { log, clock }: Platform): RequestLo
   return new RequestLog({ log, clock, warnMs, warnReadMs });
 }
 
-function grpcServerOf({ values }: Settings, { clock }: Platform, onHandled: HandledListener): GrpcServer {
+function grpcServerOf({ values, member }: Settings, { clock }: Platform, onHandled: HandledListener): GrpcServer {
   return new GrpcServer({
     clock,
     maxReceiveBytes: values["max-request-bytes"] + grpcOverheadBytes,
+    maxHeldBytes: Math.max(member.memory.clientBytes, 4 * values["max-request-bytes"]),
     maxConcurrentStreams: values["max-concurrent-streams"],
     keepaliveMinTimeMs: values["grpc-keepalive-min-time"],
     keepaliveIntervalMs: values["grpc-keepalive-interval"],
@@ -166,13 +175,6 @@ function grpcServerOf({ values }: Settings, { clock }: Platform, onHandled: Hand
     measuresHandling: values.metrics === "extensive",
     onHandled,
   });
-}
-
-function both(one: HandledListener, other: HandledListener): HandledListener {
-  return (...handled) => {
-    one(...handled);
-    other(...handled);
-  };
 }
 
 /** With the gate on, load balancers that look at the health service go elsewhere while the database is copied. */

@@ -12,9 +12,9 @@ import {
   createNodePlatform,
   createStderrLogger,
   failpointsOfProcess,
-  letHeapGrow,
   showAsProgram,
 } from "../../platform/node/index.ts";
+import { cgroupMemoryLimit } from "../../platform/node/cgroup.ts";
 import { readUserText } from "../../platform/node/user-file.ts";
 import { FileUrlError } from "../../embed/settings/config-value.ts";
 import { ShadowedVariableError } from "../../embed/settings/environment.ts";
@@ -28,6 +28,7 @@ import { writeStandard } from "../shared/standard-streams.ts";
 import { parseArguments, UsageError } from "../../embed/settings/parse.ts";
 import { whyNotStarted, whyStopped } from "./last-words.ts";
 import { exitCodes, exitOnBugs, stopOnSignals } from "./process-exit.ts";
+import { applyMemoryLimit, createStallMonitor, logMemoryBudget } from "../../embed/process-runtime.ts";
 import { type RunningMember, runMember } from "../../embed/run-member.ts";
 import { serviceManager } from "./service-manager/notify.ts";
 import { resolveSettings, type Settings, StartSettingError } from "../../embed/settings/settings.ts";
@@ -36,7 +37,6 @@ import { versionText } from "../../embed/version.ts";
 async function main(args: readonly string[]): Promise<void> {
   setVerify(process.env["ETCD_VERIFY"]);
   comeFirst();
-  letHeapGrow();
   const manager = serviceManager();
   const settings = readSettings(args);
   const log = openLog(settings);
@@ -49,8 +49,11 @@ async function main(args: readonly string[]): Promise<void> {
     );
   }
   for (const warning of settings.warnings) log.warn(warning);
+  applyMemoryLimit(settings.memoryLimit, log);
+  logMemoryBudget(settings.memoryLimit, log);
   const failpoints = readFailpoints(log);
   const platform = createNodePlatform({ log, ...(failpoints === undefined ? {} : { failpoints: failpoints.slots }) });
+  const stalls = createStallMonitor(platform);
   const fail = (error: Error): void => {
     const { message, fields } = whyStopped(error);
     log.fatal(message, fields);
@@ -84,7 +87,7 @@ async function main(args: readonly string[]): Promise<void> {
     if (failpoints !== undefined && address !== "") await serveFailpoints(failpoints, address, platform);
     manager.starting();
     const onStarted = (): void => manager.waiting(log);
-    const options = { settings, platform, onDiscovery: onStarted, onStarted, onFatal: fail, onRemoved: leave };
+    const options = { settings, platform, stalls, onDiscovery: onStarted, onStarted, onFatal: fail, onRemoved: leave };
     const start = async (): Promise<void> => {
       running = await runMember({ ...options, onOutvoted: startAgain });
       manager.ready(log);
@@ -158,7 +161,13 @@ function readSettings(args: readonly string[]): Settings {
       process.exit(exitCodes.stopped);
     }
     for (const name of parsed.ignored) log.warn("flag is no longer supported - ignoring", { flag: name });
-    return resolveSettings(parsed, { environment: process.env, log, readFile: readUserText, exists: existsSync });
+    return resolveSettings(parsed, {
+      environment: process.env,
+      log,
+      readFile: readUserText,
+      exists: existsSync,
+      cgroupBytes: cgroupMemoryLimit(),
+    });
   } catch (error) {
     process.exit(reportBadSettings(log, error));
   }

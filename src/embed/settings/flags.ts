@@ -2,6 +2,7 @@
  * Every flag of etcd 3.6's server, once: its kind, default, help section and where it stands in a configuration
  * file. Parsing, environment, file, help and validation all read this table.
  */
+import { memoryLimitFlag } from "./memory-limit.ts";
 import {
   bool,
   duration,
@@ -106,6 +107,12 @@ export const flags = {
   },
   "max-wals": flag("Member", uint, 5, "WAL files to keep; 0 keeps all."),
   "memory-mlock": flag("Member", bool, false, "Keep database pages locked in memory."),
+  "quorate-memory-limit": flag(
+    "Member",
+    memoryLimitFlag,
+    "",
+    "Memory from which caches, buffers and the heap are sized, such as 512MiB, or 'off'. Default: the lower of GOMEMLIMIT and the cgroup limit.",
+  ),
   "quota-backend-bytes": flag("Member", int64, 0, "Size limit of the database; 0 is 2 GiB, negative is none."),
   "backend-bbolt-freelist-type": flag("Member", text, "", "Free page list of the database: map or array."),
   "backend-batch-interval": flag("Member", duration, 0, "Longest time before the database commits; 0 is 100ms."),

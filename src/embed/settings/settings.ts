@@ -7,6 +7,7 @@ import { type NamedUrls, parseUrlsMap } from "../../membership/peer-urls.ts";
 import { newestVersion, toMinor, usualVersion } from "../../membership/version.ts";
 import type { AutoCompaction, MemberConfig } from "../../server/contract/config.ts";
 import { memberConfig } from "../../server/contract/config.ts";
+import { memoryBudget } from "../../server/contract/memory-budget.ts";
 import { parseDuration } from "../../base/duration.ts";
 import { oddCharacterHint } from "../../base/odd-characters.ts";
 import { tidyPath } from "../../base/tidy-path.ts";
@@ -17,6 +18,7 @@ import { parseConfigFile } from "./config-file.ts";
 import { addEnvironment, variableOf } from "./environment.ts";
 import { resolveGates, textOfGates, type GateValues } from "./feature-gates.ts";
 import { defaultValues, flags, formerNames, type Flag, type FlagName, type FlagValues } from "./flags.ts";
+import { chooseMemoryLimit, type MemoryLimit } from "./memory-limit.ts";
 import { refusal } from "./not-yet.ts";
 import type { ParsedArguments } from "./parse.ts";
 import { refuseBothNames, validate } from "./validate.ts";
@@ -27,6 +29,7 @@ export interface Settings {
   /** Those that were set, as the log shows them. */
   readonly gatesText: string;
   readonly member: MemberConfig;
+  readonly memoryLimit: MemoryLimit;
   /** Undefined: no scheduled backups. */
   readonly backup: BackupSettings | undefined;
   /** About former names and lines of the file without effect, to be logged once the log is set up. */
@@ -41,6 +44,8 @@ export interface SettingsSources {
   readFile(path: string): string;
   /** Whether there is a file or directory of this name; without it there is none. */
   exists?(path: string): boolean;
+  /** The memory limit of the process's cgroup, if it has one. */
+  readonly cgroupBytes?: number | undefined;
   /** Where what happens before the settings are known is logged. */
   readonly log: Logger;
 }
@@ -69,13 +74,19 @@ export function resolveSettings(parsed: ParsedArguments, sources: SettingsSource
   const backup = backupSettings(values);
   const warnings = [...(fromFile?.warnings ?? []), ...warningsFor(values, gates, given)];
   const gatesText = textOfGates(gates, values["feature-gates"], given);
-  return { values, gates, gatesText, member: toMemberConfig(values, gates), backup, warnings, file };
+  const memoryLimit = chooseMemoryLimit(
+    values["quorate-memory-limit"],
+    sources.environment["GOMEMLIMIT"],
+    sources.cgroupBytes,
+  );
+  const member = toMemberConfig(values, gates, memoryLimit);
+  return { values, gates, gatesText, member, memoryLimit, backup, warnings, file };
 }
 
 /** The same settings, but for some flags. */
 export function withValues(settings: Settings, changes: Partial<FlagValues>): Settings {
   const values = { ...settings.values, ...changes };
-  return { ...settings, values, member: toMemberConfig(values, settings.gates) };
+  return { ...settings, values, member: toMemberConfig(values, settings.gates, settings.memoryLimit) };
 }
 
 /** Defaults, then what was given, then former names carried over to their successors. */
@@ -139,7 +150,7 @@ function warningsFor(values: FlagValues, gates: GateValues, given: ReadonlyMap<F
   return warnings;
 }
 
-function toMemberConfig(values: FlagValues, gates: GateValues): MemberConfig {
+function toMemberConfig(values: FlagValues, gates: GateValues, memoryLimit: MemoryLimit): MemberConfig {
   return memberConfig({
     name: values.name,
     dataDir: values["data-dir"],
@@ -164,6 +175,7 @@ function toMemberConfig(values: FlagValues, gates: GateValues): MemberConfig {
     backendBatchIntervalMs: values["backend-batch-interval"] || 100,
     backendBatchLimit: values["backend-batch-limit"] || 10_000,
     bootstrapDefragThresholdMegabytes: values["bootstrap-defrag-threshold-megabytes"],
+    memory: memoryBudget(memoryLimit.bytes),
     unsafeNoFsync: values["unsafe-no-fsync"],
     maxRequestBytes: values["max-request-bytes"],
     maxTxnOps: values["max-txn-ops"],

@@ -1,14 +1,110 @@
-/** How the garbage collector of this process is set. */
-import { setFlagsFromString } from "node:v8";
+/**
+ * Keeps V8's heap within a budget. V8 reads its size flags only at startup, and not every way of launching can pass them. It reads
+ * the growth factors at each collection, so these are adjusted as the heap changes. Nothing here makes an allocation fail.
+ */
+import { constants, type PerformanceEntry, PerformanceObserver } from "node:perf_hooks";
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from "node:v8";
+import { measureMemory, runInNewContext } from "node:vm";
 
-/** In percent of what is in use after a collection of everything. */
-const GROWTH_PERCENT = 300;
+export interface HeapBudget {
+  readonly semiSpaceBytes: number;
+  readonly garbageBytes: number;
+}
+
+/** Growth of the old generation between full collections. The minimum bounds the collector's CPU time on a large heap. */
+const growthPercent = { min: 30, max: 300 };
+
+type Collect = (options: { type: "minor" }) => void;
+let collect: Collect | undefined;
+
+function collectYoungGeneration(): void {
+  if (collect === undefined) {
+    setFlagsFromString("--expose-gc");
+    collect = runInNewContext("gc") as Collect;
+  }
+  collect({ type: "minor" });
+}
+
+/** Collects all garbage, starting within 20 seconds, and lets V8 shrink the young generation. */
+export async function releaseGarbage(): Promise<void> {
+  // A measurement is the only way to request an incremental collection; `gc()` would stop the event loop for the whole heap.
+  await withoutWarnings(measureMemory);
+  collectYoungGeneration();
+}
+
+/** Node.js would write its ExperimentalWarning into the JSON log. */
+function withoutWarnings<Result>(action: () => Result): Result {
+  const emitWarning = process.emitWarning.bind(process);
+  process.emitWarning = () => undefined;
+  try {
+    return action();
+  } finally {
+    process.emitWarning = emitWarning;
+  }
+}
+
+/** The heap and buffers, including garbage. */
+export function heldBytes(): number {
+  const { total_heap_size: heap, external_memory: buffers } = getHeapStatistics();
+  return heap + buffers;
+}
+
+/** The heap size at which V8 aborts. Node.js derives it from the cgroup limit at startup. */
+export function heapCeilingBytes(): number {
+  return getHeapStatistics().heap_size_limit;
+}
+
+/** `listener` is called shortly after each collection. */
+export function onCollection(listener: (entry: PerformanceEntry, isFull: boolean) => void): void {
+  new PerformanceObserver((list) => {
+    for (const entry of list.getEntries()) {
+      const { kind } = Reflect.get(entry, "detail") as { kind: number };
+      listener(entry, kind === constants.NODE_PERFORMANCE_GC_MAJOR);
+    }
+  }).observe({ entryTypes: ["gc"] });
+}
+
+export function limitHeap({ semiSpaceBytes, garbageBytes }: HeapBudget): void {
+  const setYoungGrowth = flagSetter("semi-space-growth-factor");
+  const setOldGrowth = flagSetter("heap-growing-percent");
+  const sizeOldGeneration = (): void => {
+    const percent = Math.round((100 * garbageBytes) / getHeapStatistics().used_heap_size);
+    setOldGrowth(Math.min(Math.max(percent, growthPercent.min), growthPercent.max));
+  };
+  // Growth is off until the event loop runs: a synchronous startup would reach V8's maximum before the first callback.
+  setYoungGrowth(1);
+  sizeOldGeneration();
+  onCollection((_, isFull) => {
+    setYoungGrowth(2 * currentSemiSpaceBytes() <= semiSpaceBytes ? 2 : 1);
+    if (isFull) sizeOldGeneration();
+  });
+}
 
 /**
- * Lets the heap grow to four times what is in use before everything is collected again. V8's own choice for a small heap is
- * 16 MiB more, and it counts the memory of buffers: values of 50 kB, a hundred a second, made it collect everything five
- * times a second. Buffers that live shortly are freed by the quick collections, which so get the time for it.
+ * Buffers take little room in the heap, so V8 lets at least 32 MiB of dead ones accumulate before it starts a minor collection.
+ *
+ * @returns a function to call often, which starts one when buffers have grown by `bytesMax`.
  */
-export function letHeapGrow(): void {
-  setFlagsFromString(`--heap-growing-percent=${GROWTH_PERCENT}`);
+export function bufferCollector(bytesMax: number): () => void {
+  let lowest = Infinity;
+  return () => {
+    const bytes = getHeapStatistics().external_memory;
+    lowest = Math.min(lowest, bytes);
+    if (bytes - lowest < bytesMax) return;
+    collectYoungGeneration();
+    lowest = bytes;
+  };
+}
+
+function currentSemiSpaceBytes(): number {
+  const space = getHeapSpaceStatistics().find(({ space_name: name }) => name === "new_space");
+  return space === undefined ? 0 : space.space_used_size + space.space_available_size;
+}
+
+function flagSetter(name: string): (value: number) => void {
+  let current: number | undefined;
+  return (value) => {
+    if (value !== current) setFlagsFromString(`--${name}=${value}`);
+    current = value;
+  };
 }

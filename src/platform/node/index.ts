@@ -9,7 +9,6 @@ import { NodeRandom } from "./random.ts";
 import { NodeResolver } from "./resolver.ts";
 
 export { failpointsOfProcess } from "./failpoints.ts";
-export { letHeapGrow } from "./heap.ts";
 export { comeFirst } from "./priority.ts";
 export { showAsProgram } from "./program-name.ts";
 export { ProcessHold } from "./process-hold.ts";

@@ -8,6 +8,7 @@ import type { NamedUrls } from "../../membership/peer-urls.ts";
 import { toMinor, usualVersion, type Version } from "../../membership/version.ts";
 import type { ClientTls } from "../../platform/tls.ts";
 import { type SpaceConfig, spaceConfigDefaults } from "./space.ts";
+import { type MemoryBudget, memoryBudget } from "./memory-budget.ts";
 
 /** How old revisions are compacted away without being asked: never, by age, or by count. */
 export type AutoCompaction =
@@ -66,8 +67,8 @@ export interface MemberConfig {
   readonly backendBatchLimit: number;
   /** `--bootstrap-defrag-threshold-megabytes`: defragment at start when it frees at least this much; 0 never. */
   readonly bootstrapDefragThresholdMegabytes: number;
-  /** Ours: most memory of the backend's page cache. */
-  readonly pageCacheBytes: number;
+  /** Sizes of caches and buffers, from `--quorate-memory-limit`. */
+  readonly memory: MemoryBudget;
   /** `--unsafe-no-fsync`: never waits for the disk; a power failure loses data. */
   readonly unsafeNoFsync: boolean;
 
@@ -169,7 +170,7 @@ export const memberConfigDefaults = {
   backendBatchIntervalMs: 100,
   backendBatchLimit: 10_000,
   bootstrapDefragThresholdMegabytes: 0,
-  pageCacheBytes: 48 * 1024 * 1024,
+  memory: memoryBudget(undefined),
   unsafeNoFsync: false,
   maxRequestBytes: 1_572_864,
   maxTxnOps: 128,

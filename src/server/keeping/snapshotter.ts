@@ -36,15 +36,11 @@ import type { DataDir } from "../contract/bootstrapped.ts";
 
 /** Entries applied between two cuts of the log in memory. etcd: 100; each costs a copy of the list that is kept. */
 const MEMORY_CUT_ENTRIES = 1_000;
-/**
- * Data of applied entries that stays in memory for members that are behind; who is further behind gets the database. Values
- * of 25 kB and less never reach it.
- */
-const LOG_BYTES_KEPT = 128 << 20;
-/** Data of new entries after which the log in memory is cut whatever the count. */
-const MEMORY_CUT_BYTES = 32 << 20;
-/** Data of entries since the snapshot on disk at which there is another one. */
-const DISK_SNAPSHOT_BYTES = 256 << 20;
+/** The in-memory log is also cut whenever this share of its budget was appended. */
+const MEMORY_CUT_SHARE = 1 / 4;
+/** When less than this was appended between two purges, load has ended, and the log shrinks to a share of its budget. */
+const IDLE_BYTES = 1 << 20;
+const IDLE_SHARE = 1 / 4;
 const PURGE_INTERVAL_MS = 30_000;
 
 export interface SnapshotterParts {
@@ -71,9 +67,10 @@ export class Snapshotter {
   readonly #purgeTimer: Timer;
   #diskIndex: number;
   #memoryIndex: number;
-  /** Of the log's appended bytes: how many there were at the last snapshot on disk, and at the last cut. */
+  /** Of the log's appended bytes: how many there were at the last snapshot on disk, cut and purge. */
   #diskBytes = 0;
   #memoryBytes = 0;
+  #purgeBytes = 0;
   #isForced = false;
   #isPurging = false;
   #saving: Promise<void> | undefined;
@@ -87,7 +84,10 @@ export class Snapshotter {
     this.#parts = parts;
     this.#diskIndex = parts.storage.snapshot().metadata.index;
     this.#memoryIndex = this.#diskIndex;
-    this.#purgeTimer = parts.clock.setTicker(() => void this.#purge(), PURGE_INTERVAL_MS);
+    this.#purgeTimer = parts.clock.setTicker(() => {
+      this.#shrinkWhenIdle();
+      void this.#purge();
+    }, PURGE_INTERVAL_MS);
   }
 
   /** Asks for a snapshot on disk at the next chance, whatever the count. */
@@ -116,14 +116,16 @@ export class Snapshotter {
     const { appendedBytes } = storage;
     const isDue =
       appliedIndex - this.#diskIndex > config.snapshotCount ||
-      (appendedBytes - this.#diskBytes > DISK_SNAPSHOT_BYTES && appliedIndex > this.#memoryIndex);
+      (appendedBytes - this.#diskBytes > config.memory.walReplayBytes && appliedIndex > this.#memoryIndex);
     const toDisk = (isDue || (this.#isForced && appliedIndex !== this.#diskIndex)) && this.#saving === undefined;
-    const isMuch = appendedBytes - this.#memoryBytes > MEMORY_CUT_BYTES && appliedIndex > this.#memoryIndex;
+    const { raftLogBytes } = config.memory;
+    const isMuch =
+      appendedBytes - this.#memoryBytes > raftLogBytes * MEMORY_CUT_SHARE && appliedIndex > this.#memoryIndex;
     if (!toDisk && !isMuch && appliedIndex - this.#memoryIndex < MEMORY_CUT_ENTRIES) return;
     this.#memoryBytes = appendedBytes;
     const snapshot = storage.createSnapshot(appliedIndex, applied.confState, membership.toOldStore());
     this.#memoryIndex = appliedIndex;
-    this.#cutMemory(appliedIndex);
+    this.#cutMemory(appliedIndex, raftLogBytes);
     if (!toDisk) return;
     const isForced = this.#isForced;
     this.#isForced = false;
@@ -147,11 +149,18 @@ export class Snapshotter {
     await this.#saving;
   }
 
-  #cutMemory(appliedIndex: number): void {
+  #shrinkWhenIdle(): void {
+    const { storage, config, holdsLog } = this.#parts;
+    const isIdle = storage.appendedBytes - this.#purgeBytes < IDLE_BYTES;
+    this.#purgeBytes = storage.appendedBytes;
+    if (isIdle && !holdsLog()) this.#cutMemory(this.#memoryIndex, config.memory.raftLogBytes * IDLE_SHARE);
+  }
+
+  #cutMemory(appliedIndex: number, keptBytes: number): void {
     if (this.#parts.holdsLog()) return this.#parts.log.info("skip compaction since there is an inflight snapshot");
     const { storage, config } = this.#parts;
     const byCount = appliedIndex - Math.max(1, config.snapshotCatchUpEntries);
-    const byBytes = Math.min(storage.firstWithin(LOG_BYTES_KEPT), appliedIndex) - 1;
+    const byBytes = Math.min(storage.firstWithin(keptBytes), appliedIndex) - 1;
     const index = Math.max(byCount, byBytes);
     if (index >= storage.firstIndex()) storage.compact(index);
   }

@@ -310,7 +310,8 @@ async function openBackend({ config, platform, dirs, onFatal }: Context): Promis
   const backend = await Backend.open(platform.disk, platform.clock, log, dirs.backendPath, {
     batchIntervalMs: config.backendBatchIntervalMs,
     batchLimit: config.backendBatchLimit,
-    pageCacheBytes: config.pageCacheBytes,
+    pageCacheBytes: config.memory.pageCacheBytes,
+    bufferBytesMax: config.memory.writeBufferBytes,
     noSync: config.unsafeNoFsync,
     failpoints: platform.failpoints ?? failpointsOff,
     onFatal,

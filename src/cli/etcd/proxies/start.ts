@@ -5,6 +5,9 @@ import { createNodePlatform, createStderrLogger } from "../../../platform/node/i
 import type { Terminal } from "../../shared/terminal.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { createLogger } from "../../../embed/logging/logging.ts";
+import { applyMemoryLimit, createStallMonitor } from "../../../embed/process-runtime.ts";
+import { chooseMemoryLimit } from "../../../embed/settings/memory-limit.ts";
+import { cgroupMemoryLimit } from "../../../platform/node/cgroup.ts";
 import { exitOnBugs } from "../process-exit.ts";
 
 /** @param caller - the file that logs. */
@@ -13,7 +16,11 @@ export function proxyPlatform(level: "info" | "debug", caller: string): Platform
   const { clock } = createNodePlatform({ log: early });
   const log = createLogger({ level, format: "json", outputs: ["default"] }, clock).withCaller(caller);
   exitOnBugs(log);
-  return createNodePlatform({ log });
+  applyMemoryLimit(chooseMemoryLimit("", process.env["GOMEMLIMIT"], cgroupMemoryLimit()), log);
+  const platform = createNodePlatform({ log });
+  const stalls = createStallMonitor(platform);
+  platform.clock.nextTurn(() => stalls.start());
+  return platform;
 }
 
 /** The command line as the log shows it. */

@@ -1,0 +1,54 @@
+/** What a server or proxy sets up once per process: the heap budget and the stall monitor. */
+import type { Logger } from "../platform/logger.ts";
+import { NodeClock } from "../platform/node/clock.ts";
+import {
+  bufferCollector,
+  heapCeilingBytes,
+  heldBytes,
+  limitHeap,
+  onCollection,
+  releaseGarbage,
+} from "../platform/node/heap.ts";
+import { processMetrics } from "../platform/node/process-metrics.ts";
+import type { Platform } from "../platform/platform.ts";
+import { slicerOf } from "../platform/slicer.ts";
+import { memoryBudget } from "../server/contract/memory-budget.ts";
+import { releaseWhenIdle } from "./idle-release.ts";
+import type { MemoryLimit } from "./settings/memory-limit.ts";
+import { StallMonitor } from "./stall-monitor.ts";
+
+const bufferCheckMs = 20;
+/** With a larger allowance for garbage, V8 collects buffers soon enough. */
+const bufferCheckBelowBytes = 32 << 20;
+const backgroundClock = new NodeClock(true);
+
+function cpuMs(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1000;
+}
+
+export function applyMemoryLimit(limit: MemoryLimit, log: Logger): void {
+  const budget = memoryBudget(limit.bytes);
+  for (const warning of limit.warnings) log.warn(warning);
+  processMetrics.memoryLimitBytes = limit.bytes ?? 0;
+  limitHeap(budget);
+  if (budget.garbageBytes < bufferCheckBelowBytes) {
+    backgroundClock.setTicker(bufferCollector(budget.garbageBytes / 2), bufferCheckMs);
+  }
+  releaseWhenIdle({ clock: backgroundClock, cpuMs, heldBytes, release: releaseGarbage });
+}
+
+export function logMemoryBudget({ bytes, source }: MemoryLimit, log: Logger): void {
+  const parts = Object.entries({ ...memoryBudget(bytes), heapCeilingBytes: heapCeilingBytes() });
+  const fields = parts.map(([name, size]) => [name.replace(/[A-Z]/g, "-$&").toLowerCase(), size] as const);
+  log.info("memory budget", { source, "limit-bytes": bytes, ...Object.fromEntries(fields) });
+}
+
+/** The caller starts it once the synchronous part of startup is over. */
+export function createStallMonitor(platform: Platform): StallMonitor {
+  const log = platform.log.withCaller("embed/stall-monitor.ts");
+  const monitor = new StallMonitor({ clock: backgroundClock, log, histogram: processMetrics.eventLoopDelay, cpuMs });
+  slicerOf(platform.clock).onStep = (operation, durationMs) => monitor.recordStep(operation, durationMs);
+  onCollection(({ startTime, duration }) => monitor.recordCollection(startTime, duration));
+  return monitor;
+}

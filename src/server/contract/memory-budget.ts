@@ -1,0 +1,33 @@
+/** Divides one memory limit among a member's caches, buffers and heap. See docs/operations/memory.md. */
+const MiB = 1 << 20;
+/** The runtime, the compiled code and the threads of an idle member. */
+const runtimeBytes = 64 * MiB;
+
+/** Each part gets the limit, less the runtime, divided by `divisor`. The other figures are in MiB. */
+const shares = {
+  /** Database pages. */
+  pageCacheBytes: { divisor: 16, min: 2, max: 64, unlimited: 24 },
+  /** Applied Raft entries kept for lagging followers. */
+  raftLogBytes: { divisor: 8, min: 4, max: 128, unlimited: 64 },
+  /** Entries between two Raft snapshots on disk. A restart reads them all into memory. */
+  walReplayBytes: { divisor: 6, min: 8, max: 256, unlimited: 256 },
+  /** Writes not yet committed to the database. Proposals wait while it is full. */
+  writeBufferBytes: { divisor: 16, min: 4, max: 64, unlimited: 64 },
+  /** Incomplete requests and unread responses of all clients. */
+  clientBytes: { divisor: 2, min: 32, max: 512, unlimited: 512 },
+  /** One half of V8's young generation. */
+  semiSpaceBytes: { divisor: 48, min: 2, max: 16, unlimited: 8 },
+  /** Garbage that may accumulate between collections. */
+  garbageBytes: { divisor: 12, min: 8, max: 128, unlimited: 32 },
+} as const;
+
+export type MemoryBudget = { readonly [Part in keyof typeof shares]: number };
+
+/** What the parts leave of the limit is for the key index, leases and watchers, which follow the data. */
+export function memoryBudget(limitBytes: number | undefined): MemoryBudget {
+  const parts = Object.entries(shares).map(([name, { divisor, min, max, unlimited }]) => {
+    const share = limitBytes === undefined ? unlimited : Math.floor((limitBytes - runtimeBytes) / divisor / MiB);
+    return [name, Math.min(Math.max(share, min), max) * MiB];
+  });
+  return Object.fromEntries(parts) as MemoryBudget;
+}

@@ -1,0 +1,25 @@
+/** The memory budget limits the Raft log in memory, and the part of the WAL that a restart reads. */
+import { expect, test } from "vitest";
+import { memoryBudget } from "../../src/server/contract/memory-budget.ts";
+import { put } from "../support/member.ts";
+import { VirtualCluster } from "../support/virtual-cluster.ts";
+
+const memory = { ...memoryBudget(undefined), raftLogBytes: 200_000, walReplayBytes: 250_000 };
+
+test.each([
+  { entries: 15, idleMs: 0, needsSnapshot: false, saved: 0 },
+  { entries: 30, idleMs: 0, needsSnapshot: true, saved: 1 },
+  { entries: 15, idleMs: 61_000, needsSnapshot: true, saved: 0 },
+])("a follower misses $entries entries of 10 kB, then $idleMs ms pass", async ({ entries, idleMs, ...expected }) => {
+  const cluster = await VirtualCluster.found(3, { memory });
+  const leader = await cluster.leader();
+  const follower = cluster.members.find((member) => member !== leader)!;
+  const savedBefore = leader.member.counters.snapshotsSaved;
+  cluster.crash(follower);
+  for (let index = 0; index < entries; index++) await cluster.run(put(leader.member, `k${index}`, "x".repeat(10_000)));
+  await cluster.scheduler.runFor(idleMs);
+  await cluster.run(cluster.start(follower));
+  await cluster.scheduler.runUntil(() => follower.member.store.keyCount === entries);
+  const saved = leader.member.counters.snapshotsSaved - savedBefore;
+  expect({ needsSnapshot: follower.said('"applying snapshot"'), saved }).toEqual(expected);
+});

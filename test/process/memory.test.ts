@@ -1,0 +1,37 @@
+/** The memory budget and the stall monitor in a real process. */
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+
+const folder = temporaryFolder();
+let server: ServerProcess;
+
+beforeAll(async () => {
+  server = await ServerProcess.start({ dataDir: join(folder, "data"), env: { GOMEMLIMIT: "128MiB" } });
+});
+
+afterAll(async () => {
+  await server.stop();
+  removeFolder(folder);
+});
+
+async function metric(name: string): Promise<number> {
+  const text = await (await fetch(`${server.endpoint}/metrics`)).text();
+  return Number(new RegExp(`^${name} (.*)`, "m").exec(text)?.[1]);
+}
+
+test("the budget is logged at startup and its limit is exported", async () => {
+  const line: unknown = JSON.parse(server.lines.find((each) => each.includes("memory budget")) ?? "{}");
+  expect(line).toMatchObject({ source: "GOMEMLIMIT", "limit-bytes": 128 << 20, "page-cache-bytes": 4 << 20 });
+  expect(await metric("quorate_memory_limit_bytes")).toBe(128 << 20);
+});
+
+test("a suspended process logs a stall and records the delay", async () => {
+  const before = await metric("quorate_event_loop_delay_seconds_sum");
+  server.lines.length = 0;
+  server.signal("SIGSTOP");
+  await expect(fetch(`${server.endpoint}/livez`, { signal: AbortSignal.timeout(300) })).rejects.toThrow("timeout");
+  server.signal("SIGCONT");
+  expect(await server.waitForLine("event loop stalled")).toBe(true);
+  expect(await metric("quorate_event_loop_delay_seconds_sum")).toBeGreaterThan(before);
+});
