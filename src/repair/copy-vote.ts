@@ -16,9 +16,15 @@ export type RowWitness = (rows: readonly StoredRow[]) => ReadonlySet<StoredRow>;
 export class CopyVote {
   /** For each copy, the copies that it differs from, and in which rows. */
   readonly #disputes = new Map<DatabaseCopy, Map<DatabaseCopy, readonly RowAddress[]>>();
+  readonly #origins = new Map<DatabaseCopy, string | undefined>();
 
-  /** Compares `copy` with all earlier ones, of which it must be independent. */
-  add(copy: DatabaseCopy): void {
+  /**
+   * Compares `copy` with all earlier ones.
+   *
+   * @param origin - copies of one origin share a vote. Undefined: it may derive from any copy that it agrees with, as a backup does.
+   */
+  add(copy: DatabaseCopy, origin: string | undefined): void {
+    this.#origins.set(copy, origin);
     const own = new Map<DatabaseCopy, readonly RowAddress[]>();
     for (const [other, theirs] of this.#disputes) {
       const rows: RowAddress[] = [];
@@ -32,17 +38,17 @@ export class CopyVote {
 
   /** True also for an undisputed copy. @param witness - has one more vote. */
   isConfirmed(copy: DatabaseCopy, witness?: RowWitness): boolean {
-    const opposition = new Map<string, { readonly row: StoredRow; readonly against: number }>();
-    for (const { bucket, key } of [...(this.#disputes.get(copy)?.values() ?? [])].flat()) {
-      const id = `${bucket.name}/${Buffer.from(key).toString("hex")}`;
-      opposition.set(id, {
-        row: { bucket, key, value: copy.get(bucket, key) },
-        against: (opposition.get(id)?.against ?? 0) + 1,
-      });
+    const opposition = new Map<string, { readonly row: StoredRow; readonly against: readonly DatabaseCopy[] }>();
+    for (const [other, rows] of this.#disputes.get(copy) ?? []) {
+      for (const { bucket, key } of rows) {
+        const id = `${bucket.name}/${Buffer.from(key).toString("hex")}`;
+        const against = [...(opposition.get(id)?.against ?? []), other];
+        opposition.set(id, { row: { bucket, key, value: copy.get(bucket, key) }, against });
+      }
     }
     const margins = [...opposition.values()].map(({ row, against }) => ({
       row,
-      margin: this.#support(copy, row) - against,
+      margin: this.#support(copy, row) - this.#votes(against),
     }));
     if (margins.some(({ margin }) => margin < 0)) return false;
     const tied = margins.filter(({ margin }) => margin === 0).map(({ row }) => row);
@@ -61,12 +67,16 @@ export class CopyVote {
     return parts.length === 0 ? undefined : `${copy.name} differs from ${parts.join(" and from ")}`;
   }
 
-  /** Counts the copies that agree with `copy`, itself included. A copy that is too old to hold a row does not confirm its absence. */
+  /** Counts the votes of the copies that agree with `copy`, itself included. A copy that is too old to hold a row does not confirm its absence. */
   #support(copy: DatabaseCopy, { bucket, key, value }: StoredRow): number {
     const isRecent = (other: DatabaseCopy): boolean =>
       other.index >= copy.index || (bucket === buckets.key && other.revision >= decodeRowKey(key).main);
     const agrees = (other: DatabaseCopy): boolean =>
       isSameValue(other.get(bucket, key), value) && (value !== undefined || isRecent(other));
-    return [...this.#disputes.keys()].filter(agrees).length;
+    return this.#votes([...this.#disputes.keys()].filter(agrees));
+  }
+
+  #votes(copies: readonly DatabaseCopy[]): number {
+    return Math.max(1, new Set(copies.flatMap((copy) => this.#origins.get(copy) ?? [])).size);
   }
 }

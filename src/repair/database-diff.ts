@@ -78,7 +78,7 @@ export function* diffDatabases(a: DatabaseCopy, b: DatabaseCopy): Generator<RowA
   yield* diffRevisions(a, b);
   const isSameAuth = isSameValue(a.get(buckets.auth, authRevisionKey), b.get(buckets.auth, authRevisionKey));
   for (const bucket of isSameAuth ? [buckets.authRoles, buckets.authUsers] : []) {
-    for (const { key } of unequalRows(bucket, a, b)) yield { bucket, key };
+    for (const row of unequalRows(bucket, a, b)) if (!differsOnlyBySalt(row)) yield { bucket, key: row.key };
   }
   // A lease ID can be granted again with another TTL, so leases are comparable only at the same index.
   if (a.index !== b.index) return;
@@ -87,6 +87,16 @@ export function* diffDatabases(a: DatabaseCopy, b: DatabaseCopy): Generator<RowA
     const length = Math.min(inA?.length ?? 0, inB?.length ?? 0);
     if (!isSameValue(inA?.subarray(0, length), inB?.subarray(0, length))) yield { bucket: buckets.lease, key };
   }
+}
+
+/** Before 3.5 each member hashed a new password itself, with a random salt. Such user rows survive upgrades. */
+function differsOnlyBySalt({ inA, inB }: JoinedRow): boolean {
+  const bcrypt = /\$2\w\$\d\d\$([\w./]{11})([\w./]{11})[\w./]{31}/;
+  const [a, b] = [inA, inB].map((value) => (value === undefined ? "" : asBuffer(value).toString("latin1")));
+  const [saltA, saltB] = [bcrypt.exec(a), bcrypt.exec(b)];
+  // A flipped bit changes at most one half of the salt.
+  const isOtherSalt = saltA !== null && saltB !== null && saltA[1] !== saltB[1] && saltA[2] !== saltB[2];
+  return isOtherSalt && a.replace(bcrypt, "") === b.replace(bcrypt, "");
 }
 
 function* diffRevisions(a: DatabaseCopy, b: DatabaseCopy): Generator<RowAddress> {

@@ -16,7 +16,7 @@ export class DisagreementError extends Error {
   constructor(difference: string) {
     super(
       `the members' data differs and no version has a majority (${difference}). Nothing was changed. Find the corrupt member, ` +
-        "for example by comparing `etcdctl get --consistency=s` on each, and remove it, or run `quorate recover` with all disks and a backup",
+        "for example by comparing `etcdctl get --consistency=s` on each, and remove it, or run `quorate recover` with all disks",
     );
   }
 }

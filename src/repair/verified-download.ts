@@ -137,7 +137,7 @@ export class VerifiedDownload {
       db.close();
     }
     const copy = new DatabaseCopy(disk, path, source.name);
-    this.#add(copy);
+    this.#add(copy, String(source.id));
     this.#downloads.push({ source, path, copy });
   }
 
@@ -149,14 +149,14 @@ export class VerifiedDownload {
     const committed = contents?.entries.filter(({ index }) => index <= contents.hardState.commit) ?? [];
     if (committed.length === 0) return undefined;
     const copy = await replayWal(platform, committed, this.#temporaryPath());
-    this.#add(copy);
+    this.#add(copy, "WAL");
     return copy;
   }
 
-  #add(copy: DatabaseCopy): void {
+  #add(copy: DatabaseCopy, origin: string): void {
     this.#open.push(copy);
     copy.checkRows();
-    this.#vote.add(copy);
+    this.#vote.add(copy, origin);
   }
 
   /** After a crash, the next start removes files whose name begins with `tmp`. */

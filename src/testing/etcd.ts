@@ -18,7 +18,7 @@ import type { Platform } from "../platform/platform.ts";
 import { VirtualDrive } from "../platform/virtual/index.ts";
 import { KeptPorts } from "./kept-ports.ts";
 import { MemberProcess, startMsMax } from "./member-process.ts";
-import { memoryDisk } from "./memory-disk.ts";
+import { memoryDisk } from "../platform/virtual/memory-disk.ts";
 import { newsOfCrash, StoppableClock } from "./stoppable-clock.ts";
 import { TestClient } from "./test-client.ts";
 

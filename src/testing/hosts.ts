@@ -15,7 +15,7 @@ import {
   VirtualResolver,
 } from "../platform/virtual/index.ts";
 import { KeptPorts } from "./kept-ports.ts";
-import { memoryDisk } from "./memory-disk.ts";
+import { memoryDisk } from "../platform/virtual/memory-disk.ts";
 import { StoppableClock } from "./stoppable-clock.ts";
 
 /** The process that a member runs in, from its start to its end. */

@@ -17,6 +17,7 @@ import { copyContents } from "../support/copied-drive.ts";
 import { get, put } from "../support/member.ts";
 import { overwrite } from "../support/overwritten-log.ts";
 import { VirtualCluster, type VirtualMember } from "../support/virtual-cluster.ts";
+import { flipBit } from "../support/flip-bit.ts";
 
 const settings = { backendBatchIntervalMs: 20, snapshotCount: 24 };
 const keys = Array.from({ length: 60 }, (_, number) => `key-${number}`);
@@ -235,6 +236,39 @@ test("a log that an earlier version has written over still has what the database
   expect(history.end.index).toBeGreaterThan(base.index);
   expect(prepared.findings.proposal.assessments[0].source.damage).toEqual([]);
   await expectWhole(rescue, directories);
+});
+
+test.each([[["/m0", "/m1", "/m2"]], [["/m0", "/m1"]]])("a flipped bit on the first of %j is outvoted", async (from) => {
+  const rescue = new Rescue({ m0: wreck.last[0], m1: wreck.last[1], m2: wreck.last[2] });
+  flipBit(rescue.platform.disk, "/m0/member/snap/db", "stored");
+  const { prepared, directories } = await rescue.recover({ from, initialCluster: "m0" });
+  expect(describeDisks(prepared.findings)).toContain(
+    "/m0/member/snap/db differs from /m1/member/snap/db at revision 2",
+  );
+  await expectWhole(rescue, directories);
+});
+
+test("sources that differ without a majority need --use; a backup is no second vote for its member", async () => {
+  const rescue = new Rescue({ m0: wreck.last[0], m1: wreck.last[1] });
+  const { disk } = rescue.platform;
+  flipBit(disk, "/m0/member/snap/db", "stored");
+  await rescue.run(disk.copy("/m0/member/snap/db", "/backup.db"));
+  for (const name of ["m0", "m1"]) disk.remove(`/${name}/member/wal`, { recursive: true });
+  const from = ["/m0", "/backup.db", "/m1"];
+  const refused = await rescue.prepare({ from });
+  refused.release();
+  expect([refused.work, refused.refusal]).toEqual([undefined, expect.stringContaining("no version has a majority")]);
+  const { directories } = await rescue.recover({ from, use: "/m1", initialCluster: "m0", to: "/new" });
+  await expectWhole(rescue, directories, keys.slice(0, 20));
+});
+
+test("a backup that does not match its digest is not used", async () => {
+  const rescue = new Rescue({ m0: wreck.last[0] });
+  const file = rescue.platform.disk.open("/m0/member/snap/db", "write");
+  file.writeSync(new Uint8Array(32), file.size());
+  file.close();
+  const { work, findings } = await rescue.prepare({ from: ["/m0/member/snap/db"] });
+  expect([work, describeDisks(findings)]).toEqual([undefined, expect.stringContaining("do not match the SHA-256")]);
 });
 
 test("no member may start on the disks, and no second recovery may begin, before the first has ended", async () => {

@@ -1,5 +1,5 @@
 /** `quorate recover` as a person at a terminal and a script meet it, and as clients live through it that were never stopped. */
-import { cpSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -163,6 +163,8 @@ test("an encrypted backup counts when its identity is given, and nothing of it s
   const saved = runToEnd(program("quorate"), [...save, "--recipient", recipient]);
   expect(saved.code, saved.stderr).toBe(0);
   await server.kill();
+  const written = new Date("2020-02-02T00:00:00Z");
+  for (const name of readdirSync(backups)) utimesSync(join(backups, name), written, written);
   const closed = recover(["--from", backups]);
   expect([closed.code, closed.stderr]).toEqual([1, expect.stringContaining("are encrypted: give --identity-file")]);
   writeFileSync(join(folder, "other"), `${await generateIdentity()}\n`);
@@ -172,7 +174,7 @@ test("an encrypted backup counts when its identity is given, and nothing of it s
   const args = ["--from", backups, "--identity-file", identityFile, "--to", join(folder, "new"), "--yes", clusterId];
   const made = recover(args);
   expect(made.code, made.stderr).toBe(0);
-  expect(made.stdout).toMatch(/^1\. .*\.db\.age\n {3}a backup; /m);
+  expect(made.stdout).toMatch(/^1\. .*\.db\.age\n {3}a backup; .* last written \d{5,}h/m);
   expect(readdirSync(join(folder, "new"))).toEqual(["default"]);
   server = await ServerProcess.start({ dataDir: join(folder, "new", "default") });
   expect(await withClient(server.endpoint, (client) => get(client, "object"))).toBe("version 2");

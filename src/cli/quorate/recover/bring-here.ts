@@ -69,5 +69,10 @@ async function openSealed(
   } catch (cause) {
     throw new Error(`${shown} cannot be opened: ${messageOf(cause)}`, { cause });
   }
-  return { path: plain, prefix: { here: plain, there: shown }, clusterId: backup.clusterId };
+  return {
+    path: plain,
+    prefix: { here: plain, there: shown },
+    clusterId: backup.clusterId,
+    writtenMs: disk.stat(backup.path).modifiedMs,
+  };
 }

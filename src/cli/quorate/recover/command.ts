@@ -202,7 +202,10 @@ async function recover(platform: Platform, options: RecoveryOptions, conversatio
       tellJson(false);
       throw new CommandFailure(ExitCode.Error, `${refusal ?? "there is nothing to begin with"}. Nothing was changed`);
     }
-    say(conversation, `\n${describePlan(work.plan, work.state, work.room)}\nNothing has been changed yet.\n`);
+    say(
+      conversation,
+      `\n${describePlan(work.plan, work.state, work.room, findings.comparison)}\nNothing has been changed yet.\n`,
+    );
     if (!(await isConfirmed(formatId(findings.clusterId), confirmedId, isJson ? undefined : terminal))) {
       tellJson(false);
       return say(conversation, "Nothing was changed.\n");

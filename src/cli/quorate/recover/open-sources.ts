@@ -26,6 +26,8 @@ export interface Brought {
   readonly prefix: { readonly here: string; readonly there: string };
   /** Of a backup whose name tells. */
   readonly clusterId?: bigint | undefined;
+  /** For a decrypted copy: the modification time of the encrypted file. */
+  readonly writtenMs?: number;
   /** Of a member whose disk is on another machine. */
   readonly home?: Home;
 }
@@ -50,13 +52,17 @@ export function openSources(disk: Disk, { from, walDirs = [], brought }: Sources
 }
 
 /** With the names by which people know what was copied. */
-function asGiven(source: Source, { prefix: { here, there }, home, clusterId = source.clusterId }: Brought): Source {
+function asGiven(
+  source: Source,
+  { prefix: { here, there }, home, clusterId = source.clusterId, writtenMs = source.writtenMs }: Brought,
+): Source {
   const shown = (text: string): string => text.replaceAll(here, there);
   return {
     ...source,
     name: shown(source.name),
     home,
     clusterId,
+    writtenMs,
     databases: source.databases.map((database) => ({ ...database, name: shown(database.path) })),
     damage: source.damage.map(shown),
   };

@@ -4,6 +4,8 @@ import type { Platform } from "../../../platform/platform.ts";
 import type { ClientTls } from "../../../platform/tls.ts";
 import type { Entry } from "../../../wire/raft/types.ts";
 import { askPeers, refuseLivingCluster, refuseRunningMember } from "./ask-peers.ts";
+import { compareSources, type SourceComparison, withoutCorrupt } from "./compare-sources.ts";
+import { comparePositions } from "./history.ts";
 import { makeMembers, type Making, removeRemains } from "./make-members.ts";
 import { membersAfter, nameOf } from "./new-cluster-members.ts";
 import { openSources, type Sources } from "./open-sources.ts";
@@ -68,26 +70,76 @@ async function look(
   options: RecoveryOptions,
   held: readonly HeldSource[],
 ): Promise<Omit<Prepared, "release">> {
-  const { disk, clock, random } = platform;
-  const { from, use = "", to = "", initialCluster = "", tls = {} } = options;
-  const sources = held.map(({ source }) => source);
-  const used = sources[from.indexOf(use)];
-  if (use !== "" && used === undefined) throw new Error(`--use ${use} is none of --from`);
-  const proposal = propose(sources, use === "" ? undefined : [used]);
+  const { disk, clock } = platform;
+  const { from, use = "", tls = {} } = options;
+  const given = held.map(({ source }) => source);
+  if (use !== "" && !from.includes(use)) throw new Error(`--use ${use} is none of --from`);
+  const comparison = await compareSources(platform, given);
+  // With --use the operator has decided, whatever the other sources hold.
+  const sources = given.map((source, at) => (from[at] === use ? source : withoutCorrupt(source, comparison)));
+  const proposal = propose(sources, use === "" ? undefined : [sources[from.indexOf(use)]]);
   const { best, missing } = proposal;
   const entries = best === undefined || missing.length > 0 ? [] : entriesOf(disk, best, proposal);
   const members = [...membersAfter(best?.database, entries)].sort((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));
   const clusterId = clusterIdOf(sources, members);
   const verdicts = await askPeers(platform, members, clusterId, tls);
-  const findings = { clusterId, members, proposal, verdicts, nowMs: clock.now() };
-  // Who names one disk knows what is lost without the others.
-  const refuseRunning = (): string | undefined => (use === "" ? refuseRunningMember(verdicts, sources) : undefined);
-  const refusal = refusalOf(proposal, members) ?? refuseLivingCluster(verdicts) ?? refuseRunning();
+  const findings = { clusterId, members, proposal, comparison, verdicts, nowMs: clock.now() };
+  const overridable = refuseRunningMember(verdicts, sources) ?? refuseDisagreement(findings, given);
+  const refusal =
+    refusalOf(proposal, members) ?? refuseLivingCluster(verdicts) ?? (use === "" ? overridable : undefined);
   if (refusal !== undefined || best === undefined) return { findings, work: undefined, refusal };
+  const verified = use === "" ? verifiedEquivalent(best, sources, comparison) : undefined;
+  // On a full disk only a member's own database may be usable.
+  const preferred = verified && (await planWork(platform, options, findings, verified).catch(() => undefined));
+  return {
+    findings,
+    work: preferred ?? (await planWork(platform, options, findings, best, entries)),
+    refusal: undefined,
+  };
+}
+
+async function planWork(
+  { disk, random }: Platform,
+  { to = "", initialCluster = "" }: RecoveryOptions,
+  { clusterId, proposal }: Findings,
+  state: State,
+  entries = entriesOf(disk, state, proposal),
+): Promise<Work> {
+  const sources = proposal.assessments.map(({ source }) => source);
   const token = `recovered-${formatId(clusterId)}-${random.uint32().toString(16)}${random.uint32().toString(16)}`;
-  const plan = planRecovery(disk, { sources, state: best, entries, initialCluster, to, token });
+  const plan = planRecovery(disk, { sources, state, entries, initialCluster, to, token });
   checkTargets(disk, plan);
-  return { findings, work: { plan, state: best, entries, room: await roomFor(disk, plan, best) }, refusal: undefined };
+  return { plan, state, entries, room: await roomFor(disk, plan, state) };
+}
+
+/** No second database has the last rows of the newest one. An older database and checksummed WAL entries may give the same state. */
+function verifiedEquivalent(
+  best: State,
+  sources: readonly Source[],
+  { verified }: SourceComparison,
+): State | undefined {
+  if (best.database === undefined || verified.has(best.database)) return undefined;
+  const { best: other, missing } = propose(
+    sources.map((source) => ({ ...source, databases: source.databases.filter((database) => verified.has(database)) })),
+  );
+  const isEquivalent = other?.database !== undefined && comparePositions(other.history.end, best.history.end) === 0;
+  return isEquivalent && missing.length === 0 ? other : undefined;
+}
+
+function refuseDisagreement(
+  { comparison, proposal: { best } }: Findings,
+  given: readonly Source[],
+): string | undefined {
+  if (comparison.disputes.length > 0) {
+    return (
+      `the sources differ and no version has a majority: ${comparison.disputes.join("; ")}. Add another member's disk with --from, ` +
+      "move the corrupt database away, or select the source that you trust with --use"
+    );
+  }
+  const newest = propose(given).best;
+  if (best === undefined || newest === undefined || comparePositions(best.history.end, newest.history.end) >= 0)
+    return undefined;
+  return "only a corrupt database leads to the newest writes. Select its source with --use to keep them, or omit it to discard them";
 }
 
 function refusalOf({ best, missing }: Proposal, members: readonly ClusterMember[]): string | undefined {

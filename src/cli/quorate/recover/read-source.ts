@@ -2,6 +2,7 @@
  * Reads a data directory or a snapshot file, and changes nothing in it. While it is looked at it is locked as a member would lock
  * it, so that neither a member nor another recovery works on it.
  */
+import { createHash } from "node:crypto";
 import { basename, join } from "node:path";
 import { CorruptionError } from "../../../base/corruption.ts";
 import { parseId, parseMember } from "../../../membership/member.ts";
@@ -17,6 +18,7 @@ import { type LogPosition, type LogSurvey, surveyLog } from "../../../storage/wa
 import { walExists } from "../../../storage/wal/segment.ts";
 import { Metadata } from "../../../wire/gen/etcdserverpb/etcdserver.ts";
 import { inTransaction, pairsOf } from "../../etcdutl/database.ts";
+import { digestSize, hasDigest } from "../../etcdutl/restore/copy-snapshot.ts";
 import type { DatabaseFacts, Source } from "./source.ts";
 
 /** Where a member has its files. */
@@ -91,7 +93,8 @@ export function readDataDir(disk: Disk, dataDir: string, dedicated?: string): He
 /** @param clusterId - when the catalogue of backups knows it. */
 export function readSnapshot(disk: Disk, path: string, clusterId: bigint | undefined): HeldSource {
   const damage: string[] = [];
-  const facts = readDatabase(disk, path, damage);
+  if (!matchesDigest(disk, path)) damage.push(`${path}: the contents do not match the SHA-256 at the end of the file`);
+  const facts = damage.length === 0 ? readDatabase(disk, path, damage) : undefined;
   const source: Source = {
     name: path,
     kind: "backup",
@@ -184,4 +187,21 @@ function newestWrite(disk: Disk, directory: string): number {
   if (!disk.exists(directory)) return 0;
   const names = disk.list(directory).filter((name) => /^db$|\.(snap|wal)$/.test(basename(name)));
   return Math.max(0, ...names.map((name) => disk.stat(join(directory, name)).modifiedMs));
+}
+
+/** True also for a plain database file, which has no digest. */
+function matchesDigest(disk: Disk, path: string): boolean {
+  const file = disk.open(path, "read");
+  try {
+    if (!hasDigest(file.size())) return true;
+    const end = file.size() - digestSize;
+    const hash = createHash("sha256");
+    const buffer = new Uint8Array(1 << 20);
+    for (let position = 0; position < end; position += buffer.length) {
+      hash.update(buffer.subarray(0, Math.min(file.readSync(buffer, position), end - position)));
+    }
+    return hash.digest().equals(buffer.subarray(0, file.readSync(buffer, end)));
+  } finally {
+    file.close();
+  }
 }

@@ -2,6 +2,7 @@
 import { formatDuration } from "../../../base/duration.ts";
 import { type ClusterMember, formatId } from "../../../membership/member.ts";
 import type { PeerVerdict } from "./ask-peers.ts";
+import type { SourceComparison } from "./compare-sources.ts";
 import { nameOf } from "./new-cluster-members.ts";
 import { keptName, type Plan } from "./plan.ts";
 import type { Assessment, Proposal, State } from "./proposal.ts";
@@ -13,6 +14,7 @@ export interface Findings {
   /** Of the old cluster, as far as anything here tells. */
   readonly members: readonly ClusterMember[];
   readonly proposal: Proposal;
+  readonly comparison: SourceComparison;
   readonly verdicts: readonly PeerVerdict[];
   readonly nowMs: number;
 }
@@ -95,7 +97,12 @@ function describeAbsent(members: readonly ClusterMember[], assessments: readonly
   ];
 }
 
-export function describePlan(plan: Plan, state: State, room: Room): string {
+export function describePlan(
+  plan: Plan,
+  state: State,
+  room: Room,
+  { verified, corrupt, disputes }: SourceComparison,
+): string {
   const { base, history, database } = state;
   const entries = history.end.index - base.index;
   const lines = [
@@ -104,6 +111,11 @@ export function describePlan(plan: Plan, state: State, room: Room): string {
     `  Revisions go on at ${plan.revision}. All older ones count as compacted: API servers and watches list again by themselves.`,
     "  Members of the old cluster cannot come back into it. Leases get their whole time again.",
   ];
+  if (database !== undefined && !verified.has(database)) {
+    const reason =
+      corrupt.get(database) ?? disputes.at(0) ?? "no second source on this machine has all of its revisions";
+    lines.push(`  Warning: this database is unverified: ${reason}.`);
+  }
   for (const { name, dataDir, isInPlace } of plan.members) {
     lines.push(
       `  ${name}: ${dataDir}${isInPlace ? `; what is in it stays as ${keptName(plan)}` : ", to be copied to its machine"}`,

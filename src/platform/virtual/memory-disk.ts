@@ -1,6 +1,6 @@
 /** A disk in memory that takes no time, for members on a real clock. */
-import type { Clock } from "../platform/clock.ts";
-import { VirtualDisk, type VirtualDrive } from "../platform/virtual/index.ts";
+import type { Clock } from "../clock.ts";
+import { VirtualDisk, type VirtualDrive } from "./index.ts";
 
 export function memoryDisk(drive: VirtualDrive, clock: Clock): VirtualDisk {
   const disk = new VirtualDisk(drive, clock);
