@@ -130,7 +130,9 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
       const brought = await bringHere({ disk, workspace, reach: reachOf(flags), identities, tell }, from, walDirs);
       // On a member's machine its own certificate does.
       const peerFile = (name: string): string | undefined => {
-        const path = conversation.tlsFlags?.find((flag) => flag.startsWith(`--peer-${name}-file=`))?.split("=")[1];
+        const path = conversation.tlsFlags
+          ?.find((flag) => flag.startsWith(`--peer-${name}-file=`))
+          ?.replace(/^[^=]*=/, "");
         return path !== undefined && disk.exists(path) ? path : undefined;
       };
       const tls = { certFile: flags.text("cert") || peerFile("cert"), keyFile: flags.text("key") || peerFile("key") };

@@ -34,3 +34,47 @@ test("TLS flags are found wherever a machine keeps them", () => {
   expect(readTlsFlags(join(root, "deploy", "etcd.yaml"))).toHaveLength(8);
   expect(() => flagsOf("name: m1\n")).toThrow("sets no certificates");
 });
+
+const variables = join(folder, "variables");
+const configuration = join(folder, "etcd.yml");
+const yaml =
+  "# etcd --config-file etcd.yml\nclient-transport-security:\n  cert-file: /my pki/a.crt # new\n  client-cert-auth: true\n";
+
+test.each(
+  Object.entries({
+    "environment file":
+      '; ETCD_KEY_FILE=/old\nETCD_CLIENT_CERT_AUTH=false\nETCD_CLIENT_CERT_AUTH = 1 \r\nETCD_CERT_FILE="/my pki/a.crt"\nETCD_KEY_FILE=\n',
+    "environment file with flags": "ETCD_CERT_FILE=/my pki/\\\na.crt\nDAEMON_ARGS='--client-cert-auth'",
+    "configuration file": yaml,
+    unit: '[Unit]\nDescription=etcd --key-file x\n[Service]\nExecStart=/bin/etcd --key-file=/old\nExecStart=\nExecStart=-/bin/etcd --name %H --client-cert-auth \\\n# --key-file=/old \\\n --cert-file "/my pki/a.crt"',
+    "unit with variables": `[Service]\nEnvironmentFile=${variables}\nEnvironmentFile=-${folder}/none\nEnvironment=PKI=/old "MORE=--name a --client-cert-auth"\nExecStart=/bin/etcd $MORE --cert-file=\${PKI}/a.crt`,
+    "unit with a configuration file": `[Service]\nExecStart=/bin/etcd --key-file=/ignored --config-file ${configuration}`,
+    pod: "kind: Pod\nspec:\n  containers:\n  - {name: proxy, args: [--key-file=/other]}\n  - name: etcd\n    env: [{name: PKI, value: /my pki}]\n    command:\n    - etcd\n    - --client-cert-auth # on\n    - --cert-file\n    - $(PKI)/a.crt\n",
+    "pod with a shell": JSON.stringify({
+      spec: {
+        containers: [
+          {
+            command: ["/bin/sh", "-ec", "exec etcd --name $(hostname) --client-cert-auth --cert-file='/my pki/a.crt'"],
+          },
+        ],
+      },
+    }),
+    "Compose file":
+      "services:\n  db:\n    command: etcd --client-cert-auth\n    environment:\n      ETCD_CERT_FILE: /my pki/a.crt\n",
+    "shell script":
+      "#!/bin/sh\nPKI='/my pki' # it's new\nexport ETCD_CLIENT_CERT_AUTH=true\nmkdir -p /var/lib/etcd\nexec etcd \\\n  --cert-file \"$PKI/a.crt\" # --key-file=/old\n",
+  }),
+)("%s: comments, quotes, repetitions and bare flags follow the format's rules", (_format, text) => {
+  writeFileSync(variables, "PKI=/my pki\n");
+  writeFileSync(configuration, yaml);
+  expect(flagsOf(text)).toEqual(["--cert-file=/my pki/a.crt", "--client-cert-auth=true"]);
+});
+
+test.each([
+  ["[Service]\nExecStart=/bin/etcd --cert-file=/pki/%H.crt", "--cert-file depends on %H"],
+  ["export ETCD_CERT_FILE=$PKI/a.crt", "ETCD_CERT_FILE depends on $PKI"],
+  ['ETCD_CERT_FILE="/a.crt', "unterminated quote"],
+  ["ETCD_CLIENT_CERT_AUTH=maybe", "invalid boolean value"],
+])("%j is rejected with the cause", (text, cause) => {
+  expect(() => flagsOf(text)).toThrow(`settings: ${cause}`);
+});

@@ -1,40 +1,19 @@
-/**
- * The TLS flags of a member, from wherever its machine keeps its settings: etcd's configuration file, variables for systemd
- * (`/etc/default/etcd`), a unit file, or the manifest of a static pod.
- */
+/** The TLS flags for the printed start commands. */
+import { existsSync } from "node:fs";
+import { readLaunchFlags } from "../../../embed/launch/launch-file.ts";
+import { flagNames, flags } from "../../../embed/settings/flags.ts";
 import { readUserText } from "../../../platform/node/user-file.ts";
-import { parseConfigFile } from "../../../embed/settings/config-file.ts";
-import { variableOf } from "../../../embed/settings/environment.ts";
-import { type FlagName, flagNames, flags } from "../../../embed/settings/flags.ts";
 
 const tlsFlags = flagNames.filter((name) => flags[name].section === "Security");
 
-/** `--name=value` for each that the file sets. @throws {Error} when it cannot be read, or sets nothing of that kind. */
+/** `--name=value` for each TLS flag that the file sets. @throws {Error} when it cannot be read, or sets none. */
 export function readTlsFlags(path: string): readonly string[] {
-  const text = readUserText(path);
-  const isCommandLine = /(^|[\s"'])--?[a-z]+(-[a-z]+)+[= ]/.test(text);
-  const isVariables = /^[\s"']*(export |Environment=["']?)?ETCD_[A-Z_]+=/m.test(text);
-  const found = isCommandLine || isVariables ? flagsInText(text) : flagsOfConfiguration(text, path);
+  const given = readLaunchFlags(path, tlsFlags, (file, isOptional) =>
+    isOptional && !existsSync(file) ? undefined : readUserText(file),
+  );
+  const found = tlsFlags.filter((name) => given.has(name)).map((name) => `--${name}=${String(given.get(name))}`);
   if (found.length > 0) return found;
   throw new Error(`${path} sets no certificates: name the file that the member is started with`);
-}
-
-function flagsInText(text: string): string[] {
-  // A line that is switched off says what somebody did not want.
-  const lines = text.split("\n").filter((line) => !/^\s*#/.test(line));
-  return tlsFlags.flatMap((name) => {
-    const pattern = new RegExp(
-      `(?:^|[\\s"'])(?:--?${name}|${variableOf(name)})(?:[= ]["']?([^\\s"'\\\\]+)|["']?(?=\\s|$))`,
-    );
-    const match = lines.map((line) => pattern.exec(line)).find((found) => found !== null);
-    return match === undefined ? [] : [`--${name}=${match?.[1] ?? "true"}`];
-  });
-}
-
-function flagsOfConfiguration(text: string, path: string): string[] {
-  const { given } = parseConfigFile(text, path);
-  const isTls = (name: FlagName): boolean => tlsFlags.includes(name);
-  return [...given].filter(([name]) => isTls(name)).map(([name, value]) => `--${name}=${String(value)}`);
 }
 
 const clientPlaceholders = [
