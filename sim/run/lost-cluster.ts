@@ -5,15 +5,13 @@
  * What must be there afterwards is found in another way: each disk that is not damaged is started alone, with
  * `--force-new-cluster`, and what it holds of the answered writes has to be in the new cluster too.
  */
-import { carryOut, prepare } from "../../src/cli/quorate/recover/prepare.ts";
 import { methods } from "../../src/client/methods.ts";
 import type { Client } from "../../src/client/client.ts";
-import { DirectoryInode } from "../../src/platform/virtual/drive.ts";
-import { createVirtualPlatform, SeededRandom, VirtualDrive } from "../../src/platform/virtual/index.ts";
+import { SeededRandom, VirtualDrive } from "../../src/platform/virtual/index.ts";
 import { copyContents } from "../../test/support/copied-drive.ts";
 import { dataDir, type Machine } from "../world/machine.ts";
-import { SimLog } from "../world/sim-log.ts";
 import { World } from "../world/world.ts";
+import { flagsOf, initialClusterOf, recoverMachines } from "./recover-machines.ts";
 
 const callMs = 2_000;
 const writers = 3;
@@ -71,7 +69,10 @@ class WorstDay {
   async #live(): Promise<void> {
     const world = this.#world;
     for (const machine of this.#machines) {
-      machine.flags = this.#flagsOf(machine, ["--snapshot-count=20", `--initial-cluster=${this.#members()}`]);
+      machine.flags = flagsOf(machine, [
+        "--snapshot-count=20",
+        `--initial-cluster=${initialClusterOf(this.#machines)}`,
+      ]);
       void machine.boot();
     }
     for (let writer = 0; writer < writers; writer++) void this.#write(writer);
@@ -142,7 +143,7 @@ class WorstDay {
       const alone = new World({ seed: at, onEnd: () => undefined });
       const machine = alone.addMachine("alone");
       machine.drive = copyOf(drive);
-      machine.flags = this.#flagsOf(machine, ["--force-new-cluster"]);
+      machine.flags = flagsOf(machine, ["--force-new-cluster"]);
       void machine.boot();
       const { keys } = await this.#read(alone, machine);
       for (const key of keys) if (this.#answered.has(key)) held.add(key);
@@ -153,34 +154,13 @@ class WorstDay {
 
   /** All disks are brought to one machine, and the new ones back. @returns false when it was refused. */
   async #recover(drawn: readonly Fate[]): Promise<boolean> {
-    const { scheduler, internet } = this.#world;
-    const drive = new VirtualDrive({ seed: 1 });
-    const log = new SimLog(() => scheduler.nowMs, "fatal");
-    const platform = createVirtualPlatform({ scheduler, drive, internet, host: "10.0.9.9", seed: 1, log });
-    for (const machine of this.#machines) {
-      const target = new DirectoryInode(0o700);
-      drive.root.change(new Map([[machine.name, target]]));
-      const source = machine.drive.find(dataDir);
-      if (source?.kind === "directory") copyContents(source, target);
-    }
-    const from = this.#machines.filter((_, at) => drawn[at] !== "destroyed").map(({ name }) => `/${name}`);
-    if (from.length === 0) return false;
-    const prepared = await scheduler.run(prepare(platform, { from, to: "/new", initialCluster: this.#members() }));
-    const { work, refusal = "" } = prepared;
-    if (work === undefined) {
-      if (!refusal.includes("nothing here can be built on")) this.#problems.push(refusal);
-      return false;
-    }
-    await scheduler.run(carryOut({ platform, tell: () => undefined }, prepared, work));
-    for (const machine of this.#machines) {
-      machine.drive = new VirtualDrive({ seed: 2 });
-      const target = new DirectoryInode(0o700);
-      machine.drive.root.change(new Map([[dataDir.slice(1), target]]));
-      copyContents(drive.find(`/new/${machine.name}`) as DirectoryInode, target);
-      machine.drive.root.commitTo(Infinity);
-      machine.flags = this.#flagsOf(machine, []);
-    }
-    return true;
+    const survivors = this.#machines.filter((_, at) => drawn[at] !== "destroyed");
+    if (survivors.length === 0) return false;
+    const refusal = await recoverMachines(this.#world, survivors);
+    if (refusal === undefined) return true;
+    const isDisputed = drawn.includes("database damaged") && refusal.includes("no version has a majority");
+    if (!isDisputed && !refusal.includes("nothing here can be built on")) this.#problems.push(refusal);
+    return false;
   }
 
   async #check(survived: ReadonlySet<string>, old: VirtualDrive | undefined): Promise<void> {
@@ -231,22 +211,6 @@ class WorstDay {
         await world.sleep(200);
       }
     }
-  }
-
-  #members(): string {
-    return this.#machines.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join();
-  }
-
-  #flagsOf({ name, clientUrl, peerUrl }: Machine, more: readonly string[]): string[] {
-    return [
-      `--name=${name}`,
-      `--data-dir=${dataDir}`,
-      `--listen-client-urls=${clientUrl}`,
-      `--advertise-client-urls=${clientUrl}`,
-      `--listen-peer-urls=${peerUrl}`,
-      `--initial-advertise-peer-urls=${peerUrl}`,
-      ...more,
-    ];
   }
 }
 

@@ -1,0 +1,147 @@
+/**
+ * Silent corruption combined with repair and recovery. A bit flips in the database file of a running member; then another
+ * member needs a copy of the data, or the whole cluster is recovered. No member but the first may ever serve the wrong value.
+ */
+import { methods } from "../../src/client/methods.ts";
+import { SeededRandom, VirtualClock, VirtualDisk } from "../../src/platform/virtual/index.ts";
+import { flipBit } from "../../test/support/flip-bit.ts";
+import { get } from "../../test/support/member.ts";
+import { dataDir, type Machine } from "../world/machine.ts";
+import { World } from "../world/world.ts";
+import { flagsOf, initialClusterOf, recoverMachines } from "./recover-machines.ts";
+
+const incidents = ["corrupt database", "lost database", "corrupt WAL", "lagging follower", "quorum loss"] as const;
+type Incident = (typeof incidents)[number];
+
+const database = `${dataDir}/member/snap/db`;
+const wal = `${dataDir}/member/wal/0000000000000000-0000000000000000.wal`;
+const flags = ["--quorate-repair", "--snapshot-count=10", "--snapshot-catchup-entries=2"];
+const timeoutMs = 40_000;
+
+/** Ten consecutive seeds cover every incident, with the flipped bit on the leader and on a follower. @returns the violations. */
+export function simulateBitFlip(seed: number): Promise<readonly string[]> {
+  return new BitFlipRun(seed).run(incidents[seed % incidents.length], seed % 10 < incidents.length);
+}
+
+class BitFlipRun {
+  readonly #random: SeededRandom;
+  readonly #world: World;
+  readonly #values: string[] = [];
+  readonly #violations: string[] = [];
+
+  constructor(seed: number) {
+    this.#random = new SeededRandom(seed);
+    this.#world = new World({
+      seed,
+      onEnd: ({ name }, ending) => {
+        if (ending.kind === "bug") this.#violations.push(`${name} crashed: ${String(ending.error)}`);
+      },
+    });
+    const size = this.#random.below(4) === 0 ? 5 : 3;
+    for (let number = 1; number <= size; number++) this.#world.addMachine(`m${number}`);
+  }
+
+  async run(incident: Incident, isOnLeader: boolean): Promise<readonly string[]> {
+    const { machines } = this.#world;
+    for (const machine of machines)
+      machine.flags = flagsOf(machine, [...flags, `--initial-cluster=${initialClusterOf(machines)}`]);
+    await this.#boot(machines);
+    const leader = machines.find(({ member }) => member?.raft.isLeader) ?? machines[0];
+    const [victim, follower] = machines.filter((machine) => machine !== leader);
+    const [corrupt, intact] = isOnLeader ? [leader, follower] : [follower, leader];
+    await this.#write(leader, 20 + this.#random.below(100));
+    // The WAL need not show the last entry as committed.
+    const flipped = this.#values[this.#random.below(this.#values.length - 2)];
+    if (this.#random.below(2) === 0) victim.kill();
+    else victim.powerFail();
+    await this.#write(leader, incident === "lagging follower" ? 120 : this.#random.below(20));
+    flipBit(this.#disk(corrupt), database, flipped);
+    if (incident === "quorum loss") await this.#recover([corrupt, intact, victim].slice(0, 2 + this.#random.below(2)));
+    else await this.#repair(incident, victim, corrupt, intact);
+    for (const machine of machines) machine.kill();
+    return this.#violations.map((violation) => `${incident}, bit flipped on ${corrupt.name}: ${violation}`);
+  }
+
+  async #repair(incident: Incident, victim: Machine, corrupt: Machine, intact: Machine): Promise<void> {
+    const { scheduler, machines } = this.#world;
+    this.#damage(victim, incident);
+    void victim.boot();
+    await scheduler.runFor(3_000);
+    // The operator responds to rejected snapshots.
+    if (incident === "lagging follower" && corrupt.member?.raft.isLeader === true && intact.member !== undefined) {
+      await scheduler.run(corrupt.member.moveLeader(intact.member.memberId));
+    }
+    await this.#boot([victim]);
+    this.#check([victim]);
+    if (this.#violations.length > 0) return;
+    // The repaired member must help to outvote the corrupt member, not the intact one.
+    for (const machine of [intact, corrupt]) {
+      await this.#until(() => machines.every(({ member }) => member?.raft.isLearner === false));
+      await scheduler.run(machine.stop());
+      machine.flags = [...machine.flags, "--feature-gates=InitialCorruptCheck=true"];
+      await this.#boot([machine]);
+    }
+    this.#check(machines);
+  }
+
+  #damage(machine: Machine, incident: Incident): void {
+    const disk = this.#disk(machine);
+    if (incident === "corrupt WAL") flipBit(disk, wal, this.#values[0]);
+    if (incident === "lost database") disk.remove(database);
+    if (incident !== "corrupt database") return;
+    const file = disk.open(database, "write");
+    file.writeSync(this.#random.bytes(8192), 0);
+    file.close();
+  }
+
+  async #recover(survivors: readonly Machine[]): Promise<void> {
+    const { machines } = this.#world;
+    for (const machine of machines) machine.powerFail();
+    const refusal = await recoverMachines(this.#world, survivors);
+    if (refusal !== undefined) this.#violations.push(refusal);
+    await this.#boot(machines);
+    this.#check(machines);
+  }
+
+  /** Writes new keys and waits for the backend commit. The first call also compacts. */
+  async #write({ clientUrl }: Machine, count: number): Promise<void> {
+    const { scheduler } = this.#world;
+    const { client } = this.#world.connect([clientUrl]);
+    const isFirst = this.#values.length === 0;
+    for (let written = 0; written < count; written++) {
+      const number = this.#values.length;
+      this.#values.push(`value-${number}.`);
+      const request = { key: Buffer.from(`key-${number}`), value: Buffer.from(this.#values[number]) };
+      await scheduler.run(client.call(methods.put, request, { timeoutMs }));
+    }
+    if (isFirst)
+      await scheduler.run(
+        client.call(methods.compact, { revision: BigInt(2 + this.#random.below(count - 1)) }, { timeoutMs }),
+      );
+    client.close();
+    await scheduler.runFor(500);
+  }
+
+  #check(machines: readonly Machine[]): void {
+    for (const { name, member, log } of machines) {
+      const wrong =
+        member === undefined ? -1 : this.#values.findIndex((value, number) => get(member, `key-${number}`) !== value);
+      if (member === undefined) this.#violations.push(`${name} does not serve: ${log.lines().slice(-2).join("; ")}`);
+      else if (wrong >= 0) this.#violations.push(`${name} serves a wrong value for key-${wrong}`);
+    }
+  }
+
+  async #boot(machines: readonly Machine[]): Promise<void> {
+    for (const machine of machines) void machine.boot();
+    await this.#until(() => machines.every(({ isServing, isUp }) => isServing || !isUp));
+  }
+
+  async #until(condition: () => boolean): Promise<void> {
+    const deadlineMs = this.#world.nowMs + timeoutMs;
+    while (!condition() && this.#world.nowMs < deadlineMs) await this.#world.scheduler.runFor(100);
+  }
+
+  #disk({ drive }: Machine): VirtualDisk {
+    return new VirtualDisk(drive, new VirtualClock(this.#world.scheduler));
+  }
+}
