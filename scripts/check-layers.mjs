@@ -63,10 +63,14 @@ const allowed = {
   client: protocols,
   discovery: ["base", "platform", "wire", "http1", "membership", "peer", "client"],
   proxy: [...protocols, "client", "discovery", "http"],
-  backup: [...protocols, ...formats, ...replicated, "server", ...rooms, "http"],
+  backup: [...protocols, ...formats, ...replicated, "server", ...rooms],
   repair: [...member, "client", "server", ...rooms],
+  inspect: ["base", "wire", ...formats, "mvcc"],
+  migrate: [...member, ...rooms],
+  restore: [...member, ...rooms, "inspect"],
+  recovery: [...member, ...rooms, "backup", "repair", "inspect", "restore"],
   embed: around,
-  cli: [...around, "proxy", "embed"],
+  cli: [...around, "proxy", "embed", "inspect", "migrate", "restore", "recovery"],
   testing: ["base", "platform", "wire", "client", "embed"],
 };
 
@@ -106,7 +110,18 @@ for (const file of files) {
     } else if (name.startsWith("node:") && !isTest) {
       const pure = ["node:buffer", "node:util", "node:path"];
       const floor = layer.split("/")[0];
-      const edge = ["platform", "http", "backup", "embed", "cli", "client", "server"].includes(floor);
+      const edge = [
+        "platform",
+        "http",
+        "backup",
+        "inspect",
+        "restore",
+        "recovery",
+        "embed",
+        "cli",
+        "client",
+        "server",
+      ].includes(floor);
       if (!edge && !pure.includes(name)) problems.push(`${file}: ${layer} may not import ${name}`);
       if (
         ["server", "client", "http"].includes(floor) &&

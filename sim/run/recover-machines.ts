@@ -1,5 +1,5 @@
 /** `quorate recover` for simulated machines. */
-import { carryOut, prepare } from "../../src/cli/quorate/recover/prepare.ts";
+import { executeRecovery, prepare } from "../../src/recovery/prepare.ts";
 import { DirectoryInode } from "../../src/platform/virtual/drive.ts";
 import { createVirtualPlatform, VirtualDrive } from "../../src/platform/virtual/index.ts";
 import { copyContents } from "../../test/support/copied-drive.ts";
@@ -26,7 +26,7 @@ export async function recoverMachines(
     prepare(platform, { from, to: "/new", initialCluster: initialClusterOf(machines) }),
   );
   if (prepared.work === undefined) return prepared.refusal ?? "";
-  await scheduler.run(carryOut({ platform, tell: () => undefined }, prepared, prepared.work));
+  await scheduler.run(executeRecovery({ platform, onProgress: () => undefined }, prepared, prepared.work));
   for (const machine of machines) {
     machine.drive = new VirtualDrive({ seed: 2 });
     const target = new DirectoryInode(0o700);

@@ -2,7 +2,7 @@
 import { statfs } from "node:fs/promises";
 import { asError } from "../base/errors.ts";
 import { InvariantError } from "../base/assert.ts";
-import type { BackupCounters } from "../http/metrics/backup-metrics.ts";
+import type { BackupCounters } from "../server/contract/backup-counters.ts";
 import { formatId } from "../membership/member.ts";
 import type { Timer } from "../platform/clock.ts";
 import type { Logger } from "../platform/logger.ts";

@@ -3,13 +3,13 @@
  * damage. What clients have an answer for, and is on any disk, is in the new cluster; revisions do not go back.
  */
 import { beforeAll, expect, test } from "vitest";
-import { finishMembers } from "../../src/cli/quorate/recover/make-members.ts";
-import { formatPastedLine, parsePastedLine } from "../../src/cli/quorate/recover/pasted-line.ts";
-import { unfinishedPlan } from "../../src/cli/quorate/recover/plan.ts";
-import { readDataDir } from "../../src/cli/quorate/recover/read-source.ts";
-import { carryOut, prepare, type Prepared, type RecoveryOptions } from "../../src/cli/quorate/recover/prepare.ts";
+import { resumeRecovery } from "../../src/recovery/create-members.ts";
+import { formatDiskDescriptor, parseDiskDescriptor } from "../../src/recovery/disk-descriptor.ts";
+import { unfinishedPlan } from "../../src/recovery/plan.ts";
+import { readDataDir } from "../../src/recovery/read-source.ts";
+import { executeRecovery, prepare, type Prepared, type RecoveryOptions } from "../../src/recovery/prepare.ts";
 import { describeDisks } from "../../src/cli/quorate/recover/report.ts";
-import { Room, spareBytes } from "../../src/cli/quorate/recover/room.ts";
+import { CopyStrategy, spareBytes } from "../../src/recovery/disk-space.ts";
 import { createStderrLogger } from "../../src/platform/node/stderr-logger.ts";
 import { createVirtualPlatform, VirtualDrive, type VirtualPlatform } from "../../src/platform/virtual/index.ts";
 import { DirectoryInode } from "../../src/platform/virtual/drive.ts";
@@ -82,7 +82,7 @@ class Rescue {
   async recover(options: RecoveryOptions): Promise<Recovered> {
     const prepared = await this.prepare(options);
     expect(prepared.refusal).toBeUndefined();
-    await this.run(carryOut({ platform: this.platform, tell: () => undefined }, prepared, prepared.work!));
+    await this.run(executeRecovery({ platform: this.platform, onProgress: () => undefined }, prepared, prepared.work!));
     return { prepared, directories: prepared.work!.plan.members.map(({ dataDir }) => dataDir) };
   }
 
@@ -94,7 +94,7 @@ class Rescue {
       hasCrashed = true;
       this.platform.clock.stop();
     });
-    carryOut({ platform: this.platform, tell: () => undefined }, prepared, prepared.work!).then(
+    executeRecovery({ platform: this.platform, onProgress: () => undefined }, prepared, prepared.work!).then(
       () => (isOver = true),
       () => undefined,
     );
@@ -180,7 +180,7 @@ test("one disk of three is enough, and all get new directories", async () => {
 test("what the members make of it when their disks are from different moments: the newest counts, the others say what they lack", async () => {
   const rescue = new Rescue({ m0: wreck.halfway[0], m1: wreck.last[1], m2: wreck.halfway[2] });
   const { prepared, directories } = await rescue.recover({ from: ["/m0", "/m1", "/m2"] });
-  const lost = prepared.findings.proposal.assessments.map(({ lostEntries }) => lostEntries);
+  const lost = prepared.findings.selection.assessments.map(({ lostEntries }) => lostEntries);
   expect(lost[1]).toBe(0);
   expect(Math.min(lost[0], lost[2])).toBeGreaterThanOrEqual(keys.length / 2 - 1);
   expect([...directories].sort()).toEqual(["/m0", "/m1", "/m2"]);
@@ -221,7 +221,7 @@ test("a log that is damaged in its middle is used up to there; a young one needs
   const at = Buffer.from(bytes).indexOf("key-40");
   rescue.damage(`/m0/member/wal/${segment}`, at);
   const { prepared, directories } = await rescue.recover({ from: ["/m0"], initialCluster: "m0" });
-  const [{ source }] = prepared.findings.proposal.assessments;
+  const [{ source }] = prepared.findings.selection.assessments;
   expect(source.damage.join()).toMatch(/crc mismatch.*no database/s);
   await expectWhole(rescue, directories, keys.slice(0, 40));
 });
@@ -234,7 +234,7 @@ test("a log that an earlier version has written over still has what the database
   const { prepared, directories } = await rescue.recover({ from: ["/m0"], initialCluster: "m0" });
   const { base, history } = prepared.work!.state;
   expect(history.end.index).toBeGreaterThan(base.index);
-  expect(prepared.findings.proposal.assessments[0].source.damage).toEqual([]);
+  expect(prepared.findings.selection.assessments[0].source.damage).toEqual([]);
   await expectWhole(rescue, directories);
 });
 
@@ -280,9 +280,9 @@ test("no member may start on the disks, and no second recovery may begin, before
 });
 
 test.each([
-  { how: "copies", from: ["/m0", "/m1"], room: Room.Copies, step: 11 },
-  { how: "a database that is taken over", from: ["/m0"], room: Room.TakenOver, step: 5 },
-  { how: "a log in a directory of its own", from: ["/m0"], walDirs: ["/log"], room: Room.Copies, step: 3 },
+  { how: "copies", from: ["/m0", "/m1"], room: CopyStrategy.Copies, step: 11 },
+  { how: "a database that is taken over", from: ["/m0"], room: CopyStrategy.TakenOver, step: 5 },
+  { how: "a log in a directory of its own", from: ["/m0"], walDirs: ["/log"], room: CopyStrategy.Copies, step: 3 },
 ])("with $how, the power may fail at any disk operation, and the recovery can be repeated", async (the) => {
   const { from, room, step, walDirs } = the;
   const options = { from, walDirs, initialCluster: from.map((path) => path.slice(1)).join() };
@@ -290,14 +290,14 @@ test.each([
   for (let operation = 1; ; operation += step) {
     const rescue = new Rescue({ m0: wreck.last[0], m1: wreck.last[1] });
     if (walDirs !== undefined) rescue.moveLog("/m0", walDirs[0]);
-    if (room === Room.TakenOver) rescue.fill();
+    if (room === CopyStrategy.TakenOver) rescue.fill();
     const prepared = await rescue.prepare(options);
     expect(prepared.work?.room).toBe(room);
     if (!(await rescue.crashDuring(operation, prepared))) break;
     crashes++;
     rescue.boot();
     const unfinished = unfinishedPlan(rescue.platform.disk, from);
-    const isFinished = unfinished !== undefined && (await rescue.run(finishMembers(rescue, unfinished)));
+    const isFinished = unfinished !== undefined && (await rescue.run(resumeRecovery(rescue, unfinished)));
     // At the very end only the plan was left to be removed.
     if (!isFinished && rescue.clusterIdOf("/m0", walDirs?.[0]) === prepared.findings.clusterId)
       await rescue.recover(options);
@@ -323,7 +323,7 @@ test("without room the directories for other machines share a file, and a lone m
   const { sizeBytes } = looked.source.databases[0];
   shared.fill(2 * (sizeBytes + spareBytes));
   const { prepared, directories } = await shared.recover({ from: ["/m0"] });
-  expect(prepared.work?.room).toBe(Room.Shared);
+  expect(prepared.work?.room).toBe(CopyStrategy.Shared);
   const [own, second, third] = directories.map((directory) => shared.drive.find(`${directory}/member/snap/db`));
   expect(second).toBe(third);
   expect(own).not.toBe(second);
@@ -332,7 +332,7 @@ test("without room the directories for other machines share a file, and a lone m
   full.fill();
   await expect(full.prepare({ from: ["/m0"] })).rejects.toThrow("no room: 3 database(s)");
   const alone = await full.recover({ from: ["/m0"], initialCluster: "m0" });
-  expect(alone.prepared.work?.room).toBe(Room.TakenOver);
+  expect(alone.prepared.work?.room).toBe(CopyStrategy.TakenOver);
   full.drive.capacity = Infinity;
   await expectWhole(full, alone.directories);
 });
@@ -341,8 +341,8 @@ test("a disk that fills up on the way costs nothing", async () => {
   const rescue = new Rescue({ m0: wreck.last[0] });
   const prepared = await rescue.prepare({ from: ["/m0"] });
   rescue.fill(1 << 20);
-  const making = { platform: rescue.platform, tell: () => undefined };
-  await expect(rescue.run(carryOut(making, prepared, prepared.work!))).rejects.toThrow("no space left");
+  const context = { platform: rescue.platform, onProgress: () => undefined };
+  await expect(rescue.run(executeRecovery(context, prepared, prepared.work!))).rejects.toThrow("no space left");
   expect(rescue.platform.disk.list("/m0")).toEqual(["member", "recovered"]);
   rescue.drive.capacity = Infinity;
   const { directories } = await rescue.recover({ from: ["/m0"] });
@@ -426,13 +426,13 @@ test("backups stand in the same list, lead on where a log continues them, and wi
 test("a disk of another machine is a pasted line: it counts, and what only it has is not passed over", async () => {
   const away = new Rescue({ m1: wreck.last[1] });
   const looked = readDataDir(away.platform.disk, "/m1");
-  const line = formatPastedLine({ ...looked.source, name: "node1:/m1" });
+  const line = formatDiskDescriptor({ ...looked.source, name: "node1:/m1" });
   const rescue = new Rescue({ m0: wreck.halfway[0], m2: wreck.last[2] });
   const behind = await rescue.prepare({ from: ["/m0", line] });
   expect(behind.refusal).toContain("the best state needs the data of node1:/m1");
   behind.release();
   const { prepared, directories } = await rescue.recover({ from: [line, "/m2"], initialCluster: "m2" });
-  expect(prepared.findings.proposal.assessments.map(({ lostEntries }) => lostEntries)).toEqual([0, 0]);
+  expect(prepared.findings.selection.assessments.map(({ lostEntries }) => lostEntries)).toEqual([0, 0]);
   await expectWhole(rescue, directories);
-  expect(() => parsePastedLine(line.slice(0, -3))).toThrow("not complete");
+  expect(() => parseDiskDescriptor(line.slice(0, -3))).toThrow("not complete");
 });

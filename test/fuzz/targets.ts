@@ -5,7 +5,7 @@
 import { CorruptionError } from "../../src/base/corruption.ts";
 import { parseArguments } from "../../src/embed/settings/parse.ts";
 import { resolveSettings } from "../../src/embed/settings/settings.ts";
-import { copySnapshot } from "../../src/cli/etcdutl/restore/copy-snapshot.ts";
+import { copySnapshot } from "../../src/restore/copy-snapshot.ts";
 import { JsonSplitter, JsonSyntaxError } from "../../src/http/gateway/json-splitter.ts";
 import { jsonToMessage, JsonValueError } from "../../src/http/gateway/json-decode.ts";
 import { messageToJsonText } from "../../src/http/gateway/json-encode.ts";

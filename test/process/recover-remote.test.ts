@@ -5,7 +5,7 @@
 import { chmodSync, chownSync, existsSync, mkdirSync, readdirSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { copyRemote } from "../../src/cli/quorate/recover/copy-remote.ts";
+import { copyRemote } from "../../src/recovery/copy-remote.ts";
 import { get, put, withClient } from "../support/client.ts";
 import {
   type Finished,
@@ -82,7 +82,7 @@ test("who may not read the files becomes root there, when told to; where a copy 
   const into = join(folder, "into");
   mkdirSync(into);
   const disk = { place: { host: "node1", path: dataDir }, walDir: "", reach: { ssh: [ssh], isSudo: false } };
-  const copied = copyRemote(disk, { into, freeBytes: 20 << 20, tell: () => undefined });
+  const copied = copyRemote(disk, { into, freeBytes: 20 << 20, onProgress: () => undefined });
   await expect(copied).rejects.toThrow(/^no room for a copy of node1:.* it has \d+ MB, .* has room for 21 MB/);
   expect(readdirSync(into)).toEqual([]);
 });

@@ -7,7 +7,7 @@ import { dirname } from "node:path";
 import { messageOf } from "../../base/errors.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { cleaningUp } from "./clean-up.ts";
-import { describeFailure, describingFailure } from "./file-error.ts";
+import { describeFailure, describingFailure } from "../../platform/file-error.ts";
 
 /**
  * Call it before any work is done for the file.

@@ -12,7 +12,7 @@ import { gatewayPage } from "../../http/gateway/gateway-page.ts";
 import { gatewayUpgrade } from "../../http/gateway/websocket-bridge.ts";
 import { HealthCounters, healthPages, type HealthSource } from "../../http/health.ts";
 import { healthBeforeStart, memberHealth } from "../../http/member-health.ts";
-import type { BackupCounters } from "../../http/metrics/backup-metrics.ts";
+import type { BackupCounters } from "../../server/contract/backup-counters.ts";
 import { MetricsPage } from "../../http/metrics/metrics-page.ts";
 import type { Page } from "../../http/page.ts";
 import { pprofPrefix } from "../../http/pprof/pprof-pages.ts";

@@ -1,20 +1,6 @@
 /** `quorate_backup_*`: only on a member with a backup schedule. */
+import type { BackupCounters } from "../../server/contract/backup-counters.ts";
 import type { MetricsRegistry } from "./registry.ts";
-
-/** Times are milliseconds since 1970; 0 = never. */
-export interface BackupCounters {
-  readonly isRunning: boolean;
-  readonly nextAt: number;
-  readonly lastSuccessAt: number;
-  readonly lastDurationMs: number;
-  /** Bytes of the newest file. */
-  readonly lastSize: number;
-  readonly successes: number;
-  readonly failures: number;
-  /** Due while another was still running. */
-  readonly skipped: number;
-  readonly drillLastSuccessAt: number;
-}
 
 export function registerBackupMetrics(registry: MetricsRegistry, backups: BackupCounters): void {
   const gauge = (name: string, help: string, read: () => number): void => {

@@ -2,7 +2,8 @@
 import { gzip } from "node:zlib";
 import type { Disk } from "../../platform/disk.ts";
 import type { Page } from "../page.ts";
-import { registerBackupMetrics, type BackupCounters } from "./backup-metrics.ts";
+import type { BackupCounters } from "../../server/contract/backup-counters.ts";
+import { registerBackupMetrics } from "./backup-metrics.ts";
 import { registerGrpcMetrics, type GrpcCounters } from "./grpc-metrics.ts";
 import { registerEarlyMetrics, registerMemberMetrics, type MemberMetricsSources } from "./member-metrics.ts";
 import { registerNetworkMetrics } from "./network-metrics.ts";

@@ -1,8 +1,9 @@
 /** `etcdutl hashkv`. */
 import type { Command } from "../../shared/command.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
-import { inTransaction, readDatabase, storageVersion } from "../database.ts";
-import { hashKeyValues } from "../hash-kv.ts";
+import { readDatabase } from "../read-database.ts";
+import { inTransaction, storageVersion } from "../../../inspect/database.ts";
+import { hashKeyValues } from "../../../inspect/hash-kv.ts";
 import { createPrinter, hashPage } from "../printer.ts";
 
 export const hashKvCommand: Command = {

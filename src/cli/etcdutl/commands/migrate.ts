@@ -1,10 +1,12 @@
 /** `etcdutl migrate`. */
 import { messageOf } from "../../../base/errors.ts";
-import type { Version } from "../../../membership/version.ts";
+import { quote } from "../../../base/quote.ts";
+import { compareVersions, formatMinor, type Version } from "../../../membership/version.ts";
 import type { Command } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments } from "../../shared/failure.ts";
-import { migrate, parseTarget } from "../migrate.ts";
+import { parseInt64 } from "../../shared/go-number.ts";
+import { migrate, oldestTarget } from "../../../migrate/migrate.ts";
 import { openStoppedMember } from "../stopped-member.ts";
 
 export const migrateCommand: Command = {
@@ -53,4 +55,21 @@ function targetOf(text: string): Version {
   } catch (error) {
     throw badArguments(messageOf(error));
   }
+}
+
+/** @throws {Error} with etcd's text unless `text` is `X.Y`, 3.5 or later. */
+function parseTarget(text: string): Version {
+  const parts = text.split(".");
+  if (parts.length !== 2) throw new Error(`wrong target version format, expected "X.Y", got ${quote(text)}`);
+  let numbers: bigint[];
+  try {
+    numbers = parts.map((part) => parseInt64(part, 10));
+  } catch (cause) {
+    throw new Error(`failed to parse target version: ${messageOf(cause)}`, { cause });
+  }
+  const version = { major: Number(numbers[0]), minor: Number(numbers[1]), patch: 0 };
+  if (compareVersions(version, oldestTarget) < 0) {
+    throw new Error(`target version "${formatMinor(version)}" not supported. Minimal "3.5"`);
+  }
+  return version;
 }

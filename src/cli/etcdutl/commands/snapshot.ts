@@ -70,7 +70,7 @@ export const restoreCommand: Command = {
         import("../../shared/console-logger.ts"),
         import("../../../server/start/initial-cluster.ts"),
         import("../../../membership/peer-urls.ts"),
-        import("../restore/restore.ts"),
+        import("../../../restore/restore.ts"),
       ]);
     const log = new ConsoleLogger(terminal.error, "restore/restore.ts");
     const name = flags.text("name");
@@ -105,9 +105,9 @@ The items in the lists are hash, revision, total keys, total size.
   async run({ args, flags, terminal }) {
     if (args.length !== 1) throw badArguments("snapshot status requires exactly one argument");
     const [{ readDatabase }, { createPrinter, statusPage }, { snapshotStatus }] = await Promise.all([
-      import("../database.ts"),
+      import("../../../inspect/database.ts"),
       import("../printer.ts"),
-      import("../snapshot-status.ts"),
+      import("../../../inspect/snapshot-status.ts"),
     ]);
     const status = readDatabase(args[0], terminal, snapshotStatus);
     createPrinter(flags.text("write-out"), terminal)(statusPage(status));

@@ -12,13 +12,13 @@ import { methods } from "../../../client/methods.ts";
 import type { Member } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { formatTimestamp } from "../../../platform/node/stderr-logger.ts";
 import { tryRemove } from "../../../platform/try-remove.ts";
-import type { RestoreHost } from "../../etcdutl/restore/restore.ts";
+import type { RestoreHost } from "../../../restore/restore.ts";
 import { downloadSnapshot } from "../../../client/snapshot-download.ts";
 import { cleaningUp } from "../../shared/clean-up.ts";
 import { hex } from "../../shared/go-number.ts";
-import type { FileHash } from "../../etcdutl/hash-kv.ts";
+import type { FileHash } from "../../../inspect/hash-kv.ts";
 import { backupName, type BackupFacts, removeOld, removeRemains, writeFacts } from "../../../backup/catalog.ts";
-import { drill } from "./drill.ts";
+import { drill } from "../../../restore/drill.ts";
 import { createEncrypter, digestFile, encryptFile } from "../../../backup/encrypt.ts";
 
 export interface SaveOptions {

@@ -9,7 +9,7 @@ import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { VerifyOutput } from "../../../backup/backup-tool.ts";
 import { readFacts } from "../../../backup/catalog.ts";
-import { drill } from "./drill.ts";
+import { drill } from "../../../restore/drill.ts";
 import { decryptFile } from "../../../backup/encrypt.ts";
 import { readLines } from "./recipients.ts";
 

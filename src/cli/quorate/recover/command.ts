@@ -15,24 +15,25 @@ import { cleaningUp } from "../../shared/clean-up.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
-import { quiet } from "../../shared/quiet-logger.ts";
+import { quiet } from "../../../platform/quiet-logger.ts";
 import { readLines } from "../backup/recipients.ts";
-import { adoptFiles } from "./adopt-files.ts";
-import { finishMembers } from "./make-members.ts";
-import { bringHere } from "./bring-here.ts";
+import { copyOwner } from "../../../recovery/file-owner.ts";
+import { resumeRecovery } from "../../../recovery/create-members.ts";
+import { fetchSources } from "../../../recovery/fetch-sources.ts";
 import { describeNext } from "./next-commands.ts";
-import { openSources, type Sources, walDirsOf } from "./open-sources.ts";
-import { formatPastedLine, isPastedLine } from "./pasted-line.ts";
-import { elsewhereName, unfinishedPlan } from "./plan.ts";
-import { carryOut, prepare, type RecoveryOptions } from "./prepare.ts";
+import { openSources, type Sources, walDirsOf } from "../../../recovery/open-sources.ts";
+import { formatDiskDescriptor, isDiskDescriptor } from "../../../recovery/disk-descriptor.ts";
+import { outputDirName, unfinishedPlan } from "../../../recovery/plan.ts";
+import { executeRecovery, prepare, type RecoveryOptions } from "../../../recovery/prepare.ts";
 import { describeDisks, describePlan } from "./report.ts";
-import { dedicatedLogOf } from "./read-source.ts";
-import { plainReach, reachFlags, reachOf } from "./reach.ts";
-import { remotePlaceOf } from "./remote-place.ts";
+import { dedicatedWalOf } from "../../../recovery/read-source.ts";
+import { defaultSshOptions } from "../../../recovery/ssh-options.ts";
+import { sshFlags, sshOptionsOf } from "./ssh-flags.ts";
+import { parseRemotePath } from "../../../recovery/remote-path.ts";
 import { findingsToJson, planToJson } from "./report-json.ts";
 import { sendCommand } from "./send-command.ts";
 import { readTlsFlags } from "./tls-flags.ts";
-import { Workspace } from "./workspace.ts";
+import { Workspace } from "../../../recovery/workspace.ts";
 
 export const recoverCommand: Command = {
   name: "recover",
@@ -53,7 +54,7 @@ export const recoverCommand: Command = {
       usage:
         "where members have their log, if not in the data directory: once for all machines, or once for each --from",
     },
-    ...reachFlags,
+    ...sshFlags,
     {
       name: "config-file",
       type: "string",
@@ -104,7 +105,7 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
   const { disk } = platform;
   // What is not here keeps its name: it may be that of a place on another machine.
   const place = (name: string): string => (disk.exists(name) ? resolve(name) : name);
-  const isAway = (name: string): boolean => !isPastedLine(name) && remotePlaceOf(disk, name) !== undefined;
+  const isAway = (name: string): boolean => !isDiskDescriptor(name) && parseRemotePath(disk, name) !== undefined;
   const from = flags.list("from").map(place);
   const walDirs = walDirsOf(disk, from, flags.list("wal-dir"), isAway).map((path, at) =>
     path === "" || isAway(from[at]) ? path : resolve(path),
@@ -120,14 +121,18 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
   };
   if (await finish(platform, { from, to }, conversation)) return;
   const ownDisk = from.find((name) => disk.exists(join(name, "member")));
-  const workspace = new Workspace(platform, to || join(ownDisk ?? ".", elsewhereName));
+  const workspace = new Workspace(platform, to || join(ownDisk ?? ".", outputDirName));
   await cleaningUp(
     () => workspace.remove(),
     async () => {
       const identityFile = flags.text("identity-file");
       const identities = identityFile === "" ? [] : readLines(identityFile, "identity");
-      const tell = (step: string): void => say(conversation, `${step}\n`);
-      const brought = await bringHere({ disk, workspace, reach: reachOf(flags), identities, tell }, from, walDirs);
+      const onProgress = (step: string): void => say(conversation, `${step}\n`);
+      const fetched = await fetchSources(
+        { disk, workspace, reach: sshOptionsOf(flags), identities, onProgress },
+        from,
+        walDirs,
+      );
       // On a member's machine its own certificate does.
       const peerFile = (name: string): string | undefined => {
         const path = conversation.tlsFlags
@@ -137,7 +142,7 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
       };
       const tls = { certFile: flags.text("cert") || peerFile("cert"), keyFile: flags.text("key") || peerFile("key") };
       const initialCluster = flags.text("initial-cluster");
-      const options = { from, walDirs, brought, to, use: place(flags.text("use")), initialCluster, tls };
+      const options = { from, walDirs, fetched, to, use: place(flags.text("use")), initialCluster, tls };
       await recover(platform, options, conversation);
     },
   );
@@ -147,8 +152,8 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
 function describe(disk: Disk, sources: Sources, output: Sink): void {
   for (const { source, release } of openSources(disk, sources)) {
     const host = hostname();
-    const home = { host, reach: plainReach, dataDir: source.name, walDir: dedicatedLogOf(source) };
-    output.write(`${formatPastedLine({ ...source, name: `${host}:${source.name}`, home })}\n`);
+    const home = { host, reach: defaultSshOptions, dataDir: source.name, walDir: dedicatedWalOf(source) };
+    output.write(`${formatDiskDescriptor({ ...source, name: `${host}:${source.name}`, home })}\n`);
     release();
   }
 }
@@ -160,19 +165,20 @@ async function finish(
   { terminal, isJson, tlsFlags }: Conversation,
 ): Promise<boolean> {
   const { disk } = platform;
-  const root = to || elsewhereName;
+  const root = to || outputDirName;
   const below = disk.exists(root) ? disk.list(root).map((name) => join(root, name)) : [];
-  const plan = unfinishedPlan(disk, [...from.filter((name) => !isPastedLine(name)), ...below]);
-  if (plan === undefined || !(await finishMembers({ platform, adopt: adopterFor(disk, { from }) }, plan))) return false;
+  const plan = unfinishedPlan(disk, [...from.filter((name) => !isDiskDescriptor(name)), ...below]);
+  if (plan === undefined || !(await resumeRecovery({ platform, adopt: adopterFor(disk, { from }) }, plan)))
+    return false;
   const text = `A recovery was interrupted here. It is finished now.\n\n${describeNext(plan, tlsFlags)}`;
   terminal.output.write(isJson ? `${JSON.stringify(planToJson(plan, { isMade: true, tlsFlags }))}\n` : text);
   return true;
 }
 
 /** The user of the first member that was given runs the new ones. */
-function adopterFor(disk: Disk, { from, brought }: Sources): ((path: string) => void) | undefined {
-  const like = from.map((name) => join(brought?.get(name)?.path ?? name, "member")).find((path) => disk.exists(path));
-  return like === undefined ? undefined : (path) => adoptFiles(path, like);
+function adopterFor(disk: Disk, { from, fetched }: Sources): ((path: string) => void) | undefined {
+  const like = from.map((name) => join(fetched?.get(name)?.path ?? name, "member")).find((path) => disk.exists(path));
+  return like === undefined ? undefined : (path) => copyOwner(path, like);
 }
 
 interface Conversation {
@@ -212,8 +218,8 @@ async function recover(platform: Platform, options: RecoveryOptions, conversatio
       tellJson(false);
       return say(conversation, "Nothing was changed.\n");
     }
-    const tell = (step: string): void => say(conversation, `${step}\n`);
-    await carryOut({ platform, adopt: adopterFor(platform.disk, options), tell }, prepared, work);
+    const onProgress = (step: string): void => say(conversation, `${step}\n`);
+    await executeRecovery({ platform, adopt: adopterFor(platform.disk, options), onProgress }, prepared, work);
     tellJson(true);
     say(conversation, `\nThe new cluster is ready.\n\n${describeNext(work.plan, tlsFlags)}`);
   } finally {

@@ -2,11 +2,12 @@
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { Url } from "../../../base/url.ts";
-import { keptLogName, keptName, type NewMember, type Plan } from "./plan.ts";
-import { formatReach, plainReach } from "./reach.ts";
-import { formatRemotePlace } from "./remote-place.ts";
-import { quoted } from "./shell-words.ts";
-import type { Home } from "./source.ts";
+import { previousWalName, previousMemberName, type NewMember, type Plan } from "../../../recovery/plan.ts";
+import { defaultSshOptions } from "../../../recovery/ssh-options.ts";
+import { formatSshFlags } from "./ssh-flags.ts";
+import { formatRemotePath } from "../../../recovery/remote-path.ts";
+import { quoted } from "../../../recovery/shell-quote.ts";
+import type { RemoteLocation } from "../../../recovery/source.ts";
 import { tlsPlaceholders } from "./tls-flags.ts";
 
 /** Where nothing says where a machine has its data. */
@@ -32,10 +33,10 @@ export function nextCommands(plan: Plan, tlsFlags: readonly string[] | undefined
   });
 }
 
-function placeOf({ peerUrls, dataDir, walDir, home, isInPlace }: NewMember, { members }: Plan): Home {
+function placeOf({ peerUrls, dataDir, walDir, home, isInPlace }: NewMember, { members }: Plan): RemoteLocation {
   if (home !== undefined) return home;
   const host = Url.parse(peerUrls[0]).hostname;
-  if (isInPlace) return { host, reach: plainReach, dataDir, walDir };
+  if (isInPlace) return { host, reach: defaultSshOptions, dataDir, walDir };
   // Machines of one cluster are set up alike, and reached alike.
   const homes = members.flatMap((member) => member.home ?? []);
   const known = [...homes, ...members.filter((member) => member.isInPlace)];
@@ -43,21 +44,21 @@ function placeOf({ peerUrls, dataDir, walDir, home, isInPlace }: NewMember, { me
   const [user] = /^.*@/.exec(homes.at(0)?.host ?? "") ?? [""];
   return {
     host: user + host,
-    reach: homes.at(0)?.reach ?? plainReach,
+    reach: homes.at(0)?.reach ?? defaultSshOptions,
     dataDir: like?.dataDir ?? usualPlace,
     walDir: like?.walDir,
   };
 }
 
-function copyCommand(from: string, { host, reach, dataDir, walDir }: Home): string {
-  const words = ["quorate", "recover", "send", from, formatRemotePlace({ host, path: dataDir })];
+function copyCommand(from: string, { host, reach, dataDir, walDir }: RemoteLocation): string {
+  const words = ["quorate", "recover", "send", from, formatRemotePath({ host, path: dataDir })];
   if (walDir !== undefined) words.push(`--wal-dir=${walDir}`);
-  return [...words.map(quoted), ...formatReach(reach)].join(" ");
+  return [...words.map(quoted), ...formatSshFlags(reach)].join(" ");
 }
 
 function startCommand(
   { name, peerUrls, clientUrls }: NewMember,
-  { dataDir, walDir }: Home,
+  { dataDir, walDir }: RemoteLocation,
   tlsFlags: readonly string[] | undefined,
 ): string {
   const flags = [`--name=${name}`, `--data-dir=${dataDir}`, ...(walDir === undefined ? [] : [`--wal-dir=${walDir}`])];
@@ -103,8 +104,8 @@ export function describeNext(plan: Plan, tlsFlags: readonly string[] | undefined
   }
   lines.push("When the cluster serves, the old data and the copies made here may be removed:");
   for (const { dataDir, walDir, isInPlace } of plan.members) {
-    lines.push(`  ${isInPlace ? join(dataDir, keptName(plan)) : dataDir}`);
-    if (walDir !== undefined) lines.push(`  ${join(walDir, keptLogName(plan))}`);
+    lines.push(`  ${isInPlace ? join(dataDir, previousMemberName(plan)) : dataDir}`);
+    if (walDir !== undefined) lines.push(`  ${join(walDir, previousWalName(plan))}`);
   }
   return `${lines.join("\n")}\n`;
 }

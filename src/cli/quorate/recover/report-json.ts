@@ -1,10 +1,9 @@
 /** The report for scripts (`-w json`): ids in hex, as everywhere in etcd's texts. */
 import { formatId } from "../../../membership/member.ts";
-import { nameOf } from "./new-cluster-members.ts";
+import { nameOf } from "../../../recovery/new-cluster-members.ts";
 import { nextCommands } from "./next-commands.ts";
-import type { Plan } from "./plan.ts";
-import type { Work } from "./prepare.ts";
-import type { Findings } from "./report.ts";
+import type { Plan } from "../../../recovery/plan.ts";
+import type { Findings, Work } from "../../../recovery/prepare.ts";
 
 export interface Outcome {
   readonly work: Work | undefined;
@@ -14,7 +13,7 @@ export interface Outcome {
 }
 
 export function findingsToJson(
-  { clusterId, members, proposal, verdicts }: Findings,
+  { clusterId, members, selection, probes }: Findings,
   { work, refusal, ...made }: Outcome,
 ): Record<string, unknown> {
   return {
@@ -24,9 +23,9 @@ export function findingsToJson(
       name: nameOf(member),
       peerURLs: member.peerUrls,
       isLearner: member.isLearner,
-      answer: verdicts.find((verdict) => verdict.member.id === member.id)?.state,
+      answer: probes.find((probe) => probe.member.id === member.id)?.state,
     })),
-    disks: proposal.assessments.map(({ source, alone, lostEntries }) => ({
+    disks: selection.assessments.map(({ source, alone, lostEntries }) => ({
       name: source.name,
       kind: source.kind,
       memberId: source.memberId === undefined ? undefined : formatId(source.memberId),

@@ -1,26 +1,16 @@
 /** What a person reads before anything happens: every disk, what it would cost to rely on it alone, and what comes next. */
 import { formatDuration } from "../../../base/duration.ts";
 import { type ClusterMember, formatId } from "../../../membership/member.ts";
-import type { PeerVerdict } from "./ask-peers.ts";
-import type { SourceComparison } from "./compare-sources.ts";
-import { nameOf } from "./new-cluster-members.ts";
-import { keptName, type Plan } from "./plan.ts";
-import type { Assessment, Proposal, State } from "./proposal.ts";
-import { Room } from "./room.ts";
-import { absentVoters, isEveryWriteHere, type Source } from "./source.ts";
+import type { SourceComparison } from "../../../recovery/compare-sources.ts";
+import { nameOf } from "../../../recovery/new-cluster-members.ts";
+import { previousMemberName, type Plan } from "../../../recovery/plan.ts";
+import type { Findings } from "../../../recovery/prepare.ts";
+import type { Assessment, State } from "../../../recovery/select-source.ts";
+import { CopyStrategy } from "../../../recovery/disk-space.ts";
+import { absentVoters, isEveryWriteHere, type Source } from "../../../recovery/source.ts";
 
-export interface Findings {
-  readonly clusterId: bigint;
-  /** Of the old cluster, as far as anything here tells. */
-  readonly members: readonly ClusterMember[];
-  readonly proposal: Proposal;
-  readonly comparison: SourceComparison;
-  readonly verdicts: readonly PeerVerdict[];
-  readonly nowMs: number;
-}
-
-export function describeDisks({ clusterId, members, proposal, nowMs, verdicts }: Findings): string {
-  const { assessments, best } = proposal;
+export function describeDisks({ clusterId, members, selection, nowMs, probes }: Findings): string {
+  const { assessments, best } = selection;
   const lines = [`What is left of cluster ${formatId(clusterId)} (${members.map(describeMember).join(", ")}):`, ""];
   for (const [at, assessment] of assessments.entries()) {
     const { source, alone } = assessment;
@@ -32,7 +22,7 @@ export function describeDisks({ clusterId, members, proposal, nowMs, verdicts }:
     lines.push(`   ${describeLoss(assessment, best)}`);
   }
   lines.push("", ...describeAbsent(members, assessments));
-  for (const { member, state } of verdicts) {
+  for (const { member, state } of probes) {
     if (state === "silent") continue;
     const who = {
       lives: "still runs",
@@ -100,7 +90,7 @@ function describeAbsent(members: readonly ClusterMember[], assessments: readonly
 export function describePlan(
   plan: Plan,
   state: State,
-  room: Room,
+  room: CopyStrategy,
   { verified, corrupt, disputes }: SourceComparison,
 ): string {
   const { base, history, database } = state;
@@ -118,15 +108,15 @@ export function describePlan(
   }
   for (const { name, dataDir, isInPlace } of plan.members) {
     lines.push(
-      `  ${name}: ${dataDir}${isInPlace ? `; what is in it stays as ${keptName(plan)}` : ", to be copied to its machine"}`,
+      `  ${name}: ${dataDir}${isInPlace ? `; what is in it stays as ${previousMemberName(plan)}` : ", to be copied to its machine"}`,
     );
   }
-  if (room === Room.Shared) {
+  if (room === CopyStrategy.Shared) {
     lines.push(
       "  There is no room for a copy for each: the directories to be copied share one file. Start none of them here.",
     );
   }
-  if (room === Room.TakenOver) {
+  if (room === CopyStrategy.TakenOver) {
     lines.push(
       "  THERE IS NO ROOM FOR A COPY: the database itself becomes the new one, and there is no way back to the old one.",
       "  To keep it, name a directory on another disk with --to.",

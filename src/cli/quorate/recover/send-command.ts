@@ -6,18 +6,18 @@ import { NodeDisk } from "../../../platform/node/disk.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
-import { keptLogName, keptName } from "./plan.ts";
-import { readDataDir } from "./read-source.ts";
-import { reachFlags, reachOf } from "./reach.ts";
-import { formatRemotePlace, remotePlaceOf } from "./remote-place.ts";
-import { sendRemote } from "./send-remote.ts";
+import { previousWalName, previousMemberName } from "../../../recovery/plan.ts";
+import { readDataDir } from "../../../recovery/read-source.ts";
+import { sshFlags, sshOptionsOf } from "./ssh-flags.ts";
+import { formatRemotePath, parseRemotePath } from "../../../recovery/remote-path.ts";
+import { sendRemote } from "../../../recovery/send-remote.ts";
 
 export const sendCommand: Command = {
   name: "send",
   synopsis: "<new data directory> <[user@]host:/path>",
   summary: "Takes a data directory that recover has made to its machine; what is there gets another name",
   flags: [
-    ...reachFlags,
+    ...sshFlags,
     {
       name: "wal-dir",
       type: "string",
@@ -33,24 +33,24 @@ async function send({ args, flags, terminal }: Invocation): Promise<void> {
   const [dataDir, target] = args;
   const disk = new NodeDisk(new ConsoleLogger(terminal.error, "recover/send-command.ts"));
   try {
-    const to = remotePlaceOf(disk, target);
+    const to = parseRemotePath(disk, target);
     if (to === undefined) throw new Error(`${target} is no place on another machine: write [user@]host:/path`);
     // No member may start on it meanwhile.
     const { source, release } = readDataDir(disk, dataDir);
     try {
       if (source.clusterId === undefined) throw new Error(`${dataDir} is damaged: ${source.damage.join("; ")}`);
       const names = { newClusterId: formatId(source.clusterId) };
-      terminal.output.write(`copying ${dataDir} to ${formatRemotePlace(to)}\n`);
+      terminal.output.write(`copying ${dataDir} to ${formatRemotePath(to)}\n`);
       terminal.flush();
       await sendRemote({
         member: join(dataDir, "member"),
         to,
         walDir: flags.text("wal-dir"),
-        keptName: keptName(names),
-        keptLogName: keptLogName(names),
-        reach: reachOf(flags),
+        previousMemberName: previousMemberName(names),
+        previousWalName: previousWalName(names),
+        reach: sshOptionsOf(flags),
       });
-      terminal.output.write(`Done. What was there before is in ${keptName(names)} now.\n`);
+      terminal.output.write(`Done. What was there before is in ${previousMemberName(names)} now.\n`);
     } finally {
       release();
     }

@@ -1,0 +1,23 @@
+import { messageOf } from "../../base/errors.ts";
+import { BoltDb } from "../../storage/bbolt/db.ts";
+import { NodeDisk } from "../../platform/node/disk.ts";
+import { CommandFailure, ExitCode } from "../shared/failure.ts";
+import type { Terminal } from "../shared/terminal.ts";
+import { ToolLogger } from "../shared/tool-logger.ts";
+
+/** Opens for reading, hands the database to `read`, and closes. @throws {CommandFailure} with the reason. */
+export function readDatabase<Value>(path: string, terminal: Terminal, read: (db: BoltDb) => Value): Value {
+  const disk = new NodeDisk(new ToolLogger(terminal.error, { caller: "etcdutl/database.ts" }));
+  try {
+    disk.stat(path);
+    const db = BoltDb.open(disk, path, { readOnly: true });
+    try {
+      return read(db);
+    } finally {
+      db.close();
+    }
+  } catch (error) {
+    if (error instanceof CommandFailure) throw error;
+    throw new CommandFailure(ExitCode.Error, messageOf(error), { cause: error });
+  }
+}

@@ -1,0 +1,28 @@
+/** How other machines are reached, as the user says it. */
+import type { FlagSet, FlagSpec } from "../../shared/flags.ts";
+import type { SshOptions } from "../../../recovery/ssh-options.ts";
+import { quoted } from "../../../recovery/shell-quote.ts";
+
+export const sshFlags: readonly FlagSpec[] = [
+  {
+    name: "ssh",
+    type: "string",
+    initial: "ssh",
+    usage: "how to reach other machines, with options: 'ssh -p 2222 -i key'",
+  },
+  { name: "sudo", type: "bool", initial: false, usage: "work as root on other machines, by sudo without a password" },
+];
+
+export function sshOptionsOf(flags: FlagSet): SshOptions {
+  const ssh = flags
+    .text("ssh")
+    .split(/\s+/)
+    .filter((word) => word !== "");
+  return { ssh, isSudo: flags.bool("sudo") };
+}
+
+/** As flags of another command. */
+export function formatSshFlags({ ssh, isSudo }: SshOptions): string[] {
+  const command = ssh.join(" ");
+  return [...(command === "ssh" ? [] : [quoted(`--ssh=${command}`)]), ...(isSudo ? ["--sudo"] : [])];
+}

@@ -1,0 +1,260 @@
+/**
+ * Makes the data directories of a new cluster from one state of the old one. All of them are complete and synced below other names
+ * before the first gets its own (plan.ts); until then nothing of the old directories has changed.
+ */
+import { basename, join } from "node:path";
+import { type Disk, DiskError } from "../platform/disk.ts";
+import type { Platform } from "../platform/platform.ts";
+import { readLeaseRows, writeLeaseRow } from "../lease/lease-rows.ts";
+import { tryRemove } from "../platform/try-remove.ts";
+import { rollForward } from "../server/apply/roll-forward.ts";
+import { missingLevels, syncNames } from "../server/start/data-dir.ts";
+import { unfinishedMember } from "../server/start/interrupted-restore.ts";
+import { Backend } from "../storage/backend/backend.ts";
+import { buckets } from "../storage/backend/bucket.ts";
+import { writeConfState } from "../storage/backend/schema.ts";
+import type { Entry } from "../wire/raft/types.ts";
+import { hasDigest, digestSize } from "../restore/copy-snapshot.ts";
+import { type NewCluster, newCluster } from "../restore/new-cluster.ts";
+import { addMembers, bumpRevision, clearBucket, trimMembers, writeWal } from "../restore/new-member.ts";
+import { installWal, stagedWalDir } from "./dedicated-wal.ts";
+import { memberPaths, readDatabase } from "./read-source.ts";
+import { CopyStrategy } from "./disk-space.ts";
+import {
+  outputDirName,
+  initialClusterOf,
+  previousWalName,
+  previousMemberName,
+  type NewMember,
+  type Plan,
+  removePlan,
+  unfinishedPlan,
+  writePlan,
+} from "./plan.ts";
+
+/** The state that the new cluster begins with. */
+export interface InitialState {
+  /** Undefined: an empty one, and `entries` are the whole log. */
+  readonly database: string | undefined;
+  readonly entries: readonly Entry[];
+}
+
+export interface CreationContext {
+  readonly platform: Platform;
+  readonly room: CopyStrategy;
+  /** Gives new files to the owner of the old ones; only a real system has such. */
+  readonly adopt?: ((path: string) => void) | undefined;
+  readonly onProgress: (step: string) => void;
+}
+
+/** Everything goes into one commit, so that a database that is taken over is the old one or the new one. */
+const oneBatch = { batchIntervalMs: 3_600_000, batchLimit: Infinity };
+
+/** Durable when the promise resolves. @throws {Error}; the old data is as it was then, or the next recovery goes on. */
+export async function createMembers(context: CreationContext, plan: Plan, state: InitialState): Promise<void> {
+  const { disk, log } = context.platform;
+  try {
+    await writeDatabases(context, plan, state);
+    await completeMembers(context, plan);
+  } catch (error) {
+    // Half a copy would only take the room that the next attempt needs.
+    if (unfinishedPlan(disk, [plan.members[0].dataDir]) === undefined) {
+      for (const member of plan.members) tryRemove(disk, stagedPaths(member).staged, log, { recursive: true });
+    }
+    throw error;
+  }
+}
+
+async function writeDatabases(context: CreationContext, plan: Plan, state: InitialState): Promise<void> {
+  const { platform, room, onProgress } = context;
+  const { disk } = platform;
+  const databases: string[] = [];
+  for (const member of plan.members) {
+    const { staged, snapDir, database } = stagedPaths(member);
+    disk.remove(staged, { recursive: true });
+    makeDurably(disk, snapDir);
+    if (databases.length === 0) {
+      onProgress(`writing the database of ${member.name}`);
+      if (room === CopyStrategy.TakenOver) await writePlan(disk, { ...plan, isReady: false });
+      await writeDatabase(context, plan, state, database);
+    } else {
+      onProgress(`copying it for ${member.name}`);
+      await copyDatabase(context, plan, { from: databases, to: database, member });
+    }
+    databases.push(database);
+  }
+  await Promise.all(databases.map((path) => sync(platform, path)));
+}
+
+/** What follows when all databases are there. */
+async function completeMembers(context: Omit<CreationContext, "room" | "tell">, plan: Plan): Promise<void> {
+  for (const member of plan.members) await writeFiles(context, plan, member);
+  await writePlan(context.platform.disk, { ...plan, isReady: true });
+  await installMembers(context.platform, plan);
+}
+
+/**
+ * Goes on with a recovery that was cut off.
+ *
+ * @returns false when it had not come to the point from which it can go on: all old data is as it was, and it may begin again.
+ */
+export async function resumeRecovery(context: Omit<CreationContext, "room" | "tell">, plan: Plan): Promise<boolean> {
+  const { disk } = context.platform;
+  if (plan.isReady) {
+    await installMembers(context.platform, plan);
+    return true;
+  }
+  const [member] = plan.members;
+  const old = memberPaths(member.dataDir).database;
+  const ids = new Set(clusterOf(plan, member).members.map(({ id }) => id));
+  if (readDatabase(disk, old, [])?.members.every(({ id }) => ids.has(id)) !== true) {
+    await removePlan(disk, plan);
+    return false;
+  }
+  const { staged, snapDir, database } = stagedPaths(member);
+  disk.remove(staged, { recursive: true });
+  makeDurably(disk, snapDir);
+  disk.link(old, database);
+  await completeMembers(context, plan);
+  return true;
+}
+
+/**
+ * Removes what a recovery that was cut off has left and nobody can use: half a copy takes the room for a whole one.
+ *
+ * @param disks - old data directories; nobody else works on them.
+ * @param to - `--to`, or nothing.
+ */
+export function removeLeftovers(
+  { disk, log }: Pick<Platform, "disk" | "log">,
+  disks: readonly string[],
+  to: string,
+): void {
+  const below = (path: string): string[] =>
+    disk.exists(path) && disk.stat(path).isDirectory ? disk.list(path).map((name) => join(path, name)) : [];
+  const made = disks.flatMap(below).filter((path) => basename(path).startsWith(outputDirName));
+  for (const place of [...disks, ...[...made, ...(to === "" ? [] : [to])].flatMap(below)]) {
+    const remains = join(place, unfinishedMember);
+    if (disk.exists(remains)) tryRemove(disk, remains, log, { recursive: true });
+  }
+}
+
+/** With the names of all directories above that are new. */
+function makeDurably(disk: Disk, directory: string): void {
+  const made = missingLevels(disk, directory);
+  disk.makeDirectory(directory);
+  syncNames(disk, made);
+}
+
+/** Gives the new directories their names, or those that have not got them yet. */
+async function installMembers({ disk }: Pick<Platform, "disk">, plan: Plan): Promise<void> {
+  for (const { dataDir, walDir } of plan.members) {
+    if (walDir !== undefined) await installWal(disk, walDir, previousWalName(plan));
+    const staged = join(dataDir, unfinishedMember);
+    const path = join(dataDir, "member");
+    if (!disk.exists(staged)) continue;
+    if (disk.exists(path)) disk.rename(path, join(dataDir, previousMemberName(plan)));
+    disk.rename(staged, path);
+    await disk.syncDirectory(dataDir);
+  }
+  await removePlan(disk, plan);
+}
+
+function stagedPaths({ dataDir }: NewMember): { staged: string; snapDir: string; database: string } {
+  const staged = join(dataDir, unfinishedMember);
+  const snapDir = join(staged, "snap");
+  return { staged, snapDir, database: join(snapDir, "db") };
+}
+
+function clusterOf(plan: Plan, { name }: NewMember): NewCluster {
+  return newCluster({ name, initialCluster: initialClusterOf(plan), initialClusterToken: plan.token });
+}
+
+async function writeDatabase(
+  { platform, room }: CreationContext,
+  plan: Plan,
+  state: InitialState,
+  path: string,
+): Promise<void> {
+  const { disk, clock, log } = platform;
+  if (state.database !== undefined && room === CopyStrategy.TakenOver) disk.link(state.database, path);
+  else if (state.database !== undefined) {
+    await disk.copy(state.database, path);
+    cutDigest(platform, path);
+  }
+  const noSync = room !== CopyStrategy.TakenOver;
+  const backend = await Backend.open(disk, clock, log, path, { ...oneBatch, noSync });
+  try {
+    if (state.entries.length > 0) await rollForward(platform, backend, state.entries);
+    const cluster = clusterOf(plan, plan.members[0]);
+    trimMembers(backend, log);
+    // They were raised by members that are gone; the new ones look for themselves.
+    clearBucket(backend, buckets.alarm);
+    for (const lease of readLeaseRows(backend)) {
+      if (lease.remainingTtlSeconds > 0) writeLeaseRow(backend, { ...lease, remainingTtlSeconds: 0 });
+    }
+    bumpRevision(backend, plan.revision - (backend.lastRow()?.main ?? 0), log);
+    addMembers(backend, cluster, log);
+    writeConfState(backend, cluster.confState);
+    await backend.commit();
+  } finally {
+    await backend.close();
+  }
+}
+
+/** A snapshot file ends in a digest, a database does not. */
+function cutDigest({ disk }: Platform, path: string): void {
+  const file = disk.open(path, "write");
+  try {
+    const size = file.size();
+    if (hasDigest(size)) file.truncate(size - digestSize);
+  } finally {
+    file.close();
+  }
+}
+
+async function copyDatabase(
+  { platform: { disk }, room }: CreationContext,
+  { members }: Plan,
+  { from, to, member }: { readonly from: readonly string[]; readonly to: string; readonly member: NewMember },
+): Promise<void> {
+  // Never with one that runs here: it would change under the others.
+  const shared = members.findIndex(({ isInPlace }, number) => !isInPlace && number < from.length);
+  if (room === CopyStrategy.Shared && !member.isInPlace && shared !== -1 && tryLink(disk, from[shared], to)) return;
+  await disk.copy(from[0], to);
+}
+
+/** False when they are on different file systems. */
+function tryLink(disk: Disk, from: string, to: string): boolean {
+  try {
+    disk.link(from, to);
+    return true;
+  } catch (error) {
+    if (error instanceof DiskError && error.code === "EXDEV") return false;
+    throw error;
+  }
+}
+
+async function writeFiles(
+  { platform, adopt }: Pick<CreationContext, "platform" | "adopt">,
+  plan: Plan,
+  member: NewMember,
+): Promise<void> {
+  const { disk } = platform;
+  const { staged, snapDir } = stagedPaths(member);
+  const walDir = member.walDir === undefined ? join(staged, "wal") : stagedWalDir(member.walDir);
+  disk.remove(walDir, { recursive: true });
+  await writeWal(platform, clusterOf(plan, member), { walDir, snapDir });
+  for (const directory of [snapDir, staged, member.dataDir]) await disk.syncDirectory(directory);
+  if (member.walDir !== undefined) adopt?.(walDir);
+  adopt?.(member.isInPlace ? staged : member.dataDir);
+}
+
+async function sync({ disk }: Platform, path: string): Promise<void> {
+  const file = disk.open(path, "write");
+  try {
+    await file.sync();
+  } finally {
+    file.close();
+  }
+}

@@ -1,0 +1,94 @@
+/**
+ * Which state can be built from what is left, and which one is the best. Databases hold the state up to some entry of the
+ * replicated log; logs, also those of other members, lead on from there:
+ *
+ *     database of m1   ════════╡ 6000
+ *     log of m1               5000 ──── 7000 ####          damaged behind it
+ *     log of m2                     6500 ──────── 9000     its database is lost
+ *     ► m1's database, m1's log up to 7000, m2's up to 9000
+ *
+ * Two logs with the same index and term are equal up to there (raft's log matching), so they may be joined at such a place. The
+ * best history ends at the highest (term, index), as in an election: it holds every entry that was committed and that any of the
+ * others holds. Its tail may not have been committed, but may have been acknowledged: it stays.
+ */
+import { type LogPosition, type LogStretch, termAt } from "../storage/wal/log-survey.ts";
+
+/** The entries `(after, to]` of one stretch. */
+export interface HistoryStep {
+  /** Number in the list that was given. */
+  readonly stretch: number;
+  readonly after: number;
+  readonly to: number;
+}
+
+export interface History {
+  readonly steps: readonly HistoryStep[];
+  readonly end: LogPosition;
+}
+
+/** Negative when `a` is the worse one. */
+export function comparePositions(a: LogPosition, b: LogPosition): number {
+  return a.term === b.term ? a.index - b.index : a.term - b.term;
+}
+
+/** The longest way that leads on from a database. */
+export function historyFrom(base: LogPosition, stretches: readonly LogStretch[]): History {
+  let history: History = { steps: [], end: base };
+  for (;;) {
+    const longer = stretches
+      .map((_stretch, number) => joined(base, history, stretches, number))
+      .filter((joint) => joint !== undefined)
+      .reduce<History | undefined>(
+        (best, next) => (best === undefined || comparePositions(next.end, best.end) > 0 ? next : best),
+        undefined,
+      );
+    if (longer === undefined) return history;
+    history = longer;
+  }
+}
+
+/** Index up to which two histories of one cluster are equal. */
+export function commonIndex(
+  a: { readonly base: LogPosition; readonly history: History },
+  b: { readonly base: LogPosition; readonly history: History },
+  stretches: readonly LogStretch[],
+): number {
+  const low = Math.max(a.base.index, b.base.index);
+  for (let index = Math.min(a.history.end.index, b.history.end.index); index > low; index--) {
+    if (termIn(a.base, a.history, stretches, index) === termIn(b.base, b.history, stretches, index)) return index;
+  }
+  // What a database holds was committed: all of them have it, as far as they go.
+  return Math.min(low, a.history.end.index, b.history.end.index);
+}
+
+/** `history` led on by a stretch that ends at a better place; undefined when it does not, or when they have nothing in common. */
+function joined(
+  base: LogPosition,
+  { steps, end }: History,
+  stretches: readonly LogStretch[],
+  number: number,
+): History | undefined {
+  const stretch = stretches[number];
+  const last = { index: stretch.last, term: termAt(stretch, stretch.last) ?? 0 };
+  if (comparePositions(last, end) <= 0 || last.index <= base.index) return undefined;
+  const lowest = Math.max(base.index, stretch.first);
+  for (let index = Math.min(end.index, stretch.last); index >= lowest; index--) {
+    const term = termIn(base, { steps, end }, stretches, index);
+    // Databases of before 3.5 do not name the term.
+    if (term !== termAt(stretch, index) && !(index === base.index && base.term === 0 && index > 0)) continue;
+    const kept = steps.filter(({ after }) => after < index).map((step) => ({ ...step, to: Math.min(step.to, index) }));
+    return { steps: [...kept, { stretch: number, after: index, to: last.index }], end: last };
+  }
+  return undefined;
+}
+
+function termIn(
+  base: LogPosition,
+  { steps }: History,
+  stretches: readonly LogStretch[],
+  index: number,
+): number | undefined {
+  if (index === base.index) return base.term;
+  const step = steps.find(({ after, to }) => index > after && index <= to);
+  return step === undefined ? undefined : termAt(stretches[step.stretch], index);
+}

@@ -1,0 +1,75 @@
+/**
+ * Takes a new data directory to its machine, in one connection of the system's ssh. There the old member's files stay, under
+ * another name, and the new ones get theirs when all of them have come.
+ */
+import type { Writable } from "node:stream";
+import { pipeline } from "node:stream/promises";
+import type { SshOptions } from "./ssh-options.ts";
+import { formatRemotePath, type RemotePath } from "./remote-path.ts";
+import { startOnHost, Subprocess } from "./subprocess.ts";
+
+export interface SendOptions {
+  /** The new `member` directory here. */
+  readonly member: string;
+  readonly to: RemotePath;
+  /** `--wal-dir` there; empty: none. */
+  readonly walDir: string;
+  /** Names for what is there. */
+  readonly previousMemberName: string;
+  readonly previousWalName: string;
+  readonly reach: SshOptions;
+}
+
+const inUse = 4;
+const isDone = 5;
+
+const ownerOf = (path: string): string => `$(ls -ldn -- "${path}" | tr -s " " : | cut -d : -f 3,4)`;
+
+/**
+ * `$1` data directory, `$2` name for the old member, `$3` directory of the log or nothing, `$4` name for the old log. That `$2` is
+ * there beside a member shows that this one is the new one: it may have run, and must not be set back.
+ */
+const script = [
+  'new=; [ -d "$1" ] || { mkdir -p -m 700 -- "$1" && new=1; }; CDPATH= cd -- "$1" || exit 3',
+  `[ ! -e "$2" ] || [ ! -e member ] || exit ${isDone}`,
+  `if [ -f member/snap/db ] && command -v flock >/dev/null; then exec 9<member/snap/db; flock -n 9 || exit ${inUse}; fi`,
+  "rm -rf member.restoring && mkdir -m 700 member.restoring || exit 3",
+  "tar -xf - -C member.restoring || { rm -rf member.restoring; exit 3; }",
+  // Root, who has them now, is not who runs the member there.
+  'if [ "$(id -u)" = 0 ]; then for like in member "$2" .; do [ ! -e "$like" ] || break; done',
+  `if [ -n "$new" ]; then chown "${ownerOf("member.restoring")}" .; else chown -R "${ownerOf("$like")}" member.restoring; fi || exit 3; fi`,
+  'if [ -e member ]; then mv member "$2"; else mkdir -p -m 700 "$2"; fi || exit 3',
+  // A log of before in the place of the new one would bring the old member back.
+  'if [ -n "$3" ]; then if [ ! -e "$3/$4" ]; then mkdir -p -- "$3/$4.tmp" || exit 3',
+  'for log in "$3"/*.wal; do [ ! -e "$log" ] || mv "$log" "$3/$4.tmp" || exit 3; done',
+  'mv "$3/$4.tmp" "$3/$4" || exit 3; fi',
+  'mv -f member.restoring/wal/*.wal "$3" && rm -r member.restoring/wal || exit 3; fi',
+  "mv member.restoring member && sync",
+].join("; ");
+
+/** @throws {Error} by rejection, with what ssh or that machine says; what was there is as it was, or the same call goes on. */
+export async function sendRemote({
+  member,
+  to,
+  walDir,
+  previousMemberName,
+  previousWalName,
+  reach,
+}: SendOptions): Promise<void> {
+  const shown = formatRemotePath(to);
+  const ssh = startOnHost(reach, to.host, script, [to.path, previousMemberName, walDir, previousWalName]);
+  const tar = new Subprocess("tar", ["-cf", "-", "-C", member, "."], ["ignore", "pipe", "pipe"]);
+  try {
+    // Which of the two has failed is told by how they end.
+    await pipeline(tar.child.stdout!, ssh.child.stdin as Writable).catch(() => undefined);
+    const code = await ssh.end;
+    if (code === inUse) throw new Error(`${shown} is in use: stop the member that runs on it, for good`);
+    if (code === isDone) throw new Error(`${shown} has got its new member before: ${previousMemberName} is there`);
+    if (code !== 0)
+      throw new Error(`nothing was sent to ${shown}: ${ssh.stderrTail || `ssh ended with status ${code}`}`);
+    if ((await tar.end) !== 0) throw new Error(`${member} cannot be read: ${tar.stderrTail}`);
+  } finally {
+    ssh.child.kill();
+    tar.child.kill();
+  }
+}

@@ -1,0 +1,56 @@
+/** Programs of the system that do a part of the work: ssh, and what runs at the other end of it. */
+import { type ChildProcess, spawn } from "node:child_process";
+import type { SshOptions } from "./ssh-options.ts";
+import { quoted } from "./shell-quote.ts";
+
+/** Those that the user gives come first, and win. */
+const sshOptions = ["-T", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=15"];
+
+/**
+ * Runs a script on another machine.
+ *
+ * @param script - for `sh`. Without single quotes and line breaks every login shell hands it on as it is.
+ * @param args - `$1` and so on, any text.
+ */
+export function startOnHost(
+  { ssh: [program, ...words], isSudo }: SshOptions,
+  host: string,
+  script: string,
+  args: readonly string[],
+): Subprocess {
+  const user = isSudo ? ["sudo", "-n"] : [];
+  const remote = [...user, "sh", "-c", script, "sh", ...args].map(quoted).join(" ");
+  return new Subprocess(program, [...words, ...sshOptions, "--", host, remote], ["pipe", "pipe", "pipe"]);
+}
+
+/** A child process, with the end of what it says. */
+export class Subprocess {
+  readonly child: ChildProcess;
+  /** Exit status. Rejects when it could not be started. */
+  readonly end: Promise<number | null>;
+  #stderr = "";
+
+  constructor(program: string, args: readonly string[], stdio: ("ignore" | "pipe")[]) {
+    this.child = spawn(program, args, { stdio });
+    this.end = new Promise((resolve, reject) => {
+      this.child.once("close", resolve);
+      this.child.once("error", (cause: NodeJS.ErrnoException) => {
+        const reason = cause.code === "ENOENT" ? "it is not installed here, or not in PATH" : cause.message;
+        reject(new Error(`${program} cannot be run: ${reason}`, { cause }));
+      });
+    });
+    // Whoever waits for it sees the error.
+    this.end.catch(() => undefined);
+    this.child.stderr?.setEncoding("utf8").on("data", (text: string) => {
+      this.#stderr = (this.#stderr + text).slice(-stderrBytesMax);
+    });
+  }
+
+  /** The end of what it had to complain about. */
+  get stderrTail(): string {
+    return this.#stderr.trim().split("\n").slice(-stderrLines).join("\n  ");
+  }
+}
+
+const stderrBytesMax = 4_096;
+const stderrLines = 5;
