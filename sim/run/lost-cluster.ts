@@ -159,7 +159,7 @@ class WorstDay {
     const refusal = await recoverMachines(this.#world, survivors);
     if (refusal === undefined) return true;
     const isDisputed = drawn.includes("database damaged") && refusal.includes("no version has a majority");
-    if (!isDisputed && !refusal.includes("nothing here can be built on")) this.#problems.push(refusal);
+    if (!isDisputed && !refusal.includes("no source is usable")) this.#problems.push(refusal);
     return false;
   }
 

@@ -1,4 +1,4 @@
-/** What `etcdutl snapshot status` says of a file. */
+/** Computes the result of `etcdutl snapshot status`. */
 import { updateCrc32c } from "../base/crc32c.ts";
 import { checkDatabase } from "../storage/bbolt/check.ts";
 import type { BoltDb } from "../storage/bbolt/db.ts";
@@ -9,17 +9,17 @@ import { liveRows } from "./live-rows.ts";
 export interface SnapshotStatus {
   /** CRC-32C over the name and all pairs of every bucket, in order. */
   readonly hash: number;
-  /** Of the newest row. */
+  /** The revision of the newest row. */
   readonly revision: number;
   /** Keys whose newest row is not a tombstone. */
   readonly totalKey: number;
-  /** Bytes of the database, without what stands behind it in the file. */
+  /** The database size, excluding trailing bytes of the file. */
   readonly totalSize: number;
   /** Empty before 3.6. */
   readonly version: string;
 }
 
-/** @throws {Error} when the file is damaged. */
+/** @throws {Error} when the file is corrupt. */
 export function snapshotStatus(db: BoltDb): SnapshotStatus {
   const faults = checkDatabase(db);
   if (faults.length > 0) {

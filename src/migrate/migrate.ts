@@ -1,7 +1,7 @@
 /**
- * Brings the storage of a stopped member to the form of another minor version. From 3.5 to 3.7 that is one row, the
- * storage version itself, which 3.5 does not have. Going down needs a log without anything that the older version cannot
- * read. Source: etcdutl/etcdutl/migrate_command.go, server/storage/schema.
+ * Migrates the storage of a stopped member to another minor version. From 3.5 to 3.7 only the storage version row changes,
+ * which 3.5 lacks. A downgrade requires a WAL that the older version can read. Source: etcdutl/etcdutl/migrate_command.go,
+ * server/storage/schema.
  */
 import {
   compareVersions,
@@ -89,7 +89,7 @@ function checkPlan({ log }: MemberStorage, current: Version, target: Version, ne
   }
   const unknown = [current, target].find((version) => isOlderMinor(newest, version));
   if (unknown !== undefined) {
-    // Named is the first step that is not known: one above the newest on the way up, the present one on the way down.
+    // The error names the first unknown version on the migration path.
     const step = unknown === current ? toMinor(current) : { ...newest, minor: newest.minor + 1 };
     refuse(`version "${formatVersion(step)}" is not supported`);
   }
@@ -101,14 +101,14 @@ function checkPlan({ log }: MemberStorage, current: Version, target: Version, ne
 }
 
 function hintFor(disk: Disk, walDir: string): string {
-  if (!disk.exists(walDir)) return "; when the member's log is elsewhere, name its directory in --wal-dir";
+  if (!disk.exists(walDir)) return "; when the member's WAL is elsewhere, name its directory in --wal-dir";
   const isOverwritten = walExists(disk, walDir) && overwrittenSegments(disk, walDir).length > 0;
-  return isOverwritten ? "; an earlier version has written over this log: start the member once, which mends it" : "";
+  return isOverwritten ? "; an earlier version has overwritten this WAL: start the member once to repair it" : "";
 }
 
 /**
- * The oldest version that can read the log behind its last snapshot, as far as it matters from 3.5 on: everything that
- * is logged is at least as old as that, but for the request with which downgrades are tested.
+ * The oldest version that can read the WAL after its last snapshot. Only the downgrade test request can require more than
+ * 3.5.
  */
 function versionOfWal({ disk, log, walDir, snapDir }: MemberStorage): Version | undefined {
   let entries;

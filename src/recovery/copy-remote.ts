@@ -2,7 +2,7 @@
  * Copies a member's files, or a snapshot file, from another machine, in one connection of the system's ssh. There it needs `sh`
  * and `tar`, and no program of ours. What it sends:
  *
- *     <bytes>\n <absolute path>\n <absolute path of the log, or nothing>\n <tar, with paths from the root>
+ *     <bytes>\n <absolute path>\n <absolute path of the WAL, or nothing>\n <tar, with paths from the root>
  *
  * While it sends, it holds the lock of the database as a member would, where the machine has `flock`.
  */
@@ -24,7 +24,7 @@ export interface RemoteDisk {
   readonly reach: SshOptions;
 }
 
-/** Where the files lie now, and lay there. */
+/** The local and the original paths of the files. */
 export interface RemoteCopy {
   readonly path: string;
   readonly walDir: string | undefined;
@@ -33,7 +33,7 @@ export interface RemoteCopy {
 
 const inUse = 4;
 
-/** Without single quotes and line breaks, so that every login shell hands it on as it is. */
+/** Contains no single quotes or line breaks, so that every login shell passes it on unchanged. */
 const script = [
   'ls -- "$1" >/dev/null || exit 3',
   'if [ -f "$1" ]; then top=$(CDPATH= cd -- "$(dirname -- "$1")" && pwd)/$(basename -- "$1"); wal=; set -- ".$top"',
@@ -43,20 +43,20 @@ const script = [
   'if [ -n "$2" ] && { [ -d "$2" ] || [ ! -d member/wal ]; }; then wal=$(CDPATH= cd -- "$2" && pwd) || exit 3; fi',
   'set -- ".$top/member" ${wal:+".$wal"}; fi',
   "cd /",
-  // Not what they take on the disk: a log has room for more, which is copied as zeros.
+  // Sums apparent sizes: the preallocated part of a WAL segment is copied as zeros.
   'ls -lnRL -- "$@" | { sum=0; while read -r mode links uid gid size rest; do ' +
     'case $size in ""|*[!0-9]*) ;; *) sum=$((sum + size));; esac; done; echo "$sum"; }',
   'printf "%s\\n" "$top" "$wal"',
   'exec tar -chf - "$@"',
 ].join("; ");
 
-/** For the directories, and what else grows there meanwhile. */
+/** Headroom for directories and concurrent writers. */
 const spareBytes = 16 << 20;
 
 /**
  * @param into - an empty directory.
  * @param freeBytes - of its file system.
- * @throws {InUseError} by rejection, while a member runs there. @throws {Error} by rejection, with what ssh or that machine says.
+ * @throws {InUseError} by rejection, while a member runs there. @throws {Error} by rejection, with what ssh or that machine reports.
  */
 export async function copyRemote(
   { place, walDir, reach }: RemoteDisk,
@@ -77,14 +77,14 @@ export async function copyRemote(
     const size = Number.parseInt(total);
     if (size + spareBytes > freeBytes) {
       throw new Error(
-        `no room for a copy of ${shown}: it has ${humanSize(size)}, and ${into} has room for ${humanSize(freeBytes)}. Name a ` +
+        `not enough disk space for a copy of ${shown}: it has ${humanSize(size)}, and ${into} has room for ${humanSize(freeBytes)}. Name a ` +
           "directory on another disk with --to",
       );
     }
     onProgress(`copying ${shown} (${humanSize(size)})`);
     const tar = new Subprocess("tar", ["-xf", "-", "-C", into], ["pipe", "ignore", "pipe"]);
-    // Which of the two has failed is told by how they end.
-    const followed = (input: Readable): AsyncIterable<Uint8Array> => withProgress(input, size, tell);
+    // The exit codes show which process failed.
+    const followed = (input: Readable): AsyncIterable<Uint8Array> => withProgress(input, size, onProgress);
     await pipeline(output, followed, tar.child.stdin!).catch(() => undefined);
     const codes = [await tar.end, await ssh.end];
     if (codes.some((code) => code !== 0)) {
@@ -95,13 +95,13 @@ export async function copyRemote(
     const origin = { path, walDir: isDedicated ? wal : undefined };
     return { path: join(into, path), walDir: isDedicated ? join(into, wal) : undefined, origin };
   } finally {
-    // What still sends there holds the lock.
+    // The remote process holds the lock until it exits.
     output.destroy();
     ssh.child.kill();
   }
 }
 
-/** Between two lines about a copy that takes long. */
+/** The interval between progress messages. */
 const progressMs = 10_000;
 
 async function* withProgress(
@@ -120,7 +120,7 @@ async function* withProgress(
   }
 }
 
-/** What ssh itself ends with. */
+/** The exit code of ssh for its own errors. */
 const notConnected = 255;
 
 async function failureOf(ssh: Subprocess, { place, command }: { place: RemotePath; command: string }): Promise<Error> {
@@ -144,7 +144,7 @@ function adviceWithoutSsh({ path }: RemotePath): string {
 
 const headerMax = 16_384;
 
-/** Leaves what follows them in the stream. Undefined when it ends before. */
+/** Leaves the remaining bytes in the stream. Undefined when the stream ends early. */
 async function readLines(input: Readable, count: number): Promise<string[] | undefined> {
   let bytes = Buffer.alloc(0);
   for (;;) {

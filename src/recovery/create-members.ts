@@ -1,6 +1,6 @@
 /**
- * Makes the data directories of a new cluster from one state of the old one. All of them are complete and synced below other names
- * before the first gets its own (plan.ts); until then nothing of the old directories has changed.
+ * Creates the data directories of the new cluster. All are staged and fsynced before the first is renamed into place
+ * (plan.ts); until then the old directories are unchanged.
  */
 import { basename, join } from "node:path";
 import { type Disk, DiskError } from "../platform/disk.ts";
@@ -34,7 +34,7 @@ import {
 
 /** The state that the new cluster begins with. */
 export interface InitialState {
-  /** Undefined: an empty one, and `entries` are the whole log. */
+  /** Undefined: an empty one, and `entries` are the whole WAL. */
   readonly database: string | undefined;
   readonly entries: readonly Entry[];
 }
@@ -42,22 +42,22 @@ export interface InitialState {
 export interface CreationContext {
   readonly platform: Platform;
   readonly room: CopyStrategy;
-  /** Gives new files to the owner of the old ones; only a real system has such. */
+  /** Gives new files the owner of the old ones. Absent on a virtual disk. */
   readonly adopt?: ((path: string) => void) | undefined;
   readonly onProgress: (step: string) => void;
 }
 
-/** Everything goes into one commit, so that a database that is taken over is the old one or the new one. */
+/** One commit makes the in-place conversion of a database atomic. */
 const oneBatch = { batchIntervalMs: 3_600_000, batchLimit: Infinity };
 
-/** Durable when the promise resolves. @throws {Error}; the old data is as it was then, or the next recovery goes on. */
+/** Durable when the promise resolves. @throws {Error}; the old data is as it was then, or the next recovery continues. */
 export async function createMembers(context: CreationContext, plan: Plan, state: InitialState): Promise<void> {
   const { disk, log } = context.platform;
   try {
     await writeDatabases(context, plan, state);
     await completeMembers(context, plan);
   } catch (error) {
-    // Half a copy would only take the room that the next attempt needs.
+    // A partial copy would use the space that the next attempt needs.
     if (unfinishedPlan(disk, [plan.members[0].dataDir]) === undefined) {
       for (const member of plan.members) tryRemove(disk, stagedPaths(member).staged, log, { recursive: true });
     }
@@ -86,19 +86,22 @@ async function writeDatabases(context: CreationContext, plan: Plan, state: Initi
   await Promise.all(databases.map((path) => sync(platform, path)));
 }
 
-/** What follows when all databases are there. */
-async function completeMembers(context: Omit<CreationContext, "room" | "tell">, plan: Plan): Promise<void> {
+/** Writes the WALs and installs the members, after all databases exist. */
+async function completeMembers(context: Omit<CreationContext, "room" | "onProgress">, plan: Plan): Promise<void> {
   for (const member of plan.members) await writeFiles(context, plan, member);
   await writePlan(context.platform.disk, { ...plan, isReady: true });
   await installMembers(context.platform, plan);
 }
 
 /**
- * Goes on with a recovery that was cut off.
+ * Resumes an interrupted recovery.
  *
- * @returns false when it had not come to the point from which it can go on: all old data is as it was, and it may begin again.
+ * @returns false when it was interrupted before changing any old data, and must start over.
  */
-export async function resumeRecovery(context: Omit<CreationContext, "room" | "tell">, plan: Plan): Promise<boolean> {
+export async function resumeRecovery(
+  context: Omit<CreationContext, "room" | "onProgress">,
+  plan: Plan,
+): Promise<boolean> {
   const { disk } = context.platform;
   if (plan.isReady) {
     await installMembers(context.platform, plan);
@@ -120,9 +123,9 @@ export async function resumeRecovery(context: Omit<CreationContext, "room" | "te
 }
 
 /**
- * Removes what a recovery that was cut off has left and nobody can use: half a copy takes the room for a whole one.
+ * Removes the staging directories of an interrupted recovery, to free their space.
  *
- * @param disks - old data directories; nobody else works on them.
+ * @param disks - old data directories; locked by the caller.
  * @param to - `--to`, or nothing.
  */
 export function removeLeftovers(
@@ -139,14 +142,14 @@ export function removeLeftovers(
   }
 }
 
-/** With the names of all directories above that are new. */
+/** Also fsyncs the parents of all directories that it creates. */
 function makeDurably(disk: Disk, directory: string): void {
   const made = missingLevels(disk, directory);
   disk.makeDirectory(directory);
   syncNames(disk, made);
 }
 
-/** Gives the new directories their names, or those that have not got them yet. */
+/** Renames the staged directories into place. Idempotent. */
 async function installMembers({ disk }: Pick<Platform, "disk">, plan: Plan): Promise<void> {
   for (const { dataDir, walDir } of plan.members) {
     if (walDir !== undefined) await installWal(disk, walDir, previousWalName(plan));
@@ -188,7 +191,7 @@ async function writeDatabase(
     if (state.entries.length > 0) await rollForward(platform, backend, state.entries);
     const cluster = clusterOf(plan, plan.members[0]);
     trimMembers(backend, log);
-    // They were raised by members that are gone; the new ones look for themselves.
+    // The alarms name old member IDs. New members raise their own.
     clearBucket(backend, buckets.alarm);
     for (const lease of readLeaseRows(backend)) {
       if (lease.remainingTtlSeconds > 0) writeLeaseRow(backend, { ...lease, remainingTtlSeconds: 0 });
@@ -218,7 +221,7 @@ async function copyDatabase(
   { members }: Plan,
   { from, to, member }: { readonly from: readonly string[]; readonly to: string; readonly member: NewMember },
 ): Promise<void> {
-  // Never with one that runs here: it would change under the others.
+  // Never share the file of a member that will run here, because it writes to the file.
   const shared = members.findIndex(({ isInPlace }, number) => !isInPlace && number < from.length);
   if (room === CopyStrategy.Shared && !member.isInPlace && shared !== -1 && tryLink(disk, from[shared], to)) return;
   await disk.copy(from[0], to);

@@ -1,23 +1,23 @@
 /**
- * The new log of a member that has its log in a directory of its own (`--wal-dir`). That is a mount point as a rule, which cannot
- * be renamed. So the files in it are:
+ * Installs the new WAL of a member with `--wal-dir`. That directory is usually a mount point and cannot be renamed, so its
+ * files are moved:
  *
- *     <wal-dir>/recovering.tmp                 the new log, complete
- *     <wal-dir>/*.wal ──► before-…/            1. what was there before stays
+ *     <wal-dir>/recovering.tmp                 the new WAL, complete
+ *     <wal-dir>/*.wal ──► before-…/            1. keep the old files
  *     <wal-dir>/recovering.tmp ──► recovered.tmp
- *     <wal-dir>/recovered.tmp/*.wal ──► .      2. the new log takes its place
+ *     <wal-dir>/recovered.tmp/*.wal ──► .      2. the new WAL takes its place
  */
 import { join } from "node:path";
 import type { Disk } from "../platform/disk.ts";
 
 const completeName = "recovered.tmp";
 
-/** Where the new log is made. */
+/** The staging directory of the new WAL. */
 export function stagedWalDir(walDir: string): string {
   return join(walDir, "recovering.tmp");
 }
 
-/** Goes on wherever an earlier call was cut off. Durable when the promise resolves. */
+/** Resumes an interrupted call. Durable when the promise resolves. */
 export async function installWal(disk: Disk, walDir: string, previousMemberName: string): Promise<void> {
   const staged = stagedWalDir(walDir);
   const complete = join(walDir, completeName);

@@ -1,5 +1,5 @@
 /**
- * The facts of a disk as one line that a person copies from one terminal to another:
+ * A one-line description of a disk, which the operator copies between terminals:
  *
  *     quorate-disk:<CRC-32C of the rest, 8 hex digits>:<JSON in base64url>
  */
@@ -25,7 +25,7 @@ export function parseDiskDescriptor(text: string): Source {
   // Terminals break long lines.
   const [sum, body = ""] = text.replace(/\s/g, "").slice(prefix.length).split(":");
   if (checksum(body) !== sum) {
-    throw new Error("the line of a disk is not complete: copy all of it, from quorate-disk: to its end");
+    throw new Error("the disk descriptor is not complete: copy all of it, from quorate-disk: to its end");
   }
   const source = JSON.parse(Buffer.from(body, "base64url").toString("utf8"), (_key, value: unknown) => {
     if (typeof value !== "object" || value === null) return value;

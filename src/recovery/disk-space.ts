@@ -1,4 +1,4 @@
-/** Whether the new databases fit on their disks, and what is done when they do not. */
+/** Selects how the new databases are created, according to the free disk space. */
 import { dirname } from "node:path";
 import { humanSize } from "../base/human-size.ts";
 import type { Disk } from "../platform/disk.ts";
@@ -6,23 +6,23 @@ import type { NewMember, Plan } from "./plan.ts";
 import type { State } from "./select-source.ts";
 import { memberPaths } from "./read-source.ts";
 
-/** How the new databases come to be. */
+/** The values appear in the JSON report. */
 export const CopyStrategy = {
   /** Each is a copy. */
   Copies: "copies",
-  /** Those that go to other machines are one file with several names. */
+  /** Databases for other machines are hard links to one file. */
   Shared: "shared",
-  /** There is no room for any: the old database itself becomes the new one. */
+  /** No copy fits: the old database is converted in place. */
   TakenOver: "taken over",
 } as const;
 export type CopyStrategy = (typeof CopyStrategy)[keyof typeof CopyStrategy];
 
-/** For what the log adds to a database, and for the log of a new member. */
+/** For what the WAL adds to a database, and for the WAL of a new member. */
 export const spareBytes = 2 << 20;
-/** An attempt that was cut off may have used some of it. */
+/** An attempt that was interrupted may have used some of it. */
 const leastBytes = spareBytes / 2;
 
-/** @throws {Error} by rejection, when there is no room in any way. */
+/** @throws {Error} by rejection, when there is not enough free space. */
 export async function selectCopyStrategy(disk: Disk, { members }: Plan, state: State): Promise<CopyStrategy> {
   const size = (state.database?.sizeBytes ?? 0) + spareBytes;
   const byDevice = new Map<number, NewMember[]>();
@@ -32,7 +32,7 @@ export async function selectCopyStrategy(disk: Disk, { members }: Plan, state: S
   }
   let isShared = false;
   for (const together of byDevice.values()) {
-    // A file system that does not say has to show it.
+    // If the free space is unknown, try the copy.
     const free = (await disk.volume(existing(disk, together[0].dataDir)))?.freeBytes ?? Infinity;
     const inPlace = together.filter(({ isInPlace }) => isInPlace).length;
     if (free >= together.length * size) continue;
@@ -40,7 +40,7 @@ export async function selectCopyStrategy(disk: Disk, { members }: Plan, state: S
     if (free >= (inPlace + Math.min(1, together.length - inPlace)) * size) continue;
     if (free >= leastBytes && isOwnDatabase(members, state)) return CopyStrategy.TakenOver;
     throw new Error(
-      `no room: ${together.length} database(s) of ${humanSize(size)} do not fit into ${humanSize(free)} at ` +
+      `not enough disk space: ${together.length} database(s) of ${humanSize(size)} do not fit into ${humanSize(free)} at ` +
         `${together[0].dataDir}. Name a directory on another disk with --to. Or make a cluster of one member whose disk is here, ` +
         "with --initial-cluster and its name, which needs 2 MB, and add the others to it",
     );

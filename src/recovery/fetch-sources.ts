@@ -1,4 +1,4 @@
-/** Brings here what a recovery cannot read where it is: disks and backups of other machines, and encrypted backups. */
+/** Makes local, readable copies of remote sources and encrypted backups. */
 import { join } from "node:path";
 import { messageOf } from "../base/errors.ts";
 import { decryptFile } from "../backup/encrypt.ts";
@@ -14,7 +14,7 @@ export interface FetchContext {
   readonly disk: Disk;
   readonly workspace: Workspace;
   readonly reach: SshOptions;
-  /** Of age; empty: encrypted backups stay closed. */
+  /** age identities. Without any, encrypted backups are not decrypted. */
   readonly identities: readonly string[];
   readonly onProgress: (step: string) => void;
 }
@@ -51,7 +51,7 @@ async function fetchDisk({ workspace, onProgress }: FetchContext, disk: RemoteDi
   };
 }
 
-/** An encrypted backup in the clear; of a directory its newest. Undefined for everything else. */
+/** Decrypts a backup, or the newest backup of a directory. Undefined for any other source. */
 async function decryptBackup(
   { disk, workspace, identities, onProgress }: FetchContext,
   { path, prefix }: Pick<FetchedSource, "path"> & Partial<FetchedSource>,

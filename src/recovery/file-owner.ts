@@ -1,4 +1,4 @@
-/** New files belong to whom the old ones belonged to: who recovers a cluster is root as a rule, and the member is not. */
+/** Recovery usually runs as root and the member does not, so new files get the owner of the old ones. */
 import { lchownSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 

@@ -24,7 +24,7 @@ describe("a history", () => {
   });
 
   test("leaves the tail that an election would leave", () => {
-    // The first log has a longer tail, of a leader that was replaced.
+    // The first WAL has a longer tail, of a leader that was replaced.
     const logs = [stretch(0, "0111111"), stretch(0, "01112")];
     expect(historyFrom(at(2, 1), logs)).toEqual({ steps: [{ stretch: 1, after: 2, to: 4 }], end: at(4, 2) });
     const later = historyFrom(at(0, 0), logs);
@@ -32,7 +32,7 @@ describe("a history", () => {
   });
 
   test("drops what it had taken from a log that turns out to be overruled", () => {
-    // Only the first log reaches the database; the second one agrees with it up to 4.
+    // Only the first WAL reaches the database; the second one agrees with it up to 4.
     const logs = [stretch(2, "11111"), stretch(4, "122")];
     expect(historyFrom(at(2, 1), logs)).toEqual({
       steps: [

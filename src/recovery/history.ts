@@ -1,21 +1,21 @@
 /**
- * Which state can be built from what is left, and which one is the best. Databases hold the state up to some entry of the
- * replicated log; logs, also those of other members, lead on from there:
+ * Finds the newest state that the sources can produce. A database holds the state up to one Raft entry; the WAL of any
+ * member can continue from there:
  *
  *     database of m1   ════════╡ 6000
- *     log of m1               5000 ──── 7000 ####          damaged behind it
- *     log of m2                     6500 ──────── 9000     its database is lost
- *     ► m1's database, m1's log up to 7000, m2's up to 9000
+ *     WAL of m1               5000 ──── 7000 ####          corrupt after that
+ *     WAL of m2                     6500 ──────── 9000     its database is lost
+ *     ► m1's database, m1's WAL up to 7000, m2's up to 9000
  *
- * Two logs with the same index and term are equal up to there (raft's log matching), so they may be joined at such a place. The
- * best history ends at the highest (term, index), as in an election: it holds every entry that was committed and that any of the
- * others holds. Its tail may not have been committed, but may have been acknowledged: it stays.
+ * By Raft's Log Matching property, two WALs can be joined at an entry with the same index and term. The best history ends
+ * at the highest (term, index), as in an election, so it contains every committed entry of any source. Its tail is kept,
+ * because it may have been acknowledged.
  */
 import { type LogPosition, type LogStretch, termAt } from "../storage/wal/log-survey.ts";
 
 /** The entries `(after, to]` of one stretch. */
 export interface HistoryStep {
-  /** Number in the list that was given. */
+  /** An index into the given list of stretches. */
   readonly stretch: number;
   readonly after: number;
   readonly to: number;
@@ -31,7 +31,7 @@ export function comparePositions(a: LogPosition, b: LogPosition): number {
   return a.term === b.term ? a.index - b.index : a.term - b.term;
 }
 
-/** The longest way that leads on from a database. */
+/** The most up-to-date history that continues from a database. */
 export function historyFrom(base: LogPosition, stretches: readonly LogStretch[]): History {
   let history: History = { steps: [], end: base };
   for (;;) {
@@ -57,11 +57,11 @@ export function commonIndex(
   for (let index = Math.min(a.history.end.index, b.history.end.index); index > low; index--) {
     if (termIn(a.base, a.history, stretches, index) === termIn(b.base, b.history, stretches, index)) return index;
   }
-  // What a database holds was committed: all of them have it, as far as they go.
+  // Entries applied to a database are committed, so all histories agree on them.
   return Math.min(low, a.history.end.index, b.history.end.index);
 }
 
-/** `history` led on by a stretch that ends at a better place; undefined when it does not, or when they have nothing in common. */
+/** Extends `history` by a stretch. Undefined if the stretch is not more up to date or shares no entry with it. */
 function joined(
   base: LogPosition,
   { steps, end }: History,
@@ -74,7 +74,7 @@ function joined(
   const lowest = Math.max(base.index, stretch.first);
   for (let index = Math.min(end.index, stretch.last); index >= lowest; index--) {
     const term = termIn(base, { steps, end }, stretches, index);
-    // Databases of before 3.5 do not name the term.
+    // Databases from before 3.5 do not store the term.
     if (term !== termAt(stretch, index) && !(index === base.index && base.term === 0 && index > 0)) continue;
     const kept = steps.filter(({ after }) => after < index).map((step) => ({ ...step, to: Math.min(step.to, index) }));
     return { steps: [...kept, { stretch: number, after: index, to: last.index }], end: last };

@@ -1,4 +1,4 @@
-/** Who belonged to the old cluster when its log ended, and who shall belong to the new one. */
+/** The membership of the old cluster at the end of its Raft log, and the membership of the new cluster. */
 import { MemberTable } from "../membership/member-table.ts";
 import { type ClusterMember, formatId } from "../membership/member.ts";
 import { checkUrls } from "../membership/peer-urls.ts";
@@ -25,13 +25,12 @@ export function membersAfter(database: DatabaseFacts | undefined, entries: reado
 }
 
 export type ChosenMember = Pick<ClusterMember, "name" | "peerUrls" | "clientUrls"> & {
-  /** Of the old cluster; undefined for a new name. */
+  /** The corresponding old member; undefined for a new name. */
   readonly old: ClusterMember | undefined;
 };
 
 /**
- * The voters of the old cluster, or who `initialCluster` names: `name=url` as in etcd's flag, or the name alone of one that was
- * there before.
+ * The voters of the old cluster, or the members in `initialCluster`: `name=url`, or only the name of an old member.
  *
  * @throws {Error} for a name or URL that cannot be used.
  */
@@ -57,7 +56,7 @@ export function chooseMembers(old: readonly ClusterMember[], initialCluster: str
   });
 }
 
-/** One that was added and never started has no name. */
+/** A member that has never started has no name. */
 export function nameOf({ name, id }: ClusterMember): string {
   return name === "" ? formatId(id) : name;
 }

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import type { Disk } from "../platform/disk.ts";
 import { walDirsOf } from "./open-sources.ts";
 
-/** `/own` has its log inside; `/m1` and `/m2` have not. */
+/** `/own` has its WAL inside; `/m1` and `/m2` have not. */
 const directories: Readonly<Record<string, readonly string[]>> = {
   "/own/member": [],
   "/own/member/wal": ["0000000000000000-0000000000000000.wal"],
@@ -27,7 +27,7 @@ test("--wal-dir is given once for all machines, or once for each disk", () => {
 });
 
 test("where it is not clear whose log it is, nothing is guessed", () => {
-  const unclear = "it is not clear which log belongs to which disk";
+  const unclear = "it is not clear which WAL belongs to which disk";
   expect(() => given(["/m1", "/m2"], "/log")).toThrow(unclear);
   expect(() => given(["/m1"], "/log1", "/log2")).toThrow(unclear);
 });

@@ -1,4 +1,4 @@
-/** What `--from` names: a data directory, a snapshot file, a directory of backups, or the line of a disk on another machine. */
+/** Opens the values of `--from`: data directories, snapshot files, backup directories and disk descriptors. */
 import { join } from "node:path";
 import { messageOf } from "../base/errors.ts";
 import { listBackups } from "../backup/catalog.ts";
@@ -14,25 +14,25 @@ export interface Sources {
   readonly from: readonly string[];
   /** `--wal-dir` of each; see {@link walDirsOf}. Default: none. */
   readonly walDirs?: readonly string[] | undefined;
-  /** Those that are read at another place than the one they were given by. */
+  /** Local copies of remote or encrypted sources, by their `--from` value. */
   readonly fetched?: ReadonlyMap<string, FetchedSource> | undefined;
 }
 
-/** What `--from` names, where it can be read. */
+/** The readable local copy of a source. */
 export interface FetchedSource {
   readonly path: string;
   readonly walDir?: string | undefined;
-  /** What paths of the copy begin with, and what the same paths begin with where it came from. */
+  /** The path prefix of the copy, and the corresponding prefix of the original. */
   readonly prefix: { readonly here: string; readonly there: string };
-  /** Of a backup whose name tells. */
+  /** Taken from the file name of a backup. */
   readonly clusterId?: bigint | undefined;
   /** For a decrypted copy: the modification time of the encrypted file. */
   readonly writtenMs?: number;
-  /** Of a member whose disk is on another machine. */
+  /** Set for the disk of a remote member. */
   readonly home?: RemoteLocation;
 }
 
-/** In the order given. @throws {Error} for a name that leads nowhere, and for a disk that is in use; nothing is held then. */
+/** Preserves the order. @throws {Error} for a missing path or a disk in use; no lock is held then. */
 export function openSources(disk: Disk, { from, walDirs = [], fetched }: Sources): readonly LockedSource[] {
   const held: LockedSource[] = [];
   try {
@@ -51,7 +51,7 @@ export function openSources(disk: Disk, { from, walDirs = [], fetched }: Sources
   }
 }
 
-/** With the names by which people know what was copied. */
+/** Replaces the paths of the temporary copy with the original paths, for reports. */
 function asGiven(
   source: Source,
   { prefix: { here, there }, home, clusterId = source.clusterId, writtenMs = source.writtenMs }: FetchedSource,
@@ -69,9 +69,9 @@ function asGiven(
 }
 
 /**
- * `--wal-dir` for each of `--from`: given once for each, or once for all machines, where it counts for a disk without a log of its own.
+ * `--wal-dir` for each of `--from`: given once for each, or once for all machines, where it counts for a disk without a WAL of its own.
  *
- * @throws {Error} when it is not clear which log belongs to which disk.
+ * @throws {Error} when it is not clear which WAL belongs to which disk.
  */
 export function walDirsOf(
   disk: Disk,
@@ -87,8 +87,8 @@ export function walDirsOf(
     return from.map((name) => (isAway(name) || lacking.includes(name) ? given[0] : ""));
   }
   throw new Error(
-    "it is not clear which log belongs to which disk: give --wal-dir once for each --from, in the same order; that of " +
-      "a disk with its log inside is member/wal there",
+    "it is not clear which WAL belongs to which disk: give --wal-dir once for each --from, in the same order; that of " +
+      "a disk without a dedicated WAL is its member/wal",
   );
 }
 
@@ -105,7 +105,7 @@ function openSource(disk: Disk, name: string, walDir: string | undefined): Locke
   throw new Error(`all backups in ${name} are encrypted: give --identity-file`);
 }
 
-/** Of a directory: older ones lead nowhere that it does not. */
+/** The newest backup in a directory. Older backups add nothing to it. */
 export function newestBackup(
   disk: Disk,
   directory: string,
@@ -118,7 +118,7 @@ export function newestBackup(
   return newest && { path: join(directory, newest.name), clusterId: parseId(newest.clusterId) };
 }
 
-/** It stands in the list all the same: somebody expects data there. */
+/** A directory without data is still reported, because the operator expects data there. */
 function lostDisk(disk: Disk, name: string): LockedSource {
   let fault = "there is no member/ in it";
   try {

@@ -1,12 +1,12 @@
 /**
- * What a recovery is going to do, as plain data. It lies in each data directory from the moment when all new files are complete
- * until they have their names, so that a recovery that is cut off in between is finished by the next one:
+ * The recovery plan. It is stored in each data directory from the end of staging until all renames are done, so that the
+ * next run can finish an interrupted recovery:
  *
  *     <data-dir>/member.restoring              the new member, complete
- *     <data-dir>/member ──► member.before-…    1. what was there before stays
+ *     <data-dir>/member ──► member.before-…    1. keep the old files
  *     <data-dir>/member.restoring ──► member   2. the new one takes its place
  *
- * The log of a member with `--wal-dir` comes before that: see dedicated-log.ts.
+ * A dedicated WAL is installed first: see dedicated-wal.ts.
  */
 import { join } from "node:path";
 import type { Disk } from "../platform/disk.ts";
@@ -15,10 +15,10 @@ import type { RemoteLocation } from "./source.ts";
 export interface NewMember {
   readonly name: string;
   readonly peerUrls: readonly string[];
-  /** As the old member had them; empty when nobody knows. */
+  /** The client URLs of the old member; empty if unknown. */
   readonly clientUrls: readonly string[];
   readonly dataDir: string;
-  /** `--wal-dir` of a member in its place; undefined: its log is in the data directory. */
+  /** `--wal-dir` of a member in its place; undefined: its WAL is in the data directory. */
   readonly walDir?: string;
   /** Where the new directory has to go, when that is known. */
   readonly home?: RemoteLocation;
@@ -28,7 +28,7 @@ export interface NewMember {
 
 export interface Plan {
   readonly version: 1;
-  /** False while an old database is becoming the new one: it may be the one or the other. */
+  /** False during an in-place conversion, while the database may be in either state. */
   readonly isReady: boolean;
   /** Hex. */
   readonly oldClusterId: string;
@@ -50,12 +50,12 @@ export function initialClusterOf({ members }: Pick<Plan, "members">): string {
   return members.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`)).join(",");
 }
 
-/** What was in the data directory gets this name. */
+/** The old `member` directory is renamed to this. */
 export function previousMemberName({ newClusterId }: Pick<Plan, "newClusterId">): string {
   return `member.before-${newClusterId}`;
 }
 
-/** Its log, where that was in a directory of its own, is below that in here. */
+/** The old segments of a dedicated WAL move to this subdirectory. */
 export function previousWalName({ newClusterId }: Pick<Plan, "newClusterId">): string {
   return `before-${newClusterId}`;
 }
@@ -78,7 +78,7 @@ export async function writePlan(disk: Disk, plan: Plan): Promise<void> {
   }
 }
 
-/** The plan of a recovery that was cut off in one of these directories. */
+/** The plan of a recovery that was interrupted in one of these directories. */
 export function unfinishedPlan(disk: Disk, dataDirs: readonly string[]): Plan | undefined {
   for (const dataDir of dataDirs) {
     const path = join(dataDir, planName);

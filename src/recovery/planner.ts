@@ -1,4 +1,4 @@
-/** From what is left of a cluster to the plan of a new one, and to its members. */
+/** Builds the recovery plan from the selected state. */
 import { join } from "node:path";
 import { formatId, type ClusterMember } from "../membership/member.ts";
 import type { Disk } from "../platform/disk.ts";
@@ -13,10 +13,10 @@ import type { Selection, State } from "./select-source.ts";
 import { dedicatedWalOf } from "./read-source.ts";
 import { type RemoteLocation, highestRevision, type Source } from "./source.ts";
 
-/** As etcd advises for restores: no cluster writes so much in the time that a client could have missed. */
+/** The revision bump that etcd recommends: more than any client can have seen beyond the sources. */
 const revisionsSkipped = 1_000_000_000;
 
-/** The entries behind the state's database. */
+/** The entries after the state's database. */
 export function entriesOf(disk: Disk, { history }: State, { stretches }: Selection): Entry[] {
   return history.steps.flatMap(({ stretch: number, after, to }) => {
     const { source, stretch } = stretches[number];
@@ -25,7 +25,7 @@ export function entriesOf(disk: Disk, { history }: State, { stretches }: Selecti
 }
 
 /**
- * The id by which the old cluster is known; where no log has it, the one that its members give.
+ * The id by which the old cluster is known; where no WAL has it, the one that its members give.
  *
  * @throws {Error} when the sources are of several clusters.
  */
@@ -57,7 +57,7 @@ export function planRecovery(disk: Disk, options: PlanOptions): Plan {
   const { sources, state, entries, initialCluster, to, token } = options;
   const old = membersAfter(state.database, entries);
   const chosen = chooseMembers(old, initialCluster);
-  if (chosen.length === 0) throw new Error("nobody is known to have been a voter: name members with --initial-cluster");
+  if (chosen.length === 0) throw new Error("the sources list no voter: name members with --initial-cluster");
   const places = to === "" ? ownDirectories(sources) : new Map<bigint, Source>();
   const homes = homesOf(sources);
   const isAway = ({ old: member }: ChosenMember): boolean => member === undefined || !places.has(member.id);
@@ -74,7 +74,7 @@ export function planRecovery(disk: Disk, options: PlanOptions): Plan {
     const log = dedicatedWalOf(own);
     return { ...urls, dataDir: own.name, isInPlace: true, ...(log !== undefined && { walDir: log }) };
   });
-  // One whose own directory is here comes first: the databases of the others are copies of its.
+  // An in-place member comes first, because the other databases are copied from the first.
   members.sort((a, b) => Number(b.isInPlace) - Number(a.isInPlace) || (a.name < b.name ? -1 : 1));
   const [{ name }] = members;
   const cluster = newCluster({
@@ -93,7 +93,7 @@ export function planRecovery(disk: Disk, options: PlanOptions): Plan {
   };
 }
 
-/** Where the members have their data; of several copies of one disk the one that was written last is the real one. */
+/** The local data directory of each member. Among copies of one disk, the most recently written counts. */
 function ownDirectories(sources: readonly Source[]): Map<bigint, Source> {
   const disks = sources.filter(({ kind, isHere, home }) => kind === "disk" && isHere && home === undefined);
   disks.sort((a, b) => a.writtenMs - b.writtenMs);
@@ -106,7 +106,7 @@ function homesOf(sources: readonly Source[]): Map<bigint, RemoteLocation> {
   return new Map(away.flatMap(({ memberId, home }) => (memberId === undefined || !home ? [] : [[memberId, home]])));
 }
 
-/** A member's name is somebody's text, and need not be that of a directory. */
+/** A member name is arbitrary text, and may be invalid as a directory name. */
 function directoryName({ name }: ChosenMember, number: number): string {
   return /^[\w-][\w.-]*$/.test(name) ? name : `member-${number + 1}`;
 }

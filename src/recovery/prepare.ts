@@ -1,4 +1,7 @@
-/** All that comes before the question whether to go on: looks at what is left, asks the members, and plans. Nothing that was there changes. */
+/**
+ * The steps before confirmation: reads and compares the sources, probes the members, and plans. Existing data is
+ * unchanged.
+ */
 import { type ClusterMember, formatId } from "../membership/member.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { ClientTls } from "../platform/tls.ts";
@@ -24,10 +27,10 @@ export interface RecoveryOptions extends Sources {
   readonly tls?: Pick<ClientTls, "certFile" | "keyFile"> | undefined;
 }
 
-/** Held until it is carried out or released: no member can start on these disks meanwhile. */
+/** Keeps the disks locked until it is executed or released. */
 export interface Prepared {
   readonly findings: Findings;
-  /** Undefined when there is nothing to plan with; {@link refusal} says why. */
+  /** Undefined when there is nothing to plan with; {@link refusal} gives the reason. */
   readonly work: Work | undefined;
   readonly refusal: string | undefined;
   readonly release: () => void;
@@ -35,7 +38,7 @@ export interface Prepared {
 
 export interface Findings {
   readonly clusterId: bigint;
-  /** Of the old cluster, as far as anything here tells. */
+  /** The members of the old cluster, according to the sources. */
   readonly members: readonly ClusterMember[];
   readonly selection: Selection;
   readonly comparison: SourceComparison;
@@ -50,7 +53,7 @@ export interface Work {
   readonly entries: readonly Entry[];
 }
 
-/** @throws {Error} for options that lead nowhere, and disks that are in use. */
+/** @throws {Error} for invalid options, and disks that are in use. */
 export async function prepare(platform: Platform, options: RecoveryOptions): Promise<Prepared> {
   const held = openSources(platform.disk, options);
   const release = (): void => {
@@ -69,7 +72,7 @@ export async function prepare(platform: Platform, options: RecoveryOptions): Pro
   }
 }
 
-/** It lies here, and is no copy. */
+/** Whether the source is a local data directory and not a temporary copy. */
 function isOwnDisk({ kind, isHere, home }: Source): boolean {
   return kind === "disk" && isHere && home === undefined;
 }
@@ -152,16 +155,16 @@ function refuseDisagreement(
 
 function refusalOf({ best, missing }: Selection, members: readonly ClusterMember[]): string | undefined {
   if (best === undefined) {
-    return "nothing here can be built on: no database is whole, and no log reaches back to its beginning. Look for a backup";
+    return "no source is usable: no database is intact, and no WAL starts at index 1. Add a backup with --from";
   }
   if (missing.length > 0) {
     const names = missing.map(({ name }) => name).join(", ");
     return (
-      `the best state needs the data of ${names}, which is on another machine: give that place in place of its line, and it is copied with ssh; or run ` +
-      "quorate recover there, with the lines of the disks here. To do without it, leave its line out"
+      `the best state needs the data of ${names}, which is on another machine: pass that path instead of its descriptor to copy it with ssh; or run ` +
+      "quorate recover there, with the descriptors of the local disks. To continue without it, omit its descriptor"
     );
   }
-  return members.length === 0 ? "nobody is known to have been a member of this cluster" : undefined;
+  return members.length === 0 ? "the sources contain no membership" : undefined;
 }
 
 /** Makes the new cluster. The disks are free when the promise settles. */

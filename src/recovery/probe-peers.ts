@@ -1,6 +1,6 @@
 /**
- * Asks the members of a cluster that is to be given up whether they live. A majority that is only cut off from clients, or has lost
- * its leader for a moment, needs no recovery, and would be hurt by one.
+ * Probes the members of the old cluster. A quorum that is only partitioned from clients, or is electing a leader, must not
+ * be recovered.
  */
 import { asError } from "../base/errors.ts";
 import type { ClusterMember } from "../membership/member.ts";
@@ -15,15 +15,15 @@ import { isEveryWriteHere, type Source } from "./source.ts";
 export interface PeerProbe {
   readonly member: ClusterMember;
   /**
-   * `lives`: it says that it belongs to this cluster. `unclear`: something takes connections at its address and does not say who it is.
-   * `silent`: nobody is there. `other`: a member of another cluster is.
+   * `lives`: it reports this cluster's ID. `unclear`: the address accepts connections but does not identify itself.
+   * `silent`: unreachable. `other`: it belongs to another cluster.
    */
   readonly state: "lives" | "unclear" | "silent" | "other";
 }
 
 const answerMs = 3_000;
 
-/** What a host says, or is silent about, on which nobody listens. */
+/** Errors that mean that no process listens at the address. */
 const silentCodes = ["ECONNREFUSED", "EHOSTUNREACH", "ENETUNREACH", "EHOSTDOWN", "ENOTFOUND", "EAI_AGAIN", "ETIMEDOUT"];
 
 export async function probePeers(
@@ -40,7 +40,7 @@ export async function probePeers(
       network.connect(address, {
         timeoutMs,
         proxy: "http",
-        // It is only asked who it is.
+        // The request only reads the cluster ID.
         tls:
           url.scheme === "https"
             ? { ...tls, serverName: url.hostname, verifiesServer: false, alpn: [], log }
@@ -72,7 +72,7 @@ function isLiving({ state }: PeerProbe): boolean {
   return state === "lives" || state === "unclear";
 }
 
-/** Why the cluster must not be given up: so many voters live that it can go on by itself. Undefined when it cannot. */
+/** The reason to refuse recovery if a quorum of voters responds. */
 export function refuseLiveQuorum(probes: readonly PeerProbe[]): string | undefined {
   const voters = probes.filter(({ member }) => !member.isLearner);
   const living = voters.filter(isLiving);
@@ -80,18 +80,18 @@ export function refuseLiveQuorum(probes: readonly PeerProbe[]): string | undefin
   if (voters.length === 0 || living.length < quorum) return undefined;
   return (
     `the cluster is not lost: ${living.length} of ${voters.length} voters answer (${living.map(shownName).join(", ")}), and ${quorum} are enough. ` +
-    "Look at their logs and at the network between them; a member that is beyond help can be replaced. " +
-    "To give the cluster up all the same, stop them first"
+    "Check their server logs and the network between them; a failed member can be replaced. " +
+    "To recover anyway, stop them first"
   );
 }
 
 function shownName({ member, state }: PeerProbe): string {
-  return `${nameOf(member)}${state === "unclear" ? " (does not say who it is)" : ""}`;
+  return `${nameOf(member)}${state === "unclear" ? " (unidentified)" : ""}`;
 }
 
 /**
- * Why a member that still runs, alone or with a few others, has to be stopped first. Nobody can see from outside whether it has
- * writes that others have acknowledged with it, and files that were copied while it ran may be of two moments.
+ * The reason why a running minority must be stopped first: it may hold acknowledged writes that no source has, and files
+ * copied from a running member may be inconsistent.
  */
 export function refuseRunningMember(probes: readonly PeerProbe[], sources: readonly Source[]): string | undefined {
   const living = probes.filter(isLiving);
@@ -99,7 +99,7 @@ export function refuseRunningMember(probes: readonly PeerProbe[], sources: reado
   if (copied !== undefined) {
     const disk = sources.find(({ memberId }) => memberId === copied.member.id)?.name;
     return (
-      `${shownName(copied)} still runs, and ${disk} is a copy of its disk: stop it for good, and run this again with the disk as it ` +
+      `${shownName(copied)} still runs, and ${disk} is a copy of its disk: stop it permanently, and run this again with the disk as it ` +
       "is then. If you cannot stop it, leave that copy out"
     );
   }
@@ -113,8 +113,8 @@ export function refuseRunningMember(probes: readonly PeerProbe[], sources: reado
     return undefined;
   const [{ member }] = living;
   return (
-    `${living.map(shownName).join(", ")} still ${living.length === 1 ? "runs, and" : "run, and"} may alone have the last writes that clients ` +
-    `have an answer for: stop it for good, and give its disk too, as in --from ${Url.parse(member.peerUrls[0]).hostname}:/var/lib/etcd. ` +
-    "If you cannot stop it, --use and the name of the best disk above goes on without it"
+    `${living.map(shownName).join(", ")} still ${living.length === 1 ? "runs, and" : "run, and"} may alone have the last writes that were ` +
+    `acknowledged: stop it permanently, and give its disk too, as in --from ${Url.parse(member.peerUrls[0]).hostname}:/var/lib/etcd. ` +
+    "If you cannot stop it, select the best disk with --use to continue without it"
   );
 }

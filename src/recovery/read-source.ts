@@ -1,6 +1,6 @@
 /**
- * Reads a data directory or a snapshot file, and changes nothing in it. While it is looked at it is locked as a member would lock
- * it, so that neither a member nor another recovery works on it.
+ * Reads a data directory or snapshot file without changing it. A data directory is locked against members and other
+ * recoveries.
  */
 import { createHash } from "node:crypto";
 import { basename, join } from "node:path";
@@ -34,18 +34,18 @@ export function memberPaths(dataDir: string, walDir = join(dataDir, "member", "w
   return { snapDir, walDir, database: join(snapDir, "db") };
 }
 
-/** `--wal-dir` of the member whose disk it is; undefined when its log is in the data directory. */
+/** `--wal-dir` of the member whose disk it is; undefined when its WAL is in the data directory. */
 export function dedicatedWalOf({ name, walDir }: Source): string | undefined {
   return walDir === memberPaths(name).walDir ? undefined : walDir;
 }
 
-/** A lock that goes with the process, or before. */
+/** The lock ends with `release` or with the process. */
 export interface LockedSource {
   readonly source: Source;
   readonly release: () => void;
 }
 
-/** Somebody works on these files. */
+/** Another process has locked these files. */
 export class InUseError extends Error {
   override readonly name = "InUseError";
 }
@@ -128,7 +128,7 @@ const noLog: LogSurvey = { metadata: undefined, stretches: [], damage: [] };
 
 function readLog(disk: Disk, walDir: string, damage: string[], applied: LogPosition | undefined): LogSurvey {
   if (!walExists(disk, walDir)) {
-    damage.push(`${walDir}: there is no log (where the member had --wal-dir, give that too)`);
+    damage.push(`${walDir}: there is no WAL (pass --wal-dir if the member used it)`);
     return noLog;
   }
   const survey = surveyLog(disk, walDir, applied);
@@ -147,7 +147,7 @@ function readDatabases(disk: Disk, snapDir: string, damage: string[]): DatabaseF
     .sort((a, b) => b.position.index - a.position.index);
 }
 
-/** Undefined when it is damaged; `damage` says how then. */
+/** Undefined when it is corrupt; `damage` then gives the cause. */
 export function readDatabase(disk: Disk, path: string, damage: string[]): DatabaseFacts | undefined {
   try {
     const db = BoltDb.open(disk, path, { readOnly: true });

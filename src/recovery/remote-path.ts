@@ -1,4 +1,4 @@
-/** `[user@]host:path`, a place on another machine as scp takes it. */
+/** `[user@]host:path`, a path on another machine as scp takes it. */
 import type { Disk } from "../platform/disk.ts";
 
 export interface RemotePath {

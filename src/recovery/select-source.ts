@@ -1,11 +1,11 @@
-/** Chooses among all that is left what the new cluster begins with, and says what each place alone would lose. No I/O. */
+/** Selects the initial state of the new cluster, and computes what each source alone would lose. No I/O. */
 import type { LogPosition, LogStretch } from "../storage/wal/log-survey.ts";
 import { commonIndex, comparePositions, type History, historyFrom } from "./history.ts";
 import type { DatabaseFacts, Source } from "./source.ts";
 
-/** A database, or none, and where the logs lead on from it. */
+/** A database and the WAL entries that follow it. */
 export interface State {
-  /** Undefined: the logs reach back to the first entry, and an empty database does. */
+  /** Undefined: the WALs reach back to the first entry, and an empty database does. */
   readonly database: DatabaseFacts | undefined;
   readonly base: LogPosition;
   readonly history: History;
@@ -47,7 +47,7 @@ export function selectSource(sources: readonly Source[], usable: readonly Source
   return { best, assessments, stretches: owned, missing: best === undefined ? [] : elsewhere(best, sources, owned) };
 }
 
-/** What is on other machines counts only when it leads further. */
+/** A remote source is selected only if it is more up to date. */
 function preferHere(sources: readonly Source[], owned: readonly OwnedStretch[]): State | undefined {
   const best = bestState(sources, owned);
   const here = sources.filter(({ isHere }) => isHere);
@@ -57,7 +57,7 @@ function preferHere(sources: readonly Source[], owned: readonly OwnedStretch[]):
 }
 
 function bestState(sources: readonly Source[], owned: readonly OwnedStretch[]): State | undefined {
-  // Others become empty, so that the numbers of all stretches stay the same.
+  // Excluded stretches become empty, which preserves the indexes of the rest.
   const stretches = owned.map(({ source, stretch }) => (sources.includes(source) ? stretch : nothing));
   const databases = sources.flatMap((source) => source.databases);
   const states = databases.map((database) => stateFrom(database, stretches));

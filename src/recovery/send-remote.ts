@@ -1,6 +1,6 @@
 /**
- * Takes a new data directory to its machine, in one connection of the system's ssh. There the old member's files stay, under
- * another name, and the new ones get theirs when all of them have come.
+ * Sends a new data directory over one ssh connection. The old files are renamed and kept; the new files are renamed into
+ * place after the transfer.
  */
 import type { Writable } from "node:stream";
 import { pipeline } from "node:stream/promises";
@@ -26,8 +26,8 @@ const isDone = 5;
 const ownerOf = (path: string): string => `$(ls -ldn -- "${path}" | tr -s " " : | cut -d : -f 3,4)`;
 
 /**
- * `$1` data directory, `$2` name for the old member, `$3` directory of the log or nothing, `$4` name for the old log. That `$2` is
- * there beside a member shows that this one is the new one: it may have run, and must not be set back.
+ * `$1`: data directory. `$2`: name for the old member. `$3`: WAL directory, or empty. `$4`: name for the old WAL. If both
+ * `$2` and `member` exist, the new member is already installed, may have run, and must not be overwritten.
  */
 const script = [
   'new=; [ -d "$1" ] || { mkdir -p -m 700 -- "$1" && new=1; }; CDPATH= cd -- "$1" || exit 3',
@@ -35,11 +35,11 @@ const script = [
   `if [ -f member/snap/db ] && command -v flock >/dev/null; then exec 9<member/snap/db; flock -n 9 || exit ${inUse}; fi`,
   "rm -rf member.restoring && mkdir -m 700 member.restoring || exit 3",
   "tar -xf - -C member.restoring || { rm -rf member.restoring; exit 3; }",
-  // Root, who has them now, is not who runs the member there.
+  // The files belong to root now, and the member usually runs as another user.
   'if [ "$(id -u)" = 0 ]; then for like in member "$2" .; do [ ! -e "$like" ] || break; done',
   `if [ -n "$new" ]; then chown "${ownerOf("member.restoring")}" .; else chown -R "${ownerOf("$like")}" member.restoring; fi || exit 3; fi`,
   'if [ -e member ]; then mv member "$2"; else mkdir -p -m 700 "$2"; fi || exit 3',
-  // A log of before in the place of the new one would bring the old member back.
+  // The old WAL would restore the old member's identity.
   'if [ -n "$3" ]; then if [ ! -e "$3/$4" ]; then mkdir -p -- "$3/$4.tmp" || exit 3',
   'for log in "$3"/*.wal; do [ ! -e "$log" ] || mv "$log" "$3/$4.tmp" || exit 3; done',
   'mv "$3/$4.tmp" "$3/$4" || exit 3; fi',
@@ -47,7 +47,7 @@ const script = [
   "mv member.restoring member && sync",
 ].join("; ");
 
-/** @throws {Error} by rejection, with what ssh or that machine says; what was there is as it was, or the same call goes on. */
+/** @throws {Error} by rejection, with what ssh or that machine reports; what was there is as it was, or the same call continues. */
 export async function sendRemote({
   member,
   to,
@@ -60,10 +60,10 @@ export async function sendRemote({
   const ssh = startOnHost(reach, to.host, script, [to.path, previousMemberName, walDir, previousWalName]);
   const tar = new Subprocess("tar", ["-cf", "-", "-C", member, "."], ["ignore", "pipe", "pipe"]);
   try {
-    // Which of the two has failed is told by how they end.
+    // The exit codes show which process failed.
     await pipeline(tar.child.stdout!, ssh.child.stdin as Writable).catch(() => undefined);
     const code = await ssh.end;
-    if (code === inUse) throw new Error(`${shown} is in use: stop the member that runs on it, for good`);
+    if (code === inUse) throw new Error(`${shown} is in use: stop the member that runs on it permanently`);
     if (code === isDone) throw new Error(`${shown} has got its new member before: ${previousMemberName} is there`);
     if (code !== 0)
       throw new Error(`nothing was sent to ${shown}: ${ssh.stderrTail || `ssh ended with status ${code}`}`);

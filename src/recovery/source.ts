@@ -1,23 +1,23 @@
-/** What is known of the places where data of a lost cluster lies: plain facts, which may have been read on another machine. */
+/** Describes the sources of a recovery as plain data, which may have been read on another machine. */
 import type { ClusterMember } from "../membership/member.ts";
 import type { SshOptions } from "./ssh-options.ts";
 import type { LogPosition, LogStretch } from "../storage/wal/log-survey.ts";
 
 export interface Source {
-  /** As the person knows it: a path, or machine and path. */
+  /** For reports: a path, or host and path. */
   readonly name: string;
   /** `disk`: a member's data directory. `backup`: a snapshot file. */
   readonly kind: "disk" | "backup";
   /** False when only the facts are here, and the data is on another machine. */
   readonly isHere: boolean;
-  /** Where its log can be read now; empty for a backup. */
+  /** Where its WAL can be read now; empty for a backup. */
   readonly walDir: string;
-  /** Where a copy has come from; undefined for what lies in its own place. */
+  /** The origin of a fetched copy; undefined for a local source. */
   readonly home?: RemoteLocation | undefined;
-  /** Undefined when there is no log that says so. */
+  /** Undefined without a readable WAL. */
   readonly memberId: bigint | undefined;
   readonly clusterId: bigint | undefined;
-  /** Those that are sound; newest first. */
+  /** The valid databases, newest first. */
   readonly databases: readonly DatabaseFacts[];
   readonly stretches: readonly LogStretch[];
   /** Everything that the member ever acknowledged can be read, unless this is an older copy. */
@@ -39,9 +39,9 @@ export interface RemoteLocation {
 
 export interface DatabaseFacts {
   readonly path: string;
-  /** As people know it, when it was copied. */
+  /** The original path of a fetched copy. */
   readonly name?: string;
-  /** The last entry of the log whose effect it holds. */
+  /** The last entry of the WAL whose effect it holds. */
   readonly position: LogPosition;
   readonly revision: number;
   readonly sizeBytes: number;
@@ -49,20 +49,20 @@ export interface DatabaseFacts {
   readonly removedIds: readonly bigint[];
 }
 
-/** Highest revision that any database here has; those that the logs lead to are higher by less than one for each entry. */
+/** The highest revision in any database. Each WAL entry adds at most one. */
 export function highestRevision(sources: readonly Source[]): number {
   const revisions = sources.flatMap(({ databases }) => databases.map(({ revision }) => revision));
   return Math.max(0, ...revisions);
 }
 
-/** Voters of which no whole log is here. */
+/** The voters whose complete WAL is not among the sources. */
 export function absentVoters(members: readonly ClusterMember[], sources: readonly Source[]): readonly ClusterMember[] {
   const isWhole = (member: ClusterMember): boolean =>
     sources.some(({ memberId, hasWholeLog }) => memberId === member.id && hasWholeLog);
   return members.filter((member) => !member.isLearner && !isWhole(member));
 }
 
-/** What a write needed was a majority: when fewer disks than that are absent, one of those here has it. */
+/** Every write reached a quorum. If fewer disks than a quorum are missing, a source has it. */
 export function isEveryWriteHere(members: readonly ClusterMember[], sources: readonly Source[]): boolean {
   const voters = members.filter(({ isLearner }) => !isLearner);
   return absentVoters(members, sources).length < Math.floor(voters.length / 2) + 1;

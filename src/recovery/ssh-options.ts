@@ -1,8 +1,8 @@
 /** How other machines are reached. */
 export interface SshOptions {
-  /** The ssh command in words; no shell looks at it. */
+  /** The ssh command and its arguments; no shell interprets them. */
   readonly ssh: readonly string[];
-  /** Who logs in may become root there. */
+  /** Run the remote commands with sudo. */
   readonly isSudo: boolean;
 }
 

@@ -1,9 +1,9 @@
-/** Programs of the system that do a part of the work: ssh, and what runs at the other end of it. */
+/** Runs ssh and tar as child processes. */
 import { type ChildProcess, spawn } from "node:child_process";
 import type { SshOptions } from "./ssh-options.ts";
 import { quoted } from "./shell-quote.ts";
 
-/** Those that the user gives come first, and win. */
+/** The user's options come first and take precedence. */
 const sshOptions = ["-T", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=15"];
 
 /**
@@ -23,7 +23,7 @@ export function startOnHost(
   return new Subprocess(program, [...words, ...sshOptions, "--", host, remote], ["pipe", "pipe", "pipe"]);
 }
 
-/** A child process, with the end of what it says. */
+/** A child process that retains the end of its stderr. */
 export class Subprocess {
   readonly child: ChildProcess;
   /** Exit status. Rejects when it could not be started. */
@@ -39,14 +39,14 @@ export class Subprocess {
         reject(new Error(`${program} cannot be run: ${reason}`, { cause }));
       });
     });
-    // Whoever waits for it sees the error.
+    // The caller that awaits `end` receives the error.
     this.end.catch(() => undefined);
     this.child.stderr?.setEncoding("utf8").on("data", (text: string) => {
       this.#stderr = (this.#stderr + text).slice(-stderrBytesMax);
     });
   }
 
-  /** The end of what it had to complain about. */
+  /** The last lines of stderr. */
   get stderrTail(): string {
     return this.#stderr.trim().split("\n").slice(-stderrLines).join("\n  ");
   }

@@ -24,7 +24,7 @@ export class Workspace {
     this.#parent = parent;
   }
 
-  /** A new directory, for the eyes of its owner. @throws {Error} while another recovery works at the same place. */
+  /** Creates a private directory. @throws {Error} while another recovery uses the workspace. */
   directory(): string {
     this.#begin();
     const path = join(this.#parent, directoryName, String(++this.#count));
@@ -54,7 +54,7 @@ export class Workspace {
     const lock = this.#disk.open(join(own, "lock"), "create", 0o600);
     if (!lock.tryLock()) {
       lock.close();
-      throw new Error(`another recovery works in ${own}: wait for its end`);
+      throw new Error(`another recovery works in ${own}: wait until it finishes`);
     }
     this.#lock = lock;
     for (const name of this.#disk.list(own).filter((name) => name !== "lock")) {

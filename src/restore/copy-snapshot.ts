@@ -48,7 +48,7 @@ export async function copySnapshot(
   }
 }
 
-/** Copies `[0, length)`; reading goes on while the chunk before is written. @returns the SHA-256 of it. */
+/** Copies `[0, length)`; reading continues while the chunk before is written. @returns the SHA-256 of it. */
 async function copy(from: DiskFile, to: DiskFile, length: number): Promise<Uint8Array> {
   const hash = createHash("sha256");
   const buffers = [new Uint8Array(chunkSize), new Uint8Array(chunkSize)];

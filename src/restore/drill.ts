@@ -1,4 +1,4 @@
-/** The restore drill: restores a snapshot into a scratch directory, and says what the restored keys hash to. */
+/** The restore drill: restores a snapshot into a scratch directory, and returns what the restored keys hash to. */
 import { join } from "node:path";
 import { tryRemove } from "../platform/try-remove.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";

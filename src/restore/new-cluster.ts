@@ -1,8 +1,7 @@
 /**
- * The cluster that a restored member belongs to: checks of its list of members, its ids, and the log that all
- * its members begin with. As at a founding (src/server/start/initial-cluster.ts) that is one entry a member, sorted by id,
- * already committed at term 1; here a snapshot covers it, and the vote goes to the first member so that all of them are
- * written alike. Sources: etcd server/config/config.go (`VerifyBootstrap`), etcdutl/snapshot/v3_snapshot.go.
+ * Validates the membership of a restored cluster and derives its IDs and initial Raft log. As at bootstrap, the log has
+ * one committed entry per member, sorted by ID, at term 1. A snapshot covers it, and every member records a vote for the
+ * first. Sources: etcd server/config/config.go (`VerifyBootstrap`), etcdutl/snapshot/v3_snapshot.go.
  */
 import { type ClusterMember, memberToJson } from "../membership/member.ts";
 import { type NamedUrls, parseUrlsMap } from "../membership/peer-urls.ts";
@@ -29,7 +28,7 @@ export interface ClusterFlags {
 
 export interface NewCluster {
   readonly clusterId: bigint;
-  /** Of the member that is being restored. */
+  /** The ID of the restored member. */
   readonly memberId: bigint;
   /** Ascending by id. */
   readonly members: readonly ClusterMember[];

@@ -1,6 +1,6 @@
 /**
- * What makes a database and an empty directory those of a member of a new cluster: other members, a revision above all that was
- * seen, and a log that begins with these members.
+ * Turns a database into that of a new cluster's member: replaces the membership, bumps the revision, and writes the
+ * initial WAL.
  */
 import { formatId, memberToJson } from "../membership/member.ts";
 import type { Clock } from "../platform/clock.ts";
@@ -26,7 +26,7 @@ export function trimMembers(backend: Backend, log: Logger): void {
   for (const bucket of [buckets.members, buckets.membersRemoved]) clearBucket(backend, bucket);
 }
 
-/** Puts the database at the end of the log that `cluster` begins with. */
+/** Stores the members, and sets the consistent index to the end of the initial Raft log. */
 export function addMembers(backend: Backend, cluster: NewCluster, log: Logger): void {
   for (const member of cluster.members) {
     backend.put(buckets.members, text(formatId(member.id)), text(memberToJson(member)));
@@ -66,7 +66,7 @@ export function bumpRevision(backend: Backend, amount: number, log: Logger): voi
   writeScheduledCompact(backend, bumped);
 }
 
-/** The log in `walDir`, a place where nothing is, and the snapshot in `snapDir` that it begins behind. */
+/** Creates the WAL in the new directory `walDir`, and its initial snapshot in `snapDir`. */
 export async function writeWal(
   host: RestoreHost,
   cluster: NewCluster,

@@ -1,4 +1,4 @@
-/** Where a restore builds a member and where it leaves it, however `--data-dir` and `--wal-dir` are written. */
+/** Resolves and validates the staging and final paths of a restore. */
 import { basename, dirname, join, relative, resolve, sep } from "node:path";
 import { quote } from "../base/quote.ts";
 import { tidyPath } from "../base/tidy-path.ts";
@@ -16,13 +16,13 @@ export interface RestorePaths {
   readonly walDir: string;
   /** Where the member is built. */
   readonly memberDir: string;
-  /** Where the log is built. */
+  /** Where the WAL is built. */
   readonly newWalDir: string;
-  /** The log is not below `member`, and needs a renaming of its own. */
+  /** The WAL is not below `member`, and needs a renaming of its own. */
   readonly isWalSeparate: boolean;
 }
 
-/** @throws {Error} unless they are free. The remains of a restore that was cut off may be there. */
+/** @throws {Error} unless they are free. The remains of a restore that was interrupted may be there. */
 export function checkRestorePaths(disk: Disk, given: GivenPaths): RestorePaths {
   const places = pathsOf(given);
   if (!isDataDirFree(disk, places)) throw new Error(`data-dir ${quote(given.dataDir)} not empty or could not be read`);
@@ -49,7 +49,7 @@ function isDataDirFree(disk: Disk, { dataDir, memberDir, newWalDir }: RestorePat
 function checkWalDir(disk: Disk, { dataDir, walDir }: RestorePaths, written: string): void {
   if (disk.exists(walDir)) throw new Error(`wal-dir ${quote(written)} exists`);
   if (holds(walDir, join(dataDir, "member", "snap"))) {
-    throw new Error(`wal-dir ${quote(written)} would hold the database; the log needs a directory of its own`);
+    throw new Error(`wal-dir ${quote(written)} would hold the database; the WAL needs a directory of its own`);
   }
   const parent = dirname(walDir);
   if (!disk.exists(parent)) return;

@@ -5,10 +5,9 @@
  *     member/snap/<term 1>-<n>.snap       those members once more
  *     member/wal/                         their n additions, committed, and the record of that .snap
  *
- * All is built below `member.restoring` and gets its name when everything in it is synced, so that a restore that is
- * cut off at any point leaves no member behind, and the next one starts over. (etcd builds in place.) A log outside of
- * `member` gets its name last; when that is cut off, the member's start does it: server/start/interrupted-restore.ts.
- * Source: etcdutl/snapshot/v3_snapshot.go.
+ * Everything is staged in `member.restoring` and renamed after fsync, so an interrupted restore leaves no member. Upstream
+ * builds in place. A dedicated WAL is renamed last; if that is interrupted, the member finishes it at startup. Source:
+ * etcdutl/snapshot/v3_snapshot.go.
  */
 import { dirname, join, resolve } from "node:path";
 import type { Disk } from "../platform/disk.ts";
@@ -33,16 +32,13 @@ export interface RestoreOptions extends ClusterFlags {
   /** Undefined: inside the data directory. */
   readonly walDir: string | undefined;
   readonly skipHashCheck: boolean;
-  /**
-   * Revisions to jump over, so that no client sees one twice that means something else; everything up to the new
-   * revision then counts as compacted. 0 = none.
-   */
+  /** Revisions to skip, so that no client sees a revision reused. All earlier revisions count as compacted. 0 skips none. */
   readonly bumpRevision: number;
-  /** Shown in the log only: nothing is mapped into memory here. */
+  /** Only logged: quorate does not use mmap. */
   readonly initialMmapSize: bigint;
 }
 
-/** Where API servers keep their objects (`--etcd-prefix`, which nobody changes). */
+/** The default `--etcd-prefix` of the Kubernetes API server. */
 const kubernetesPrefix = "/registry/";
 const newestRowsLooked = 1000;
 /** Nothing is written while the restore waits for something, so the timer has no work. */
@@ -111,7 +107,7 @@ async function writeDatabase(
   path: string,
 ): Promise<void> {
   await copySnapshot(disk, options.snapshotPath, path, options);
-  // Without a digest nothing else would tell a damaged file from a sound one.
+  // Without a digest, only this check can detect corruption.
   if (options.skipHashCheck) checkIntegrity(disk, path);
   const backend = await Backend.open(disk, clock, log, path, { batchIntervalMs, noSync: true });
   try {

@@ -4,7 +4,8 @@
  * the same work, done again, succeeds.
  */
 import { expect, test } from "vitest";
-import { migrate, parseTarget } from "../../src/migrate/migrate.ts";
+import { parseTarget } from "../../src/cli/etcdutl/commands/migrate.ts";
+import { migrate } from "../../src/migrate/migrate.ts";
 import type { VirtualPlatform } from "../../src/platform/virtual/index.ts";
 import { memberConfig } from "../../src/server/contract/config.ts";
 import type { Member } from "../../src/server/contract/member.ts";

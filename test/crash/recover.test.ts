@@ -330,7 +330,7 @@ test("without room the directories for other machines share a file, and a lone m
 
   const full = new Rescue({ m0: wreck.last[0] });
   full.fill();
-  await expect(full.prepare({ from: ["/m0"] })).rejects.toThrow("no room: 3 database(s)");
+  await expect(full.prepare({ from: ["/m0"] })).rejects.toThrow("not enough disk space: 3 database(s)");
   const alone = await full.recover({ from: ["/m0"], initialCluster: "m0" });
   expect(alone.prepared.work?.room).toBe(CopyStrategy.TakenOver);
   full.drive.capacity = Infinity;
@@ -390,7 +390,7 @@ test("a majority that is only cut off is found, and the cluster is left alone; o
   expect(await refusalOf(["/m0", "/m2"])).toMatch(/^m0 still runs, and \/m0 is a copy of its disk/);
   expect(await refusalOf(["/m1", "/m2"])).toBeUndefined();
   const { prepared, directories } = await rescue.recover({ from: ["/m2"], use: "/m2", initialCluster: "m2" });
-  expect(describeDisks(prepared.findings)).toContain("m0 (http://10.0.0.1:2380) still runs: stop it for good");
+  expect(describeDisks(prepared.findings)).toContain("m0 (http://10.0.0.1:2380) still runs: stop it permanently");
   copyContents(rescue.drive.find(directories[0]) as DirectoryInode, m2.drive.find("/data") as DirectoryInode);
   await cluster.run(cluster.start(m2));
   await cluster.run(m2.member.whenReady());
@@ -416,7 +416,7 @@ test("backups stand in the same list, lead on where a log continues them, and wi
     ({ refusal, release }) => (release(), refusal),
     (error: unknown) => String(error),
   );
-  expect(lone).toContain("nothing here can be built on");
+  expect(lone).toContain("no source is usable");
   await expect(rescue.prepare({ from: ["/m2", "/backups"] })).rejects.toThrow("disks of different clusters");
   const { prepared } = await rescue.recover({ from: ["/m1", name], initialCluster: "m1" });
   expect(prepared.work?.state.database?.path).toBe(name);

@@ -2,7 +2,7 @@
 import { readdirSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { parseTarget } from "../../src/migrate/migrate.ts";
+import { parseTarget } from "../../src/cli/etcdutl/commands/migrate.ts";
 import { fixtureText, removeDirectory, temporaryDirectory, unpackFixture } from "../support/fixture.ts";
 import { startReadyMember } from "../support/member.ts";
 import { bucketFacts } from "./offline.ts";

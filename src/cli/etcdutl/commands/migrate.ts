@@ -58,7 +58,7 @@ function targetOf(text: string): Version {
 }
 
 /** @throws {Error} with etcd's text unless `text` is `X.Y`, 3.5 or later. */
-function parseTarget(text: string): Version {
+export function parseTarget(text: string): Version {
   const parts = text.split(".");
   if (parts.length !== 2) throw new Error(`wrong target version format, expected "X.Y", got ${quote(text)}`);
   let numbers: bigint[];

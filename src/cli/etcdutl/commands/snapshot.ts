@@ -105,7 +105,7 @@ The items in the lists are hash, revision, total keys, total size.
   async run({ args, flags, terminal }) {
     if (args.length !== 1) throw badArguments("snapshot status requires exactly one argument");
     const [{ readDatabase }, { createPrinter, statusPage }, { snapshotStatus }] = await Promise.all([
-      import("../../../inspect/database.ts"),
+      import("../read-database.ts"),
       import("../printer.ts"),
       import("../../../inspect/snapshot-status.ts"),
     ]);

@@ -37,22 +37,21 @@ import { Workspace } from "../../../recovery/workspace.ts";
 
 export const recoverCommand: Command = {
   name: "recover",
-  summary: "Makes a new cluster from what is left of one that has lost its majority for good",
+  summary: "Makes a new cluster from what is left of one after permanent quorum loss",
   flags: [
     {
       name: "from",
       type: "list",
       initial: [],
       usage:
-        "data directory or snapshot file, also [user@]host:/path on another machine; directory of backups; or the line of a disk. " +
+        "data directory or snapshot file, also [user@]host:/path on another machine; directory of backups; or a disk descriptor (see --describe). " +
         "May be repeated",
     },
     {
       name: "wal-dir",
       type: "list",
       initial: [],
-      usage:
-        "where members have their log, if not in the data directory: once for all machines, or once for each --from",
+      usage: "the members' WAL directory, if not in the data directory: once for all machines, or once for each --from",
     },
     ...sshFlags,
     {
@@ -63,7 +62,7 @@ export const recoverCommand: Command = {
         "a member's configuration file, variables, unit or manifest: the commands to start members take their TLS flags from it",
     },
     { name: "identity-file", type: "string", initial: "", usage: "file with age identities, for encrypted backups" },
-    { name: "yes", type: "string", initial: "", usage: "id of the old cluster, for scripts: goes on without asking" },
+    { name: "yes", type: "string", initial: "", usage: "id of the old cluster, for scripts: skips the confirmation" },
     {
       name: "to",
       type: "string",
@@ -77,12 +76,17 @@ export const recoverCommand: Command = {
       usage:
         "members of the new cluster: name=peer-url, or the name alone of an old one. Default: the voters of the old cluster",
     },
-    { name: "use", type: "string", initial: "", usage: "rely on this one of --from alone, and not on the best" },
+    {
+      name: "use",
+      type: "string",
+      initial: "",
+      usage: "use only this --from source, even if other sources are newer or differ from it",
+    },
     {
       name: "describe",
       type: "bool",
       initial: false,
-      usage: "only print the line that says on another machine what is on this disk",
+      usage: "only print a descriptor of this disk, for --from on another machine",
     },
   ],
   requiredFlags: ["from"],

@@ -26,10 +26,10 @@ export function describeDisks({ clusterId, members, selection, nowMs, probes }: 
     if (state === "silent") continue;
     const who = {
       lives: "still runs",
-      unclear: "is answered for by something that does not say who it is (with --cert and --key of a peer it may)",
+      unclear: "accepts connections but does not identify itself (try a peer's --cert and --key)",
       other: "has been replaced by a member of another cluster",
     };
-    const advice = state === "other" ? "" : ": stop it for good. Until then it answers reads with old data";
+    const advice = state === "other" ? "" : ": stop it permanently. Until then it answers reads with old data";
     lines.push(`${nameOf(member)} (${member.peerUrls.join(", ")}) ${who[state]}${advice}.`);
   }
   return `${lines.join("\n")}\n`;
@@ -41,7 +41,7 @@ function describeMember(member: ClusterMember): string {
 
 function ownerOf({ kind, memberId }: Source, members: readonly ClusterMember[]): string {
   if (kind === "backup") return "a backup";
-  if (memberId === undefined) return "a member's disk, nobody knows whose";
+  if (memberId === undefined) return "a member's disk, owner unknown";
   const member = members.find(({ id }) => id === memberId);
   return member === undefined
     ? `disk of ${formatId(memberId)}, which was removed`
@@ -57,7 +57,7 @@ function describeState(state: State | undefined): string {
   const { database, history } = state;
   const behind = history.end.index - state.base.index;
   const revision = database === undefined ? "no database" : `revision ${database.revision}`;
-  return `term ${history.end.term}, index ${history.end.index}; ${revision}${behind > 0 ? ` and the ${entriesText(behind)} behind it` : ""}`;
+  return `term ${history.end.term}, index ${history.end.index}; ${revision}${behind > 0 ? ` and the ${entriesText(behind)} after it` : ""}`;
 }
 
 function entriesText(count: number): string {
@@ -78,11 +78,11 @@ function describeAbsent(members: readonly ClusterMember[], assessments: readonly
   const names = absent.map(nameOf).join(", ");
   if (isEveryWriteHere(members, sources)) {
     return [
-      `Without a whole log here: ${names}. Every acknowledged write is also on a disk above, unless that is an older copy.`,
+      `No complete WAL from: ${names}. Every acknowledged write is also on a disk above, unless that is an older copy.`,
     ];
   }
   return [
-    `Without a whole log here: ${names}. The last writes may have been acknowledged by these alone, and would be lost.`,
+    `No complete WAL from: ${names}. The last writes may have been acknowledged by these alone, and would be lost.`,
     "If one of their disks can still be read, add it with --from.",
   ];
 }
@@ -97,7 +97,7 @@ export function describePlan(
   const entries = history.end.index - base.index;
   const lines = [
     "What will be done:",
-    `  A new cluster ${plan.newClusterId} begins with ${database === undefined ? "the whole log" : (database.name ?? database.path)}${database !== undefined && entries > 0 ? ` and the ${entriesText(entries)} behind it` : ""}.`,
+    `  A new cluster ${plan.newClusterId} begins with ${database === undefined ? "the whole log" : (database.name ?? database.path)}${database !== undefined && entries > 0 ? ` and the ${entriesText(entries)} after it` : ""}.`,
     `  Revisions go on at ${plan.revision}. All older ones count as compacted: API servers and watches list again by themselves.`,
     "  Members of the old cluster cannot come back into it. Leases get their whole time again.",
   ];
@@ -113,12 +113,12 @@ export function describePlan(
   }
   if (room === CopyStrategy.Shared) {
     lines.push(
-      "  There is no room for a copy for each: the directories to be copied share one file. Start none of them here.",
+      "  There is not enough disk space for a copy for each: the directories to be copied share one file. Start none of them here.",
     );
   }
   if (room === CopyStrategy.TakenOver) {
     lines.push(
-      "  THERE IS NO ROOM FOR A COPY: the database itself becomes the new one, and there is no way back to the old one.",
+      "  THERE IS NO DISK SPACE FOR A COPY: the database itself becomes the new one, and there is no way back to the old one.",
       "  To keep it, name a directory on another disk with --to.",
     );
   }

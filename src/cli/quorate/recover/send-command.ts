@@ -22,7 +22,7 @@ export const sendCommand: Command = {
       name: "wal-dir",
       type: "string",
       initial: "",
-      usage: "where the member has its log there, if not in the data directory",
+      usage: "the member's WAL directory on that machine, if not in the data directory",
     },
   ],
   run: send,
