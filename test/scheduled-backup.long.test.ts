@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Decrypter, generateX25519Identity, identityToRecipient } from "age-encryption";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { BackupScheduler } from "../src/backup/backup-scheduler.ts";
 import type { BackupSettings } from "../src/backup/backup-settings.ts";
 import { type BackupTool, createBackupTool } from "../src/backup/backup-tool.ts";
@@ -168,7 +168,10 @@ test("a copy that is not what the member has is no backup", async () => {
     ...realTool,
     verify: async (...args) => ({ ...(await realTool.verify(...args)), hash: 1 }),
   };
+  const check = vi.spyOn(member.integrity, "check");
   await expect(takeBackup(job({ tool }))).rejects.toThrow(/^the restored copy is not what the member has: HashKV at/);
+  expect(check).toHaveBeenCalledOnce();
+  check.mockRestore();
   expect(backups()).toEqual([]);
 });
 
