@@ -139,8 +139,7 @@ async function observe(member: Member, expected: Shows): Promise<Shows> {
       return { revision, ...outcome(read) } as Shows["keyspace_at"][number];
     }),
     history: { ...expected.history, ...historySha256(member, expected.history.from) },
-    leases: lessor
-      .leaseIds()
+    leases: runAtOnce(lessor.leaseIds())
       .sort((a, b) => (a < b ? -1 : 1))
       .map((id) => ({
         id: String(id),
@@ -173,11 +172,11 @@ async function observeAuth({ auth, passwords }: Member, expected: ShownAuth): Pr
   const shown = {
     enabled: auth.isEnabled,
     revision: String(auth.revision),
-    users: auth.userNames().map((name) => ({ name, roles: auth.rolesOf(name) })),
-    roles: auth.roleNames().map((name) => ({
+    users: runAtOnce(auth.userNames()).map((name) => ({ name, roles: auth.rolesOf(name) })),
+    roles: runAtOnce(auth.roleNames()).map((name) => ({
       name,
       // Since 3.6 the answer for this role does not come from its row; 3.5.30 shows the row, which grants nothing.
-      perm: name === "root" ? [] : auth.permissionsOf(name).map((one) => Permission.toJSON(one) as object),
+      perm: name === "root" ? [] : runAtOnce(auth.permissionsOf(name)).map((one) => Permission.toJSON(one) as object),
     })),
   };
   return expected.logins === undefined ? shown : { ...shown, logins: logins as NonNullable<ShownAuth["logins"]> };

@@ -122,9 +122,9 @@ export const mutations = {
     what: "now and then watchers are told of a transaction twice",
     plant: () => {
       const isTime = every(80);
-      return wrap(WatchHub.prototype, "onCommit", function (this: WatchHub, onCommit, main, changes) {
-        if (isTime()) onCommit.call(this, main, changes);
-        onCommit.call(this, main, changes);
+      return wrap(WatchStream.prototype, "deliver", function (this: WatchStream, deliver, watcher, revision, events) {
+        if (isTime()) deliver.call(this, watcher, revision, events);
+        deliver.call(this, watcher, revision, events);
       });
     },
   },
@@ -132,15 +132,15 @@ export const mutations = {
     what: "now and then watchers are told of a transaction behind the next",
     plant: () => {
       const isTime = every(80);
-      const held = new WeakMap<WatchHub, () => void>();
-      return wrap(WatchHub.prototype, "onCommit", function (this: WatchHub, onCommit, main, changes) {
+      const held = new WeakMap<WatchStream, () => void>();
+      return wrap(WatchStream.prototype, "deliver", function (this: WatchStream, deliver, watcher, revision, events) {
         const before = held.get(this);
         held.delete(this);
-        if (before === undefined && isTime()) {
-          held.set(this, () => onCommit.call(this, main, changes));
+        if (before === undefined && Array.isArray(events) && isTime()) {
+          held.set(this, () => deliver.call(this, watcher, revision, events));
           return;
         }
-        onCommit.call(this, main, changes);
+        deliver.call(this, watcher, revision, events);
         before?.();
       });
     },
@@ -148,8 +148,9 @@ export const mutations = {
   "split-revision": {
     what: "the events of one transaction come in two messages",
     plant: () =>
-      wrap(WatchHub.prototype, "onCommit", function (this: WatchHub, onCommit, main, changes) {
-        for (const change of changes) onCommit.call(this, main, [change]);
+      wrap(WatchStream.prototype, "deliver", function (this: WatchStream, deliver, watcher, revision, events) {
+        if ("revision" in events) deliver.call(this, watcher, revision, events);
+        else for (const event of events) deliver.call(this, watcher, revision, [event]);
       }),
   },
   "bookmark-ahead": {

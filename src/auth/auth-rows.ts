@@ -8,15 +8,21 @@
  *
  * Source: etcd server/storage/schema/auth*.go.
  */
-import { asBuffer, copyBytes, emptyBytes } from "../base/bytes.ts";
+import { asBuffer, copyBytes } from "../base/bytes.ts";
 import { CorruptionError } from "../base/corruption.ts";
+import type { Steps, WorkMeter } from "../base/steps.ts";
 import { type BackendReader, type Bucket, buckets } from "../storage/backend/bucket.ts";
+import { scanBucket } from "../storage/backend/scan-bucket.ts";
 import type { BackendWriter } from "../storage/backend/schema.ts";
-import { Role, User } from "../wire/gen/authpb/auth.ts";
+import { Permission, Role, User } from "../wire/gen/authpb/auth.ts";
+import { decodeWithList, encodeWithList } from "../wire/long-list.ts";
+
+export type AuthReader = Pick<BackendReader, "get" | "range">;
 
 /** What users and roles need of the backend. */
-export interface AuthBackend extends Pick<BackendReader, "get" | "range">, BackendWriter {}
+export interface AuthBackend extends AuthReader, BackendWriter {}
 
+const permissionsField = 2;
 const enabledKey = new Uint8Array(Buffer.from("authEnabled", "latin1"));
 const revisionKey = new Uint8Array(Buffer.from("authRevision", "latin1"));
 
@@ -48,7 +54,11 @@ export function writeRevision(backend: AuthBackend, revision: number): void {
 export function readUser(backend: AuthBackend, name: string): User | undefined {
   // No row has an empty name; a caller without credentials has one.
   const row = name === "" ? undefined : backend.get(buckets.authUsers, Buffer.from(name));
-  return row === undefined ? undefined : decodeRow("authUsers", () => User.decode(row));
+  try {
+    return row === undefined ? undefined : User.decode(row);
+  } catch (cause) {
+    throw corruptRow("authUsers", cause);
+  }
 }
 
 export function writeUser(backend: AuthBackend, user: User): void {
@@ -59,40 +69,39 @@ export function deleteUser(backend: AuthBackend, user: User): void {
   backend.delete(buckets.authUsers, copyBytes(user.name));
 }
 
-export function readRole(backend: AuthBackend, name: string): Role | undefined {
-  const row = name === "" ? undefined : backend.get(buckets.authRoles, Buffer.from(name));
-  return row === undefined ? undefined : decodeRow("authRoles", () => Role.decode(row));
+/** The result is owned. */
+export function* readRole(reader: AuthReader, name: string, meter: WorkMeter): Steps<Role | undefined> {
+  const row = name === "" ? undefined : reader.get(buckets.authRoles, Buffer.from(name));
+  if (row === undefined) return undefined;
+  try {
+    const decode = (bytes: Uint8Array): Permission => Permission.decode(bytes);
+    const { head, items } = yield* decodeWithList(copyBytes(row), permissionsField, decode, meter);
+    return { name: Role.decode(head).name, keyPermission: items };
+  } catch (cause) {
+    throw corruptRow("authRoles", cause);
+  }
 }
 
-export function writeRole(backend: AuthBackend, role: Role): void {
-  backend.put(buckets.authRoles, copyBytes(role.name), Role.encode(role).finish());
+/** The write is part of the last step. */
+export function* writeRole(backend: AuthBackend, { name, keyPermission }: Role, meter: WorkMeter): Steps<void> {
+  const head = Role.encode({ name, keyPermission: [] }).finish();
+  const encode = (permission: Permission): Uint8Array => Permission.encode(permission).finish();
+  const row = yield* encodeWithList(head, { field: permissionsField, items: keyPermission, encode }, meter);
+  backend.put(buckets.authRoles, copyBytes(name), row);
 }
 
-export function deleteRole(backend: AuthBackend, role: Role): void {
-  backend.delete(buckets.authRoles, copyBytes(role.name));
+export function deleteRole(backend: AuthBackend, name: string): void {
+  backend.delete(buckets.authRoles, copyBytes(Buffer.from(name)));
 }
 
 /** All names of a bucket, in byte order. */
-export function readNames(backend: AuthBackend, bucket: Bucket): string[] {
+export function* readNames(reader: AuthReader, bucket: Bucket, meter: WorkMeter): Steps<string[]> {
   const names: string[] = [];
-  backend.range(bucket, emptyBytes, undefined, 0, (key) => {
-    names.push(asBuffer(key).toString());
-    return true;
-  });
+  yield* scanBucket(reader, bucket, meter, (key) => names.push(asBuffer(key).toString()));
   return names;
 }
 
-function decodeRow<Row>(bucket: string, decode: () => Row): Row {
-  try {
-    return decode();
-  } catch (cause) {
-    throw new CorruptionError(
-      { path: bucket },
-      "a row is not what etcd writes there",
-      "restore the member from a backup",
-      {
-        cause,
-      },
-    );
-  }
+function corruptRow(bucket: string, cause: unknown): CorruptionError {
+  const advice = "restore the member from a backup";
+  return new CorruptionError({ path: bucket }, "a row is not what etcd writes there", advice, { cause });
 }

@@ -1,10 +1,12 @@
 import fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import { MemoryBackend } from "../../test/support/memory-backend.ts";
+import { runAtOnce } from "../base/steps.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
 import { Permission_Type as PermissionType } from "../wire/gen/authpb/auth.ts";
 import { AuthStore } from "./auth-store.ts";
+import { requireLeaseWrite } from "./request-permissions.ts";
 import { SimpleTokens } from "./simple-tokens.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
@@ -34,7 +36,7 @@ function addUser(name: string, changes: object = {}): void {
 }
 
 function grant(role: string, key: string, rangeEnd = "", permType: PermissionType = PermissionType.READWRITE): void {
-  store.grantPermission({ name: role, perm: { permType, key: bytes(key), rangeEnd: bytes(rangeEnd) } });
+  runAtOnce(store.grantPermission({ name: role, perm: { permType, key: bytes(key), rangeEnd: bytes(rangeEnd) } }));
 }
 
 /** root, and al who may write `k` and read all that begins with `p/`. */
@@ -90,7 +92,9 @@ describe("rows", () => {
     grant("r", "b");
     grant("r", "a", "c", PermissionType.READ);
     grant("r", "a", "c", PermissionType.WRITE);
-    expect(store.permissionsOf("r").map(({ key, permType }) => [Buffer.from(key).toString(), permType])).toEqual([
+    expect(
+      runAtOnce(store.permissionsOf("r")).map(({ key, permType }) => [Buffer.from(key).toString(), permType]),
+    ).toEqual([
       ["a", PermissionType.WRITE],
       ["b", PermissionType.READWRITE],
     ]);
@@ -107,7 +111,7 @@ describe("rows", () => {
 
   test("what is no base64 is no hash", () => {
     expect(reasonOf(() => addUser("u", { hashedPassword: "!" }))).toBe("noPasswordUser");
-    expect(store.userNames()).toEqual([]);
+    expect(runAtOnce(store.userNames())).toEqual([]);
   });
 });
 
@@ -125,7 +129,7 @@ describe("the auth revision", () => {
     store.enable();
     store.grantRole({ user: "al", role: "r" });
     expect(reasonOf(() => addUser("al"))).toBe("userAlreadyExists");
-    expect(reasonOf(() => store.deleteRole("none"))).toBe("roleNotFound");
+    expect(reasonOf(() => runAtOnce(store.deleteRole("none")))).toBe("roleNotFound");
     expect(store.revision).toBe(revision);
     store.disable();
     store.disable();
@@ -144,7 +148,7 @@ describe("refusals", () => {
   test("root stays root while authentication is on", () => {
     setUp();
     expect(reasonOf(() => store.deleteUser("root"))).toBe("invalidAuthManagement");
-    expect(reasonOf(() => store.deleteRole("root"))).toBe("invalidAuthManagement");
+    expect(reasonOf(() => runAtOnce(store.deleteRole("root")))).toBe("invalidAuthManagement");
     expect(reasonOf(() => store.revokeRole({ name: "root", role: "root" }))).toBe("invalidAuthManagement");
   });
 
@@ -155,12 +159,12 @@ describe("refusals", () => {
     ["a role that is not there", () => store.grantRole({ user: "al", role: "x" }), "roleNotFound"],
     ["a user that is not there", () => store.grantRole({ user: "x", role: "r" }), "userNotFound"],
     ["a role not held", () => store.revokeRole({ name: "al", role: "x" }), "roleNotGranted"],
-    ["no permission", () => store.grantPermission({ name: "r", perm: undefined }), "permissionNotGiven"],
+    ["no permission", () => runAtOnce(store.grantPermission({ name: "r", perm: undefined })), "permissionNotGiven"],
     ["a range without keys", () => grant("r", "b", "a"), "invalidAuthManagement"],
     ["no key", () => grant("r", "", "\0"), "invalidAuthManagement"],
     [
       "a permission not granted",
-      () => store.revokePermission({ role: "r", key: bytes("k"), rangeEnd: bytes("l") }),
+      () => runAtOnce(store.revokePermission({ role: "r", key: bytes("k"), rangeEnd: bytes("l") })),
       "permissionNotGranted",
     ],
   ])("%s", (_what, action, reason) => {
@@ -206,7 +210,7 @@ describe("permissions", () => {
   test("change with the roles, at once", () => {
     setUp();
     expect(write(caller("al"), "k")).toBe("ok");
-    store.deleteRole("r");
+    runAtOnce(store.deleteRole("r"));
     expect(store.rolesOf("al")).toEqual([]);
     expect(write(caller("al"), "k")).toBe("permissionDenied");
   });
@@ -223,7 +227,7 @@ describe("permissions", () => {
     expect([again.isEnabled, again.revision]).toEqual([true, store.revision]);
     again.requireWrite(caller("al"), bytes("k"), empty);
     again.disable();
-    store.reload();
+    store.reload(runAtOnce(store.prepare(backend)));
     expect([store.isEnabled, store.revision]).toEqual([false, again.revision]);
   });
 });
@@ -294,7 +298,7 @@ const actions: Readonly<Record<Step[0], (user: string, role: string) => void>> =
   addUser: (user) => addUser(user),
   deleteUser: (user) => store.deleteUser(user),
   addRole: (_user, role) => store.addRole(role),
-  deleteRole: (_user, role) => store.deleteRole(role),
+  deleteRole: (_user, role) => runAtOnce(store.deleteRole(role)),
   grant: (user, role) => store.grantRole({ user, role }),
   revoke: (user, role) => store.revokeRole({ name: user, role }),
 };
@@ -311,10 +315,48 @@ test("any sequence of changes leaves what plain sets would hold, and another rea
       }
       for (const each of [store, open()]) {
         expect(each.revision).toBe(model.revision);
-        expect(each.roleNames()).toEqual([...model.roles].sort());
-        expect(each.userNames()).toEqual([...model.users.keys()].sort());
+        expect(runAtOnce(each.roleNames())).toEqual([...model.roles].sort());
+        expect(runAtOnce(each.userNames())).toEqual([...model.users.keys()].sort());
         for (const [user, roles] of model.users) expect(each.rolesOf(user)).toEqual([...roles].sort());
       }
     }),
   );
+});
+
+describe("work that grows with users, permissions or keys", () => {
+  const caller = (username: string) => ({ username, revision: store.revision });
+  const write = (username: string, key: string): string =>
+    reasonOf(() => store.requireWrite(caller(username), bytes(key), empty));
+
+  beforeEach(() => {
+    setUp();
+    store.meter.unitsPerStep = 8;
+  });
+
+  test("a grant takes steps and takes effect in the last", () => {
+    for (let index = 0; index < 80; index++) grant("r", `many/${index}`);
+    const perm = { permType: PermissionType.WRITE, key: bytes("new"), rangeEnd: empty };
+    const during = Array.from(store.grantPermission({ name: "r", perm }), () => write("al", "new"));
+    expect(during.length).toBeGreaterThan(40);
+    expect([...new Set(during), write("al", "new")]).toEqual(["permissionDenied", "ok"]);
+  });
+
+  test("deleting a role takes steps, and all its users lose it in the first", () => {
+    for (let index = 0; index < 80; index++) {
+      addUser(`user${index}`);
+      store.grantRole({ user: `user${index}`, role: "r" });
+    }
+    expect(write("user9", "k")).toBe("ok");
+    const during = Array.from(store.deleteRole("r"), () => write("user9", "k"));
+    expect(during.length).toBeGreaterThan(40);
+    expect([...new Set(during), store.rolesOf("user9")]).toEqual(["permissionDenied", []]);
+  });
+
+  test("the keys of a lease are checked in steps, up to the last", () => {
+    const keys = Array.from({ length: 80 }, () => bytes("k"));
+    const check = (): unknown[] => [...requireLeaseWrite(store, { keysOf: () => keys }, caller("al"), 1n)];
+    expect(check().length).toBeGreaterThanOrEqual(10);
+    keys.push(bytes("other"));
+    expect(reasonOf(check)).toBe("permissionDenied");
+  });
 });

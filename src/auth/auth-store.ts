@@ -5,8 +5,9 @@
  * What a user may do is worked out once and kept until the next change. With authentication off every check passes at
  * once, on one boolean. Source: etcd server/auth/store.go.
  */
-import { asBuffer, compareBytes, copyBytes, equalBytes } from "../base/bytes.ts";
-import { goSort } from "../base/go-sort.ts";
+import { asBuffer, compareBytes, equalBytes } from "../base/bytes.ts";
+import { goSortInSteps } from "../base/go-sort.ts";
+import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
 import { type Permission, Permission_Type as PermissionType, type Role, type User } from "../wire/gen/authpb/auth.ts";
@@ -20,6 +21,7 @@ import type {
 } from "../wire/gen/etcdserverpb/rpc.ts";
 import {
   type AuthBackend,
+  type AuthReader,
   deleteRole,
   deleteUser,
   readEnabled,
@@ -33,11 +35,13 @@ import {
   writeUser,
 } from "./auth-rows.ts";
 import { type Caller, rootRole, rootUser } from "./caller.ts";
-import { keyInterval, type KeyInterval, KeyIntervals } from "./key-intervals.ts";
+import { keyInterval, KeyIntervals } from "./key-intervals.ts";
+import { buildRoleAccess, loadRoleAccess, type RoleAccess } from "./role-access.ts";
 import type { Tokens } from "./tokens.ts";
 
 export interface AuthStoreOptions {
   readonly tokens: Tokens;
+  readonly meter?: WorkMeter;
   /** Bcrypt text of a password: only entries of members before 3.5 hold passwords in plain text. */
   readonly hashPassword: (password: string) => string;
   /** Never told a password, a hash or a token. */
@@ -49,6 +53,7 @@ export interface AuthStoreOptions {
 /** What one user may do, as of the current revision. */
 interface Access {
   readonly isRoot: boolean;
+  readonly roleCount: number;
   readonly read: KeyIntervals;
   readonly write: KeyIntervals;
 }
@@ -62,6 +67,8 @@ const everything: Permission = {
 
 export class AuthStore {
   readonly tokens: Tokens;
+  readonly meter: WorkMeter;
+  #roles = new Map<string, RoleAccess>();
   readonly #backend: AuthBackend;
   readonly #options: AuthStoreOptions;
   /** Filled when asked, emptied by every change. */
@@ -75,18 +82,25 @@ export class AuthStore {
     this.#backend = backend;
     this.#options = options;
     this.tokens = options.tokens;
+    this.meter = options.meter ?? new WorkMeter();
   }
 
   /** Writes the first revision when there is none, as etcd does outside the log at any member's first start. */
   static open(backend: AuthBackend, options: AuthStoreOptions): AuthStore {
     const store = new AuthStore(backend, options);
-    store.reload();
+    store.reload(runAtOnce(store.prepare(backend)));
     if (store.#revision === 0) store.#countChange();
     return store;
   }
 
+  /** Reads the roles of a database that is not in use yet, for {@link reload}. */
+  prepare(reader: AuthReader): Steps<Map<string, RoleAccess>> {
+    return loadRoleAccess(reader, this.meter);
+  }
+
   /** Reads the state again: the database was replaced by that of a snapshot. Tokens stay, as in etcd. */
-  reload(): void {
+  reload(roles: Map<string, RoleAccess>): void {
+    this.#roles = roles;
     this.#isEnabled = readEnabled(this.#backend);
     this.#revision = readRevision(this.#backend);
     this.#access.clear();
@@ -147,6 +161,7 @@ export class AuthStore {
       this.#lastUnknown = username;
       throw new EtcdError("permissionDenied");
     }
+    this.meter.charge(access.roleCount >>> 2);
     return access.isRoot ? undefined : access;
   }
 
@@ -162,18 +177,13 @@ export class AuthStore {
   #workOut(username: string): Access | undefined {
     const user = readUser(this.#backend, username);
     if (user === undefined) return undefined;
-    const read: KeyInterval[] = [];
-    const write: KeyInterval[] = [];
-    for (const name of user.roles) {
-      for (const { permType, key, rangeEnd } of readRole(this.#backend, name)?.keyPermission ?? []) {
-        const interval = keyInterval(copyBytes(key), copyBytes(rangeEnd));
-        if (interval === undefined) continue;
-        const isBoth = permType === PermissionType.READWRITE;
-        if (isBoth || permType === PermissionType.READ) read.push(interval);
-        if (isBoth || permType === PermissionType.WRITE) write.push(interval);
-      }
-    }
-    return { isRoot: user.roles.includes(rootRole), read: new KeyIntervals(read), write: new KeyIntervals(write) };
+    const roles = user.roles.flatMap((name) => this.#roles.get(name) ?? []);
+    return {
+      isRoot: user.roles.includes(rootRole),
+      roleCount: roles.length,
+      read: new KeyIntervals(roles.map((role) => role.read)),
+      write: new KeyIntervals(roles.map((role) => role.write)),
+    };
   }
 
   // Passwords and tokens
@@ -267,7 +277,7 @@ export class AuthStore {
   /** Not counted when it is granted already. @throws {EtcdError} `userNotFound`, `roleNotFound`. */
   grantRole({ user: username, role }: AuthUserGrantRoleRequest): void {
     const user = this.#requireUser(username);
-    if (role !== rootRole) this.#requireRole(role);
+    if (role !== rootRole && !this.#roles.has(role)) throw new EtcdError("roleNotFound");
     if (user.roles.includes(role)) return;
     user.roles = [...user.roles, role].sort(compareText);
     writeUser(this.#backend, user);
@@ -292,62 +302,68 @@ export class AuthStore {
   /** @throws {EtcdError} `roleEmpty`, `roleAlreadyExists`. */
   addRole(name: string): void {
     if (name === "") throw new EtcdError("roleEmpty");
-    if (readRole(this.#backend, name) !== undefined) throw new EtcdError("roleAlreadyExists");
-    writeRole(this.#backend, { name: Buffer.from(name), keyPermission: [] });
-    this.#countChange();
+    if (this.#roles.has(name)) throw new EtcdError("roleAlreadyExists");
+    runAtOnce(this.#saveRole(name, []));
     this.#options.info("created a role", { "role-name": name });
   }
 
   /** Takes it from all users as well. @throws {EtcdError} `invalidAuthManagement`, `roleNotFound`. */
-  deleteRole(name: string): void {
+  *deleteRole(name: string): Steps<void> {
     if (this.#isEnabled && name === rootRole) throw new EtcdError("invalidAuthManagement");
-    deleteRole(this.#backend, this.#requireRole(name));
-    for (const username of this.userNames()) {
+    if (!this.#roles.delete(name)) throw new EtcdError("roleNotFound");
+    deleteRole(this.#backend, name);
+    // All users lose the permissions in this step. Only later entries can observe the users' rows.
+    this.#countChange();
+    for (const username of yield* this.userNames()) {
       const user = this.#requireUser(username);
       if (user.roles.includes(name)) this.#takeRole(user, name);
+      if (this.meter.spend(4 + user.roles.length)) yield;
     }
-    this.#countChange();
     this.#options.info("deleted a role", { "role-name": name });
   }
 
   /** @throws {EtcdError} `permissionNotGiven`, `invalidAuthManagement` (no such range of keys), `roleNotFound`. */
-  grantPermission({ name, perm }: AuthRoleGrantPermissionRequest): void {
+  *grantPermission({ name, perm }: AuthRoleGrantPermissionRequest): Steps<void> {
     if (perm === undefined) throw new EtcdError("permissionNotGiven");
     if (keyInterval(perm.key, perm.rangeEnd) === undefined) throw new EtcdError("invalidAuthManagement");
-    const role = this.#requireRole(name);
-    const { keyPermission } = role;
-    const at = keyPermission.findIndex(({ key }) => compareBytes(key, perm.key) >= 0);
+    const { keyPermission } = yield* this.#requireRole(name);
+    let at = 0;
+    for (; at < keyPermission.length && compareBytes(keyPermission[at].key, perm.key) < 0; at++) {
+      if (this.meter.spend()) yield;
+    }
     // Only the first one of this key is looked at: with another range end in front the same permission stands there twice.
-    if (at >= 0 && isSame(keyPermission[at], perm)) keyPermission[at].permType = perm.permType;
+    if (at < keyPermission.length && isSame(keyPermission[at], perm)) keyPermission[at].permType = perm.permType;
     else {
       keyPermission.push(perm);
-      goSort(keyPermission, (a, b) => compareBytes(a.key, b.key) < 0);
+      yield* goSortInSteps(keyPermission, (a, b) => compareBytes(a.key, b.key) < 0, this.meter);
     }
-    writeRole(this.#backend, role);
-    this.#countChange();
+    yield* this.#saveRole(name, keyPermission);
     this.#options.info("granted/updated a permission to a role", { "role-name": name });
   }
 
   /** @throws {EtcdError} `roleNotFound`, `permissionNotGranted`. */
-  revokePermission({ role: name, key, rangeEnd }: AuthRoleRevokePermissionRequest): void {
-    const role = this.#requireRole(name);
-    const kept = role.keyPermission.filter((permission) => !isSame(permission, { key, rangeEnd }));
+  *revokePermission({ role: name, key, rangeEnd }: AuthRoleRevokePermissionRequest): Steps<void> {
+    const role = yield* this.#requireRole(name);
+    const kept: Permission[] = [];
+    for (const permission of role.keyPermission) {
+      if (!isSame(permission, { key, rangeEnd })) kept.push(permission);
+      if (this.meter.spend()) yield;
+    }
     if (kept.length === role.keyPermission.length) throw new EtcdError("permissionNotGranted");
-    writeRole(this.#backend, { name: role.name, keyPermission: kept });
-    this.#countChange();
+    yield* this.#saveRole(name, kept);
     this.#options.info("revoked a permission on range", { "role-name": name });
   }
 
   // What can be asked; the results are owned.
 
   /** In byte order. */
-  userNames(): string[] {
-    return readNames(this.#backend, buckets.authUsers);
+  userNames(): Steps<string[]> {
+    return readNames(this.#backend, buckets.authUsers, this.meter);
   }
 
   /** In byte order. */
-  roleNames(): string[] {
-    return readNames(this.#backend, buckets.authRoles);
+  roleNames(): Steps<string[]> {
+    return readNames(this.#backend, buckets.authRoles, this.meter);
   }
 
   /** @throws {EtcdError} `userNotFound`. */
@@ -356,14 +372,17 @@ export class AuthStore {
   }
 
   /** @throws {EtcdError} `roleNotFound`. */
-  permissionsOf(name: string): Permission[] {
-    const { keyPermission } = this.#requireRole(name);
-    if (name === rootRole) return [everything];
-    return keyPermission.map(({ permType, key, rangeEnd }) => ({
-      permType,
-      key: copyBytes(key),
-      rangeEnd: copyBytes(rangeEnd),
-    }));
+  *permissionsOf(name: string): Steps<Permission[]> {
+    const { keyPermission } = yield* this.#requireRole(name);
+    return name === rootRole ? [everything] : keyPermission;
+  }
+
+  /** Takes effect in the last step. */
+  *#saveRole(name: string, keyPermission: Permission[]): Steps<void> {
+    const access = yield* buildRoleAccess(keyPermission, this.meter);
+    yield* writeRole(this.#backend, { name: Buffer.from(name), keyPermission }, this.meter);
+    this.#roles.set(name, access);
+    this.#countChange();
   }
 
   #requireUser(name: string): User {
@@ -372,8 +391,8 @@ export class AuthStore {
     return user;
   }
 
-  #requireRole(name: string): Role {
-    const role = readRole(this.#backend, name);
+  *#requireRole(name: string): Steps<Role> {
+    const role = yield* readRole(this.#backend, name, this.meter);
     if (role === undefined) throw new EtcdError("roleNotFound");
     return role;
   }

@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { keyInterval, type KeyInterval, KeyIntervals } from "./key-intervals.ts";
+import { runAtOnce, WorkMeter } from "../base/steps.ts";
+import { keyInterval, type KeyInterval, KeyIntervals, mergeIntervals } from "./key-intervals.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
 const intervalOf = (key: string, rangeEnd: string): KeyInterval => {
@@ -8,8 +9,13 @@ const intervalOf = (key: string, rangeEnd: string): KeyInterval => {
   if (interval === undefined) throw new Error(`no keys in [${key}, ${rangeEnd})`);
   return interval;
 };
-const granted = (...ranges: readonly (readonly [string, string])[]): KeyIntervals =>
-  new KeyIntervals(ranges.map(([key, end]) => intervalOf(key, end)));
+
+/** Spreads the permissions over two roles. */
+function granted(...ranges: readonly (readonly [string, string])[]): KeyIntervals {
+  const roles: KeyInterval[][] = [[], []];
+  for (const [index, [key, end]] of ranges.entries()) roles[index % 2].push(intervalOf(key, end));
+  return new KeyIntervals(roles.map((intervals) => runAtOnce(mergeIntervals(intervals, new WorkMeter()))));
+}
 
 /** All keys of up to three letters out of two: enough for every way in which intervals can lie to each other. */
 const letters = ["a", "b"];

@@ -4,11 +4,13 @@
  *     granted   [a, c) [b, d)      point f      [m, ∞)
  *     runs      [a ────── d)       [f, f\0)     [m ──────
  *
- * A range is open when one run holds all of it; it need not be one permission. Source: etcd
+ * A range is open when runs hold all of it; they need not belong to one permission or role. Source: etcd
  * server/auth/range_perm_cache.go, whose interval tree answers the same.
  */
 import { assert } from "../base/assert.ts";
 import { compareBytes } from "../base/bytes.ts";
+import { goSortInSteps } from "../base/go-sort.ts";
+import type { Steps, WorkMeter } from "../base/steps.ts";
 
 /** `[start, end)`; `end` undefined = to the end of the keys. */
 export interface KeyInterval {
@@ -39,18 +41,20 @@ function successor(key: Uint8Array): Uint8Array {
   return next;
 }
 
-export class KeyIntervals {
-  /** Invariant: ascending, and there is a gap between one and the next. */
-  readonly #runs: readonly KeyInterval[];
+/** Ascending, with a gap between each run and the next. */
+export type KeyRuns = readonly KeyInterval[];
 
-  constructor(intervals: readonly KeyInterval[]) {
-    this.#runs = merge([...intervals].sort((a, b) => compareBytes(a.start, b.start)));
+/** The union of the runs of several roles. */
+export class KeyIntervals {
+  readonly #roles: readonly KeyRuns[];
+
+  constructor(roles: readonly KeyRuns[]) {
+    this.#roles = roles;
   }
 
   /** Whether a key is open. */
   hasKey(key: Uint8Array): boolean {
-    const run = this.#runAt(key);
-    return run !== undefined && (run.end === undefined || compareBytes(key, run.end) < 0);
+    return this.#runHolding(key) !== undefined;
   }
 
   /**
@@ -64,37 +68,48 @@ export class KeyIntervals {
     assert(rangeEnd.length > 0, "a range has an end; ask for a single key otherwise");
     const isOpen = isOpenEnd(rangeEnd);
     if (!isOpen && compareBytes(key, rangeEnd) >= 0) return this.hasKey(key);
-    const run = this.#runAt(key);
-    if (run === undefined) return false;
-    return run.end === undefined || (!isOpen && compareBytes(rangeEnd, run.end) <= 0);
+    for (let run = this.#runHolding(key); run !== undefined; run = this.#runHolding(run.end)) {
+      if (run.end === undefined || (!isOpen && compareBytes(rangeEnd, run.end) <= 0)) return true;
+    }
+    return false;
   }
 
-  /** The last run that starts at `key` or before. */
-  #runAt(key: Uint8Array): KeyInterval | undefined {
-    let low = 0;
-    let high = this.#runs.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (compareBytes(this.#runs[middle].start, key) <= 0) low = middle + 1;
-      else high = middle;
+  #runHolding(key: Uint8Array): KeyInterval | undefined {
+    for (const runs of this.#roles) {
+      const run = runAt(runs, key);
+      if (run !== undefined && isAfter(run.end, key)) return run;
     }
-    return low === 0 ? undefined : this.#runs[low - 1];
+    return undefined;
   }
 }
 
-/** @param intervals - by start. */
-function merge(intervals: readonly KeyInterval[]): KeyInterval[] {
+/** The last run that starts at `key` or before. */
+function runAt(runs: KeyRuns, key: Uint8Array): KeyInterval | undefined {
+  let low = 0;
+  let high = runs.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (compareBytes(runs[middle].start, key) <= 0) low = middle + 1;
+    else high = middle;
+  }
+  return low === 0 ? undefined : runs[low - 1];
+}
+
+/** @param intervals - sorted in place. */
+export function* mergeIntervals(intervals: KeyInterval[], meter: WorkMeter): Steps<KeyRuns> {
+  yield* goSortInSteps(intervals, (a, b) => compareBytes(a.start, b.start) < 0, meter);
   const runs: KeyInterval[] = [];
   for (const interval of intervals) {
+    if (meter.spend()) yield;
     const last = runs.at(-1);
     const touches = last !== undefined && (last.end === undefined || compareBytes(interval.start, last.end) <= 0);
     if (!touches) runs.push(interval);
-    else if (isBehind(interval.end, last.end)) runs[runs.length - 1] = { start: last.start, end: interval.end };
+    else if (isAfter(interval.end, last.end)) runs[runs.length - 1] = { start: last.start, end: interval.end };
   }
   return runs;
 }
 
-function isBehind(end: Uint8Array | undefined, other: Uint8Array | undefined): boolean {
+function isAfter(end: Uint8Array | undefined, other: Uint8Array | undefined): boolean {
   if (other === undefined) return false;
   return end === undefined || compareBytes(end, other) > 0;
 }

@@ -4,6 +4,7 @@
  */
 import { unreachable } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";
+import type { Steps } from "../base/steps.ts";
 import type { DeleteRangeRequest, PutRequest, RequestOp, TxnRequest } from "../wire/hot/types.ts";
 import type { AuthStore } from "./auth-store.ts";
 import type { Caller } from "./caller.ts";
@@ -14,10 +15,10 @@ export interface LeasedKeys {
 }
 
 /** @throws {EtcdError} as `AuthStore.requireRead`. */
-export function requirePut(auth: AuthStore, leases: LeasedKeys, caller: Caller, request: PutRequest): void {
+export function* requirePut(auth: AuthStore, leases: LeasedKeys, caller: Caller, request: PutRequest): Steps<void> {
   auth.requireWrite(caller, request.key, emptyBytes);
   // Who attaches a key to a lease can have the lease's other keys deleted by letting it run out.
-  if (request.lease !== 0n) requireLeaseWrite(auth, leases, caller, request.lease);
+  if (request.lease !== 0n) yield* requireLeaseWrite(auth, leases, caller, request.lease);
   if (request.prevKv) auth.requireRead(caller, request.key, emptyBytes);
 }
 
@@ -27,10 +28,13 @@ export function requireDeleteRange(auth: AuthStore, caller: Caller, request: Del
 }
 
 /** All compares and both branches, to any depth: which branch is taken is itself information. */
-export function requireTxn(auth: AuthStore, leases: LeasedKeys, caller: Caller, request: TxnRequest): void {
-  for (const { key, rangeEnd } of request.compare) auth.requireRead(caller, key, rangeEnd);
-  for (const op of request.success) requireOp(auth, leases, caller, op);
-  for (const op of request.failure) requireOp(auth, leases, caller, op);
+export function* requireTxn(auth: AuthStore, leases: LeasedKeys, caller: Caller, request: TxnRequest): Steps<void> {
+  for (const { key, rangeEnd } of request.compare) {
+    auth.requireRead(caller, key, rangeEnd);
+    if (auth.meter.spend()) yield;
+  }
+  for (const op of request.success) yield* requireOp(auth, leases, caller, op);
+  for (const op of request.failure) yield* requireOp(auth, leases, caller, op);
 }
 
 /** The ranges at the top of a transaction, which etcd's members do not all look at. */
@@ -40,33 +44,40 @@ export function requireTopRanges(auth: AuthStore, caller: Caller, request: TxnRe
 }
 
 /** Write permission on every key of a lease: it may be revoked then, or kept alive, or given another key. */
-export function requireLeaseWrite(auth: AuthStore, leases: LeasedKeys, caller: Caller, leaseId: bigint): void {
+export function* requireLeaseWrite(auth: AuthStore, leases: LeasedKeys, caller: Caller, leaseId: bigint): Steps<void> {
   if (auth.isAdmin(caller)) return;
-  for (const key of leases.keysOf(leaseId)) auth.requireWrite(caller, key, emptyBytes);
+  for (const key of leases.keysOf(leaseId)) {
+    auth.requireWrite(caller, key, emptyBytes);
+    if (auth.meter.spend()) yield;
+  }
 }
 
 /** Read permission on every key of a lease: they may be listed then. */
-export function requireLeaseRead(auth: AuthStore, leases: LeasedKeys, caller: Caller, leaseId: bigint): void {
+export function* requireLeaseRead(auth: AuthStore, leases: LeasedKeys, caller: Caller, leaseId: bigint): Steps<void> {
   if (auth.isAdmin(caller)) return;
-  for (const key of leases.keysOf(leaseId)) auth.requireRead(caller, key, emptyBytes);
+  for (const key of leases.keysOf(leaseId)) {
+    auth.requireRead(caller, key, emptyBytes);
+    if (auth.meter.spend()) yield;
+  }
 }
 
 function requireTopRange(auth: AuthStore, caller: Caller, op: RequestOp): void {
   if (op.kind === "range") auth.requireRead(caller, op.range.key, op.range.rangeEnd);
 }
 
-function requireOp(auth: AuthStore, leases: LeasedKeys, caller: Caller, op: RequestOp): void {
+function* requireOp(auth: AuthStore, leases: LeasedKeys, caller: Caller, op: RequestOp): Steps<void> {
+  if (auth.meter.spend()) yield;
   switch (op.kind) {
     case "range":
       return auth.requireRead(caller, op.range.key, op.range.rangeEnd);
     case "put":
-      return requirePut(auth, leases, caller, op.put);
+      return yield* requirePut(auth, leases, caller, op.put);
     case "deleteRange":
       // The other way round than on its own: the client sees which of two refusals comes first.
       if (op.deleteRange.prevKv) auth.requireRead(caller, op.deleteRange.key, op.deleteRange.rangeEnd);
       return auth.requireWrite(caller, op.deleteRange.key, op.deleteRange.rangeEnd);
     case "txn":
-      return requireTxn(auth, leases, caller, op.txn);
+      return yield* requireTxn(auth, leases, caller, op.txn);
     case "none":
       return;
     default:

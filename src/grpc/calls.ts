@@ -6,6 +6,7 @@
 import type { Histogram } from "../base/histogram.ts";
 import type { Address } from "../platform/address.ts";
 import type { TlsIdentity } from "../platform/network.ts";
+import type { MessageType } from "../wire/message-type.ts";
 import type { SharedMessage } from "./shared-message.ts";
 
 /** What unary and streaming calls have in common. */
@@ -73,6 +74,13 @@ export interface StreamCall extends CallContext {
   send(message: Uint8Array): boolean;
   /** Sends one message of `size` bytes that lies in pieces (which may be shared with other calls; nobody changes them). */
   sendParts(parts: readonly Uint8Array[], size: number): boolean;
+  /**
+   * Starts a message whose `size` bytes follow through {@link sendPiece}. No other message may be sent before the last piece;
+   * ending the call before it resets the stream.
+   */
+  beginPieces(size: number): void;
+  /** Ownership and result as for {@link send}. */
+  sendPiece(piece: Uint8Array): boolean;
   /** Sends a message that many calls get. */
   sendShared(message: SharedMessage): boolean;
   /**
@@ -138,6 +146,8 @@ export interface MethodStats {
   /** Such as `Range`. */
   readonly method: string;
   readonly type: MethodType;
+  /** If the schema has the method, wide requests are normalized before the handler runs: see wire/wide-request.ts. */
+  readonly requestType?: MessageType | undefined;
   started: number;
   /** Finished calls by gRPC status code, 17 numbers. */
   readonly handled: number[];

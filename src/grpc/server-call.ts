@@ -2,7 +2,8 @@
  * One call on the server: HTTP/2 stream, gRPC state and the handler's view of it in a single object, so that a request
  * costs one allocation. What unary and streaming calls share is here; the two kinds differ in what a message means.
  */
-import { partOf } from "../base/bytes.ts";
+import { copyBytes, partOf } from "../base/bytes.ts";
+import type { Steps } from "../base/steps.ts";
 import { ErrorCode } from "../http2/error-code.ts";
 import type { HeaderField } from "../http2/header-field.ts";
 import { frameHeaderSize } from "../http2/frame.ts";
@@ -10,7 +11,9 @@ import { Http2Stream, type StreamEnd } from "../http2/stream.ts";
 import type { Address } from "../platform/address.ts";
 import { gunzip, gzip } from "../platform/gzip.ts";
 import type { TlsIdentity } from "../platform/network.ts";
-import { Code } from "../wire/errors.ts";
+import { slicerOf } from "../platform/slicer.ts";
+import { Code, EtcdError } from "../wire/errors.ts";
+import { normalizeRequest, widthOf } from "../wire/wide-request.ts";
 import type { HandledCall, MethodStats } from "./calls.ts";
 import type { Deadline } from "./deadline-queue.ts";
 import { MessageReader, type MessageSink, prefixSize, writePrefix } from "./message-reader.ts";
@@ -21,6 +24,9 @@ import { encodeMessage } from "./status.ts";
 const headerRoom = 256;
 /** Larger answers go out as they are: to compress them would keep everybody else waiting. */
 const compressedBytesMax = 64 * 1024;
+/** Work units for decoding and dispatching a message, and for setting up its decompression. */
+const messageUnits = 2;
+const gunzipUnits = 16;
 const deadlineMessage = "context deadline exceeded";
 
 /** What the connection read of the request's header block. */
@@ -55,6 +61,8 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   #headersSent = false;
   /** Settled: answered, failed or cancelled. */
   protected over = false;
+  /** Bytes of an announced message that the handler has not produced yet. */
+  protected missingBytes = 0;
   #left = false;
   cancelled = false;
   /** The status to send once the queue is empty; -1 = none. */
@@ -154,18 +162,64 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   }
 
   #halfClosed(): void {
+    const { input } = this.session;
+    if (input.hasDeferred) input.defer(this.#endLater());
+    else this.#endOfRequests();
+  }
+
+  *#endLater(): Steps<void> {
+    if (slicerOf(this.connection.clock).meter.spend()) yield;
+    if (!this.over) this.#endOfRequests();
+  }
+
+  #endOfRequests(): void {
     if (this.#reader?.partial === true) this.endedInsideMessage();
     else this.endedByClient();
   }
 
   receiveMessage(message: Uint8Array, flag: number): boolean {
     if (this.over) return false;
+    const { input } = this.session;
+    if (input.mustWait) {
+      input.defer(this.#receiveLater(copyBytes(message), flag));
+    } else {
+      const rest = this.#receive(message, flag);
+      if (rest !== undefined) input.defer(rest);
+    }
+    return !this.over;
+  }
+
+  *#receiveLater(message: Uint8Array, flag: number): Steps<void> {
+    const rest = this.over ? undefined : this.#receive(message, flag);
+    if (rest !== undefined) yield* rest;
+  }
+
+  /** Passes a message to the handler. @returns the remaining work if the message is wide. */
+  #receive(message: Uint8Array, flag: number): Steps<void> | undefined {
     const plain = flag === 0 ? message : this.#unpacked(message, flag);
-    if (plain === undefined) return false;
+    if (plain === undefined) return undefined;
     this.requestBytes = plain.length;
     this.connection.countReceived(plain.length);
+    const { requestType } = this.method;
+    const width = requestType === undefined ? 0 : widthOf(requestType, plain);
+    if (requestType !== undefined && width === Infinity) {
+      return this.#takeNormalized(
+        normalizeRequest(requestType, copyBytes(plain), slicerOf(this.connection.clock).meter),
+      );
+    }
+    this.session.input.spend(messageUnits + (width >>> 3));
     this.takeMessage(plain);
-    return !this.over;
+    return undefined;
+  }
+
+  *#takeNormalized(normalizing: Steps<Uint8Array>): Steps<void> {
+    try {
+      const message = yield* normalizing;
+      if (!this.over) this.takeMessage(message);
+    } catch (error) {
+      if (!(error instanceof EtcdError)) throw error;
+      this.fail(error.code, error.message);
+    }
   }
 
   /** What is in a compressed message; undefined when the call has failed over it. */
@@ -180,6 +234,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     }
     const limit = this.connection.maxReceiveBytes;
     const plain = gunzip(message, limit);
+    this.session.input.spend(gunzipUnits + ((plain instanceof Uint8Array ? plain.length : limit) >>> 10));
     if (plain instanceof Uint8Array) return plain;
     if (plain.fault === "too-large") {
       this.fail(Code.ResourceExhausted, `grpc: received message after decompression larger than max ${limit}`);
@@ -283,7 +338,11 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   }
 
   #settle(code: number, message: string): void {
-    if (this.queuedBytes > 0) {
+    if (this.missingBytes > 0) {
+      // No status can follow an incomplete message. Clients retry after this error code.
+      this.session.resetStream(this, ErrorCode.internalError);
+      this.#leave(code, false);
+    } else if (this.queuedBytes > 0) {
       this.#pendingCode = code;
       this.#pendingMessage = message;
     } else {
@@ -322,7 +381,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     const cut = !this.over;
     this.cancelled = true;
     if (cut) this.#becomeOver(Code.DeadlineExceeded, deadlineMessage);
-    if (this.queuedBytes > 0) {
+    if (this.queuedBytes > 0 || this.missingBytes > 0) {
       // Half of a message is out: no status can follow it.
       this.session.resetStream(this, ErrorCode.cancel);
       this.#leave(Code.DeadlineExceeded, cut);

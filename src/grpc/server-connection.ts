@@ -2,6 +2,7 @@
 import { ErrorCode } from "../http2/error-code.ts";
 import { maxStreamId } from "../http2/frame.ts";
 import type { HeaderList } from "../http2/hpack-decoder.ts";
+import type { InputBudget } from "../http2/input.ts";
 import type { Http2Limits } from "../http2/limits.ts";
 import type { BufferPool, FlushQueue } from "../http2/output.ts";
 import type { SharedQueue } from "../http2/send-scheduler.ts";
@@ -40,6 +41,7 @@ export interface ConnectionService {
 export interface ServerShared {
   readonly clock: Clock;
   readonly limits: Http2Limits;
+  readonly inputBudget: InputBudget;
   readonly pool: BufferPool;
   readonly flushQueue: FlushQueue;
   readonly queue: SharedQueue;
@@ -106,6 +108,7 @@ export class ServerConnection implements SessionOwner {
       pool: shared.pool,
       flushQueue: shared.flushQueue,
       sharedQueue: shared.queue,
+      inputBudget: shared.inputBudget,
     });
   }
 

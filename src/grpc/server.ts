@@ -5,11 +5,14 @@
 import { assert } from "../base/assert.ts";
 import { Histogram } from "../base/histogram.ts";
 import { ErrorCode } from "../http2/error-code.ts";
+import { InputBudget } from "../http2/input.ts";
 import { type Http2Limits, defaultLimits } from "../http2/limits.ts";
 import { BufferPool, FlushQueue } from "../http2/output.ts";
 import { SharedQueue } from "../http2/send-scheduler.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { Connection } from "../platform/network.ts";
+import { methodTypes } from "../wire/gen/schema.ts";
+import { messageType } from "../wire/message-type.ts";
 import type {
   BidiHandler,
   HandledListener,
@@ -92,6 +95,7 @@ export class GrpcServer {
         options.maxConcurrentStreams === undefined
           ? limits
           : { ...limits, maxConcurrentStreams: options.maxConcurrentStreams },
+      inputBudget: new InputBudget(options.clock),
       pool: new BufferPool(),
       flushQueue: new FlushQueue(),
       queue: new SharedQueue(this.#maxHeldBytes, () => this.#checkMemory()),
@@ -219,6 +223,7 @@ export class GrpcServer {
       service,
       method: path.slice(slash + 1),
       type,
+      requestType: path in methodTypes ? messageType(methodTypes[path][0]) : undefined,
       started: 0,
       handled: Array.from<number>({ length: 17 }).fill(0),
       messagesReceived: 0,

@@ -1,4 +1,5 @@
 /** A server-streaming or bidirectional call. */
+import { assert } from "../base/assert.ts";
 import { copyBytes } from "../base/bytes.ts";
 import { frameHeaderSize } from "../http2/frame.ts";
 import { Code } from "../wire/errors.ts";
@@ -89,6 +90,21 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
     }
     this.queuePrefix(size);
     for (const part of parts) this.session.enqueue(this, part);
+    return this.#queued();
+  }
+
+  beginPieces(size: number): void {
+    if (this.over || this.refuseTooLarge(size)) return;
+    this.countSent(size);
+    this.queuePrefix(size);
+    this.missingBytes = size;
+  }
+
+  sendPiece(piece: Uint8Array): boolean {
+    if (this.over) return true;
+    assert(piece.length <= this.missingBytes, "pieces do not exceed the announced size");
+    this.missingBytes -= piece.length;
+    this.session.enqueue(this, piece);
     return this.#queued();
   }
 

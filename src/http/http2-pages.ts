@@ -47,8 +47,13 @@ class Http2Request implements PageRequest {
   readonly socket: PageRequest["socket"];
   #onData: ((chunk: Buffer) => void) | undefined;
   #onEnd: (() => void) | undefined;
+  readonly #stream: Http2Stream;
+  #isPaused = false;
+  /** Bytes received while paused, for which the client has not been granted new window. */
+  #withheldBytes = 0;
 
-  constructor({ list, method, path, session }: PageStart) {
+  constructor({ list, method, path, session }: PageStart, stream: Http2Stream) {
+    this.#stream = stream;
     const { remote } = session.connection;
     this.method = method;
     this.url = path;
@@ -59,6 +64,25 @@ class Http2Request implements PageRequest {
   on(event: "data" | "end", listener: ((chunk: Buffer) => void) | (() => void)): void {
     if (event === "data") this.#onData = listener;
     else this.#onEnd = listener as () => void;
+  }
+
+  get withheldBytes(): number {
+    return this.#withheldBytes;
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    this.consumed(this.#withheldBytes);
+    this.#withheldBytes = 0;
+  }
+
+  consumed(size: number): void {
+    if (this.#isPaused) this.#withheldBytes += size;
+    else this.#stream.session.consumed(this.#stream, size);
   }
 
   /** @param chunk - copied for the listener. */
@@ -87,6 +111,7 @@ class PageStream extends Http2Stream implements PageResponse {
   #lingering: Timer | undefined;
   readonly #headBytes: number;
   #heldBytes = 0;
+  #handlerBytes = 0;
   #onDrain: (() => void) | undefined;
   readonly #onClose: (() => void)[] = [];
 
@@ -94,7 +119,7 @@ class PageStream extends Http2Stream implements PageResponse {
     super(start.session, start.id, start.receivedEnd);
     this.#start = start;
     this.#isHead = start.method === "HEAD";
-    this.request = new Http2Request(start);
+    this.request = new Http2Request(start, this);
     this.#headBytes = sizeOf(start.list);
   }
 
@@ -147,7 +172,8 @@ class PageStream extends Http2Stream implements PageResponse {
   }
 
   holds(bytes: number): void {
-    const change = (this.#isOver ? 0 : this.#headBytes + bytes) - this.#heldBytes;
+    this.#handlerBytes = bytes;
+    const change = (this.#isOver ? 0 : this.#headBytes + bytes + this.request.withheldBytes) - this.#heldBytes;
     this.#heldBytes += change;
     if (change !== 0) this.#start.held(change);
   }
@@ -155,7 +181,8 @@ class PageStream extends Http2Stream implements PageResponse {
   // ---- What the session tells ------------------------------------------------------------------------------------
 
   onData(bytes: Uint8Array, start: number, end: number, endStream: boolean): void {
-    this.session.consumed(this, end - start);
+    this.request.consumed(end - start);
+    this.holds(this.#handlerBytes);
     if (end > start && !this.#isEnded) this.request.receive(bytes, start, end);
     if (endStream) this.onHeaders();
   }

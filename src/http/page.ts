@@ -18,6 +18,9 @@ export interface PageRequest {
   /** @param listener - gets pieces of the body, which are its own; without one the body is dropped. */
   on(event: "data", listener: (chunk: Buffer) => void): unknown;
   on(event: "end", listener: () => void): unknown;
+  /** Applies backpressure to the client. Data in flight may still be delivered. */
+  pause(): unknown;
+  resume(): unknown;
 }
 
 export interface PageResponse {

@@ -11,6 +11,8 @@ import { clientPreface } from "./preface.ts";
 export interface FrameSink {
   /** No further frame is wanted. */
   readonly closing: boolean;
+  /** No further frame is wanted for now. */
+  readonly mustWait?: boolean;
   /** Handles the frame at `bytes[offset, end)`, header included, borrowed until this returns. */
   frame(bytes: Uint8Array, offset: number, end: number): void;
 }
@@ -32,8 +34,11 @@ export class FrameReader {
     return this.#partial.length > 0 ? this.#beganMs : undefined;
   }
 
-  /** @throws {ConnectionError} for a wrong preface or a frame that is too large, and what the sink throws. */
-  read(chunk: Uint8Array, nowMs: number): void {
+  /**
+   * @returns the bytes consumed: all, unless the sink must wait.
+   * @throws {ConnectionError} for a wrong preface or a frame that is too large, and what the sink throws.
+   */
+  read(chunk: Uint8Array, nowMs: number): number {
     let position = this.#prefaceDone < clientPreface.length ? this.#readPreface(chunk) : 0;
     if (this.#partial.length > 0) position = this.#completeFrame(chunk, position);
     const end = chunk.length;
@@ -41,6 +46,7 @@ export class FrameReader {
     while (!sink.closing && end - position >= frameHeaderSize) {
       const next = position + frameHeaderSize + lengthOf(chunk, position);
       if (next > end) break;
+      if (sink.mustWait === true) return position;
       sink.frame(chunk, position, next);
       position = next;
     }
@@ -48,6 +54,7 @@ export class FrameReader {
       this.#partial.begin(chunk, position, end);
       this.#beganMs = nowMs;
     }
+    return end;
   }
 
   #readPreface(chunk: Uint8Array): number {

@@ -49,6 +49,10 @@ export class FrameReceiver implements FrameSink {
     this.#block = new HeaderBlock(limits);
   }
 
+  get mustWait(): boolean {
+    return this.#session.input.mustWait;
+  }
+
   get closing(): boolean {
     return this.#session.closing;
   }
@@ -61,6 +65,8 @@ export class FrameReceiver implements FrameSink {
   /** Handles the frame at `bytes[offset, end)`, borrowed until this returns. */
   frame(bytes: Uint8Array, offset: number, end: number): void {
     const type = bytes[offset + 3];
+    // The receiver of DATA accounts for its payload.
+    this.#session.input.spend(type === FrameType.data ? 1 : 1 + ((end - offset) >>> 8));
     const flags = bytes[offset + 4];
     const id = readUint31(bytes, offset + 5);
     const start = offset + frameHeaderSize;

@@ -3,8 +3,10 @@
  * to send and an open window of their own stand in a line; each sends a slice and goes to the end of it. A connection
  * sends at most {@link turnBytes} of this kind per turn of the loop, so that one long answer delays nobody.
  */
+import type { Steps } from "../base/steps.ts";
 import type { Clock } from "../platform/clock.ts";
 import { emptyBytes } from "../base/bytes.ts";
+import { slicerOf } from "../platform/slicer.ts";
 import { sliceBytes } from "./limits.ts";
 import type { Http2Session } from "./session.ts";
 import type { Http2Stream } from "./stream.ts";
@@ -41,6 +43,7 @@ export class SendScheduler {
   #head = 0;
   #scheduled = false;
   #running = false;
+  #isWaitingForSlice = false;
   /** In this turn of the loop. */
   #sentBytes = 0;
 
@@ -81,7 +84,7 @@ export class SendScheduler {
 
   /** Serves the line until it is empty, or the connection's window, the socket or this turn's share is exhausted. */
   run(): void {
-    if (this.#running || this.#line.length === this.#head) return;
+    if (this.#running || this.#isWaitingForSlice || this.#line.length === this.#head) return;
     const session = this.#session;
     this.#running = true;
     // Each window that the client opens leads here.
@@ -115,8 +118,17 @@ export class SendScheduler {
     this.#clock.nextTurn(() => {
       this.#scheduled = false;
       this.#sentBytes = 0;
-      this.run();
+      if (this.#line.length === this.#head) return;
+      this.#isWaitingForSlice = true;
+      slicerOf(this.#clock).start("response sending", this.#runAsSlice(), () => undefined);
     });
+  }
+
+  /** Backlogged connections share the slicer's budget, however many there are. */
+  *#runAsSlice(): Steps<void> {
+    this.#isWaitingForSlice = false;
+    this.run();
+    if (slicerOf(this.#clock).meter.spendBytes(this.#sentBytes)) yield;
   }
 
   /** Sends up to `most` bytes of a stream's queue; returns how many. */

@@ -2,6 +2,7 @@
 import type { Clock } from "../platform/clock.ts";
 import type { NetworkError } from "../platform/network.ts";
 import type { HeaderList } from "./hpack-decoder.ts";
+import type { InputBudget } from "./input.ts";
 import type { Http2Limits } from "./limits.ts";
 import type { BufferPool, FlushQueue } from "./output.ts";
 import type { SharedQueue } from "./send-scheduler.ts";
@@ -24,7 +25,7 @@ export interface SessionOwner {
   /** The last open stream closed. */
   streamsGone(session: Http2Session): void;
   /**
-   * Exactly once, last: the connection is gone and every stream has been told.
+   * Exactly once, last: the connection is gone. A client's streams have been aborted; a server's may follow in slices.
    *
    * @param error - what the connection broke with; undefined for a proper end.
    */
@@ -39,4 +40,6 @@ export interface SessionOptions {
   readonly pool: BufferPool;
   readonly flushQueue: FlushQueue;
   readonly sharedQueue: SharedQueue;
+  /** Absent: all received frames are handled immediately. */
+  readonly inputBudget?: InputBudget;
 }

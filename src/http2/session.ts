@@ -9,10 +9,12 @@
  * Errors: a {@link ConnectionError} thrown while a frame is handled ends the connection with GOAWAY; a stream error resets
  * its stream. What a peer may do how often is in `limits.ts`.
  */
+import type { Steps } from "../base/steps.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { Connection, NetworkError } from "../platform/network.ts";
 import { assert } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";
+import { slicerOf } from "../platform/slicer.ts";
 import { ControlFrames } from "./control-frames.ts";
 import { ConnectionError, ErrorCode } from "./error-code.ts";
 import {
@@ -26,6 +28,7 @@ import {
 } from "./frame.ts";
 import { FrameReader } from "./frame-reader.ts";
 import { FrameReceiver } from "./frame-receiver.ts";
+import { Input } from "./input.ts";
 import type { Http2Limits } from "./limits.ts";
 import { Output } from "./output.ts";
 import { PeerSettings } from "./peer-settings.ts";
@@ -38,9 +41,12 @@ import type { Http2Stream } from "./stream.ts";
 const lingerMs = 1000;
 /** Of a connection's queues. */
 const crowdedBytes = 16 * 1024 * 1024;
+/** A lost connection with more streams aborts them in slices. */
+const abortedImmediatelyMax = 16;
 
 export class Http2Session {
   readonly connection: Connection;
+  readonly input: Input;
   readonly output: Output;
   /** Monotonic time of the chunk being handled: one clock call per chunk, not per request. */
   now: number;
@@ -78,6 +84,7 @@ export class Http2Session {
     const { limits, clock, owner } = options;
     const isServer = options.role === "server";
     this.connection = connection;
+    this.input = new Input(connection, clock, options.inputBudget, (chunk) => this.#read(chunk));
     this.output = new Output(connection, options.pool, options.flushQueue);
     this.#owner = owner;
     this.#clock = clock;
@@ -141,14 +148,18 @@ export class Http2Session {
 
   /** Handles received bytes, borrowed until this returns. */
   receive(chunk: Uint8Array): void {
-    if (this.closing) return;
+    if (!this.closing) this.input.receive(chunk);
+  }
+
+  #read(chunk: Uint8Array): number {
     this.now = this.#clock.monotonic();
     this.lastReceivedMs = this.now;
     try {
-      this.#reader.read(chunk, this.now);
+      return this.#reader.read(chunk, this.now);
     } catch (error) {
       if (!(error instanceof ConnectionError)) throw error;
       this.fail(error.code, error.message);
+      return chunk.length;
     }
   }
 
@@ -397,11 +408,30 @@ export class Http2Session {
   }
 
   #abortStreams(): void {
-    for (const stream of this.streams.open.all()) {
-      this.remove(stream, false);
-      stream.onAborted("lost", ErrorCode.cancel);
+    this.input.close();
+    const streams = this.streams.open.all();
+    // Streams that are aborted in a later slice must not send meanwhile.
+    this.sendWindow = 0;
+    if (this.#isServer && streams.length > abortedImmediatelyMax) {
+      slicerOf(this.#clock).start("stream teardown", this.#abortInSteps(streams), () => undefined);
+    } else {
+      for (const stream of streams) this.#abort(stream);
     }
     this.scheduler.clear();
+  }
+
+  *#abortInSteps(streams: readonly Http2Stream[]): Steps<void> {
+    const { meter } = slicerOf(this.#clock);
+    for (const stream of streams) {
+      this.#abort(stream);
+      if (meter.spend(2)) yield;
+    }
+  }
+
+  #abort(stream: Http2Stream): void {
+    if (stream.closed) return;
+    this.remove(stream, false);
+    stream.onAborted("lost", ErrorCode.cancel);
   }
 
   #drained(): void {

@@ -39,11 +39,6 @@ export class DueHeap {
     this.#sink(this.#rise(place));
   }
 
-  clear(): void {
-    for (const entry of this.#entries) entry.place = -1;
-    this.#entries = [];
-  }
-
   #rise(from: number): number {
     const entry = this.#entries[from];
     let place = from;

@@ -1,6 +1,8 @@
 /** Rows of the `lease` bucket: 8-byte big-endian id → `leasepb.Lease` {1 ID, 2 TTL, 3 RemainingTTL}, zeros left out. */
+import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
 import { buckets } from "../storage/backend/bucket.ts";
+import { scanBucket } from "../storage/backend/scan-bucket.ts";
 import type { BackendWriter } from "../storage/backend/schema.ts";
 import { Lease as LeaseMessage } from "../wire/gen/leasepb/lease.ts";
 
@@ -14,14 +16,11 @@ export interface LeaseRow {
   readonly remainingTtlSeconds: number;
 }
 
-export function readLeaseRows(reader: BackendReader): LeaseRow[] {
-  const leases: LeaseRow[] = [];
-  reader.range(buckets.lease, new Uint8Array(0), undefined, 0, (_key, value) => {
+export function readLeaseRows(reader: BackendReader, meter: WorkMeter, visit: (row: LeaseRow) => void): Steps<void> {
+  return scanBucket(reader, buckets.lease, meter, (_key, value) => {
     const { ID, TTL, RemainingTTL } = LeaseMessage.decode(value);
-    leases.push({ id: ID, ttlSeconds: Number(TTL), remainingTtlSeconds: Number(RemainingTTL) });
-    return true;
+    visit({ id: ID, ttlSeconds: Number(TTL), remainingTtlSeconds: Number(RemainingTTL) });
   });
-  return leases;
 }
 
 export function writeLeaseRow(writer: BackendWriter, lease: LeaseRow): void {
@@ -31,6 +30,15 @@ export function writeLeaseRow(writer: BackendWriter, lease: LeaseRow): void {
     RemainingTTL: BigInt(lease.remainingTtlSeconds),
   });
   writer.put(buckets.lease, leaseKey(lease.id), message.finish());
+}
+
+/** Gives every lease of an offline database its full TTL. */
+export function clearCheckpoints(backend: LeaseBackend): void {
+  const leases: LeaseRow[] = [];
+  runAtOnce(readLeaseRows(backend, new WorkMeter(Infinity), (lease) => leases.push(lease)));
+  for (const lease of leases) {
+    if (lease.remainingTtlSeconds > 0) writeLeaseRow(backend, { ...lease, remainingTtlSeconds: 0 });
+  }
 }
 
 export function deleteLeaseRow(writer: BackendWriter, id: bigint): void {

@@ -42,7 +42,7 @@ test("grants are checked, raised to the minimum TTL, and stored as etcd stores t
   expect(rows).toEqual(["0000000000000001 08011002", "7ffffffffffffff1 08f1ffffffffffffff7f10ac02"]);
   runAtOnce(lessor.revoke(1n));
   expect(reasonOf(() => runAtOnce(lessor.revoke(1n)))).toBe("leaseNotFound");
-  expect(open({}, backend).leaseIds()).toEqual([0x7fff_ffff_ffff_fff1n]);
+  expect(runAtOnce(open({}, backend).leaseIds())).toEqual([0x7fff_ffff_ffff_fff1n]);
 });
 
 test("only the primary watches expiry; promotion gives every lease its time again plus the extension", () => {
@@ -113,18 +113,33 @@ test("a checkpoint is not written unless checkpoints persist", () => {
   expect(open({}, backend).lookup(1n)?.remainingTtlSeconds).toBe(10);
 });
 
-test("promotion spreads thousands of equal expiries so that no second has more than can be revoked", () => {
+test("promotion schedules many leases in steps, and their times are correct meanwhile", () => {
   const lessor = open();
   const count = 5000;
   for (let id = 1; id <= count; id++) lessor.grant(BigInt(id), 60, 0);
   lessor.promote(0, 0);
-  const perSecond = new Map<number, number>();
-  for (let id = 1; id <= count; id++) {
-    const second = lessor.remainingSeconds(BigInt(id), 0)!;
-    expect(second).toBeGreaterThanOrEqual(60);
-    perSecond.set(second, (perSecond.get(second) ?? 0) + 1);
-  }
-  expect(Math.max(...perSecond.values())).toBeLessThanOrEqual(1000);
+  expect(lessor.takeExpired(60_000, count)).toHaveLength(512);
+  runAtOnce(lessor.scheduleRemaining());
+  lessor.demote();
+  expect(lessor.remainingSeconds(4000n, 0)).toBe(Infinity);
+
+  lessor.promote(1000, 100_000);
+  expect(lessor.remainingSeconds(5000n, 110_000)).toBe(51);
+  expect(lessor.isExpired(4999n, 110_000)).toBe(false);
+  expect(lessor.renew(4998n, 110_000)).not.toBe("expired");
+  runAtOnce(lessor.revoke(4997n));
+  lessor.checkpoint(4996n, 5, 110_000);
+  expect([...lessor.scheduleRemaining()].length).toBeGreaterThanOrEqual(8);
+  expect(lessor.takeExpired(160_999, count)).toEqual([]);
+  expect(new Set(lessor.takeExpired(161_000, count)).size).toBe(count - 2);
+});
+
+test("the leases of a snapshot are read in steps", () => {
+  const backend = new MemoryBackend();
+  const lessor = open({}, backend);
+  for (let id = 1n; id <= 2100n; id++) lessor.grant(id, 60, 0);
+  expect([...open().prepare(backend)]).toHaveLength(4);
+  expect(open({}, backend).leaseCount).toBe(2100);
 });
 
 test("leases are listed soonest expiry first, and keys of a lease in byte order", () => {
@@ -133,7 +148,7 @@ test("leases are listed soonest expiry first, and keys of a lease in byte order"
   lessor.promote(0, 0);
   lessor.grant(1n, 30, 0);
   lessor.grant(2n, 10, 0);
-  expect(lessor.leaseIds()).toEqual([2n, 1n]);
+  expect(runAtOnce(lessor.leaseIds())).toEqual([2n, 1n]);
   const put = { value: new Uint8Array(0), lease: 1n, prevKv: false, ignoreValue: false, ignoreLease: false };
   for (const key of [200, 70, 3]) store.applyPut({ ...put, key: Uint8Array.of(key) });
   expect(lessor.attach(9n, 5)).toBe(false);

@@ -10,7 +10,8 @@
  * Source: etcd server/lease/{lessor,lease,lease_queue}.go.
  */
 import { assert } from "../base/assert.ts";
-import type { Steps } from "../base/steps.ts";
+import { goSortInSteps } from "../base/go-sort.ts";
+import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
 import { exponentialBounds, Histogram } from "../base/histogram.ts";
 import { EtcdError } from "../wire/errors.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
@@ -20,8 +21,8 @@ import { deleteLeaseRow, readLeaseRows, writeLeaseRow, type LeaseBackend } from 
 
 /** etcd's MaxLeaseTTL. */
 const ttlSecondsMax = 9_000_000_000;
-/** With more leases than this, promotion spreads expiries so that they do not come all at once. */
-const revokesPerSecond = 1000;
+/** Leases that a promotion schedules itself; {@link Lessor.scheduleRemaining} handles the rest. */
+const scheduledImmediatelyMax = 512;
 const defaultExpiredRetryMs = 3000;
 
 export interface LessorOptions {
@@ -33,6 +34,7 @@ export interface LessorOptions {
   readonly checkpointIntervalMs?: number;
   /** Pause before an expired lease is offered again. Default 3000. */
   readonly expiredRetryMs?: number;
+  readonly meter?: WorkMeter;
 }
 
 /** What the outside sees of a lease. */
@@ -62,6 +64,8 @@ class GrantedLease implements Lease {
   readonly ttlSeconds: number;
   remainingTtlSeconds: number;
   readonly items: number[] = [];
+  /** The `Lessor` epoch in which `expiryMs` and the heap entries are valid. */
+  epoch = 0;
   /** Infinity while this member is not the primary. */
   expiryMs = Infinity;
   readonly expiry: Due;
@@ -98,14 +102,6 @@ export class PreparedLeases {
   }
 }
 
-function readLeases(reader: BackendReader, minTtlSeconds: number): Map<bigint, GrantedLease> {
-  const leases = new Map<bigint, GrantedLease>();
-  for (const { id, ttlSeconds, remainingTtlSeconds } of readLeaseRows(reader)) {
-    leases.set(id, new GrantedLease(id, Math.max(ttlSeconds, minTtlSeconds), remainingTtlSeconds));
-  }
-  return leases;
-}
-
 export class Lessor {
   readonly #backend: LeaseBackend;
   readonly #minTtlSeconds: number;
@@ -113,10 +109,17 @@ export class Lessor {
   readonly #expiredRetryMs: number;
   #leases = new Map<bigint, GrantedLease>();
   #attachments = new Attachments();
-  readonly #expiries = new DueHeap();
-  readonly #checkpoints = new DueHeap();
+  #expiries = new DueHeap();
+  #checkpoints = new DueHeap();
   #keys: AttachedKeys | undefined = undefined;
   #isPrimary = false;
+  readonly #meter: WorkMeter;
+  /** Changes at each promotion and demotion, which therefore need not visit the leases. */
+  #epoch = 0;
+  #promotedMs = 0;
+  #extendMs = 0;
+  /** The leases that the last promotion has yet to schedule. */
+  #unscheduled: Iterator<GrantedLease, unknown> | undefined;
 
   /** For metrics: plain numbers that only grow, and the TTLs of grants. */
   readonly counters = { granted: 0, revoked: 0, renewed: 0, ttlSeconds: new Histogram(exponentialBounds(1, 2, 24)) };
@@ -126,6 +129,7 @@ export class Lessor {
 
   private constructor(backend: LeaseBackend, options: LessorOptions) {
     this.#backend = backend;
+    this.#meter = options.meter ?? new WorkMeter();
     this.#minTtlSeconds = options.minTtlSeconds;
     this.#checkpointIntervalMs = options.checkpointIntervalMs ?? 0;
     this.#expiredRetryMs = options.expiredRetryMs ?? defaultExpiredRetryMs;
@@ -135,13 +139,17 @@ export class Lessor {
   /** Reads the leases of the backend; keys are attached when the store opens. */
   static open(backend: LeaseBackend, options: LessorOptions): Lessor {
     const lessor = new Lessor(backend, options);
-    lessor.#leases = readLeases(backend, options.minTtlSeconds);
+    lessor.#leases = runAtOnce(lessor.prepare(backend)).leases;
     return lessor;
   }
 
   /** Reads the leases of the database of a snapshot, which is not in use yet; see {@link adopt}. */
-  prepare(reader: BackendReader): PreparedLeases {
-    return new PreparedLeases(readLeases(reader, this.#minTtlSeconds));
+  *prepare(reader: BackendReader): Steps<PreparedLeases> {
+    const leases = new Map<bigint, GrantedLease>();
+    yield* readLeaseRows(reader, this.#meter, ({ id, ttlSeconds, remainingTtlSeconds }) => {
+      leases.set(id, new GrantedLease(id, Math.max(ttlSeconds, this.#minTtlSeconds), remainingTtlSeconds));
+    });
+    return new PreparedLeases(leases);
   }
 
   /** Goes on with what was prepared: the database was replaced by that one. The store, which adopts too, binds again. */
@@ -170,6 +178,7 @@ export class Lessor {
     if (ttlSeconds > ttlSecondsMax) throw new EtcdError("leaseTtlTooLarge");
     if (this.#leases.has(id)) throw new EtcdError("leaseExists");
     const lease = new GrantedLease(id, Math.max(ttlSeconds, this.#minTtlSeconds), 0);
+    lease.epoch = this.#epoch;
     this.#leases.set(id, lease);
     writeLeaseRow(this.#backend, lease);
     this.counters.granted++;
@@ -194,6 +203,7 @@ export class Lessor {
     yield* this.#keys.deleteKeys(lease.items);
     deleteLeaseRow(this.#backend, id);
     this.#leases.delete(id);
+    this.#updateEpoch(lease);
     this.#expiries.remove(lease.expiry);
     this.#checkpoints.remove(lease.checkpoint);
     this.counters.revoked++;
@@ -202,7 +212,7 @@ export class Lessor {
 
   /** Applies a checkpoint: what is left counts from the next promotion on. Unknown ids are ignored. */
   checkpoint(id: bigint, remainingTtlSeconds: number, nowMs: number): void {
-    const lease = this.#leases.get(id);
+    const lease = this.#find(id);
     if (lease === undefined) return;
     lease.remainingTtlSeconds = remainingTtlSeconds;
     if (this.persistCheckpoints) writeLeaseRow(this.#backend, lease);
@@ -211,19 +221,33 @@ export class Lessor {
 
   /** Makes this member watch expiry: every lease gets its time again, plus `extendMs` (the election timeout). */
   promote(extendMs: number, nowMs: number): void {
+    this.demote();
     this.#isPrimary = true;
-    for (const lease of this.#leases.values()) {
-      this.#refresh(lease, extendMs, nowMs);
-      this.#scheduleCheckpoint(lease, nowMs);
+    this.#promotedMs = nowMs;
+    this.#extendMs = extendMs;
+    this.#unscheduled = this.#leases.values();
+    for (let count = 0; count < scheduledImmediatelyMax && this.hasUnscheduled; count++) this.#scheduleNext();
+  }
+
+  /** Whether {@link takeExpired} and {@link takeCheckpoints} may miss leases. Their times are correct regardless. */
+  get hasUnscheduled(): boolean {
+    return this.#unscheduled !== undefined;
+  }
+
+  /** Completes a promotion. */
+  *scheduleRemaining(): Steps<void> {
+    while (this.hasUnscheduled) {
+      this.#scheduleNext();
+      if (this.#meter.spend()) yield;
     }
-    if (this.#leases.size >= revokesPerSecond) this.#spreadExpiries(extendMs, nowMs);
   }
 
   demote(): void {
     this.#isPrimary = false;
-    for (const lease of this.#leases.values()) lease.expiryMs = Infinity;
-    this.#expiries.clear();
-    this.#checkpoints.clear();
+    this.#epoch++;
+    this.#unscheduled = undefined;
+    this.#expiries = new DueHeap();
+    this.#checkpoints = new DueHeap();
   }
 
   /**
@@ -235,7 +259,7 @@ export class Lessor {
    */
   renew(id: bigint, nowMs: number): Lease | "expired" {
     assert(this.#isPrimary, "renewal on a member that is not primary");
-    const lease = this.#leases.get(id);
+    const lease = this.#find(id);
     if (lease === undefined) throw new EtcdError("leaseNotFound");
     if (lease.expiryMs <= nowMs) return "expired";
     this.#refresh(lease, 0, nowMs);
@@ -249,7 +273,7 @@ export class Lessor {
 
   /** Whole seconds left, cut toward zero (so 0 or less once it is over); undefined for an unknown lease. */
   remainingSeconds(id: bigint, nowMs: number): number | undefined {
-    const lease = this.#leases.get(id);
+    const lease = this.#find(id);
     return lease === undefined ? undefined : Math.trunc((lease.expiryMs - nowMs) / 1000);
   }
 
@@ -268,13 +292,30 @@ export class Lessor {
   }
 
   /** Ids of all leases, soonest expiry first. */
-  leaseIds(): bigint[] {
-    const leases = [...this.#leases.values()];
-    leases.sort((a, b) => (a.expiryMs === b.expiryMs ? 0 : a.expiryMs - b.expiryMs));
-    return leases.map((lease) => lease.id);
+  *leaseIds(): Steps<bigint[]> {
+    const ids: bigint[] = [];
+    // Copied, because renewals continue during the sort.
+    const expiries: number[] = [];
+    const order: number[] = [];
+    for (const lease of this.#leases.values()) {
+      order.push(ids.push(lease.id) - 1);
+      expiries.push(this.#find(lease.id)?.expiryMs ?? Infinity);
+      if (this.#meter.spend()) yield;
+    }
+    yield* goSortInSteps(
+      order,
+      (a, b) => (expiries[a] === expiries[b] ? a < b : expiries[a] < expiries[b]),
+      this.#meter,
+    );
+    const sorted: bigint[] = [];
+    for (const index of order) {
+      sorted.push(ids[index]);
+      if (this.#meter.spend()) yield;
+    }
+    return sorted;
   }
 
-  /** Leases over at `nowMs`, at most `limit` (etcd: 500 per 500 ms); each is offered again after a pause until revoked. */
+  /** Leases over at `nowMs`, at most `limit`; each is offered again after a pause until revoked. */
   takeExpired(nowMs: number, limit: number): bigint[] {
     const expired: bigint[] = [];
     while (expired.length < limit) {
@@ -288,14 +329,18 @@ export class Lessor {
 
   /** Whether a lease that was taken as expired still is: not if it was granted anew, or its primary changed since. */
   isExpired(id: bigint, nowMs: number): boolean {
-    const lease = this.#leases.get(id);
+    const lease = this.#find(id);
     return lease !== undefined && lease.expiryMs <= nowMs;
+  }
+
+  hasDueCheckpoint(nowMs: number): boolean {
+    return (this.#checkpoints.peek()?.dueMs ?? Infinity) <= nowMs;
   }
 
   /** Checkpoints due at `nowMs`, at most `limit` (etcd: 1000 an entry), to be proposed. */
   takeCheckpoints(nowMs: number, limit: number): LeaseCheckpoint[] {
     const due: LeaseCheckpoint[] = [];
-    while (due.length < limit) {
+    for (let visited = 0; visited < limit; visited++) {
       const entry = this.#checkpoints.peek();
       if (entry === undefined || entry.dueMs > nowMs) break;
       this.#checkpoints.remove(entry);
@@ -345,27 +390,27 @@ export class Lessor {
     this.#checkpoints.schedule(lease.checkpoint, nowMs + this.#checkpointIntervalMs);
   }
 
-  /** In any second at most three quarters of what can be revoked shall expire; later ones are pushed back. */
-  #spreadExpiries(extendMs: number, nowMs: number): void {
-    const leases = [...this.#leases.values()].sort((a, b) => a.expiryMs - b.expiryMs);
-    const expiriesPerSecond = (3 * revokesPerSecond) / 4;
-    let windowStart = leases[0].expiryMs - nowMs;
-    let windowEnd = windowStart + 1000;
-    let inWindow = 0;
-    for (const lease of leases) {
-      const remaining = lease.expiryMs - nowMs;
-      if (remaining > windowEnd) {
-        windowStart = remaining;
-        windowEnd = windowStart + 1000;
-        inWindow = 1;
-        continue;
-      }
-      inWindow++;
-      if (inWindow <= expiriesPerSecond) continue;
-      const delay = 1000 * (inWindow / expiriesPerSecond) - (remaining - windowStart);
-      windowEnd = windowStart + delay;
-      this.#refresh(lease, delay + extendMs, nowMs);
-      this.#scheduleCheckpoint(lease, nowMs);
-    }
+  /** A lease with valid times. */
+  #find(id: bigint): GrantedLease | undefined {
+    const lease = this.#leases.get(id);
+    if (lease !== undefined) this.#updateEpoch(lease);
+    return lease;
+  }
+
+  #scheduleNext(): void {
+    const next = this.#unscheduled!.next();
+    if (next.done === true) this.#unscheduled = undefined;
+    else this.#updateEpoch(next.value);
+  }
+
+  /** Applies the last promotion or demotion to one lease. */
+  #updateEpoch(lease: GrantedLease): void {
+    if (lease.epoch === this.#epoch) return;
+    lease.epoch = this.#epoch;
+    lease.expiry.place = lease.checkpoint.place = -1;
+    lease.expiryMs = Infinity;
+    if (!this.#isPrimary) return;
+    this.#refresh(lease, this.#extendMs, this.#promotedMs);
+    this.#scheduleCheckpoint(lease, this.#promotedMs);
   }
 }

@@ -25,8 +25,12 @@ export function checkUrls(texts: readonly string[]): string[] {
   return texts.map(checkUrl).sort();
 }
 
-/** As {@link checkUrls}, but undefined where that throws. */
+/** For all URLs of a request together. Parsing is not sliced, and precedes authentication. */
+const requestUrlsLengthMax = 16 * 1024;
+
+/** As {@link checkUrls}, for URLs from the network. Undefined if they are invalid or too long. */
 export function parsePeerUrls(texts: readonly string[]): string[] | undefined {
+  if (texts.reduce((length, text) => length + text.length, 0) > requestUrlsLengthMax) return undefined;
   try {
     return checkUrls(texts);
   } catch {

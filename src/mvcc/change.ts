@@ -1,6 +1,6 @@
 /**
  * One change of one key, as watchers see it: what a write transaction did (see `Store.onCommit`) or what history shows
- * (`Store.eventsSince`). `sub` orders the changes of one main revision.
+ * (`Store.holdHistory`). `sub` orders the changes of one main revision.
  */
 
 export type ChangeKind = "put" | "delete";

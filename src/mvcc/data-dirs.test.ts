@@ -7,6 +7,7 @@
 import { createHash } from "node:crypto";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { historyOf } from "../../test/support/history.ts";
 import { runAtOnce } from "../base/steps.ts";
 import { fixtureText, removeDirectory, temporaryDirectory, unpackFixture } from "../../test/support/fixture.ts";
 import { base64, rangeRequest } from "../../test/support/kv-json.ts";
@@ -82,12 +83,10 @@ function keyspaceHash(store: Store, revision: number): string {
 
 function historyHash(store: Store, from: number): string {
   let lines = "";
-  store.eventsSince({ main: from, sub: 0 }, store.currentRevision + 1, Infinity, (change) => {
-    const previous = change.isCreate ? undefined : store.keyValueAt(change.key, change.main - 1);
+  for (const [change, previous] of historyOf(store, from)) {
     const prev = previous === undefined ? null : dumped(previous);
     lines += `${JSON.stringify({ type: change.kind.toUpperCase(), kv: dumped(change.kv), prev })}\n`;
-    return true;
-  });
+  }
   return sha256(lines);
 }
 
@@ -138,7 +137,7 @@ test.each(committed)("the database of %s shows what etcd showed", async (name) =
     if (keyspace.code === undefined) expect(keyspaceHash(store, keyspace.revision ?? 0)).toBe(keyspace.dump_sha256);
   }
   expect(historyHash(store, shows.history.from)).toBe(shows.history.sha256);
-  const leases = lessor.leaseIds().map((id) => ({
+  const leases = runAtOnce(lessor.leaseIds()).map((id) => ({
     id: `${id}`,
     granted_ttl: `${lessor.lookup(id)?.ttlSeconds}`,
     keys: runAtOnce(lessor.keysOf(id)).map(base64).sort(),

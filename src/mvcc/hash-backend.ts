@@ -15,7 +15,7 @@ export function* hashBackend(
   meter: WorkMeter,
   seed: HashSeed,
 ): Steps<KeyValueHash & { readonly keyCount: number }> {
-  const core = new Core({ rows, index: new KeyIndex(seed), leases: noLeases, failpoints: failpointsOff });
+  const core = new Core({ rows, index: new KeyIndex(seed), leases: noLeases, failpoints: failpointsOff, meter });
   const unfinished = yield* restore(core, {
     rows,
     leases: noLeases,

@@ -1,30 +1,32 @@
 /** History for watchers that start in the past or fell behind: rows read back as changes. */
-import { EtcdError } from "../wire/errors.ts";
+import type { BackendReader } from "../storage/backend/bucket.ts";
 import type { Change, Revision } from "./change.ts";
 import type { Core } from "./core.ts";
 
-/** See `Store.eventsSince`. */
-export function eventsSince(
-  core: Core,
-  from: Revision,
-  end: number,
-  maxRows: number,
-  visit: (change: Change) => boolean,
-): Revision | undefined {
-  if (from.main < core.compactRevision) throw new EtcdError("compacted");
-  let looked = 0;
+const chunkRowsMax = 256;
+const chunkBytesMax = 256 * 1024;
+
+export interface ChangeChunk {
+  readonly changes: readonly Change[];
+  /** Where to continue; undefined at the end. */
+  readonly next: Revision | undefined;
+}
+
+/** Reads a bounded number of the first changes in `[from, to)`. */
+export function readChanges(core: Core, rows: BackendReader, from: Revision, to: Revision): ChangeChunk {
+  const changes: Change[] = [];
+  let bytes = 0;
   let next: Revision | undefined;
-  let stopped = false;
-  core.rows.scanRows(from, { main: end, sub: 0 }, (main, sub, isTombstone, value) => {
-    if (stopped || looked === maxRows) {
+  rows.scanRows(from, to, (main, sub, isTombstone, value) => {
+    if (changes.length === chunkRowsMax || bytes >= chunkBytesMax) {
       next = { main, sub };
       return false;
     }
-    looked++;
-    stopped = !visit(changeOf(core, main, sub, isTombstone, value));
+    changes.push(changeOf(core, main, sub, isTombstone, value));
+    bytes += value.length;
     return true;
   });
-  return next;
+  return { changes, next };
 }
 
 function changeOf(core: Core, main: number, sub: number, isTombstone: boolean, value: Uint8Array): Change {

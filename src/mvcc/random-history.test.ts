@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { encodedPairs } from "../../test/support/deferred-pairs.ts";
+import { historyOf } from "../../test/support/history.ts";
 import { runAtOnce, WorkMeter } from "../base/steps.ts";
 import {
   base64,
@@ -27,7 +28,6 @@ import { compareBytes } from "../base/bytes.ts";
 import { Lessor } from "../lease/lessor.ts";
 import { Code, EtcdError, reasons } from "../wire/errors.ts";
 import type { RangeRequest, TxnRequest } from "../wire/hot/types.ts";
-import type { Revision } from "./change.ts";
 import { Store } from "./store.ts";
 
 interface Step {
@@ -97,7 +97,7 @@ class Replay {
       case "Lease/LeaseTimeToLive":
         return this.#timeToLive(BigInt(req["ID"] as number), req["keys"] === true);
       case "Lease/LeaseLeases": {
-        const ids = this.#lessor.leaseIds().sort((a, b) => (a < b ? -1 : 1));
+        const ids = runAtOnce(this.#lessor.leaseIds()).sort((a, b) => (a < b ? -1 : 1));
         const leases = ids.map((id) => ({ ID: `${id}` }));
         return { header: header(store.currentRevision), ...(leases.length > 0 && { leases }) };
       }
@@ -164,19 +164,14 @@ class Replay {
     const key = bytesOf(req["key"]);
     const rangeEnd = bytesOf(req["range_end"]);
     const filters = (req["filters"] ?? []) as string[];
-    let from: Revision | undefined = { main: start, sub: 0 };
-    while (from !== undefined) {
-      from = this.#store.eventsSince(from, this.#store.currentRevision + 1, 3, (change) => {
-        if (!isInRange(change.key, key, rangeEnd)) return true;
-        if (filters.includes(change.kind === "put" ? "NOPUT" : "NODELETE")) return true;
-        const wantsPrevious = req["prev_kv"] === true && !change.isCreate;
-        const previous = wantsPrevious ? this.#store.keyValueAt(change.key, change.main - 1) : undefined;
-        events.push({
-          ...(change.kind === "delete" && { type: "DELETE" }),
-          kv: pairJson(change.kv),
-          ...(previous !== undefined && { prev_kv: pairJson(previous) }),
-        });
-        return true;
+    for (const [change, replaced] of historyOf(this.#store, start)) {
+      if (!isInRange(change.key, key, rangeEnd)) continue;
+      if (filters.includes(change.kind === "put" ? "NOPUT" : "NODELETE")) continue;
+      const previous = req["prev_kv"] === true ? replaced : undefined;
+      events.push({
+        ...(change.kind === "delete" && { type: "DELETE" }),
+        kv: pairJson(change.kv),
+        ...(previous !== undefined && { prev_kv: pairJson(previous) }),
       });
     }
     return events;

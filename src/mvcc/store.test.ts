@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { historyOf } from "../../test/support/history.ts";
 import { RangeResponse } from "../wire/gen/etcdserverpb/rpc.ts";
 import { encodedPairs } from "../../test/support/deferred-pairs.ts";
 import { runAtOnce, WorkMeter } from "../base/steps.ts";
@@ -7,7 +8,7 @@ import { MemoryBackend } from "../../test/support/memory-backend.ts";
 import { Lessor } from "../lease/lessor.ts";
 import { EtcdError } from "../wire/errors.ts";
 import type { PutRequest, RangeRequest, RequestOp, TxnRequest } from "../wire/hot/types.ts";
-import type { Change, Revision } from "./change.ts";
+import type { Change } from "./change.ts";
 import { Store } from "./store.ts";
 import { PairReader } from "./stored-pair.ts";
 
@@ -358,11 +359,7 @@ test("changes of one transaction come in execution order with the bytes of their
   ];
   expect(seen).toEqual(["2:", expected[0], "3:", ...expected.slice(1)]);
 
-  const history: string[] = [];
-  let from: Revision | undefined = { main: 2, sub: 0 };
-  while (from !== undefined) from = store.eventsSince(from, 4, 1, (change) => history.push(line(change)) > 0);
-  expect(history).toEqual(expected);
-  expect(store.eventsSince({ main: 2, sub: 0 }, 4, 10, () => false)).toEqual({ main: 3, sub: 0 });
+  expect(Array.from(historyOf(store, 2), ([change]) => line(change))).toEqual(expected);
 });
 
 test("without a waiting client top-level ranges are dropped before the checks; with one they fail the answer and not the writes", () => {

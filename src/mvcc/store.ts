@@ -24,11 +24,11 @@ import type {
 import { type FailpointSlots, failpointsOff } from "../base/failpoints.ts";
 import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
-import type { Change, Revision } from "./change.ts";
+import type { Change } from "./change.ts";
 import { Compaction, type StepResult } from "./compaction.ts";
 import { Core, type StoreCounters } from "./core.ts";
 import { CompactionHashes, HashJob, type HashSource, type KeyValueHash } from "./hash.ts";
-import { eventsSince } from "./history.ts";
+import { HistoryHold } from "./history-hold.ts";
 import type { HashSeed } from "./index/key-hash.ts";
 import { KeyIndex } from "./index/key-index.ts";
 import { noLeases, type LeaseBook } from "./lease-book.ts";
@@ -325,14 +325,8 @@ export class Store {
     return this.#hashes.all;
   }
 
-  /**
-   * Visits the changes from `from` on, below main revision `end`, in order; stops after the change for which `visit`
-   * returns false, or after `maxRows` rows.
-   *
-   * @returns where to go on, or undefined when `end` is reached.
-   * @throws {EtcdError} `compacted` when `from.main` is below the compact revision.
-   */
-  eventsSince(from: Revision, end: number, maxRows: number, visit: (change: Change) => boolean): Revision | undefined {
-    return eventsSince(this.#core, from, end, maxRows, visit);
+  /** The changes from revision `from` on. The caller must release the result. @throws {EtcdError} `compacted`. */
+  holdHistory(from: number): HistoryHold {
+    return new HistoryHold(this.#core, from);
   }
 }

@@ -7,11 +7,13 @@
 import { asObject, asString, parseJson } from "../membership/json.ts";
 import { formatId, parseId, parseMember, type ClusterMember } from "../membership/member.ts";
 import type { Platform } from "../platform/platform.ts";
+import { type Slicer, slicerOf } from "../platform/slicer.ts";
 import { EtcdError } from "../wire/errors.ts";
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from "../wire/gen/etcdserverpb/rpc.ts";
-import { LeaseInternalRequest, LeaseInternalResponse } from "../wire/gen/leasepb/lease.ts";
+import { LeaseInternalRequest } from "../wire/gen/leasepb/lease.ts";
 import { HttpDialer } from "../http1/client.ts";
 import { fetchWhole, type HttpResponse } from "../http1/fetch.ts";
+import { decodeInternalTimeToLive } from "../wire/lease-time-to-live.ts";
 import { clusterIdMismatchText } from "./introduction.ts";
 import { leaseResponseBytesMax, smallBodyBytesMax } from "./limits.ts";
 import { peerTexts, type LeaseRemaining, type MemberVersions, type RevisionHash } from "./pages.ts";
@@ -41,9 +43,11 @@ export interface ClusterMembers {
  */
 export class PeerClient {
   readonly #dialer: HttpDialer;
+  readonly #slicer: Slicer;
 
   constructor(options: PeerClientOptions) {
     this.#dialer = new HttpDialer(options);
+    this.#slicer = slicerOf(options.platform.clock);
   }
 
   /** Gives up what is under way, and the connections. */
@@ -120,7 +124,8 @@ export class PeerClient {
     const request = { LeaseTimeToLiveRequest: { ID: leaseId, keys: withKeys } };
     const body = LeaseInternalRequest.encode(request).finish();
     const answer = await this.#postLease(url, "/leases/internal", body, timeoutMs);
-    const response = parsed(() => LeaseInternalResponse.decode(answer)).LeaseTimeToLiveResponse;
+    const decoding = decodeInternalTimeToLive(answer, this.#slicer.meter);
+    const response = await this.#slicer.run("lease keys", decoding).catch(unreadable);
     if (response?.ID !== leaseId) throw new PeerAnswerError("lease: TTL id mismatch");
     return {
       ttlSeconds: Number(response.TTL),
@@ -203,6 +208,10 @@ function parsed<T>(parse: () => T): T {
   try {
     return parse();
   } catch (cause) {
-    throw new PeerAnswerError(`cannot read the answer of a peer: ${(cause as Error).message}`, { cause });
+    return unreadable(cause);
   }
+}
+
+function unreadable(cause: unknown): never {
+  throw new PeerAnswerError(`cannot read the answer of a peer: ${(cause as Error).message}`, { cause });
 }

@@ -4,6 +4,8 @@ import { testPlatform } from "../../test/support/member.ts";
 import { listLogger } from "../../test/support/peer-cluster.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { Connection, Listener } from "../platform/network.ts";
+import { NodeClock } from "../platform/node/clock.ts";
+import { slicerOf } from "../platform/slicer.ts";
 import { EtcdError } from "../wire/errors.ts";
 import { PeerAnswerError, PeerClient } from "./client.ts";
 import { leaseRequestBytesMax } from "./limits.ts";
@@ -31,6 +33,7 @@ const members: readonly ClusterMember[] = [
 ];
 
 const services: PeerServices = {
+  slicer: slicerOf(new NodeClock()),
   clusterId: 0xabcn,
   log: listLogger([]),
   members: () => members,

@@ -4,9 +4,11 @@
  */
 import { formatId, memberToJson, type ClusterMember } from "../membership/member.ts";
 import type { Logger } from "../platform/logger.ts";
+import type { Slicer } from "../platform/slicer.ts";
 import { EtcdError } from "../wire/errors.ts";
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from "../wire/gen/etcdserverpb/rpc.ts";
-import { LeaseInternalRequest, LeaseInternalResponse } from "../wire/gen/leasepb/lease.ts";
+import { LeaseInternalRequest } from "../wire/gen/leasepb/lease.ts";
+import { encodeInternalTimeToLive } from "../wire/lease-time-to-live.ts";
 import { decodeRequest } from "../wire/wire-error.ts";
 import type { Exchange, HeaderFields } from "../http1/server-connection.ts";
 import { clusterIdMismatchText } from "./introduction.ts";
@@ -42,6 +44,7 @@ export interface MemberVersions {
 
 /** What the member does for its peers. Rejections are `EtcdError`s; the reasons that have a status are named. */
 export interface PeerServices {
+  readonly slicer: Slicer;
   readonly clusterId: bigint;
   readonly log: Logger;
   members(): readonly ClusterMember[];
@@ -207,14 +210,14 @@ const timeToLive: LeaseQuestion = (services, body) => {
   return services.leaseTimeToLive(ID, request?.keys === true).then((lease) => {
     // The header is there and empty, as etcd sends it.
     const header = { clusterId: 0n, memberId: 0n, revision: 0n, raftTerm: 0n };
-    const LeaseTimeToLiveResponse = {
+    const response = {
       header,
       ID,
       TTL: BigInt(lease.ttlSeconds),
       grantedTTL: BigInt(lease.grantedTtlSeconds),
-      keys: [...lease.keys],
+      keys: lease.keys,
     };
-    return LeaseInternalResponse.encode({ LeaseTimeToLiveResponse }).finish();
+    return services.slicer.run("lease keys", encodeInternalTimeToLive(response, services.slicer.meter));
   });
 };
 

@@ -5,7 +5,7 @@
 import { basename, join } from "node:path";
 import { type Disk, DiskError } from "../platform/disk.ts";
 import type { Platform } from "../platform/platform.ts";
-import { readLeaseRows, writeLeaseRow } from "../lease/lease-rows.ts";
+import { clearCheckpoints } from "../lease/lease-rows.ts";
 import { tryRemove } from "../platform/try-remove.ts";
 import { rollForward } from "../server/apply/roll-forward.ts";
 import { missingLevels, syncNames } from "../server/start/data-dir.ts";
@@ -193,9 +193,7 @@ async function writeDatabase(
     trimMembers(backend, log);
     // The alarms name old member IDs. New members raise their own.
     clearBucket(backend, buckets.alarm);
-    for (const lease of readLeaseRows(backend)) {
-      if (lease.remainingTtlSeconds > 0) writeLeaseRow(backend, { ...lease, remainingTtlSeconds: 0 });
-    }
+    clearCheckpoints(backend);
     bumpRevision(backend, plan.revision - (backend.lastRow()?.main ?? 0), log);
     addMembers(backend, cluster, log);
     writeConfState(backend, cluster.confState);

@@ -3,13 +3,15 @@
  * refuses it with an error of a kind that belongs there; any other error is a bug.
  */
 import { CorruptionError } from "../../src/base/corruption.ts";
+import { runAtOnce, WorkMeter } from "../../src/base/steps.ts";
 import { parseArguments } from "../../src/embed/settings/parse.ts";
 import { resolveSettings } from "../../src/embed/settings/settings.ts";
 import { copySnapshot } from "../../src/restore/copy-snapshot.ts";
+import { JsonValueError } from "../../src/http/gateway/json-reader.ts";
 import { JsonSplitter, JsonSyntaxError } from "../../src/http/gateway/json-splitter.ts";
-import { jsonToMessage, JsonValueError } from "../../src/http/gateway/json-decode.ts";
+import { jsonToMessage } from "../../src/http/gateway/json-decode.ts";
 import { messageToJsonText } from "../../src/http/gateway/json-encode.ts";
-import { messageType } from "../../src/http/gateway/message-type.ts";
+import { messageType } from "../../src/wire/message-type.ts";
 import { ConnectionError } from "../../src/http2/error-code.ts";
 import { HpackDecoder } from "../../src/http2/hpack-decoder.ts";
 import { HpackEncoder } from "../../src/http2/hpack-encoder.ts";
@@ -420,7 +422,7 @@ const json: FuzzTarget = {
     });
     for (let at = 0; at < bytes.length; at += 11) splitter.push(new Uint8Array(bytes.subarray(at, at + 11)));
     splitter.end();
-    for (const value of values) messageToJsonText(type, jsonToMessage(type, value));
+    for (const value of values) messageToJsonText(type, runAtOnce(jsonToMessage(type, value, new WorkMeter())));
   },
   refuses: kinds(JsonSyntaxError, JsonValueError),
 };

@@ -2,7 +2,6 @@
 import { createHash } from "node:crypto";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import type { Platform } from "../../src/platform/platform.ts";
-import type { Change, Revision } from "../../src/mvcc/change.ts";
 import type { ApplyResult } from "../../src/server/contract/apply-result.ts";
 import { memberConfig, type MemberConfig } from "../../src/server/contract/config.ts";
 import type { Member } from "../../src/server/contract/member.ts";
@@ -12,6 +11,7 @@ import { encodePutRequest } from "../../src/wire/hot/kv-requests.ts";
 import { decodeKeyValue } from "../../src/wire/hot/key-value.ts";
 import type { KeyValue, PutRequest, RangeRequest } from "../../src/wire/hot/types.ts";
 import type { RequestKind } from "../../src/wire/hot/raft-request.ts";
+import { historyOf } from "./history.ts";
 
 const none = new Uint8Array(0);
 
@@ -124,18 +124,10 @@ export function dumpSha256(member: Member, revision: number): { keys: number; sh
 export function historySha256(member: Member, from: number): { events: number; sha256: string } {
   const lines: string[] = [];
   const { store } = member;
-  const line = (change: Change): void => {
-    const previous = change.isCreate ? undefined : store.keyValueAt(change.key, change.main - 1);
+  for (const [change, previous] of historyOf(store, from)) {
     const kv = dumpLine(decodeKeyValue(change.kv));
     const prev = previous === undefined ? "null" : dumpLine(decodeKeyValue(previous));
     lines.push(`{"type":"${change.kind === "put" ? "PUT" : "DELETE"}","kv":${kv},"prev":${prev}}\n`);
-  };
-  let next: Revision | undefined = { main: from, sub: 0 };
-  while (next !== undefined) {
-    next = store.eventsSince(next, store.currentRevision + 1, 1_000, (change) => {
-      line(change);
-      return true;
-    });
   }
   return { events: lines.length, sha256: sha256(Buffer.from(lines.join(""))) };
 }

@@ -1,8 +1,9 @@
 import { expect, test } from "vitest";
+import { countIterationWork } from "../../../test/support/iteration-work.ts";
 import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
 import { GrpcServer } from "../../grpc/server.ts";
 import { Code } from "../../wire/errors.ts";
-import { PutResponse, WatchRequest, WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { PutResponse, RangeResponse, WatchRequest, WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
 import { GatewayExchange, type GatewayOutput } from "./exchange.ts";
 
@@ -31,24 +32,37 @@ class Recorded implements GatewayOutput {
     return this.hasRoom;
   }
 
+  isAborted = false;
+
+  abort(): void {
+    this.isAborted = true;
+  }
+
   close(): void {
     this.isClosed = true;
   }
 }
 
-function start(path: string, headers: Record<string, string> = {}) {
+function start(path: string, headers: Record<string, string> = {}, maxReceiveBytes = 1000) {
   const clock = new ManualClock();
-  const grpc = new GrpcServer({ clock, maxReceiveBytes: 1000 });
+  const grpc = new GrpcServer({ clock, maxReceiveBytes });
   const seen: { unary?: UnaryCall; stream?: StreamCall; requests: Uint8Array[] } = { requests: [] };
   grpc.unary("/etcdserverpb.KV/Put", (call) => void (seen.unary = call));
+  for (const method of ["Range", "Txn"]) {
+    grpc.unary(`/etcdserverpb.KV/${method}`, (call, request) => {
+      seen.unary = call;
+      seen.requests.push(request);
+    });
+  }
   grpc.bidi("/etcdserverpb.Watch/Watch", (call) => {
     seen.stream = call;
     call.onMessage((message) => seen.requests.push(message));
   });
   const output = new Recorded();
   const remote = { host: "::1", port: 1 };
-  const exchange = new GatewayExchange({ grpc, clock }, { method: "POST", path, headers, remote }, output);
-  return { clock, grpc, seen, output, exchange, send: (text: string) => exchange.push(Buffer.from(text)) };
+  const body = { isPaused: false, pause: () => (body.isPaused = true), resume: () => (body.isPaused = false) };
+  const exchange = new GatewayExchange({ grpc, clock }, { method: "POST", path, headers, remote, body }, output);
+  return { body, clock, grpc, seen, output, exchange, send: (text: string) => exchange.push(Buffer.from(text)) };
 }
 
 const handled = (grpc: GrpcServer, path: string): number[] => grpc.route(path)?.stats.handled ?? [];
@@ -110,12 +124,13 @@ test("a stream that cannot be read any more is half-closed, and goes on answerin
 });
 
 test("a slow client is waited for", () => {
-  const { seen, output, exchange } = start("/v3/watch");
+  const { seen, output, exchange, clock } = start("/v3/watch");
   let drained = 0;
   seen.stream?.onDrain(() => drained++);
   output.hasRoom = false;
   expect(seen.stream?.send(new Uint8Array(0))).toBe(false);
   exchange.drained();
+  clock.advance(0);
   expect(drained).toBe(1);
 });
 
@@ -125,4 +140,59 @@ test("an error after the first message is the last line", () => {
   seen.stream?.fail(Code.Unavailable, "etcdserver: no leader");
   expect(output.text).toBe('{"result":{}}\n{"error":{"code":14,"message":"etcdserver: no leader"}}\n');
   expect([output.status, output.isClosed]).toEqual([200, true]);
+});
+
+const many = 30_000;
+const iterationUnitsMax = 6000;
+
+test.each([
+  ["compares", "/v3/kv/txn", `{"compare":[${"{},".repeat(many)}{}]}`, 1],
+  ["unknown members", "/v3/kv/txn", `{${'"x":0,'.repeat(many)}"x":0}`, 1],
+  ["elements of an unknown member", "/v3/kv/txn", `{"x":[${"0,".repeat(many)}0]}`, 1],
+  ["filters", "/v3/watch", `{"create_request":{"filters":[${"1,".repeat(many)}1]}}`, 1],
+  ["stream requests", "/v3/watch", "{}".repeat(many), many],
+])("a body of many %s is decoded in slices while the client is paused", (_name, path, json, requests) => {
+  const { clock, send, seen, body } = start(path, {}, 1 << 20);
+  const work = countIterationWork(clock);
+  send(json);
+  expect(body.isPaused).toBe(true);
+  clock.advance(0);
+  expect([seen.requests.length, body.isPaused]).toEqual([requests, false]);
+  expect(work.total).toBeGreaterThan(many);
+  expect(work.max).toBeLessThan(iterationUnitsMax);
+});
+
+test("a large stream message is encoded in slices, before later messages and the status", () => {
+  const { clock, seen, output } = start("/v3/watch");
+  const work = countIterationWork(clock);
+  const events = Array.from({ length: 5000 }, () => ({ kv: { key: new Uint8Array(200) } }));
+  expect(seen.stream?.send(WatchResponse.encode(WatchResponse.create({ events })).finish())).toBe(false);
+  seen.stream?.send(new Uint8Array(0));
+  seen.stream?.fail(Code.Unavailable, "stop");
+  clock.advance(0);
+  const [large, ...rest] = output.text.split("\n");
+  expect(JSON.parse(large)).toHaveProperty("result.events.length", events.length);
+  expect(rest).toEqual(['{"result":{}}', '{"error":{"code":14,"message":"stop"}}', ""]);
+  expect(work.total).toBeGreaterThan(many);
+  expect(work.max).toBeLessThan(iterationUnitsMax);
+});
+
+test.each(["resumes", "stalls"])("a chunked response is not produced ahead of a client that %s", (client) => {
+  const { clock, seen, send, output, exchange } = start("/v3/kv/range");
+  const pair = RangeResponse.encode(RangeResponse.create({ kvs: [{ value: new Uint8Array(1000) }] })).finish();
+  let [produced, released] = [0, 0];
+  send("{}");
+  output.hasRoom = false;
+  const next = (): Uint8Array => {
+    produced++;
+    return pair;
+  };
+  seen.unary?.respondChunked(500 * pair.length, next, () => released++);
+  clock.advance(0);
+  expect([produced, released]).toEqual([1, 0]);
+  output.hasRoom = true;
+  if (client === "resumes") exchange.drained();
+  clock.advance(120_000);
+  expect([released, output.isClosed, output.isAborted]).toEqual([1, client === "resumes", client === "stalls"]);
+  if (client === "resumes") expect(JSON.parse(output.text)).toHaveProperty("kvs.length", 500);
 });

@@ -4,22 +4,37 @@
  * the gRPC handlers, called here as they are.
  */
 import { assert } from "../../base/assert.ts";
+import type { Steps, WorkMeter } from "../../base/steps.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
-import type { Clock } from "../../platform/clock.ts";
+import { defaultLimits } from "../../http2/limits.ts";
+import type { Clock, Timer } from "../../platform/clock.ts";
 import type { Address } from "../../platform/address.ts";
-import { Code } from "../../wire/errors.ts";
+import { JobQueue, type Pausable } from "../../platform/job-queue.ts";
+import { slicerOf } from "../../platform/slicer.ts";
+import { Code, EtcdError } from "../../wire/errors.ts";
 import { methodTypes } from "../../wire/gen/schema.ts";
-import { jsonToMessage, JsonValueError } from "./json-decode.ts";
-import { messageToJson, messageToJsonText } from "./json-encode.ts";
+import { messageType, type MessageType } from "../../wire/message-type.ts";
+import { normalizeRequest, widthOf } from "../../wire/wide-request.ts";
+import { jsonToMessage } from "./json-decode.ts";
+import { messageToJsonText } from "./json-encode.ts";
+import { JsonValueError } from "./json-reader.ts";
 import { JsonSplitter, JsonSyntaxError } from "./json-splitter.ts";
 import { LocalStreamCall, LocalUnaryCall, type LocalCallContext } from "./local-call.ts";
-import { messageType, type MessageType } from "./message-type.ts";
 import { readMetadata, readTimeout } from "./metadata.ts";
+import { type Envelope, jsonSliceBytes, ResponseWriter } from "./response-writer.ts";
 import { gatewayRoutes } from "./routes.ts";
 import { errorHeaders, httpStatus, statusText, type Status } from "./status.ts";
 
 /** JSON is longer than what it stands for: base64 by a third, escapes and names by more. */
 const jsonPerMessageByte = 2;
+/** Bytes of the body scanned without a pause, and per work unit. */
+const scanBytes = 4096;
+const scanBytesPerUnit = 128;
+/** Size of the pieces requested from a chunked response. */
+const pieceBytes = 64 * 1024;
+
+const unaryEnvelope: Envelope = ["", ""];
+const streamEnvelope: Envelope = ['{"result":', "}\n"];
 
 const successHeaders = { "Content-Type": "application/json", "Grpc-Metadata-Content-Type": "application/grpc" };
 
@@ -34,6 +49,8 @@ export interface GatewayRequest {
   /** Names in lower case. */
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
   readonly remote: Address;
+  /** Paused while earlier parts of the body are being decoded. */
+  readonly body: Pausable;
 }
 
 /** Where the answer goes: `whole`, or `open`, any number of `write` and `close`. Ignored once the client is gone. */
@@ -43,6 +60,8 @@ export interface GatewayOutput {
   /** @returns false when the client takes no more for now: `GatewayExchange.drained` is called when it does again. */
   write(text: string): boolean;
   close(): void;
+  /** Ends the response so that the client sees that it is incomplete. */
+  abort(): void;
   /**
    * What is held now of a request that is not complete, or of an answer that the client has yet to take. Only for an
    * output that shares its connection with others.
@@ -56,6 +75,13 @@ type Call =
   | { readonly kind: "serverStream"; start(message: Uint8Array): LocalStreamCall }
   | { readonly kind: "bidi"; readonly call: LocalStreamCall };
 
+/** The rest of a large unary response. */
+interface ResponseSource {
+  readonly next: (maxBytes: number) => Uint8Array | undefined;
+  readonly done: () => void;
+  left: number;
+}
+
 export class GatewayExchange {
   readonly #output: GatewayOutput;
   readonly #splitter: JsonSplitter;
@@ -66,16 +92,29 @@ export class GatewayExchange {
   #running: LocalUnaryCall | LocalStreamCall | undefined;
   #isOpen = false;
   #isDone = false;
-  /** The rest of a large answer, waiting for the client. */
-  #pieces: Iterator<string, void> | undefined;
+  readonly #clock: Clock;
+  readonly #meter: WorkMeter;
+  readonly #decoding: JobQueue;
+  /** Complete JSON values that wait for decoding. */
+  readonly #values: Uint8Array[] = [];
+  /** Why the body cannot be read after those values. */
+  #bodyError: Status | undefined;
+  readonly #writer: ResponseWriter;
+  #source: ResponseSource | undefined;
+  #stallTimer: Timer | undefined;
 
   constructor({ grpc, clock }: GatewayContext, request: GatewayRequest, output: GatewayOutput) {
+    const slicer = slicerOf(clock);
     this.#output = output;
+    this.#clock = clock;
+    this.#meter = slicer.meter;
+    this.#decoding = new JobQueue(slicer, "JSON decoding", request.body);
+    this.#writer = new ResponseWriter(slicer, { write: (text) => output.write(text), ready: () => this.#produce() });
     this.#messageBytesMax = grpc.maxReceiveBytes;
     this.#splitter = new JsonSplitter({
       valueBytesMax: grpc.maxReceiveBytes * jsonPerMessageByte,
-      onValue: (value) => this.#received(value),
-      onTooLarge: (size) => this.#refuse(this.#tooLarge(size)),
+      onValue: (value) => this.#values.push(value),
+      onTooLarge: (size) => (this.#bodyError = this.#tooLarge(size)),
     });
     const path = gatewayRoutes.get(request.path);
     const route = path === undefined ? undefined : grpc.route(path);
@@ -105,6 +144,7 @@ export class GatewayExchange {
           start: (message) => {
             const call = new LocalUnaryCall(context, {
               answered: (answer) => this.#answer(answer),
+              chunked: (size, next, done) => this.#respondInPieces({ next, done, left: size }),
               failed: (status) => this.#fail(status),
             });
             this.#running = call;
@@ -136,65 +176,90 @@ export class GatewayExchange {
 
   /** A piece of the body. @param bytes - kept until the JSON value in it is complete. */
   push(bytes: Uint8Array): void {
-    if (this.#isDone) return;
-    this.#guard(() => this.#splitter.push(bytes));
-    this.#output.holds?.(this.#splitter.heldBytes);
+    this.#decoding.add(this.read(bytes));
+  }
+
+  /** As {@link push}, for a caller that runs the steps itself. */
+  *read(bytes: Uint8Array): Steps<void> {
+    for (let start = 0; start < bytes.length && !this.#isDone; start += scanBytes) {
+      const part = bytes.subarray(start, start + scanBytes);
+      yield* this.#scan(() => this.#splitter.push(part));
+      if (this.#meter.spend(part.length / scanBytesPerUnit)) yield;
+    }
+    if (!this.#isDone) this.#output.holds?.(this.#splitter.heldBytes);
   }
 
   /** The body is complete. */
   finish(): void {
-    if (this.#isDone) return;
-    this.#guard(() => {
-      this.#splitter.end();
-      // An empty body is an empty request.
-      if (this.#call?.kind === "bidi") this.#call.call.halfClose();
-      else if (this.#running === undefined) this.#start(new Uint8Array(0));
-    });
+    this.#decoding.add(this.#readEnd());
   }
 
   /** The client went away. */
   gone(): void {
-    if (this.#isDone && this.#pieces === undefined) return;
     this.#isDone = true;
-    this.#pieces = undefined;
-    this.#splitter.stop();
+    this.#stopReading();
+    this.#writer.close();
+    this.#releaseSource();
     this.#running?.cancel();
   }
 
   /** The client takes more. */
   drained(): void {
-    if (this.#pieces !== undefined) this.#writePieces();
-    else if (this.#running instanceof LocalStreamCall) this.#running.drained();
+    this.#writer.drained();
   }
 
-  /** A request of the stream, or the only one; of a unary method what follows is not looked at, as in Go. */
-  #received(value: Uint8Array): void {
-    assert(this.#requestType !== undefined, "bodies are read for known methods only");
-    const message = jsonToMessage(this.#requestType, value);
-    if (message.length > this.#messageBytesMax) this.#refuse(this.#tooLarge(message.length));
-    else if (this.#call?.kind === "bidi") this.#call.call.receive(message);
-    else this.#start(message);
+  *#readEnd(): Steps<void> {
+    yield* this.#scan(() => this.#splitter.end());
+    if (this.#call?.kind === "bidi") this.#call.call.halfClose();
+    // An empty body is an empty request.
+    else if (this.#running === undefined && !this.#isDone) this.#start(new Uint8Array(0));
+  }
+
+  /** Handles the values that `split` completes, then its error. As in Go, what follows the request of a unary method is ignored. */
+  *#scan(split: () => void): Steps<void> {
+    try {
+      split();
+    } catch (error) {
+      this.#bodyError = statusOf(error);
+    }
+    try {
+      for (let value = this.#values.shift(); value !== undefined; value = this.#values.shift()) {
+        yield* this.#decode(value);
+        if (this.#meter.spend(2)) yield;
+      }
+    } catch (error) {
+      this.#bodyError = statusOf(error);
+    }
+    if (this.#bodyError !== undefined) this.#refuse(this.#bodyError);
+  }
+
+  *#decode(value: Uint8Array): Steps<void> {
+    const type = this.#requestType;
+    assert(type !== undefined, "bodies are read for known methods only");
+    let message = yield* jsonToMessage(type, value, this.#meter);
+    if (message.length > this.#messageBytesMax) return this.#refuse(this.#tooLarge(message.length));
+    if (widthOf(type, message) === Infinity) message = yield* normalizeRequest(type, message, this.#meter);
+    if (this.#call?.kind === "bidi") this.#call.call.receive(message);
+    else if (!this.#isDone) this.#start(message);
+  }
+
+  #stopReading(): void {
+    this.#splitter.stop();
+    this.#values.length = 0;
+    this.#bodyError = undefined;
+    this.#decoding.close();
   }
 
   #start(message: Uint8Array): void {
     assert(this.#call !== undefined && this.#call.kind !== "bidi", "a request starts a call with one request");
-    this.#splitter.stop();
+    this.#stopReading();
     this.#output.holds?.(0);
     this.#running = this.#call.start(message);
   }
 
   /** A body that cannot be read: the answer of a method with one request; the end of the requests of a stream, as in Go. */
-  #guard(step: () => void): void {
-    try {
-      step();
-    } catch (error) {
-      if (!(error instanceof JsonSyntaxError || error instanceof JsonValueError)) throw error;
-      this.#refuse({ code: Code.InvalidArgument, message: error.message });
-    }
-  }
-
   #refuse(status: Status): void {
-    this.#splitter.stop();
+    this.#stopReading();
     if (this.#call?.kind === "bidi" && status.code === Code.InvalidArgument) this.#call.call.halfClose();
     else if (this.#running !== undefined) this.#running.fail(status.code, status.message);
     else this.#fail(status);
@@ -209,30 +274,34 @@ export class GatewayExchange {
 
   #streamCall(context: LocalCallContext): LocalStreamCall {
     const output = this.#output;
+    const writer = this.#writer;
     const call = new LocalStreamCall(context, {
-      message: (message) => {
-        this.#open();
-        return output.write(`{"result":${this.#textOf(message)}}\n`);
-      },
+      begin: (size) => this.#beginMessage(size, streamEnvelope),
+      piece: (piece) => writer.push(piece),
       ended: (status) => this.#streamEnded(status),
       get bufferedBytes() {
-        return output.bufferedBytes;
+        return output.bufferedBytes + writer.queuedBytes;
       },
     });
     this.#running = call;
     return call;
   }
 
-  #open(): void {
-    if (this.#isOpen) return;
+  #beginMessage(size: number, envelope: Envelope): void {
+    assert(this.#responseType !== undefined, "a response has a type");
+    if (!this.#isOpen) this.#output.open(200, successHeaders);
     this.#isOpen = true;
-    this.#output.open(200, successHeaders);
+    this.#writer.begin(this.#responseType, size, envelope);
   }
 
   #streamEnded(status: Status): void {
     if (this.#isDone) return;
     this.#isDone = true;
-    this.#splitter.stop();
+    this.#stopReading();
+    this.#writer.afterWrites(() => (this.#writer.isInMessage ? this.#abort() : this.#closeStream(status)));
+  }
+
+  #closeStream(status: Status): void {
     if (status.code === Code.OK) {
       // Without a message there was nobody to set the headers, in Go.
       if (!this.#isOpen) this.#output.open(200, {});
@@ -246,39 +315,53 @@ export class GatewayExchange {
   #answer(message: Uint8Array): void {
     if (this.#isDone) return;
     this.#isDone = true;
-    assert(this.#responseType !== undefined, "an answer has a type");
-    const pieces = messageToJson(this.#responseType, message);
-    const start = pieces.next();
-    const second = pieces.next();
-    if (second.done === true) {
-      this.#output.whole(200, successHeaders, start.value ?? "");
-      return;
-    }
-    this.#output.open(200, successHeaders);
-    this.#output.write((start.value ?? "") + second.value);
-    this.#pieces = pieces;
+    if (message.length <= jsonSliceBytes) return this.#output.whole(200, successHeaders, this.#textOf(message));
     this.#output.holds?.(message.length);
-    this.#writePieces();
+    this.#beginMessage(message.length, unaryEnvelope);
+    this.#writer.push(message);
+    this.#writer.afterWrites(() => this.#output.close());
   }
 
-  /** Writes as much of a large answer as the client takes; the rest follows in `drained`. */
-  #writePieces(): void {
-    while (this.#pieces !== undefined) {
-      const { done, value } = this.#pieces.next();
-      if (done === true) {
-        this.#pieces = undefined;
-        this.#output.holds?.(0);
-        this.#output.close();
-      } else if (!this.#output.write(value)) {
-        return;
-      }
+  #respondInPieces(source: ResponseSource): void {
+    this.#isDone = true;
+    this.#source = source;
+    this.#beginMessage(source.left, unaryEnvelope);
+    this.#writer.drained();
+  }
+
+  /** The writer is idle. */
+  #produce(): void {
+    if (this.#running instanceof LocalStreamCall) return this.#running.drained();
+    const source = this.#source;
+    if (source === undefined) return;
+    if (source.left === 0) {
+      this.#releaseSource();
+      return this.#output.close();
     }
+    const piece = source.next(Math.min(pieceBytes, source.left));
+    if (piece === undefined) return this.#abort();
+    source.left -= piece.length;
+    this.#writer.push(piece);
+    // The source pins database pages, so a client must not hold it without reading.
+    this.#stallTimer?.cancel();
+    this.#stallTimer = this.#clock.setTimer(() => this.#abort(), defaultLimits.stallTimeoutMs);
+  }
+
+  #releaseSource(): void {
+    this.#stallTimer?.cancel();
+    this.#source?.done();
+    this.#source = undefined;
+  }
+
+  #abort(): void {
+    this.gone();
+    this.#output.abort();
   }
 
   #fail(status: Status): void {
     if (this.#isDone) return;
     this.#isDone = true;
-    this.#splitter.stop();
+    this.#stopReading();
     this.#output.whole(httpStatus(status.code), errorHeaders(status), statusText(status));
   }
 
@@ -286,6 +369,12 @@ export class GatewayExchange {
     assert(this.#responseType !== undefined, "an answer has a type");
     return messageToJsonText(this.#responseType, message);
   }
+}
+
+function statusOf(error: unknown): Status {
+  if (error instanceof EtcdError) return { code: error.code, message: error.message };
+  if (!(error instanceof JsonSyntaxError || error instanceof JsonValueError)) throw error;
+  return { code: Code.InvalidArgument, message: error.message };
 }
 
 function first(value: string | readonly string[] | undefined): string | undefined {

@@ -16,6 +16,7 @@ export function gatewayPage(context: GatewayContext): Page {
         path: url.pathname,
         headers: request.headers,
         remote: remoteOf(request),
+        body: request,
       },
       output,
     );
@@ -53,6 +54,10 @@ class HttpOutput implements GatewayOutput {
 
   close(): void {
     this.#response.end();
+  }
+
+  abort(): void {
+    this.#response.destroy();
   }
 
   holds(bytes: number): void {

@@ -1,143 +1,133 @@
 /**
  * Protobuf bytes to JSON: the names of the .proto files, 64-bit numbers as text, bytes as base64, enums by name, zero
- * values left out. What the member encodes has its fields in ascending order, so the bytes are read once, front to back,
- * and a large answer becomes text piece by piece.
+ * values left out. The member encodes the elements of a repeated field consecutively, so one pass suffices, and a large
+ * response is converted piece by piece.
  */
-import { assert, InvariantError } from "../../base/assert.ts";
-import type { Field, MessageType } from "./message-type.ts";
+import { assert } from "../../base/assert.ts";
+import { asBuffer, copyBytes, joinBytes } from "../../base/bytes.ts";
+import { WireReader, WireType } from "../../wire/hot/wire-reader.ts";
+import type { Field, MessageType } from "../../wire/message-type.ts";
 
-/** A piece is handed out when it has grown to this many characters. */
-const pieceLength = 64 * 1024;
+/** A tag and a 64-bit varint. */
+const fieldHeadBytesMax = 15;
 
-/** The JSON text of an encoded message, in pieces. Compact, without a final newline. */
-export function* messageToJson(type: MessageType, bytes: Uint8Array): Generator<string, void, undefined> {
-  const writer = new JsonWriter();
-  yield* writer.message(type, bytes);
-  yield writer.take();
-}
-
-/** The same in one piece. */
+/** Compact, without a final newline. */
 export function messageToJsonText(type: MessageType, bytes: Uint8Array): string {
-  return [...messageToJson(type, bytes)].join("");
+  return new JsonEncoder(type, bytes.length).push(bytes);
 }
 
-class JsonWriter {
-  #text = "";
+/** A message whose closing brace has not been written. */
+interface OpenMessage {
+  readonly type: MessageType;
+  readonly end: number;
+  lastField: Field | undefined;
+}
 
-  take(): string {
+/** Converts one message that arrives in arbitrary pieces. It buffers at most one scalar field. */
+export class JsonEncoder {
+  readonly #size: number;
+  readonly #open: OpenMessage[];
+  #text = "{";
+  /** The offset of the first byte that is not converted. */
+  #offset = 0;
+  #buffered: Uint8Array[] = [];
+  #bufferedBytes = 0;
+  #neededBytes = 0;
+
+  constructor(type: MessageType, size: number) {
+    this.#size = size;
+    this.#open = [{ type, end: size, lastField: undefined }];
+  }
+
+  get isComplete(): boolean {
+    return this.#open.length === 0;
+  }
+
+  /** @param piece - borrowed. @returns the next part of the text, possibly empty. */
+  push(piece: Uint8Array): string {
+    this.#bufferedBytes += piece.length;
+    if (this.#bufferedBytes < this.#neededBytes) {
+      this.#buffered.push(copyBytes(piece));
+      return "";
+    }
+    const bytes = this.#buffered.length === 0 ? piece : joinBytes([...this.#buffered, piece], this.#bufferedBytes);
+    const rest = bytes.subarray(this.#convert(new WireReader(bytes)));
+    this.#buffered = rest.length === 0 ? [] : [copyBytes(rest)];
+    this.#bufferedBytes = rest.length;
     const text = this.#text;
     this.#text = "";
     return text;
   }
 
-  *message(type: MessageType, bytes: Uint8Array): Generator<string, void, undefined> {
-    const reader = new FieldReader(bytes);
-    let open: Field | undefined;
-    let isFirst = true;
-    this.#text += "{";
-    while (reader.next()) {
-      const field = type.byNumber.get(reader.number);
-      if (field === undefined || !(field.isRepeated || field.oneof !== undefined || !reader.isZero(field))) continue;
-      if (field === open) {
-        this.#text += ",";
+  /** @returns the bytes consumed. */
+  #convert(reader: WireReader): number {
+    for (let message = this.#open.at(-1); message !== undefined; message = this.#open.at(-1)) {
+      const start = reader.at;
+      assert(this.#offset <= message.end, "a field ends inside its message");
+      if (this.#offset === message.end) {
+        this.#text += message.lastField?.isRepeated === true ? "]}" : "}";
+        this.#open.pop();
+      } else if (this.#field(reader, message)) {
+        this.#offset += reader.at - start;
       } else {
-        if (open?.isRepeated === true) this.#text += "]";
-        this.#text += `${isFirst ? "" : ","}"${field.name}":${field.isRepeated ? "[" : ""}`;
+        return start;
       }
-      isFirst = false;
-      open = field;
-      if (field.kind === "message") yield* this.message(field.type, reader.bytes);
-      else this.#text += scalarText(field, reader);
-      if (this.#text.length > pieceLength) yield this.take();
     }
-    this.#text += open?.isRepeated === true ? "]}" : "}";
+    return reader.at;
+  }
+
+  /** Converts a scalar field or opens an embedded message. @returns false if more input is needed. */
+  #field(reader: WireReader, message: OpenMessage): boolean {
+    const start = reader.at;
+    this.#neededBytes = Math.min(fieldHeadBytesMax, this.#size - this.#offset);
+    if (reader.end - start < this.#neededBytes) return false;
+    const tag = reader.tag();
+    const field = message.type.byNumber.get(tag >>> 3);
+    const valueStart = reader.at;
+    reader.varint();
+    const isZero = reader.low === 0 && reader.high === 0;
+    this.#neededBytes = reader.at - start + ((tag & 7) === WireType.Bytes ? reader.low : 0);
+    if (field?.kind === "message") {
+      this.#text += `${separator(message, field)}{`;
+      this.#open.push({ type: field.type, end: this.#offset + this.#neededBytes, lastField: undefined });
+      return true;
+    }
+    if (reader.end - start < this.#neededBytes) return false;
+    reader.at = valueStart;
+    if (field === undefined || (isZero && !field.isRepeated && field.oneof === undefined)) reader.skip(tag);
+    else this.#text += separator(message, field) + scalarText(field, reader);
+    return true;
   }
 }
 
-function scalarText(field: Exclude<Field, { kind: "message" }>, reader: FieldReader): string {
+/** The text before a value of `field`, which becomes the message's last field. */
+function separator(message: OpenMessage, field: Field): string {
+  const last = message.lastField;
+  if (field === last) return ",";
+  message.lastField = field;
+  const name = `"${field.name}":${field.isRepeated ? "[" : ""}`;
+  if (last === undefined) return name;
+  return last.isRepeated ? `],${name}` : `,${name}`;
+}
+
+function scalarText(field: Exclude<Field, { kind: "message" }>, reader: WireReader): string {
   switch (field.kind) {
     case "bytes":
-      return `"${buffer(reader.bytes).toString("base64")}"`;
+      return `"${asBuffer(reader.view()).toString("base64")}"`;
     case "string":
-      return JSON.stringify(buffer(reader.bytes).toString());
+      return JSON.stringify(asBuffer(reader.view()).toString());
     case "bool":
-      return reader.value === 0n ? "false" : "true";
+      return String(reader.bool());
     case "enum": {
-      const number = Number(BigInt.asIntN(32, reader.value));
+      const number = reader.int32();
       const name = field.names.get(number);
       return name === undefined ? String(number) : `"${name}"`;
     }
     case "int64":
-      return `"${BigInt.asIntN(64, reader.value)}"`;
+      return `"${reader.bigInt64()}"`;
     case "uint64":
-      return `"${reader.value}"`;
+      return `"${reader.bigUint64()}"`;
     default:
-      return String(BigInt.asUintN(32, reader.value));
-  }
-}
-
-function buffer(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-}
-
-/** Steps through the fields of an encoded message. */
-class FieldReader {
-  number = 0;
-  /** Of a varint field. */
-  value = 0n;
-  /** Of a length-delimited field; a view. */
-  bytes: Uint8Array;
-  readonly #input: Uint8Array;
-  #position = 0;
-
-  constructor(input: Uint8Array) {
-    this.#input = input;
-    this.bytes = input;
-  }
-
-  next(): boolean {
-    if (this.#position >= this.#input.length) return false;
-    const tag = Number(this.#varint());
-    this.number = tag >>> 3;
-    const wireType = tag & 7;
-    if (wireType === 0) {
-      this.value = this.#varint();
-      return true;
-    }
-    assert(wireType === 2, "answers have varint and length-delimited fields only");
-    const size = Number(this.#varint());
-    const end = this.#position + size;
-    assert(end <= this.#input.length, "a field ends inside its message");
-    this.bytes = this.#input.subarray(this.#position, end);
-    this.#position = end;
-    return true;
-  }
-
-  /** Whether the current field holds what it would hold if it were absent. */
-  isZero({ kind }: Field): boolean {
-    if (kind === "message") return false;
-    return kind === "bytes" || kind === "string" ? this.bytes.length === 0 : this.value === 0n;
-  }
-
-  #varint(): bigint {
-    let low = 0;
-    // Seven groups of seven bits fit a plain number.
-    for (let shift = 0; shift < 49; shift += 7) {
-      const byte = this.#byte();
-      low += (byte & 0x7f) * 2 ** shift;
-      if (byte < 0x80) return BigInt(low);
-    }
-    let value = BigInt(low);
-    for (let shift = 49n; shift < 70n; shift += 7n) {
-      const byte = this.#byte();
-      value |= BigInt(byte & 0x7f) << shift;
-      if (byte < 0x80) return BigInt.asUintN(64, value);
-    }
-    throw new InvariantError("a varint has ten bytes at most");
-  }
-
-  #byte(): number {
-    assert(this.#position < this.#input.length, "a varint ends inside its message");
-    return this.#input[this.#position++];
+      return String(reader.int32() >>> 0);
   }
 }

@@ -1,10 +1,12 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { runAtOnce, WorkMeter } from "../../base/steps.ts";
 import { RangeResponse, TxnRequest, WatchRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
-import { jsonToMessage, JsonValueError } from "./json-decode.ts";
-import { messageToJson, messageToJsonText } from "./json-encode.ts";
+import { jsonToMessage } from "./json-decode.ts";
+import { JsonEncoder, messageToJsonText } from "./json-encode.ts";
+import { JsonValueError } from "./json-reader.ts";
 import { JsonSplitter, JsonSyntaxError } from "./json-splitter.ts";
-import { messageType } from "./message-type.ts";
+import { messageType } from "../../wire/message-type.ts";
 
 function split(chunks: readonly Uint8Array[], valueBytesMax = 1 << 20): { values: string[]; tooLarge: number } {
   const values: string[] = [];
@@ -21,7 +23,7 @@ function split(chunks: readonly Uint8Array[], valueBytesMax = 1 << 20): { values
 
 function decode(name: string, json: string): Uint8Array {
   const [value] = split([Buffer.from(json)]).values;
-  return jsonToMessage(messageType(name), Buffer.from(value));
+  return runAtOnce(jsonToMessage(messageType(name), Buffer.from(value), new WorkMeter(1)));
 }
 
 const range = (json: string): string =>
@@ -187,28 +189,24 @@ test("answers read as the generated codec would write them, and back", () => {
       const encoded = RangeResponse.encode(response).finish();
       const text = messageToJsonText(type, encoded);
       expect(JSON.parse(text)).toEqual(JSON.parse(JSON.stringify(RangeResponse.toJSON(response))));
-      expect(Buffer.from(jsonToMessage(type, Buffer.from(text)))).toEqual(Buffer.from(encoded));
+      expect(Buffer.from(decode(type.name, text))).toEqual(Buffer.from(encoded));
     }),
   );
 });
 
-test("a large answer comes in pieces", () => {
-  const kv = {
-    key: new Uint8Array(1),
-    createRevision: 1n,
-    modRevision: 1n,
-    version: 1n,
-    value: new Uint8Array(1000),
-    lease: 0n,
-  };
-  const encoded = RangeResponse.encode({
-    header: undefined,
-    kvs: Array.from({ length: 500 }, () => kv),
-    more: false,
-    count: 500n,
-  }).finish();
-  const pieces = [...messageToJson(messageType("etcdserverpb.RangeResponse"), encoded)];
-  expect(pieces.length).toBeGreaterThan(5);
-  expect(Math.max(...pieces.map((piece) => piece.length))).toBeLessThan(70_000);
-  expect((JSON.parse(pieces.join("")) as { kvs: unknown[] }).kvs).toHaveLength(500);
+test("the text does not depend on how the response is split, and pieces are only borrowed", () => {
+  const type = messageType("etcdserverpb.RangeResponse");
+  fc.assert(
+    fc.property(rangeResponse, fc.integer({ min: 1, max: 40 }), (response, pieceBytes) => {
+      const encoded = RangeResponse.encode(response).finish();
+      const encoder = new JsonEncoder(type, encoded.length);
+      let text = "";
+      for (let start = 0; !encoder.isComplete; start += pieceBytes) {
+        const piece = encoded.slice(start, start + pieceBytes);
+        text += encoder.push(piece);
+        piece.fill(0xff);
+      }
+      expect(text).toBe(messageToJsonText(type, encoded));
+    }),
+  );
 });

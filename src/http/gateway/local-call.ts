@@ -13,11 +13,6 @@ import { Code } from "../../wire/errors.ts";
 import type { Metadata } from "./metadata.ts";
 import type { Status } from "./status.ts";
 
-/** Largest answer that is collected before it becomes JSON, bytes. Over gRPC such an answer is streamed; here it is held. */
-const answerBytesMax = 1024 * 1024 * 1024;
-/** Size of the pieces asked of a chunked answer. */
-const pieceBytes = 256 * 1024;
-
 export interface LocalCallContext {
   readonly server: GrpcServer;
   readonly clock: Clock;
@@ -116,6 +111,8 @@ abstract class LocalCall implements HandledCall {
 export interface UnaryOutcome {
   /** @param message - owned by the receiver. */
   answered(message: Uint8Array): void;
+  /** A large response: see `UnaryCall.respondChunked`. */
+  chunked: UnaryCall["respondChunked"];
   /** Also after cancellation and at the deadline. */
   failed(status: Status): void;
 }
@@ -155,23 +152,10 @@ export class LocalUnaryCall extends LocalCall implements UnaryCall {
   }
 
   respondChunked(size: number, next: (maxBytes: number) => Uint8Array | undefined, done: () => void): void {
-    if (!this.isOver && size > answerBytesMax) {
-      this.fail(Code.ResourceExhausted, `grpc: received message larger than max (${size} vs. ${answerBytesMax})`);
-    }
     if (this.isOver) return done();
-    const message = Buffer.allocUnsafe(size); // every byte is written before anybody reads one
-    let position = 0;
-    const pull = (): void => {
-      if (this.isOver) return done();
-      const piece = next(Math.min(pieceBytes, size - position));
-      assert(piece !== undefined, "an answer is as long as it says");
-      message.set(piece, position);
-      position += piece.length;
-      if (position < size) return this.context.clock.nextTurn(pull);
-      done();
-      this.respond(message);
-    };
-    pull();
+    this.countSent(size);
+    this.settle({ code: Code.OK, message: "" });
+    this.#outcome.chunked(size, next, done);
   }
 
   protected settled(status: Status): void {
@@ -182,8 +166,10 @@ export class LocalUnaryCall extends LocalCall implements UnaryCall {
 
 /** Where the messages of a streaming call go. */
 export interface StreamOutput {
-  /** @param message - to be used before this returns. @returns false when the client should get no more for now. */
-  message(message: Uint8Array): boolean;
+  /** Starts a message of `size` bytes. */
+  begin(size: number): void;
+  /** @param piece - owned by the output until written. @returns false when the producer must wait for `drained`. */
+  piece(piece: Uint8Array): boolean;
   /** After the last message; also after cancellation and at the deadline. */
   ended(status: Status): void;
   /** Bytes that wait for the client. */
@@ -219,7 +205,7 @@ export class LocalStreamCall extends LocalCall implements StreamCall {
     this.#onHalfClose?.();
   }
 
-  /** The client takes more, after `message` said no. */
+  /** The client takes more, after `piece` returned false. */
   drained(): void {
     if (!this.isOver) this.#onDrain?.();
   }
@@ -252,9 +238,18 @@ export class LocalStreamCall extends LocalCall implements StreamCall {
   }
 
   send(message: Uint8Array): boolean {
-    if (this.isOver) return true;
-    this.countSent(message.length);
-    return this.#output.message(message);
+    this.beginPieces(message.length);
+    return this.sendPiece(message);
+  }
+
+  beginPieces(size: number): void {
+    if (this.isOver) return;
+    this.countSent(size);
+    this.#output.begin(size);
+  }
+
+  sendPiece(piece: Uint8Array): boolean {
+    return this.isOver || this.#output.piece(piece);
   }
 
   sendParts(parts: readonly Uint8Array[], size: number): boolean {

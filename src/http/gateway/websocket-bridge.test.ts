@@ -4,17 +4,24 @@ import { WebSocketClient } from "../../../test/gateway-transcripts/web-socket.ts
 import { GrpcServer } from "../../grpc/server.ts";
 import { NodeClock } from "../../platform/node/clock.ts";
 import { Code } from "../../wire/errors.ts";
+import { RangeResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { HttpServer } from "../server.ts";
 import { gatewayUpgrade } from "./websocket-bridge.ts";
+import { Opcode } from "./websocket-frames.ts";
 
 const closers: (() => void)[] = [];
 afterEach(() => closers.splice(0).forEach((close) => close()));
 
-/** A gateway whose only method tells who asks. */
+const kvs = Array.from({ length: 300 }, () => ({ value: new Uint8Array(10_000) }));
+
+/** A gateway whose Put reports the caller and whose Range returns `kvs`. */
 async function start(): Promise<string> {
   const clock = new NodeClock();
   const grpc = new GrpcServer({ clock });
   grpc.unary("/etcdserverpb.KV/Put", (call) => call.fail(Code.Unknown, `<${call.metadata("authorization")}>`));
+  grpc.unary("/etcdserverpb.KV/Range", (call) =>
+    call.respond(RangeResponse.encode(RangeResponse.create({ kvs })).finish()),
+  );
   const http = new HttpServer({ clock, pages: new Map(), upgrades: [["/v3/", gatewayUpgrade({ grpc, clock })]] });
   const listener = createServer((socket) => http.handleSocket(socket));
   await new Promise<void>((resolve) => listener.listen(0, "127.0.0.1", resolve));
@@ -39,5 +46,23 @@ test.each([
   client.send("{}");
   const frame = await client.receive();
   expect(JSON.parse(frame?.payload.toString() ?? "")).toEqual({ code: Code.Unknown, message: caller });
+  client.close();
+});
+
+test("a request may come in thousands of frames, and a large response is one fragmented message", async () => {
+  const client = await WebSocketClient.open(await start(), "/v3/kv/range", {});
+  client.sendFrame(Opcode.text, Buffer.from("{"), false);
+  for (let count = 0; count < 3000; count++) client.sendFrame(Opcode.continuation, Buffer.from(" "), false);
+  client.sendFrame(Opcode.continuation, Buffer.from("}"));
+  const frames = [];
+  for (let frame = await client.receive(); frame && frame.opcode !== Opcode.close; frame = await client.receive())
+    frames.push(frame);
+  expect(frames.map(({ opcode }) => opcode)).toEqual([
+    Opcode.text,
+    Opcode.continuation,
+    Opcode.continuation,
+    Opcode.continuation,
+  ]);
+  expect(JSON.parse(frames.map(({ payload }) => payload.toString()).join(""))).toHaveProperty("kvs.length", kvs.length);
   client.close();
 });

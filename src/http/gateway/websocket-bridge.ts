@@ -8,6 +8,9 @@
 import { createHash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
+import type { Steps } from "../../base/steps.ts";
+import { JobQueue } from "../../platform/job-queue.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import type { Upgrade } from "../server.ts";
 import { GatewayExchange, type GatewayContext, type GatewayOutput } from "./exchange.ts";
 import { remoteOf } from "./gateway-page.ts";
@@ -15,8 +18,14 @@ import { CloseCode, encodeClose, encodeFrame, FrameReader, Opcode, WebSocketErro
 
 /** RFC 6455 section 1.3. */
 const acceptSuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
-/** Bytes that may wait for a client before it is said to be slow. */
-const waitingBytesMax = 64 * 1024;
+/** A longer line is sent as a fragmented message, so that it is never held whole. */
+const frameLengthMax = 1024 * 1024;
+/** Received bytes parsed without a pause, and per work unit: a frame may be as short as six bytes. */
+const readBytes = 2048;
+const readBytesPerUnit = 16;
+/** Pings are ignored while this much waits for the client. */
+const unsentBytesMax = 8 * 1024 * 1024;
+const newline = Uint8Array.of(0x0a);
 /** Headers of the handshake that go with the request. */
 const forwarded = ["origin", "referer"] as const;
 
@@ -58,27 +67,12 @@ function serve(context: GatewayContext, { request, socket, head, path }: Opened)
   const authorization = authorizationOf(request);
   if (authorization !== undefined) headers["authorization"] = authorization;
   const output = new FrameOutput(socket);
-  const exchange = new GatewayExchange(context, { method: "POST", path, headers, remote: remoteOf(request) }, output);
-  const newline = Uint8Array.of(0x0a);
-  const reader = new FrameReader(
-    {
-      message(payload) {
-        exchange.push(payload);
-        exchange.push(newline);
-      },
-      ping: (payload) => void socket.write(encodeFrame(Opcode.pong, payload)),
-      close: () => socket.end(encodeClose(CloseCode.normal)),
-    },
-    context.grpc.maxReceiveBytes * 2,
+  const exchange = new GatewayExchange(
+    context,
+    { method: "POST", path, headers, remote: remoteOf(request), body: socket },
+    output,
   );
-  const read = (chunk: Uint8Array): void => {
-    try {
-      reader.push(chunk);
-    } catch (error) {
-      if (!(error instanceof WebSocketError)) throw error;
-      socket.end(encodeClose(error.code));
-    }
-  };
+  const read = frameReceiver(context, socket, exchange);
   socket.on("data", read);
   socket.on("drain", () => exchange.drained());
   socket.on("error", () => socket.destroy()); // a client that is gone; `close` follows
@@ -87,10 +81,49 @@ function serve(context: GatewayContext, { request, socket, head, path }: Opened)
   if (head.length > 0) read(head);
 }
 
+/** @returns the handler for received bytes. */
+function frameReceiver(
+  { clock, grpc }: GatewayContext,
+  socket: Duplex,
+  exchange: GatewayExchange,
+): (chunk: Uint8Array) => void {
+  const slicer = slicerOf(clock);
+  const queue = new JobQueue(slicer, "JSON decoding", socket);
+  const body: Uint8Array[] = [];
+  let closeCode: number | undefined;
+  const reader = new FrameReader(
+    {
+      message: (payload) => void body.push(payload, newline),
+      ping(payload) {
+        if (socket.writableLength < unsentBytesMax) socket.write(encodeFrame(Opcode.pong, payload));
+      },
+      close: () => (closeCode = CloseCode.normal),
+    },
+    grpc.maxReceiveBytes * 2,
+  );
+  function* read(chunk: Uint8Array): Steps<void> {
+    for (let start = 0; start < chunk.length && closeCode === undefined; start += readBytes) {
+      const part = chunk.subarray(start, start + readBytes);
+      try {
+        reader.push(part);
+      } catch (error) {
+        if (!(error instanceof WebSocketError)) throw error;
+        closeCode = error.code;
+      }
+      for (const bytes of body.splice(0)) yield* exchange.read(bytes);
+      if (slicer.meter.spend(part.length / readBytesPerUnit)) yield;
+    }
+    if (closeCode !== undefined && socket.writable) socket.end(encodeClose(closeCode));
+  }
+  socket.on("close", () => queue.close());
+  return (chunk) => queue.add(read(chunk));
+}
+
 class FrameOutput implements GatewayOutput {
   readonly #socket: Duplex;
   /** Text after the last newline. */
   #line = "";
+  #isFragmented = false;
 
   constructor(socket: Duplex) {
     this.#socket = socket;
@@ -106,13 +139,17 @@ class FrameOutput implements GatewayOutput {
   }
 
   write(text: string): boolean {
+    if (this.#line.length > frameLengthMax) {
+      this.#send(this.#line, false);
+      this.#line = "";
+    }
     this.#line += text;
     if (text.includes("\n")) {
       const lines = this.#line.split("\n");
       this.#line = lines.pop() ?? "";
       for (const line of lines) this.#send(line);
     }
-    return this.#socket.writableLength < waitingBytesMax;
+    return !this.#socket.writableNeedDrain;
   }
 
   close(): void {
@@ -121,12 +158,18 @@ class FrameOutput implements GatewayOutput {
     if (this.#socket.writable) this.#socket.end(encodeClose(CloseCode.normal));
   }
 
+  abort(): void {
+    this.#socket.destroy();
+  }
+
   get bufferedBytes(): number {
     return this.#socket.writableLength;
   }
 
-  #send(line: string): void {
-    if (this.#socket.writable) this.#socket.write(encodeFrame(Opcode.text, Buffer.from(line)));
+  #send(line: string, isFinal = true): void {
+    const opcode = this.#isFragmented ? Opcode.continuation : Opcode.text;
+    this.#isFragmented = !isFinal;
+    if (this.#socket.writable) this.#socket.write(encodeFrame(opcode, Buffer.from(line), isFinal));
   }
 }
 

@@ -38,8 +38,8 @@ export class FrameReader {
   #waitingBytes = 0;
   #neededBytes = 2;
   #input: Buffer = Buffer.alloc(0);
-  /** Frames of a message whose last one has not come. */
-  #fragments: Uint8Array[] = [];
+  /** The payload of an incomplete message, in one buffer however small its frames are. */
+  #fragments = new Uint8Array(0);
   #fragmentBytes = 0;
   #isFragmented = false;
 
@@ -111,33 +111,40 @@ export class FrameReader {
         if ((opcode === Opcode.continuation) !== this.#isFragmented) {
           throw new WebSocketError(CloseCode.protocolError, "frames of a message are out of order");
         }
-        this.#fragments.push(payload);
-        this.#fragmentBytes += payload.length;
         this.#isFragmented = !isFinal;
-        if (isFinal) {
-          const message = this.#fragments.length === 1 ? payload : Buffer.concat(this.#fragments);
-          this.#fragments = [];
-          this.#fragmentBytes = 0;
-          this.#sink.message(message);
-        }
-        return;
+        if (isFinal && this.#fragmentBytes === 0) return this.#sink.message(payload);
+        return this.#addFragment(payload, isFinal);
       default:
         throw new WebSocketError(CloseCode.protocolError, `unknown frame type ${opcode}`);
     }
   }
+
+  #addFragment(payload: Uint8Array, isFinal: boolean): void {
+    const size = this.#fragmentBytes + payload.length;
+    let message = this.#fragments;
+    if (size > message.length) {
+      message = new Uint8Array(Math.min(2 * size, this.#messageBytesMax));
+      message.set(this.#fragments);
+    }
+    message.set(payload, this.#fragmentBytes);
+    this.#fragments = isFinal ? new Uint8Array(0) : message;
+    this.#fragmentBytes = isFinal ? 0 : size;
+    if (isFinal) this.#sink.message(message.subarray(0, size));
+  }
 }
 
-/** One whole frame of a server: not masked. */
-export function encodeFrame(opcode: number, payload: Uint8Array): Uint8Array {
+/** One frame of a server: not masked. @param isFinal - false: a continuation frame follows. */
+export function encodeFrame(opcode: number, payload: Uint8Array, isFinal = true): Uint8Array {
+  const first = (isFinal ? 0x80 : 0) | opcode;
   const { length } = payload;
   let head: Buffer;
   if (length < 126) {
-    head = Buffer.from([0x80 | opcode, length]);
+    head = Buffer.from([first, length]);
   } else if (length < 0x1_0000) {
-    head = Buffer.from([0x80 | opcode, 126, length >> 8, length & 0xff]);
+    head = Buffer.from([first, 126, length >> 8, length & 0xff]);
   } else {
     head = Buffer.alloc(10);
-    head[0] = 0x80 | opcode;
+    head[0] = first;
     head[1] = 127;
     head.writeBigUInt64BE(BigInt(length), 2);
   }

@@ -1,149 +1,158 @@
 /**
- * One round of catching up: reads history once, from the oldest revision that any of its watchers needs to the present,
- * and gives each watcher its part. Works in slices; what a watcher has been given is recorded at whole revisions, so it
- * may leave the round at any slice and go on later without a gap or a repetition.
+ * Serves unsynced watchers in rounds. A round reads history once, from the oldest revision that any of its watchers needs. A
+ * watcher whose stream has no capacity leaves the round at a revision boundary and continues in a later round.
  */
-import { EtcdError } from "../../wire/errors.ts";
-import type { Change, Revision } from "../change.ts";
-import { EncodedEvents, isWanted } from "./event-batch.ts";
-import type { WatchedStore } from "./watched-store.ts";
-import { WatchIndex } from "./watch-index.ts";
+import type { Steps } from "../../base/steps.ts";
+import type { HistoryHold } from "../history-hold.ts";
+import { FanOut } from "./fan-out.ts";
+import type { SyncedWatchers } from "./synced-watchers.ts";
+import type { WatchStream } from "./watch-stream.ts";
+import type { WatchContext, WatchJob } from "./watched-store.ts";
 import type { Watcher } from "./watcher.ts";
 
-/** Rows looked at in one slice; about a millisecond. */
-const sliceRowsMax = 1000;
-/** Their pairs, beyond which a slice ends early: large values must not add up to a response that no client takes. */
-const sliceBytesMax = 2 * 1024 * 1024;
-/** Different revisions in one response at most, as in etcd. */
-const responseRevisionsMax = 1000;
-/** Event bytes gathered for one watcher before they are handed on. */
-const responseBytesMax = 512 * 1024;
-/** Event bytes gathered for all watchers of a round before all are handed on. */
-const roundBytesMax = 16 * 1024 * 1024;
+/** As in etcd. */
+const roundWatchersMax = 512;
+/** Large values must not add up to a response that no client accepts. */
+const batchBytes = 2 * 1024 * 1024;
+/** Synced watchers are paused for a round that lags by at most this many revisions. */
+const joinLagMax = 1000;
 
-/** Events gathered for one watcher, not yet delivered. */
-class Gathered {
-  events: Uint8Array[] = [];
-  bytes = 0;
-  revisions = 0;
-  lastMain = 0;
-
-  add(event: Uint8Array, main: number): void {
-    this.events.push(event);
-    this.bytes += event.length;
-    if (main === this.lastMain) return;
-    this.lastMain = main;
-    this.revisions++;
-  }
+export interface CatchUpOwner {
+  synced(): SyncedWatchers;
+  caughtUp(watcher: Watcher): void;
+  compacted(watcher: Watcher): void;
+  /** A stream has no capacity: {@link UnsyncedWatchers.retryBlocked} should be called later. */
+  blocked(): void;
 }
 
-export class CatchUpRound {
-  readonly watchers: readonly Watcher[];
-  /** Everything below this revision is read when the round is over. */
-  readonly end: number;
-  readonly #store: WatchedStore;
-  readonly #index = new WatchIndex();
-  readonly #gathered = new Map<Watcher, Gathered>();
-  readonly #delivered: (count: number) => void;
-  #at: Revision;
+export class UnsyncedWatchers {
+  readonly #context: WatchContext;
+  readonly #owner: CatchUpOwner;
+  /** Watchers that wait for a round, by stream. Streams take turns. */
+  readonly #ready = new Map<WatchStream, Set<Watcher>>();
+  readonly #blocked = new Map<WatchStream, Set<Watcher>>();
+  #job: WatchJob | undefined;
 
-  constructor(store: WatchedStore, watchers: readonly Watcher[], delivered: (count: number) => void) {
-    this.#store = store;
-    this.#delivered = delivered;
-    this.watchers = watchers;
-    this.end = store.currentRevision + 1;
-    let oldest = this.end;
-    for (const watcher of watchers) {
-      oldest = Math.min(oldest, watcher.nextRevision);
-      this.#index.add(watcher);
-      this.#gathered.set(watcher, new Gathered());
+  constructor(context: WatchContext, owner: CatchUpOwner) {
+    this.#context = context;
+    this.#owner = owner;
+  }
+
+  add(watcher: Watcher): void {
+    const { stream } = watcher;
+    const waiting = this.#ready.get(stream) ?? this.#blocked.get(stream);
+    if (waiting === undefined) this.#ready.set(stream, new Set([watcher]));
+    else waiting.add(watcher);
+    this.#schedule();
+  }
+
+  remove(watcher: Watcher): void {
+    const streams = this.#ready.has(watcher.stream) ? this.#ready : this.#blocked;
+    const waiting = streams.get(watcher.stream);
+    if (waiting?.delete(watcher) === true && waiting.size === 0) streams.delete(watcher.stream);
+  }
+
+  /** The stream may have capacity again. */
+  resume(stream: WatchStream): void {
+    const waiting = this.#blocked.get(stream);
+    if (waiting === undefined || !stream.sink.hasRoom) return;
+    this.#blocked.delete(stream);
+    this.#ready.set(stream, waiting);
+    this.#schedule();
+  }
+
+  /** @returns whether a stream is still blocked. */
+  *retryBlocked(): Steps<boolean> {
+    for (const stream of this.#blocked.keys()) {
+      this.resume(stream);
+      if (this.#context.meter.spend()) yield;
     }
-    this.#at = { main: oldest, sub: 0 };
+    return this.#blocked.size > 0;
   }
 
-  /** Lets its watchers go without giving them what was gathered. */
-  abandon(): void {
-    this.#leave();
+  /** Abandons the current round; its watchers wait for the next. */
+  restart(): void {
+    this.#job?.cancel();
+    this.#job = undefined;
+    this.#schedule();
   }
 
-  /** Reads a slice. @returns true when the round is over. */
-  step(): boolean {
-    const changes: Change[] = [];
-    let bytes = 0;
-    let next: Revision | undefined;
+  #schedule(): void {
+    if (this.#ready.size > 0) this.#job ??= this.#context.defer("watch catch-up", this.#run());
+  }
+
+  *#run(): Steps<void> {
+    while (this.#ready.size > 0) {
+      const watchers = this.#choose();
+      if (watchers.length > 0) yield* this.#round(watchers);
+      if (this.#context.meter.spend()) yield;
+    }
+    this.#job = undefined;
+  }
+
+  #choose(): Watcher[] {
+    const chosen: Watcher[] = [];
+    let visited = 0;
+    for (const [stream, waiting] of this.#ready) {
+      if (visited >= roundWatchersMax) break;
+      this.#ready.delete(stream);
+      if (stream.isClosed) {
+        visited++;
+      } else if (stream.sink.hasRoom) {
+        visited += this.#take(waiting, roundWatchersMax - visited, chosen);
+        if (waiting.size > 0) this.#ready.set(stream, waiting);
+      } else {
+        visited++;
+        this.#blocked.set(stream, waiting);
+        this.#owner.blocked();
+      }
+    }
+    this.#context.meter.charge(visited);
+    // Notifying a compacted watcher can close streams.
+    return chosen.filter((watcher) => watcher.state !== "ended");
+  }
+
+  /** @returns the number of watchers taken, including the compacted ones, which are not chosen. */
+  #take(waiting: Set<Watcher>, limit: number, chosen: Watcher[]): number {
+    let taken = 0;
+    for (const watcher of waiting) {
+      waiting.delete(watcher);
+      if (watcher.nextRevision < this.#context.store.compactRevision) this.#owner.compacted(watcher);
+      else chosen.push(watcher);
+      if (++taken === limit) break;
+    }
+    return taken;
+  }
+
+  *#round(watchers: readonly Watcher[]): Steps<void> {
+    const { store } = this.#context;
+    const headerRevision = (): number => store.currentRevision;
+    const fanOut = new FanOut(this.#context, { batchBytes, headerRevision, blocked: (watcher) => this.add(watcher) });
+    for (const watcher of watchers) fanOut.index.add(watcher);
+    const end = store.currentRevision + 1;
+    const from = Math.min(end, ...watchers.map((watcher) => watcher.nextRevision));
+    const history = store.holdHistory(from);
+    const synced = this.#owner.synced();
     try {
-      next = this.#store.eventsSince(this.#at, this.end, sliceRowsMax, (change) => {
-        changes.push(change);
-        bytes += change.kv.length;
-        return bytes < sliceBytesMax;
-      });
-    } catch (error) {
-      // Compacted in the meantime: the next round tells the watchers that are concerned.
-      if (error instanceof EtcdError && error.reason === "compacted") return this.#leave();
-      throw error;
-    }
-    if (next !== undefined) next = this.#cutAtRevision(changes, next);
-    this.#gather(changes);
-    const reached = next?.main ?? this.end;
-    const isDue = next === undefined || this.#gatheredBytes() >= roundBytesMax;
-    for (const watcher of this.watchers) this.#advance(watcher, reached, isDue);
-    if (next === undefined) return this.#leave();
-    this.#at = next;
-    return this.watchers.every((watcher) => watcher.group === undefined) ? this.#leave() : false;
-  }
-
-  /** When the slice ended inside a revision, its changes so far wait for the next slice. */
-  #cutAtRevision(changes: Change[], next: Revision): Revision {
-    if (next.sub === 0) return next;
-    const from = changes.findIndex((change) => change.main === next.main);
-    // A transaction larger than a slice: read on from where it stopped, and deliver when it is whole.
-    if (from <= 0) return next;
-    changes.length = from;
-    return { main: next.main, sub: 0 };
-  }
-
-  #gather(changes: readonly Change[]): void {
-    const encoded = new EncodedEvents(changes, (change) => this.#store.keyValueAt(change.key, change.main - 1));
-    for (let place = 0; place < changes.length; place++) {
-      const change = changes[place];
-      this.#index.match(change.key, (group) => {
-        for (const watcher of group.watchers) {
-          if (change.main < watcher.nextRevision || !isWanted(change, watcher.variant)) continue;
-          this.#gathered.get(watcher)!.add(encoded.event(place, watcher.variant), change.main);
-        }
-      });
+      yield* this.#replay(fanOut, history, from, end);
+      if (store.currentRevision - end > joinLagMax) return;
+      yield* this.#replay(fanOut, history, end, synced.pause());
+      for (const watcher of fanOut.index.drain()) this.#owner.caughtUp(watcher);
+    } finally {
+      for (const watcher of fanOut.index.drain()) this.add(watcher);
+      this.#context.meter.charge(watchers.length);
+      history.release();
+      synced.resume();
     }
   }
 
-  #gatheredBytes(): number {
-    let bytes = 0;
-    for (const gathered of this.#gathered.values()) bytes += gathered.bytes;
-    return bytes;
-  }
-
-  /** Hands on what is enough for a response, or everything when due; a watcher without room leaves the round. */
-  #advance(watcher: Watcher, reached: number, isDue: boolean): void {
-    if (watcher.group === undefined) return;
-    const gathered = this.#gathered.get(watcher)!;
-    if (watcher.isRemoved) {
-      this.#index.remove(watcher);
-      return;
+  *#replay(fanOut: FanOut, history: HistoryHold, from: number, end: number): Steps<void> {
+    for (let next = from; next < end && fanOut.index.size > 0;) {
+      next = yield* fanOut.replay(history, next, end);
+      history.advance(next);
+      for (const group of fanOut.index.groups()) {
+        for (const watcher of group.watchers) watcher.stream.advance(watcher, next);
+      }
     }
-    const isFull = gathered.revisions >= responseRevisionsMax || gathered.bytes >= responseBytesMax;
-    if (gathered.events.length > 0 && !isDue && !isFull) return;
-    // A transaction that is not complete yet must not be cut.
-    if (gathered.events.length > 0 && gathered.lastMain >= reached) return;
-    if (gathered.events.length > 0) {
-      this.#delivered(gathered.events.length);
-      watcher.stream.sink.deliver(watcher, this.#store.currentRevision, gathered.events);
-      this.#gathered.set(watcher, new Gathered());
-    }
-    watcher.nextRevision = Math.max(watcher.nextRevision, reached);
-    if (!watcher.stream.sink.hasRoom) this.#index.remove(watcher);
-  }
-
-  #leave(): true {
-    for (const watcher of this.watchers) if (watcher.group !== undefined) this.#index.remove(watcher);
-    return true;
   }
 }

@@ -1,50 +1,79 @@
-/**
- * The events of one piece of history in the forms that watchers ask for: with or without the previous pair, without
- * puts, without deletes. Each event is encoded at most once a form and shared by all watchers that get it.
- */
+/** The events of a few revisions, by watch group. Each event is encoded once per form and shared by all its watchers. */
 import { encodeEvent } from "../../wire/hot/watch.ts";
-import { EventType } from "../../wire/hot/types.ts";
-import type { Change } from "../change.ts";
-
-const withPrevious = 1;
-const withoutPuts = 2;
-const withoutDeletes = 4;
+import type { Change, ChangeKind } from "../change.ts";
+import { eventTypeOf, hasPrevious, isWanted, variantsWithPrevious } from "./event-variant.ts";
+import type { WatchGroup } from "./watch-group.ts";
+import type { Watcher } from "./watcher.ts";
 
 /** Looks up the pair that a change replaced; undefined when there is none or it is compacted. */
-export type PreviousLookup = (change: Change) => Uint8Array | undefined;
+type PreviousLookup = (change: Change) => Uint8Array | undefined;
 
-export class EncodedEvents {
-  readonly #changes: readonly Change[];
+interface BatchedEvent {
+  readonly kind: ChangeKind;
+  readonly main: number;
+  plain: Uint8Array | undefined;
+  withPrevious: Uint8Array | undefined;
+}
+
+export class EventBatch {
+  /** The first revision after the batch. Events that were added from this revision on are not delivered. */
+  end: number;
+  eventCount = 0;
+  encodedBytes = 0;
+  /** References from groups to events, not counting the first of each group. */
+  references = 0;
   readonly #previous: PreviousLookup;
-  readonly #plain: (Uint8Array | undefined)[] = [];
-  readonly #complete: (Uint8Array | undefined)[] = [];
+  readonly #byGroup = new Map<WatchGroup, BatchedEvent[]>();
+  #lastChange: Change | undefined;
+  #lastEvent!: BatchedEvent;
 
-  constructor(changes: readonly Change[], previous: PreviousLookup) {
-    this.#changes = changes;
+  constructor(end: number, previous: PreviousLookup) {
+    this.end = end;
     this.#previous = previous;
   }
 
-  /** The events of `places` (indexes into the changes) that a watcher of `variant` wants to see; maybe none. */
-  select(places: readonly number[], variant: number): Uint8Array[] {
-    const events: Uint8Array[] = [];
-    for (const place of places) {
-      if (isWanted(this.#changes[place], variant)) events.push(this.event(place, variant));
+  groups(): Iterable<WatchGroup> {
+    return this.#byGroup.keys();
+  }
+
+  /** Changes must be added in order. @returns the size of the event for this group. */
+  add(change: Change, group: WatchGroup): number {
+    if (change !== this.#lastChange) {
+      this.#lastChange = change;
+      this.#lastEvent = { kind: change.kind, main: change.main, plain: undefined, withPrevious: undefined };
+      this.eventCount++;
     }
-    return events;
+    const event = this.#lastEvent;
+    const events = this.#byGroup.get(group);
+    if (events === undefined) {
+      this.#byGroup.set(group, [event]);
+    } else {
+      events.push(event);
+      this.references++;
+    }
+    if ((group.variants & ~variantsWithPrevious) !== 0) event.plain ??= this.#encode(change, undefined);
+    if ((group.variants & variantsWithPrevious) === 0) return event.plain!.length;
+    event.withPrevious ??= this.#encode(change, change.isCreate ? undefined : this.#previous(change));
+    return event.withPrevious.length;
   }
 
-  event(place: number, variant: number): Uint8Array {
-    const complete = (variant & withPrevious) !== 0;
-    const encoded = complete ? this.#complete : this.#plain;
-    return (encoded[place] ??= this.#encode(this.#changes[place], complete));
+  firstRevision(group: WatchGroup): number {
+    return this.#byGroup.get(group)![0].main;
   }
 
-  #encode(change: Change, complete: boolean): Uint8Array {
-    const type = change.kind === "put" ? EventType.Put : EventType.Delete;
-    return encodeEvent(type, change.kv, complete && !change.isCreate ? this.#previous(change) : undefined);
+  /** The events that a watcher of `group` has yet to receive. */
+  select(group: WatchGroup, { variant, nextRevision }: Watcher): readonly Uint8Array[] {
+    const selected: Uint8Array[] = [];
+    for (const { kind, main, plain, withPrevious } of this.#byGroup.get(group)!) {
+      if (main < nextRevision || main >= this.end || !isWanted(kind, variant)) continue;
+      selected.push(hasPrevious(variant) ? withPrevious! : plain!);
+    }
+    return selected;
   }
-}
 
-export function isWanted(change: Change, variant: number): boolean {
-  return (variant & (change.kind === "put" ? withoutPuts : withoutDeletes)) === 0;
+  #encode(change: Change, previous: Uint8Array | undefined): Uint8Array {
+    const encoded = encodeEvent(eventTypeOf(change), change.kv, previous);
+    this.encodedBytes += encoded.length;
+    return encoded;
+  }
 }

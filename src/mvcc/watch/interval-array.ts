@@ -52,21 +52,25 @@ export class IntervalArray<T extends Interval> {
     return this.#greatest[this.items.length >>> 1];
   }
 
-  /** Visits every interval that holds `key`, in order. `visit` must not change this. */
-  match(key: Uint8Array, visit: (item: T) => void): void {
+  /**
+   * Visits the intervals that hold `key`, in order from position `from`, until `visit` returns false.
+   *
+   * @returns false if it stopped early.
+   */
+  match(key: Uint8Array, from: number, visit: (item: T) => boolean): boolean {
     if (this.#isStale) this.#refresh();
-    this.#search(key, 0, this.items.length, visit);
+    return this.#search(key, from, 0, this.items.length, visit);
   }
 
-  #search(key: Uint8Array, low: number, high: number, visit: (item: T) => void): void {
-    if (low >= high) return;
+  #search(key: Uint8Array, from: number, low: number, high: number, visit: (item: T) => boolean): boolean {
+    if (low >= high || from >= high) return true;
     const middle = (low + high) >>> 1;
-    if (!isBefore(key, this.#greatest[middle])) return;
-    this.#search(key, low, middle, visit);
+    if (!isBefore(key, this.#greatest[middle])) return true;
+    if (!this.#search(key, from, low, middle, visit)) return false;
     const item = this.items[middle];
-    if (compareBytes(item.start, key) > 0) return;
-    if (isBefore(key, item.end)) visit(item);
-    this.#search(key, middle + 1, high, visit);
+    if (compareBytes(item.start, key) > 0) return true;
+    if (middle >= from && isBefore(key, item.end) && !visit(item)) return false;
+    return this.#search(key, from, middle + 1, high, visit);
   }
 
   #refresh(): void {
@@ -89,7 +93,7 @@ function isBefore(key: Uint8Array, end: IntervalEnd): boolean {
   return end === null || compareBytes(key, end) < 0;
 }
 
-function laterEnd(a: IntervalEnd, b: IntervalEnd): IntervalEnd {
+export function laterEnd(a: IntervalEnd, b: IntervalEnd): IntervalEnd {
   if (a === null || b === null) return null;
   return compareBytes(a, b) >= 0 ? a : b;
 }

@@ -3,8 +3,8 @@
  * interval: whoever comes or goes moves one block, and makes the greatest ends of that block and of the list of blocks stale,
  * not those of all. With ten thousand ranges, one of which changes between two puts, that is a hundredth of the work.
  */
-import { compareBytes } from "../../base/bytes.ts";
-import { type Interval, IntervalArray, type IntervalEnd } from "./interval-array.ts";
+import { compareBytes, emptyBytes } from "../../base/bytes.ts";
+import { type Interval, IntervalArray, type IntervalEnd, laterEnd } from "./interval-array.ts";
 import type { WatchGroup } from "./watch-group.ts";
 
 /** A block that grows beyond it becomes two. */
@@ -13,13 +13,11 @@ const blockGroupsMax = 256;
 /** Never empty. */
 class Block implements Interval {
   readonly groups = new IntervalArray<WatchGroup>();
+  /** At or after the ends of its groups. Removals leave it as it is, so that a lookup never recomputes all blocks. */
+  end: IntervalEnd = emptyBytes;
 
   get start(): Uint8Array {
     return this.groups.items[0].start;
-  }
-
-  get end(): IntervalEnd {
-    return this.groups.greatestEnd;
   }
 }
 
@@ -30,8 +28,9 @@ export class RangeGroups {
     return this.#blocks.items.length === 0;
   }
 
-  all(): WatchGroup[] {
-    return this.#blocks.items.flatMap((block) => block.groups.items);
+  /** Groups may be removed during the iteration, but not added. */
+  *all(): Generator<WatchGroup, void, undefined> {
+    for (const block of this.#blocks.items.slice()) yield* block.groups.items.slice();
   }
 
   find(start: Uint8Array, rangeEnd: Uint8Array): WatchGroup | undefined {
@@ -46,7 +45,9 @@ export class RangeGroups {
     if (this.isEmpty) this.#blocks.insert(0, new Block());
     const { start, rangeEnd } = group;
     const at = this.#blockFor(start, rangeEnd);
-    const { groups } = this.#blocks.items[at];
+    const block = this.#blocks.items[at];
+    const { groups } = block;
+    block.end = laterEnd(block.end, group.end);
     groups.insert(placeOf(groups.items, start, rangeEnd), group);
     this.#blocks.changed();
     if (groups.items.length > blockGroupsMax) this.#split(at);
@@ -58,12 +59,23 @@ export class RangeGroups {
     const { groups } = this.#blocks.items[at];
     groups.remove(placeOf(groups.items, start, rangeEnd));
     if (groups.items.length === 0) this.#blocks.remove(at);
-    else this.#blocks.changed();
   }
 
-  /** Visits every group whose range holds `key`. `visit` must not change this. */
-  match(key: Uint8Array, visit: (group: WatchGroup) => void): void {
-    this.#blocks.match(key, (block) => block.groups.match(key, visit));
+  /** Appends the groups whose range holds `key`, in order and after `after`, until `found` has `limit` entries. */
+  match(key: Uint8Array, after: WatchGroup | undefined, found: WatchGroup[], limit: number): void {
+    const visit = (group: WatchGroup): boolean =>
+      (after !== undefined && orderOf(group, after.start, after.rangeEnd) === 0) || found.push(group) < limit;
+    this.#blocks.match(key, after === undefined ? 0 : this.#blockFor(after.start, after.rangeEnd), (block) => {
+      const { groups } = block;
+      this.#tighten(block);
+      return groups.match(key, after === undefined ? 0 : placeOf(groups.items, after.start, after.rangeEnd), visit);
+    });
+  }
+
+  #tighten(block: Block): void {
+    if (block.end === block.groups.greatestEnd) return;
+    block.end = block.groups.greatestEnd;
+    this.#blocks.changed();
   }
 
   #split(at: number): void {
@@ -71,6 +83,8 @@ export class RangeGroups {
     const moved = this.#blocks.items[at].groups.cut(blockGroupsMax >>> 1);
     for (const group of moved) upper.groups.insert(upper.groups.items.length, group);
     this.#blocks.insert(at + 1, upper);
+    this.#tighten(this.#blocks.items[at]);
+    this.#tighten(upper);
   }
 
   /** The last block that begins at or below the range; the first when none does. */

@@ -9,8 +9,8 @@ export class WatchGroup implements Interval {
   readonly end: IntervalEnd;
   /** Unordered. */
   readonly watchers: Watcher[] = [];
-  /** Events of the transaction being delivered; owned by whoever delivers. */
-  pending: number[] = [];
+  /** The set of variants (event-variant.ts) that its watchers have or had. */
+  variants = 0;
 
   constructor(start: Uint8Array, rangeEnd: Uint8Array) {
     this.start = start;

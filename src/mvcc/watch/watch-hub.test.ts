@@ -1,73 +1,108 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { historyOf } from "../../../test/support/history.ts";
+import { MemoryBackend } from "../../../test/support/memory-backend.ts";
 import { compareBytes, emptyBytes } from "../../base/bytes.ts";
-import { EtcdError } from "../../wire/errors.ts";
+import { runAtOnce, type Steps, WorkMeter } from "../../base/steps.ts";
+import { WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { decodeKeyValue } from "../../wire/hot/key-value.ts";
+import type { RequestOp } from "../../wire/hot/types.ts";
 import type { Change } from "../change.ts";
+import { Store } from "../store.ts";
+import { StoredEvents } from "./stored-events.ts";
 import { WatchHub } from "./watch-hub.ts";
-import type { WatchedStore } from "./watched-store.ts";
-import { WatchRefused, type WatchSink } from "./watch-stream.ts";
+import { type WatchEvents, WatchRefused, type WatchSink } from "./watch-stream.ts";
 import type { Watcher, WatchOptions } from "./watcher.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
 const toTheEnd = new Uint8Array(1);
 
-/** History in an array: the slow, obvious twin of the store. */
-class ModelStore implements WatchedStore {
-  currentRevision = 1;
-  compactRevision = -1;
-  readonly changes: Change[] = [];
-  hub: WatchHub | undefined;
+const text = (view: Uint8Array = emptyBytes): string => Buffer.from(view).toString("latin1");
+
+/** A put is named by its value, `key@main.sub`; a delete is `-key@main`. The previous value follows after `<`. */
+function label(
+  kv: { key: Uint8Array; value: Uint8Array; modRevision: number | bigint },
+  previous?: { value: Uint8Array },
+): string {
+  return (
+    (text(kv.value) || `-${text(kv.key)}@${kv.modRevision}`) +
+    (previous === undefined ? "" : `<${text(previous.value)}`)
+  );
+}
+
+/** A store that records its changes, and the jobs of its hub. */
+class RecordingStore {
+  readonly backend = new MemoryBackend();
+  readonly real: Store;
+  readonly hub: WatchHub;
+  readonly changes: [Change, Uint8Array | undefined][] = [];
+  readonly #jobs = new Set<Steps<void>>();
+  /** Commits are not reported, like the revisions in a snapshot. */
+  isSilent = false;
+
+  constructor(meter: WorkMeter) {
+    this.real = Store.open(this.backend, undefined, { meter });
+    this.real.onCommit = (main, changes) => (this.isSilent ? undefined : this.hub.onCommit(main, changes));
+    const defer = (_operation: string, steps: Steps<void>) => {
+      this.#jobs.add(steps);
+      return { cancel: () => void steps.return() };
+    };
+    this.hub = new WatchHub({ store: this.real, meter, fragmentBytesMax: 100, defer });
+  }
+
+  get currentRevision(): number {
+    return this.real.currentRevision;
+  }
 
   write(...keys: string[]): void {
     const main = this.currentRevision + 1;
-    const made = keys.map((text, sub): Change => {
-      const isDelete = text.startsWith("-");
-      const key = bytes(isDelete ? text.slice(1) : text);
-      return {
-        kind: isDelete ? "delete" : "put",
-        key,
-        kv: bytes(`${text}@${main}.${sub}`),
-        main,
-        sub,
-        isCreate: false,
-      };
-    });
-    this.changes.push(...made);
-    this.currentRevision = main;
-    this.hub?.onCommit(main, made);
+    const flags = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
+    const success = keys.map((key, sub): RequestOp =>
+      key.startsWith("-")
+        ? { kind: "deleteRange", deleteRange: { key: bytes(key.slice(1)), rangeEnd: emptyBytes, prevKv: false } }
+        : { kind: "put", put: { key: bytes(key), value: bytes(`${key}@${main}.${sub}`), ...flags } },
+    );
+    runAtOnce(this.real.applyTxn({ compare: [], success, failure: [] }, false));
+    this.changes.push(...historyOf(this.real, main));
   }
 
-  eventsSince: WatchedStore["eventsSince"] = (from, end, maxRows, visit) => {
-    if (from.main < this.compactRevision) throw new EtcdError("compacted");
-    let looked = 0;
-    for (const change of this.changes) {
-      if (change.main < from.main || (change.main === from.main && change.sub < from.sub)) continue;
-      if (change.main >= end) return undefined;
-      if (looked === maxRows) return { main: change.main, sub: change.sub };
-      looked++;
-      visit(change);
-    }
-    return undefined;
-  };
-
-  keyValueAt(key: Uint8Array, revision: number): Uint8Array | undefined {
-    const found = this.changes.findLast((change) => change.main <= revision && compareBytes(change.key, key) === 0);
-    return found?.kind === "put" ? found.kv : undefined;
+  /** Runs one step of one job, and all possible compaction. @returns whether there was a job. */
+  step(choice = 0): boolean {
+    while (this.real.stepCompaction(100) !== "idle");
+    const job = [...this.#jobs][choice % this.#jobs.size];
+    if (job?.next().done === true) this.#jobs.delete(job);
+    return job !== undefined;
   }
 }
 
 class RecordingSink implements WatchSink {
   hasRoom = true;
   readonly seen = new Map<bigint, string[]>();
-  readonly revisions = new Map<bigint, number[]>();
+  /** The last revision of which a watcher has received events or progress. */
+  readonly reached = new Map<bigint, number>();
   readonly compactions = new Map<bigint, number>();
+  progress = 0;
 
-  deliver(watcher: Watcher, revision: number, events: readonly Uint8Array[]): void {
-    expect(events.length).toBeGreaterThan(0);
-    const seen = this.seen.get(watcher.id) ?? [];
-    seen.push(...events.map((event) => /[-a-z]+@\d+\.\d+/.exec(Buffer.from(event).toString("latin1"))![0]));
-    this.seen.set(watcher.id, seen);
-    this.revisions.set(watcher.id, [...(this.revisions.get(watcher.id) ?? []), revision]);
+  deliver(watcher: Watcher, _revision: number, events: WatchEvents): void {
+    const encoded = Buffer.concat(events instanceof StoredEvents ? [...events.encode()] : events);
+    if (events instanceof StoredEvents) expect(encoded.length).toBe(events.encodedBytes);
+    const decoded = WatchResponse.decode(encoded).events;
+    expect(decoded[0].kv?.modRevision).toBeGreaterThan(this.reached.get(watcher.id) ?? 0);
+    this.reached.set(watcher.id, Number(decoded.at(-1)?.kv?.modRevision));
+    this.seen.set(watcher.id, [
+      ...(this.seen.get(watcher.id) ?? []),
+      ...decoded.map(({ kv, prevKv }) => label(kv!, prevKv)),
+    ]);
+  }
+
+  progressed(revision: number): void {
+    this.progress = revision;
+    for (const id of this.reached.keys()) this.reach(id, revision);
+  }
+
+  reach(id: bigint, revision: number): void {
+    expect(revision).toBeGreaterThanOrEqual(this.reached.get(id) ?? 0);
+    this.reached.set(id, revision);
   }
 
   compacted(watcher: Watcher, compactRevision: number): void {
@@ -87,12 +122,16 @@ function options(key: string, changes: Partial<WatchOptions> = {}): WatchOptions
   };
 }
 
-function setUp(): { store: ModelStore; hub: WatchHub; sink: RecordingSink; drain: () => void } {
-  const store = new ModelStore();
-  const hub = new WatchHub(store);
-  store.hub = hub;
+function setUp(unitsPerStep?: number): {
+  store: RecordingStore;
+  hub: WatchHub;
+  sink: RecordingSink;
+  drain: () => void;
+} {
+  const store = new RecordingStore(new WorkMeter(unitsPerStep));
+  const { hub } = store;
   const drain = (): void => {
-    while (hub.step());
+    while (store.step());
   };
   return { store, hub, sink: new RecordingSink(), drain };
 }
@@ -104,7 +143,7 @@ test("a watcher sees what happens after it, and nothing else", () => {
   store.write("b");
   store.write("a");
   store.write("-a");
-  expect(sink.seen.get(0n)).toEqual(["a@4.0", "-a@5.0"]);
+  expect(sink.seen.get(0n)).toEqual(["a@4.0", "-a@5"]);
 });
 
 test("a watcher with a start revision gets history first, then the present, each event once", () => {
@@ -140,14 +179,14 @@ test("filters drop events, and a batch that becomes empty is not sent", () => {
   stream.watch(0n, options("a", { noDelete: true }));
   store.write("a");
   store.write("-a");
-  expect(sink.seen.get(0n)).toEqual(["-a@3.0"]);
+  expect(sink.seen.get(0n)).toEqual(["-a@3"]);
   expect(sink.seen.get(1n)).toEqual(["a@2.0"]);
 });
 
 test("a start before the compaction ends the watch with the compact revision", () => {
   const { store, hub, sink, drain } = setUp();
   for (let count = 0; count < 5; count++) store.write("a");
-  store.compactRevision = 4;
+  store.real.compact(4);
   const stream = hub.openStream(sink);
   stream.watch(7n, options("a", { startRevision: 3 }));
   stream.watch(8n, options("a", { startRevision: 4 }));
@@ -227,7 +266,7 @@ const step = fc.oneof(
           keyText,
           keyText.map((k) => `-${k}`),
         ),
-        { minLength: 1, maxLength: 4 },
+        { minLength: 1, maxLength: 9 },
       ),
     }),
   },
@@ -243,14 +282,16 @@ const step = fc.oneof(
     }),
   },
   { weight: 2, arbitrary: fc.record({ do: fc.constant("room" as const), has: fc.boolean() }) },
-  { weight: 3, arbitrary: fc.constant({ do: "step" as const }) },
+  { weight: 12, arbitrary: fc.record({ do: fc.constant("step" as const), job: fc.nat(5), count: fc.nat(12) }) },
+  { weight: 2, arbitrary: fc.constant({ do: "progress" as const }) },
+  { weight: 1, arbitrary: fc.constant({ do: "snapshot" as const }) },
   { weight: 1, arbitrary: fc.record({ do: fc.constant("cancel" as const), id: fc.bigInt(0n, 10n) }) },
 );
 
 test("whatever the order of writes, watches and pauses, every watcher sees exactly its events, in order", () => {
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
-      const { store, hub, sink, drain } = setUp();
+    fc.property(fc.array(step, { maxLength: 120, size: "max" }), fc.constantFrom(1, 2, 512), (steps, unitsPerStep) => {
+      const { store, hub, sink, drain } = setUp(unitsPerStep);
       const stream = hub.openStream(sink);
       const watches = new Map<bigint, { options: WatchOptions; from: number }>();
       for (const one of steps) {
@@ -258,8 +299,20 @@ test("whatever the order of writes, watches and pauses, every watcher sees exact
         else if (one.do === "room") {
           sink.hasRoom = one.has;
           stream.resume();
-        } else if (one.do === "step") hub.step();
-        else if (one.do === "cancel") {
+        } else if (one.do === "step") {
+          for (let count = 0; count <= one.count; count++) store.step(one.job);
+        } else if (one.do === "progress") {
+          stream.requestProgress();
+          for (const watcher of stream.watchers.values()) {
+            const revision = stream.progress(watcher);
+            if (revision !== undefined) sink.reach(watcher.id, revision);
+          }
+        } else if (one.do === "snapshot") {
+          store.isSilent = true;
+          store.write("a", "c");
+          store.isSilent = false;
+          hub.resync(store.currentRevision - 1);
+        } else if (one.do === "cancel") {
           if (stream.cancel(one.id)) watches.delete(one.id);
         } else if (one.end === "" || one.end === "\0" || one.key < one.end) {
           const wanted = options(one.key, {
@@ -272,13 +325,25 @@ test("whatever the order of writes, watches and pauses, every watcher sees exact
         }
       }
       sink.hasRoom = true;
+      stream.resume();
       drain();
+      expect(hub.slowWatcherCount).toBe(0);
       for (const [id, watch] of watches) {
-        const expected = store.changes.filter((change) => change.main >= watch.from && isWanted(change, watch.options));
-        expect(sink.seen.get(id) ?? []).toEqual(expected.map((change) => Buffer.from(change.kv).toString("latin1")));
+        const expected = store.changes.filter(
+          ([change]) => change.main >= watch.from && isWanted(change, watch.options),
+        );
+        expect(sink.seen.get(id) ?? []).toEqual(
+          expected.map(([{ kv }, previous]) =>
+            label(decodeKeyValue(kv), watch.options.prevKv && previous ? decodeKeyValue(previous) : undefined),
+          ),
+        );
       }
       stream.close();
-      expect([hub.watcherCount, hub.streamCount]).toEqual([0, 0]);
+      store.real.compact(store.currentRevision);
+      drain();
+      expect([hub.watcherCount, hub.streamCount, store.real.pendingCompactions, store.backend.openViews]).toEqual([
+        0, 0, 0, 0,
+      ]);
     }),
   );
 });
@@ -291,10 +356,7 @@ function isWanted(change: Change, { key, rangeEnd, noPut }: WatchOptions): boole
 }
 
 test("after the store was replaced by a newer one, watchers get what happened in between, and nothing twice", () => {
-  const store = new ModelStore();
-  const hub = new WatchHub(store);
-  store.hub = hub;
-  const sink = new RecordingSink();
+  const { store, hub, sink } = setUp();
   const stream = hub.openStream(sink);
   const options = { rangeEnd: toTheEnd, prevKv: false, noPut: false, noDelete: false };
   const live = stream.watch(0n, { ...options, key: bytes("a"), startRevision: 0 });
@@ -303,27 +365,49 @@ test("after the store was replaced by a newer one, watchers get what happened in
   store.write("b");
   // What a snapshot brings: changes that the hub is not told of.
   const before = store.currentRevision;
-  store.hub = undefined;
+  store.isSilent = true;
   for (const key of ["c", "d", "e"]) store.write(key);
-  store.hub = hub;
+  store.isSilent = false;
   hub.resync(before);
-  while (hub.step());
+  while (store.step());
   store.write("f");
   expect(sink.seen.get(live.id)).toEqual(["a@2.0", "b@3.0", "c@4.0", "d@5.0", "e@6.0", "f@7.0"]);
   expect(sink.seen.get(later.id)).toEqual(["d@5.0", "e@6.0", "f@7.0"]);
 });
 
 test("after the store was replaced, a watch for a revision to come waits, and does not keep the hub busy", () => {
-  const store = new ModelStore();
-  const hub = new WatchHub(store);
-  store.hub = hub;
-  const sink = new RecordingSink();
+  const { store, hub, sink } = setUp();
   const options = { rangeEnd: toTheEnd, prevKv: false, noPut: false, noDelete: false };
   const later = hub.openStream(sink).watch(0n, { ...options, key: bytes("a"), startRevision: 5 });
   store.write("a");
   hub.resync(store.currentRevision);
   let steps = 0;
-  while (hub.step()) expect(++steps).toBeLessThan(10);
+  while (store.step()) expect(++steps).toBeLessThan(10);
   for (const key of ["b", "c", "d", "e"]) store.write(key);
   expect(sink.seen.get(later.id)).toEqual(["d@5.0", "e@6.0"]);
+});
+
+test("a compaction during a sliced delivery cancels no synced watcher, and progress follows the events", () => {
+  const { store, hub, sink, drain } = setUp(1);
+  store.write("a");
+  const stream = hub.openStream(sink);
+  for (let id = 0; id < 300; id++) stream.watch(0n, options("a", { rangeEnd: bytes(`b${id}`), prevKv: true }));
+  store.write("a");
+  store.write("-a");
+  store.write("z");
+  store.real.compact(5);
+  stream.requestProgress();
+  expect([sink.seen.size, sink.progress]).toEqual([0, 0]);
+  drain();
+  expect([...sink.seen.values()]).toEqual(Array.from({ length: 300 }, () => ["a@3.0<a@2.0", "-a@4<a@3.0"]));
+  expect([sink.progress, store.real.pendingCompactions]).toEqual([5, 0]);
+});
+
+test("unsynced watchers become synced although a write follows every step", () => {
+  const { store, hub, sink } = setUp(8);
+  store.write("a");
+  const stream = hub.openStream(sink);
+  for (let id = 0; id < 40; id++) stream.watch(0n, options("a", { startRevision: 2 }));
+  for (let steps = 0; steps < 50 && store.step(steps); steps++) store.write("a");
+  expect(hub.slowWatcherCount).toBe(0);
 });

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { WatchIndex } from "./watch-index.ts";
+import { matchedGroupsMax, WatchIndex } from "./watch-index.ts";
 import { Watcher } from "./watcher.ts";
 import type { WatchStream } from "./watch-stream.ts";
 
@@ -35,7 +35,11 @@ test("a key finds exactly the watchers whose range holds it, while hundreds of r
       let id = 0;
       const check = (place: number): void => {
         const found: bigint[] = [];
-        index.match(bytes(padded(place)), (group) => found.push(...group.watchers.map((watcher) => watcher.id)));
+        const key = bytes(padded(place));
+        for (let groups = index.match(key); ; groups = index.match(key, groups.at(-1))) {
+          for (const group of groups) found.push(...group.watchers.map((watcher) => watcher.id));
+          if (groups.length < matchedGroupsMax) break;
+        }
         const expected = present
           .filter(({ first, length }) => first <= place && (length < 0 || place < first + Math.max(length, 1)))
           .map(({ watcher }) => watcher.id);
@@ -60,7 +64,7 @@ test("a key finds exactly the watchers whose range holds it, while hundreds of r
       for (let place = 0; place < 3100; place += 100) check(place);
       for (const { watcher } of present.splice(0)) index.remove(watcher);
       check(10);
-      expect(index.watchers()).toEqual([]);
+      expect([...index.groups()]).toEqual([]);
     }),
     { numRuns: 4 },
   );

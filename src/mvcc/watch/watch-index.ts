@@ -7,6 +7,9 @@ import { RangeGroups } from "./range-groups.ts";
 import { WatchGroup } from "./watch-group.ts";
 import type { Watcher } from "./watcher.ts";
 
+/** The most groups that one call of {@link WatchIndex.match} returns. */
+export const matchedGroupsMax = 128;
+
 export class WatchIndex {
   readonly #byKey = new Map<string, WatchGroup>();
   readonly #byRange = new RangeGroups();
@@ -17,13 +20,26 @@ export class WatchIndex {
     return this.#size;
   }
 
-  /** All of them, in a list of the caller's. */
-  watchers(): Watcher[] {
-    return [...this.#byKey.values(), ...this.#byRange.all()].flatMap((group) => group.watchers);
+  /** Watchers may be removed during the iteration, but not added. */
+  *groups(): Generator<WatchGroup, void, undefined> {
+    yield* this.#byKey.values();
+    yield* this.#byRange.all();
+  }
+
+  /** Removes the watchers one by one, under the same condition. */
+  *drain(): Generator<Watcher, void, undefined> {
+    for (const { watchers } of this.groups()) {
+      for (let watcher = watchers.at(-1); watcher !== undefined; watcher = watchers.at(-1)) {
+        this.remove(watcher);
+        yield watcher;
+      }
+    }
   }
 
   add(watcher: Watcher): void {
     const group = this.#groupFor(watcher.options.key, watcher.options.rangeEnd);
+    group.variants |= 1 << watcher.variant;
+    watcher.index = this;
     watcher.group = group;
     watcher.groupSlot = group.watchers.length;
     group.watchers.push(watcher);
@@ -39,20 +55,23 @@ export class WatchIndex {
       group.watchers[watcher.groupSlot] = last;
       last.groupSlot = watcher.groupSlot;
     }
-    watcher.group = undefined;
+    watcher.index = watcher.group = undefined;
     this.#size--;
     if (group.watchers.length > 0) return;
     if (group.rangeEnd.length === 0) this.#byKey.delete(keyText(group.start));
     else this.#byRange.remove(group);
   }
 
-  /** Visits every group whose range holds `key`. `visit` must not change the index. */
-  match(key: Uint8Array, visit: (group: WatchGroup) => void): void {
-    if (this.#byKey.size > 0) {
-      const group = this.#byKey.get(keyText(key));
-      if (group !== undefined) visit(group);
-    }
-    if (!this.#byRange.isEmpty) this.#byRange.match(key, visit);
+  /**
+   * The groups whose range holds `key`.
+   *
+   * @param after - the last group of a result with {@link matchedGroupsMax} entries, to continue it. The index may have changed.
+   */
+  match(key: Uint8Array, after?: WatchGroup): WatchGroup[] {
+    const group = after === undefined && this.#byKey.size > 0 ? this.#byKey.get(keyText(key)) : undefined;
+    const found = group === undefined ? [] : [group];
+    if (!this.#byRange.isEmpty) this.#byRange.match(key, after, found, matchedGroupsMax);
+    return found;
   }
 
   #groupFor(key: Uint8Array, rangeEnd: Uint8Array): WatchGroup {

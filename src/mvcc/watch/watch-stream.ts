@@ -1,8 +1,25 @@
 /** The watches of one client stream, and the rules about their ids. */
 import { compareBytes } from "../../base/bytes.ts";
 import { EtcdError } from "../../wire/errors.ts";
-import type { WatchHub } from "./watch-hub.ts";
-import type { WatchOptions, Watcher } from "./watcher.ts";
+import type { StoredEvents } from "./stored-events.ts";
+import { Watcher, type WatchOptions } from "./watcher.ts";
+
+/** Encoded events, or the events of one large revision. */
+export type WatchEvents = readonly Uint8Array[] | StoredEvents;
+
+/** What a stream needs of the hub. */
+export interface WatchRegistry {
+  eventsDelivered: number;
+  readonly currentRevision: number;
+  /** The last revision that all synced watchers have received; undefined while that is unknown. */
+  readonly deliveredRevision: number | undefined;
+  addWatcher(watcher: Watcher): void;
+  removeWatcher(watcher: Watcher): void;
+  resumeStream(stream: WatchStream): void;
+  /** Calls {@link WatchStream.sendProgress} when `deliveredRevision` has advanced. */
+  awaitProgress(stream: WatchStream): void;
+  closeStream(stream: WatchStream): void;
+}
 
 /** Where a stream's events go: the service that encodes and sends them. */
 export interface WatchSink {
@@ -10,7 +27,9 @@ export interface WatchSink {
    * Takes the events of one watch; they are in order, complete up to and including the last revision among them, and shared:
    * nobody may change them. `revision` is what the header shows.
    */
-  deliver(watcher: Watcher, revision: number, events: readonly Uint8Array[]): void;
+  deliver(watcher: Watcher, revision: number, events: WatchEvents): void;
+  /** Responds to {@link WatchStream.requestProgress}. */
+  progressed?(revision: number): void;
   /**
    * The history that the watch asked for is compacted: it gets nothing any more. As in etcd its id stays taken, and the
    * stream without progress, until the client cancels it.
@@ -28,11 +47,22 @@ export class WatchRefused extends Error {
 export class WatchStream {
   readonly sink: WatchSink;
   readonly watchers = new Map<bigint, Watcher>();
-  readonly #hub: WatchHub;
+  /** Maintained by the hub. */
+  syncedCount = 0;
+  isClosed = false;
+  readonly #hub: WatchRegistry;
+  /** Watchers whose start revision may not be reached yet, and an upper bound on those revisions. */
+  #future: Set<Watcher> | undefined;
+  #latestStart = 0;
+  /** A progress response must not name an earlier revision: the client has seen this one. */
+  #progressMin = 0;
+  /** The current revision at the oldest progress request without a response, and at the newest. */
+  #progressRequestedAt: number | undefined;
+  #lastRequestedAt = 0;
   #nextId = 0n;
 
   /** Use `WatchHub.openStream`. */
-  constructor(hub: WatchHub, sink: WatchSink) {
+  constructor(hub: WatchRegistry, sink: WatchSink) {
     this.#hub = hub;
     this.sink = sink;
   }
@@ -51,8 +81,15 @@ export class WatchStream {
     if (id !== 0n && this.watchers.has(id)) {
       throw new WatchRefused("mvcc: duplicate watch ID provided on the WatchStream");
     }
-    const watcher = this.#hub.createWatcher(this, id === 0n ? this.#freeId() : id, options);
+    const { currentRevision } = this.#hub;
+    const watcher = new Watcher(id === 0n ? this.#freeId() : id, this, options, startRevision || currentRevision + 1);
     this.watchers.set(watcher.id, watcher);
+    this.#progressMin = currentRevision;
+    if (startRevision > currentRevision) {
+      (this.#future ??= new Set()).add(watcher);
+      this.#latestStart = Math.max(this.#latestStart, startRevision);
+    }
+    if (!this.isClosed) this.#hub.addWatcher(watcher);
     return watcher;
   }
 
@@ -61,32 +98,74 @@ export class WatchStream {
     const watcher = this.watchers.get(id);
     if (watcher === undefined) return false;
     this.watchers.delete(id);
+    this.#future?.delete(watcher);
     this.#hub.removeWatcher(watcher);
     return true;
   }
 
   /** The sink has room again: what fell behind may catch up. */
   resume(): void {
-    this.#hub.wake();
+    this.#hub.resumeStream(this);
+  }
+
+  deliver(watcher: Watcher, revision: number, events: WatchEvents): void {
+    this.#hub.eventsDelivered += events.length;
+    this.sink.deliver(watcher, revision, events);
+  }
+
+  /** Records that `watcher` has received all its events before `nextRevision`. */
+  advance(watcher: Watcher, nextRevision: number): void {
+    watcher.nextRevision = Math.max(watcher.nextRevision, nextRevision);
+    this.#progressMin = Math.max(this.#progressMin, nextRevision - 1);
   }
 
   /**
-   * The revision up to which this watch (or, without one, every watch of the stream) has been given everything, if that
-   * is the newest one; undefined when something is still to come or its start is not reached.
+   * The revision up to which `watcher`, or every watcher of the stream, has received all events. Undefined if a watcher is
+   * unsynced or its start revision is not reached.
    */
   progress(watcher?: Watcher): number | undefined {
-    const watchers = watcher === undefined ? [...this.watchers.values()] : [watcher];
-    const revision = this.#hub.currentRevision;
-    if (watchers.length === 0) return undefined;
-    const complete = watchers.every((one) => one.isSynced && one.startRevision <= revision);
-    return complete ? revision : undefined;
+    const delivered = this.#hub.deliveredRevision;
+    if (delivered === undefined || this.isClosed) return undefined;
+    if (watcher !== undefined) {
+      const revision = Math.max(delivered, watcher.nextRevision - 1);
+      return watcher.state === "synced" && watcher.startRevision <= revision ? revision : undefined;
+    }
+    const isSynced = this.syncedCount > 0 && this.syncedCount === this.watchers.size;
+    return isSynced && delivered >= this.#progressMin && this.#haveAllStarted(delivered) ? delivered : undefined;
   }
 
-  /** Removes every watch. */
+  /** Calls `sink.progressed` after the events of the current revision. As in etcd, there is no response without {@link progress}. */
+  requestProgress(): void {
+    this.#lastRequestedAt = this.#hub.currentRevision;
+    this.#progressRequestedAt ??= this.#lastRequestedAt;
+    this.sendProgress();
+  }
+
+  sendProgress(): void {
+    const delivered = this.#hub.deliveredRevision;
+    const requestedAt = this.#progressRequestedAt;
+    if (requestedAt === undefined || delivered === undefined) return;
+    if (delivered < Math.max(requestedAt, this.#progressMin)) return this.#hub.awaitProgress(this);
+    this.#progressRequestedAt = this.#lastRequestedAt > delivered ? this.#lastRequestedAt : undefined;
+    if (this.#progressRequestedAt !== undefined) this.#hub.awaitProgress(this);
+    const revision = this.progress();
+    if (revision !== undefined) this.sink.progressed?.(revision);
+  }
+
+  /** Ends every watch. Idempotent. */
   close(): void {
-    for (const watcher of this.watchers.values()) this.#hub.removeWatcher(watcher);
-    this.watchers.clear();
+    if (this.isClosed) return;
+    this.isClosed = true;
     this.#hub.closeStream(this);
+  }
+
+  #haveAllStarted(revision: number): boolean {
+    if (this.#latestStart <= revision) this.#future = undefined;
+    for (const watcher of this.#future ?? []) {
+      if (watcher.startRevision > revision) return false;
+      this.#future?.delete(watcher);
+    }
+    return true;
   }
 
   #freeId(): bigint {

@@ -1,4 +1,18 @@
-/** What watches need of the store. */
+/** What watches need of the store and of the event loop. */
+import type { Steps, WorkMeter } from "../../base/steps.ts";
 import type { Store } from "../store.ts";
 
-export type WatchedStore = Pick<Store, "currentRevision" | "compactRevision" | "eventsSince" | "keyValueAt">;
+export type WatchedStore = Pick<Store, "currentRevision" | "compactRevision" | "holdHistory" | "keyValueAt">;
+
+export interface WatchJob {
+  cancel(): void;
+}
+
+export interface WatchContext {
+  readonly store: WatchedStore;
+  readonly meter: WorkMeter;
+  /** The events of a fragment take fewer bytes than this, unless there is only one. */
+  readonly fragmentBytesMax: number;
+  /** Runs `steps` in slices; the first runs after this returns. */
+  readonly defer: (operation: string, steps: Steps<void>) => WatchJob;
+}

@@ -1,5 +1,7 @@
 /** One watch: what it wants to see, how far it has seen, and whose stream it belongs to. */
+import { variantOf } from "./event-variant.ts";
 import type { WatchGroup } from "./watch-group.ts";
+import type { WatchIndex } from "./watch-index.ts";
 import type { WatchStream } from "./watch-stream.ts";
 
 export interface WatchOptions {
@@ -14,21 +16,23 @@ export interface WatchOptions {
   readonly noDelete: boolean;
 }
 
+/** A watcher is "ended" while it is not registered with the hub. */
+export type WatcherState = "synced" | "unsynced" | "ended";
+
 export class Watcher {
   /** Unique within its stream. */
   readonly id: bigint;
   readonly stream: WatchStream;
   readonly options: WatchOptions;
-  /** Which of the eight forms of an event batch it gets: see `EncodedEvents`. */
+  /** See event-variant.ts. */
   readonly variant: number;
   /** As asked for; a progress answer must wait until the store has reached it. */
   readonly startRevision: number;
   /** Invariant: everything below was delivered (or did not match); nothing from here on was. */
   nextRevision: number;
-  /** Gets events as they happen; otherwise it is catching up from history. */
-  isSynced = false;
-  isRemoved = false;
-  /** Place in the index that it is in now. */
+  state: WatcherState = "ended";
+  /** The index that holds it, and its position there. */
+  index: WatchIndex | undefined;
   group: WatchGroup | undefined;
   groupSlot = 0;
 
@@ -38,7 +42,6 @@ export class Watcher {
     this.options = options;
     this.startRevision = options.startRevision;
     this.nextRevision = nextRevision;
-    const { prevKv, noPut, noDelete } = options;
-    this.variant = (prevKv ? 1 : 0) | (noPut ? 2 : 0) | (noDelete ? 4 : 0);
+    this.variant = variantOf(options);
   }
 }

@@ -10,6 +10,7 @@ import { methods } from "../../client/methods.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { Timer } from "../../platform/clock.ts";
 import type { Platform } from "../../platform/platform.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import { reasons } from "../../wire/errors.ts";
 import { memberList, memberListPath } from "./cluster.ts";
 import { forwardStream, forwardUnary, grpcErrorOf } from "./forward.ts";
@@ -78,7 +79,12 @@ export class GrpcProxy {
     this.#namespace = options.namespace === "" ? undefined : new Namespace(Buffer.from(options.namespace));
     this.#upstream = new Upstream(channel);
     this.cache = new RangeCache(() => clock.monotonic());
-    this.#kv = new KvProxy(this.#upstream, { namespace: this.#namespace, keepsOrder, cache: this.cache });
+    this.#kv = new KvProxy(this.#upstream, {
+      namespace: this.#namespace,
+      keepsOrder,
+      cache: this.cache,
+      slicer: slicerOf(clock),
+    });
     this.watches = new WatchHub(this.#upstream, clock, this.#namespace);
     this.#client = resolverPrefix !== "" || syncIntervalMs > 0 ? new Client(channel) : undefined;
     this.#registration = this.#createRegistration();

@@ -1,7 +1,10 @@
 /** The proxy's KV service over members that answer as a test says. */
 import { expect, test } from "vitest";
+import { countIterationWork } from "../../../test/support/iteration-work.ts";
 import type { UnaryCall, UnaryHandler } from "../../grpc/calls.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
+import { NodeClock } from "../../platform/node/clock.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import * as rpc from "../../wire/gen/etcdserverpb/rpc.ts";
 import { KvProxy } from "./kv.ts";
 import { Namespace } from "./namespace.ts";
@@ -24,6 +27,7 @@ function proxyOver(revisions: bigint[], { namespace = "", keepsOrder = false } =
     namespace: namespace === "" ? undefined : new Namespace(Buffer.from(namespace)),
     keepsOrder,
     cache: new RangeCache(() => 0),
+    slicer: slicerOf(new NodeClock()),
   });
   const server: Pick<GrpcServer, "unary"> = { unary: (path, handler) => void handlers.set(path, handler) };
   proxy.register(server);
@@ -73,4 +77,45 @@ test("a namespace turns its end into that of all keys", async () => {
     expect.objectContaining({ key: new Uint8Array(Buffer.from("p/k")), rangeEnd: new Uint8Array(Buffer.from("p0")) }),
   ]);
   expect(await range({ rangeEnd: Uint8Array.of(0) })).toBe("etcdserver: key is not provided");
+});
+
+test("a wide transaction and its response cross the namespace in slices", async () => {
+  const many = <T>(item: T): T[] => Array.from({ length: 3000 }, () => item);
+  const request = (key: Buffer): Uint8Array =>
+    rpc.TxnRequest.encode(
+      rpc.TxnRequest.create({
+        compare: many({ key, version: 0n }),
+        failure: many({ requestTxn: { success: [{ requestRange: { key } }] } }),
+      }),
+    ).finish();
+  const response = (key: Buffer): Uint8Array =>
+    rpc.TxnResponse.encode(
+      rpc.TxnResponse.create({
+        header: { revision: 3n },
+        responses: [{ responseRange: { kvs: many({ key }), count: 3000n } }],
+      }),
+    ).finish();
+  const clock = new NodeClock();
+  const work = countIterationWork(clock);
+  const unary = (_path: string, sent: Uint8Array): Promise<Uint8Array> => {
+    expect(Buffer.compare(sent, request(Buffer.from("ns/k")))).toBe(0);
+    return Promise.resolve(response(Buffer.from("ns/k")));
+  };
+  const options = {
+    namespace: new Namespace(Buffer.from("ns/")),
+    keepsOrder: false,
+    cache: new RangeCache(() => 0),
+    slicer: slicerOf(clock),
+  };
+  const handlers = new Map<string, UnaryHandler>();
+  new KvProxy({ endpoints: [], unary }, options).register({
+    unary: (path, handler) => void handlers.set(path, handler),
+  });
+  const received = await new Promise<Uint8Array>((respond, reject) => {
+    const fail = (_code: number, message: string): void => reject(new Error(message));
+    const call: Partial<UnaryCall> = { metadata: () => undefined, onCancel: () => undefined, respond, fail };
+    handlers.get("/etcdserverpb.KV/Txn")?.(call as UnaryCall, request(Buffer.from("k")));
+  });
+  expect(Buffer.compare(received, response(Buffer.from("k")))).toBe(0);
+  expect(work.max).toBeLessThan(work.total / 10);
 });

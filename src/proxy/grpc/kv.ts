@@ -6,12 +6,15 @@
  */
 import type { GrpcServer } from "../../grpc/server.ts";
 import { GrpcError } from "../../grpc/status.ts";
+import type { Slicer } from "../../platform/slicer.ts";
 import { Code, EtcdError } from "../../wire/errors.ts";
 import * as rpc from "../../wire/gen/etcdserverpb/rpc.ts";
-import type { MessageFns } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { WireReader } from "../../wire/hot/wire-reader.ts";
+import { isWideTxn } from "../../wire/wide-request.ts";
 import { answering } from "./forward.ts";
 import type { KeyRange } from "./key-range.ts";
-import { messageBytes, readMessage, refusing } from "./messages.ts";
+import { prefixKeys, stripKeys } from "./kv-namespace.ts";
+import { messageBytes, readMessage } from "./messages.ts";
 import type { Namespace } from "./namespace.ts";
 import type { RangeCache } from "./range-cache.ts";
 import { callerKey, nobody, type Caller, type Upstream } from "./upstream.ts";
@@ -21,54 +24,19 @@ const staleAnswersMax = 5;
 const noGreaterRevision = "etcdclient: no cluster members have a revision higher than the previously received revision";
 
 const emptyEnd = new Uint8Array(0);
+const allKeys: KeyRange = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
+/** Each range is compared with the cache's entries; a transaction with more ranges invalidates all keys instead. */
+const invalidatedRangesMax = 32;
 
 export interface KvOptions {
   readonly namespace: Namespace | undefined;
   /** `--experimental-serializable-ordering`. */
   readonly keepsOrder: boolean;
   readonly cache: RangeCache;
+  readonly slicer: Slicer;
 }
 
-/** A request and its response as they are sent to a member. */
-interface Procedure<Request, Response> {
-  readonly path: string;
-  readonly request: MessageFns<Request>;
-  readonly response: MessageFns<Response>;
-  outward(namespace: Namespace, request: Request): Request;
-  inward(namespace: Namespace, response: Response): Response;
-}
-
-const procedures = {
-  range: {
-    path: "/etcdserverpb.KV/Range",
-    request: rpc.RangeRequest,
-    response: rpc.RangeResponse,
-    outward: (namespace: Namespace, request: rpc.RangeRequest) => namespace.range(request),
-    inward: (namespace: Namespace, response: rpc.RangeResponse) => namespace.rangeResponse(response),
-  },
-  put: {
-    path: "/etcdserverpb.KV/Put",
-    request: rpc.PutRequest,
-    response: rpc.PutResponse,
-    outward: (namespace: Namespace, request: rpc.PutRequest) => namespace.put(request),
-    inward: (namespace: Namespace, response: rpc.PutResponse) => namespace.putResponse(response),
-  },
-  deleteRange: {
-    path: "/etcdserverpb.KV/DeleteRange",
-    request: rpc.DeleteRangeRequest,
-    response: rpc.DeleteRangeResponse,
-    outward: (namespace: Namespace, request: rpc.DeleteRangeRequest) => namespace.range(request),
-    inward: (namespace: Namespace, response: rpc.DeleteRangeResponse) => namespace.deleteResponse(response),
-  },
-  txn: {
-    path: "/etcdserverpb.KV/Txn",
-    request: rpc.TxnRequest,
-    response: rpc.TxnResponse,
-    outward: (namespace: Namespace, request: rpc.TxnRequest) => namespace.txn(request),
-    inward: (namespace: Namespace, response: rpc.TxnResponse) => namespace.txnResponse(response),
-  },
-} as const;
-
+const rangePath = "/etcdserverpb.KV/Range";
 const compactPath = "/etcdserverpb.KV/Compact";
 
 export class KvProxy {
@@ -83,23 +51,18 @@ export class KvProxy {
   }
 
   register(server: Pick<GrpcServer, "unary">): void {
-    const { range, put, deleteRange, txn } = procedures;
+    const write = (path: string, touched: (request: Uint8Array) => readonly KeyRange[]): void =>
+      server.unary(
+        path,
+        answering(async (bytes, caller) => this.#write(path, bytes, caller, touched(bytes))),
+      );
     server.unary(
-      range.path,
+      rangePath,
       answering((bytes, caller) => this.#range(bytes, caller)),
     );
-    server.unary(
-      put.path,
-      answering((bytes, caller) => this.#write(put, bytes, caller, ({ key }) => [{ key, rangeEnd: emptyEnd }])),
-    );
-    server.unary(
-      deleteRange.path,
-      answering((bytes, caller) => this.#write(deleteRange, bytes, caller, (request) => [request])),
-    );
-    server.unary(
-      txn.path,
-      answering((bytes, caller) => this.#write(txn, bytes, caller, touchedBy)),
-    );
+    write("/etcdserverpb.KV/Put", (bytes) => [{ key: readMessage(rpc.PutRequest, bytes).key, rangeEnd: emptyEnd }]);
+    write("/etcdserverpb.KV/DeleteRange", (bytes) => [readMessage(rpc.DeleteRangeRequest, bytes)]);
+    write("/etcdserverpb.KV/Txn", invalidatedByTxn);
     server.unary(
       compactPath,
       answering(async (bytes, caller) => {
@@ -114,7 +77,7 @@ export class KvProxy {
   /** Whether the members answer: a linearizable read of the proxy itself. Rejects as the read does. */
   async probe(timeoutMs: number, now: number): Promise<void> {
     const request = rpc.RangeRequest.fromPartial({ key: Buffer.from("a"), keysOnly: true });
-    await this.#send(procedures.range, request, undefined, { ...nobody, deadline: now + timeoutMs });
+    await this.#send(rangePath, messageBytes(rpc.RangeRequest, request), { ...nobody, deadline: now + timeoutMs });
   }
 
   async #range(bytes: Uint8Array, caller: Caller): Promise<Uint8Array> {
@@ -129,9 +92,8 @@ export class KvProxy {
     }
     const read = cache.begin(id, request, request.revision);
     try {
-      const response = await this.#send(procedures.range, request, bytes, caller);
-      const { header } = rpc.RangeResponse.decode(response);
-      cache.keep(read, response, header?.revision ?? 0n);
+      const response = await this.#send(rangePath, bytes, caller);
+      cache.keep(read, response, revisionOf(response));
       return response;
     } catch (error) {
       cache.forget(read);
@@ -139,42 +101,28 @@ export class KvProxy {
     }
   }
 
-  async #write<Request, Response extends Headed>(
-    procedure: Procedure<Request, Response>,
-    bytes: Uint8Array,
-    caller: Caller,
-    touched: (request: Request) => readonly KeyRange[],
-  ): Promise<Uint8Array> {
-    const request = readMessage(procedure.request, bytes);
-    const ranges = refusing(() => touched(request));
+  async #write(path: string, bytes: Uint8Array, caller: Caller, ranges: readonly KeyRange[]): Promise<Uint8Array> {
     const invalidate = (): void => {
       for (const range of ranges) this.#options.cache.invalidate(range);
     };
     invalidate();
     try {
-      return await this.#send(procedure, request, bytes, caller);
+      return await this.#send(path, bytes, caller);
     } finally {
       // It may have been done even if it failed.
       invalidate();
     }
   }
 
-  /** @param bytes - of the request, sent as they are when nothing in it is changed. */
-  async #send<Request, Response extends Headed>(
-    procedure: Procedure<Request, Response>,
-    request: Request,
-    bytes: Uint8Array | undefined,
-    caller: Caller,
-  ): Promise<Uint8Array> {
-    const { namespace, keepsOrder } = this.#options;
-    const outward = namespace === undefined ? request : refusing(() => procedure.outward(namespace, request));
-    const sent = namespace === undefined && bytes !== undefined ? bytes : messageBytes(procedure.request, outward);
+  async #send(path: string, bytes: Uint8Array, caller: Caller): Promise<Uint8Array> {
+    const { namespace, keepsOrder, slicer } = this.#options;
+    const sent =
+      namespace === undefined ? bytes : await slicer.run("namespace", prefixKeys(namespace, path, bytes, slicer.meter));
     for (let stale = 0; ; stale++) {
       const seen = this.#seenRevision;
-      const received = await this.#upstream.unary(procedure.path, sent, caller);
+      const received = await this.#upstream.unary(path, sent, caller);
       if (namespace === undefined && !keepsOrder) return received;
-      const response = procedure.response.decode(received);
-      const shown = response.header?.revision ?? 0n;
+      const shown = revisionOf(received);
       if (keepsOrder && shown < seen) {
         // The next attempt goes to the next member.
         if (stale < staleAnswersMax * this.#upstream.endpoints.length) continue;
@@ -183,13 +131,22 @@ export class KvProxy {
       if (keepsOrder && shown > this.#seenRevision) this.#seenRevision = shown;
       return namespace === undefined
         ? received
-        : messageBytes(procedure.response, procedure.inward(namespace, response));
+        : slicer.run("namespace", stripKeys(namespace, path, received, slicer.meter));
     }
   }
 }
 
-interface Headed {
-  readonly header: rpc.ResponseHeader | undefined;
+/** Decodes only the header, the first field of every response. */
+function revisionOf(response: Uint8Array): bigint {
+  const reader = new WireReader(response);
+  return reader.hasMore && reader.tag() === 0x0a ? rpc.ResponseHeader.decode(reader.view()).revision : 0n;
+}
+
+/** A wide transaction is forwarded undecoded: only the members know `--max-txn-ops`. */
+function invalidatedByTxn(bytes: Uint8Array): readonly KeyRange[] {
+  if (isWideTxn(bytes)) return [allKeys];
+  const ranges = touchedBy(readMessage(rpc.TxnRequest, bytes));
+  return ranges.length > invalidatedRangesMax ? [allKeys] : ranges;
 }
 
 /** The same for a read whichever way it is to be made. */

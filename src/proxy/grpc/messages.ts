@@ -13,7 +13,7 @@ export function messageBytes<Message>(type: MessageFns<Message>, message: Messag
 }
 
 /** Runs what a message may be too deep for; the stack is the limit. @throws {EtcdError} `unmarshalling`. */
-export function refusing<Result>(work: () => Result): Result {
+function refusing<Result>(work: () => Result): Result {
   try {
     return work();
   } catch (cause) {

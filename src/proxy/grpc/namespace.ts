@@ -37,42 +37,14 @@ export class Namespace {
     return { ...range, key: this.key(range.key), rangeEnd: this.#rangeEnd(range.rangeEnd) };
   }
 
-  /** For a watch: an empty key is one like any other. */
+  /** For a watch or a compare: an empty key is one like any other. */
   watchRange({ key, rangeEnd }: KeyRange): KeyRange {
     return { key: this.key(key), rangeEnd: this.#rangeEnd(rangeEnd) };
-  }
-
-  rangeResponse(response: rpc.RangeResponse): rpc.RangeResponse {
-    return { ...response, kvs: response.kvs.map((kv) => this.stripped(kv)) };
   }
 
   put(request: rpc.PutRequest): rpc.PutRequest {
     if (request.key.length === 0) throw new EtcdError("emptyKey");
     return { ...request, key: this.key(request.key) };
-  }
-
-  putResponse(response: rpc.PutResponse): rpc.PutResponse {
-    return { ...response, prevKv: response.prevKv === undefined ? undefined : this.stripped(response.prevKv) };
-  }
-
-  deleteResponse(response: rpc.DeleteRangeResponse): rpc.DeleteRangeResponse {
-    return { ...response, prevKvs: response.prevKvs.map((kv) => this.stripped(kv)) };
-  }
-
-  txn({ compare, success, failure }: rpc.TxnRequest): rpc.TxnRequest {
-    return {
-      compare: compare.map((each) => ({
-        ...each,
-        key: this.key(each.key),
-        rangeEnd: this.#rangeEnd(each.rangeEnd),
-      })),
-      success: success.map((each) => this.#op(each)),
-      failure: failure.map((each) => this.#op(each)),
-    };
-  }
-
-  txnResponse(response: rpc.TxnResponse): rpc.TxnResponse {
-    return { ...response, responses: response.responses.map((each) => this.#opResponse(each)) };
   }
 
   event(event: Event): Event {
@@ -103,23 +75,6 @@ export class Namespace {
   #rangeEnd(end: Uint8Array): Uint8Array {
     if (end.length === 0) return end;
     return isOpen(end) ? this.#end : this.key(end);
-  }
-
-  #op(op: rpc.RequestOp): rpc.RequestOp {
-    if (op.requestRange !== undefined) return { requestRange: this.range(op.requestRange) };
-    if (op.requestPut !== undefined) return { requestPut: this.put(op.requestPut) };
-    if (op.requestDeleteRange !== undefined) return { requestDeleteRange: this.range(op.requestDeleteRange) };
-    if (op.requestTxn !== undefined) return { requestTxn: this.txn(op.requestTxn) };
-    return op;
-  }
-
-  #opResponse(op: rpc.ResponseOp): rpc.ResponseOp {
-    if (op.responseRange !== undefined) return { responseRange: this.rangeResponse(op.responseRange) };
-    if (op.responsePut !== undefined) return { responsePut: this.putResponse(op.responsePut) };
-    if (op.responseDeleteRange !== undefined)
-      return { responseDeleteRange: this.deleteResponse(op.responseDeleteRange) };
-    if (op.responseTxn !== undefined) return { responseTxn: this.txnResponse(op.responseTxn) };
-    return op;
   }
 
   #createRewrites(): Map<string, Rewrite> {

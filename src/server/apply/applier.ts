@@ -75,7 +75,7 @@ export class Applier {
   *apply(request: RaftRequest, isProposer: boolean): Steps<ApplyResult | undefined> {
     if (this.#alarms.isRaised(AlarmType.Corrupt)) refuseWhileCorrupt(request);
     if (this.#alarms.isRaised(AlarmType.NoSpace)) refuseWhileFull(request);
-    this.#auth.requirePermission(request);
+    if (this.#auth.isEnabled) yield* this.#auth.requirePermission(request);
     switch (request.kind) {
       case "put":
         return this.#put(request.put);
@@ -106,7 +106,7 @@ export class Applier {
       case "downgradeVersionTest":
         throw new InvariantError("an entry in the log holds a request that this version does not know");
       default:
-        return this.#users(request, isProposer);
+        return yield* this.#users(request, isProposer);
     }
   }
 
@@ -151,10 +151,10 @@ export class Applier {
     return { kind: "leaseCheckpoint", revision: this.#store.currentRevision };
   }
 
-  #users(request: AuthRequest, isProposer: boolean): ApplyResult | undefined {
+  *#users(request: AuthRequest, isProposer: boolean): Steps<ApplyResult | undefined> {
     // etcd moves its index when an entry first writes, and assigning a token writes nothing: tokens name the entry before.
     const tokenIndex = this.#consistentIndex.index - 1;
-    const outcome = this.#auth.apply(request, tokenIndex, isProposer);
+    const outcome = yield* this.#auth.apply(request, tokenIndex, isProposer);
     return outcome === undefined ? undefined : { ...outcome, revision: this.#store.currentRevision };
   }
 

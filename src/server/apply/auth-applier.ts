@@ -16,6 +16,7 @@ import {
   requireTopRanges,
   requireTxn,
 } from "../../auth/request-permissions.ts";
+import type { Steps } from "../../base/steps.ts";
 import type { Membership } from "../../membership/membership.ts";
 import { isNew } from "../../membership/version.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -45,23 +46,26 @@ export class AuthApplier {
     this.#membership = membership;
   }
 
+  get isEnabled(): boolean {
+    return this.#auth.isEnabled;
+  }
+
   /**
-   * Whether the caller of an entry may do what it asks for. Nothing to do while authentication is off.
+   * Whether the caller of an entry may do what it asks for. Requires {@link isEnabled}.
    *
    * @throws {EtcdError} the refusal, the same on every member.
    */
-  requirePermission(request: RaftRequest): void {
-    if (!this.#auth.isEnabled) return;
+  *requirePermission(request: RaftRequest): Steps<void> {
     const caller = callerOf(request);
     switch (request.kind) {
       case "put":
-        return requirePut(this.#auth, this.#leases, caller, request.put);
+        return yield* requirePut(this.#auth, this.#leases, caller, request.put);
       case "deleteRange":
         return requireDeleteRange(this.#auth, caller, request.deleteRange);
       case "txn":
-        return requireTxn(this.#auth, this.#leases, caller, withoutTopRanges(request.txn));
+        return yield* requireTxn(this.#auth, this.#leases, caller, withoutTopRanges(request.txn));
       case "leaseRevoke":
-        return requireLeaseWrite(this.#auth, this.#leases, caller, request.leaseRevoke.ID);
+        return yield* requireLeaseWrite(this.#auth, this.#leases, caller, request.leaseRevoke.ID);
       case "authStatus":
         if (!isNew(this.#membership.clusterVersion)) this.#auth.requireAdmin(caller);
         return;
@@ -99,7 +103,7 @@ export class AuthApplier {
    * @param tokenIndex - what a token assigned by this entry names.
    * @returns undefined for what only reads, where nobody waits for it. @throws {EtcdError} the outcome for the proposer.
    */
-  apply(request: AuthRequest, tokenIndex: number, isProposer: boolean): AuthOutcome | undefined {
+  *apply(request: AuthRequest, tokenIndex: number, isProposer: boolean): Steps<AuthOutcome | undefined> {
     const auth = this.#auth;
     const { payload } = request;
     switch (request.kind) {
@@ -133,29 +137,29 @@ export class AuthApplier {
         auth.addRole(rpc.AuthRoleAddRequest.decode(payload).name);
         return done;
       case "authRoleDelete":
-        auth.deleteRole(rpc.AuthRoleDeleteRequest.decode(payload).role);
+        yield* auth.deleteRole(rpc.AuthRoleDeleteRequest.decode(payload).role);
         return done;
       case "authRoleGrantPermission":
-        auth.grantPermission(rpc.AuthRoleGrantPermissionRequest.decode(payload));
+        yield* auth.grantPermission(rpc.AuthRoleGrantPermissionRequest.decode(payload));
         return done;
       case "authRoleRevokePermission":
-        auth.revokePermission(rpc.AuthRoleRevokePermissionRequest.decode(payload));
+        yield* auth.revokePermission(rpc.AuthRoleRevokePermissionRequest.decode(payload));
         return done;
       default:
-        return isProposer ? this.#read(request) : undefined;
+        return isProposer ? yield* this.#read(request) : undefined;
     }
   }
 
-  #read(request: AuthRequest): AuthOutcome {
+  *#read(request: AuthRequest): Steps<AuthOutcome> {
     const auth = this.#auth;
     const caller = callerOf(request);
     switch (request.kind) {
       case "authStatus":
         return { kind: "authStatus", enabled: auth.isEnabled, authRevision: auth.revision };
       case "authUserList":
-        return { kind: "authNames", names: auth.userNames() };
+        return { kind: "authNames", names: yield* auth.userNames() };
       case "authRoleList":
-        return { kind: "authNames", names: auth.roleNames() };
+        return { kind: "authNames", names: yield* auth.roleNames() };
       case "authUserGet": {
         const { name } = rpc.AuthUserGetRequest.decode(request.payload);
         if (name !== caller.username) auth.requireAdmin(caller);
@@ -164,7 +168,7 @@ export class AuthApplier {
       default: {
         const { role } = rpc.AuthRoleGetRequest.decode(request.payload);
         if (!auth.hasRole(caller.username, role)) auth.requireAdmin(caller);
-        return { kind: "authPermissions", permissions: auth.permissionsOf(role) };
+        return { kind: "authPermissions", permissions: yield* auth.permissionsOf(role) };
       }
     }
   }

@@ -10,6 +10,7 @@
 import type { Steps } from "../../base/steps.ts";
 import { assert, InvariantError } from "../../base/assert.ts";
 import { formatId, type ClusterMember } from "../../membership/member.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { decodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import { type ConfChange, type Entry, EntryType, NONE } from "../../wire/raft/types.ts";
@@ -21,7 +22,7 @@ import { warnOfFailedApply, warnOfSlowApply } from "./slow-apply.ts";
 import type { Applier } from "./applier.ts";
 import type { ConsistentIndex } from "./consistent-index.ts";
 import { applyRequest } from "./apply-request.ts";
-import { decodeEntryRequest, type EntryRequest } from "./entry-request.ts";
+import { decodeEntryRequest, decodeLongEntryRequest, type EntryRequest, shortEntryBytesMax } from "./entry-request.ts";
 import { GroupChanges } from "./group-changes.ts";
 import type { MembershipApplier } from "./membership-applier.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
@@ -84,8 +85,7 @@ export class EntryApplier {
     if (isNew) consistentIndex.moveTo(entry.index, entry.term);
     if (entry.type === EntryType.Normal) {
       if (entry.data.length === 0) leadership.termStarted();
-      else if (isNew)
-        yield* this.#applyRequest(this.#consensus.proposals.requestIn(entry.data) ?? decodeEntryRequest(entry.data));
+      else if (isNew) yield* this.#applyRequest(entry.data);
     } else if (entry.type === EntryType.ConfChange) {
       this.#applyConfChange(decodeConfChange(entry.data), isNew);
     } else {
@@ -109,8 +109,13 @@ export class EntryApplier {
     warnOfSlowApply(log, { result, error, tookMs, expectedMs, request });
   }
 
-  *#applyRequest(request: EntryRequest): Steps<void> {
+  *#applyRequest(data: Uint8Array): Steps<void> {
     const { ids, proposals } = this.#consensus;
+    const request =
+      proposals.requestIn(data) ??
+      (data.length <= shortEntryBytesMax
+        ? decodeEntryRequest(data)
+        : yield* decodeLongEntryRequest(data, slicerOf(this.#parts.base.platform.clock).meter));
     const sequence = ids.sequenceOfId(request.id);
     const isProposer = proposals.has(sequence);
     let result: ApplyResult | undefined;

@@ -3,21 +3,36 @@
  * request of the old store. The two can be told apart because the old one does not parse as the new one.
  */
 import { InvariantError } from "../../base/assert.ts";
+import type { Steps, WorkMeter } from "../../base/steps.ts";
 import { Request as OldRequest } from "../../wire/gen/etcdserverpb/etcdserver.ts";
-import { decodeRaftRequest, type RaftRequest } from "../../wire/hot/raft-request.ts";
+import { decodeRaftRequest, type RaftRequest, type TxnReader } from "../../wire/hot/raft-request.ts";
+import { decodeWideTxn } from "../../wire/hot/wide-txn.ts";
 
 export type EntryRequest = RaftRequest | { readonly id: bigint; readonly kind: "old"; readonly old: OldRequest };
 
 /** @throws {InvariantError} when the bytes are neither: the log passed its checksums, so a program wrote nonsense. */
-export function decodeEntryRequest(bytes: Uint8Array): EntryRequest {
+export function decodeEntryRequest(bytes: Uint8Array, readTxn?: TxnReader): EntryRequest {
   let request: RaftRequest;
   try {
-    request = decodeRaftRequest(bytes);
+    request = decodeRaftRequest(bytes, readTxn);
   } catch (cause) {
     return decodeOld(bytes, cause);
   }
   if (request.kind === "v2") return { id: request.v2.ID, kind: "old", old: request.v2 };
   return request;
+}
+
+/** Only a longer entry can hold a transaction that needs {@link decodeLongEntryRequest}. */
+export const shortEntryBytesMax = 16 * 1024;
+
+/** As {@link decodeEntryRequest}, but decodes a transaction in steps. */
+export function* decodeLongEntryRequest(bytes: Uint8Array, meter: WorkMeter): Steps<EntryRequest> {
+  let txnBytes = bytes;
+  const request = decodeEntryRequest(bytes, (reader) => {
+    txnBytes = bytes.subarray(reader.at, reader.end);
+    return { compare: [], success: [], failure: [] };
+  });
+  return request.kind === "txn" ? { ...request, txn: yield* decodeWideTxn(txnBytes, meter) } : request;
 }
 
 function decodeOld(bytes: Uint8Array, cause: unknown): EntryRequest {

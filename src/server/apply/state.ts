@@ -43,6 +43,7 @@ export function openState(
   const passwords = new Passwords(config.bcryptCost, random, log);
   const authLog = log.withCaller("auth/auth-store.ts");
   const auth = AuthStore.open(backend, {
+    meter: slicerOf(platform.clock).meter,
     tokens: createTokens(config.authToken, config.authTokenTtlSeconds, platform),
     hashPassword: (password) => passwords.hashNow(password),
     info: (message, fields) => authLog.info(message, fields),
@@ -52,6 +53,7 @@ export function openState(
   const consistentIndex = new ConsistentIndex(backend);
   // Leases come before keys: opening the store attaches them.
   const lessor = Lessor.open(backend, {
+    meter: slicerOf(platform.clock).meter,
     minTtlSeconds: Math.ceil((1.5 * config.electionTimeoutMs) / 1000),
     persistCheckpoints: persistsCheckpoints(config, membership),
     checkpointIntervalMs: config.leaseCheckpoint ? LEASE_CHECKPOINT_INTERVAL_MS : 0,

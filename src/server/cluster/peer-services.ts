@@ -7,6 +7,7 @@ import { formatVersion } from "../../membership/version.ts";
 import type { PeerServices, RevisionHash } from "../../peer/pages.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import type { MemberState } from "../apply/state.ts";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { DataIntegrity } from "../contract/member.ts";
@@ -36,6 +37,7 @@ export function peerServices(parts: PeerServicesParts): PeerServices {
   const { clusterId, log, state, ownVersion, consensus, changes, leaseRequests, leases, promotesOnRequest } = parts;
   const { membership, auth, backend } = state;
   return {
+    slicer: slicerOf(parts.clock),
     clusterId,
     log,
     members: () => membership.members(),

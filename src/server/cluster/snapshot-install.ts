@@ -11,6 +11,7 @@
  * Source: etcd server/etcdserver/server.go, `applySnapshot`.
  */
 import { join } from "node:path";
+import type { RoleAccess } from "../../auth/role-access.ts";
 import { promised } from "../../base/promised.ts";
 import { failpointsOff } from "../../base/failpoints.ts";
 import { CorruptionError } from "../../base/corruption.ts";
@@ -44,6 +45,7 @@ export interface SnapshotInstallParts {
 }
 
 interface Prepared {
+  readonly roles: Map<string, RoleAccess>;
   readonly leases: PreparedLeases;
   readonly store: PreparedStore;
 }
@@ -94,14 +96,14 @@ export class SnapshotInstall {
     await state.backend.replaceBy(
       path,
       (reader) => this.#prepare(reader, path, metadata.index),
-      ({ store, leases }) => {
+      ({ store, leases, roles }) => {
         failpoints.applyAfterOpenSnapshot?.hit();
         state.consistentIndex.reload();
         const revisionBefore = state.store.currentRevision;
         state.lessor.adopt(leases);
         state.store.adopt(store);
         state.alarms.reload();
-        state.auth.reload();
+        state.auth.reload(roles);
         state.membership.reload();
         for (const part of restoredParts) log.info(part);
         applied.restart(metadata);
@@ -136,12 +138,13 @@ export class SnapshotInstall {
       throw new CorruptionError({ path }, `holds index ${held}, and the snapshot that came with it ${index}`);
     }
     log.info("restoring mvcc store");
-    const leases = state.lessor.prepare(reader);
     const { clock, failpoints } = platform;
+    const roles = await slicerOf(clock).run("snapshot installation", state.auth.prepare(reader));
+    const leases = await slicerOf(clock).run("snapshot installation", state.lessor.prepare(reader));
     const store = await slicerOf(clock).run("snapshot installation", state.store.prepare(reader, leases));
     log.info("restored mvcc store", { "consistent-index": held });
     // The change itself is one piece of work.
     await failpoints?.applyAfterOpenSnapshot?.ahead();
-    return { leases, store };
+    return { leases, roles, store };
   }
 }

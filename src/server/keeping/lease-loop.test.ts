@@ -122,14 +122,42 @@ test("only the primary revokes, and only after it has made sure that it leads", 
   expect(lessor.leaseCount).toBe(0);
 });
 
-test("at most 16 revocations are on their way, and the rest follows as they are done", () => {
-  lessor.promote(1_000, clock.monotonic());
-  for (let id = 1n; id <= 40n; id++) grant(id, 2);
+test("revocations are limited by a window and not by time", () => {
+  const count = 5000;
+  for (let id = 1n; id <= count; id++) grant(id, 2);
+  lessor.promote(0, clock.monotonic());
+  clock.advance(2_000);
+  expect(proposed).toHaveLength(512);
+  let inFlightMax = 0;
+  for (let done = 0; done < proposed.length; done++) {
+    inFlightMax = Math.max(inFlightMax, proposed.length - done);
+    applyRevoke(proposed[done]);
+  }
+  expect([inFlightMax, loop.expired, lessor.leaseCount]).toEqual([512, count, 0]);
+  // Leadership is confirmed before each batch.
+  expect(asked).toBe(3);
+});
+
+test("fewer revocations are in flight when leases have many keys", () => {
+  lessor.promote(0, clock.monotonic());
+  for (let id = 1; id <= 40; id++) {
+    grant(BigInt(id), 2);
+    for (let key = 0; key < 300; key++) lessor.attach(BigInt(id), id * 300 + key);
+  }
   clock.advance(2_500);
   expect(proposed).toHaveLength(16);
-  for (let done = 0; done < 40; done++) applyRevoke(proposed[done]);
-  expect(revoked()).toHaveLength(40);
-  expect(lessor.leaseCount).toBe(0);
+});
+
+test("due checkpoints are proposed one entry after another", () => {
+  lessor.promote(0, clock.monotonic());
+  for (let id = 1n; id <= 2500n; id++) grant(id, 1_000);
+  clock.advance(300_000);
+  for (const { callback } of proposed) {
+    callback(undefined, undefined);
+    clock.advance(0);
+  }
+  const sizes = proposed.map(({ request }) => LeaseCheckpointRequest.decode(request).checkpoints.length);
+  expect(sizes).toEqual([1000, 1000, 500]);
 });
 
 test("a revocation that fails is tried again after a while", () => {

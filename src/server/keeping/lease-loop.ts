@@ -2,26 +2,21 @@
  * The primary's side of leases: revokes those that have run out, checkpoints long ones, renews what clients keep alive.
  * Expiry is decided here and takes effect through the log; renewals stay local and cost no entry.
  *
- * Every 500 ms at most 500 expired leases are taken and revoked, 16 at a time, and only after this member has made sure
- * that it still leads: a leader that was stopped for a while must not revoke what the next one has kept alive, nor say
- * that it renewed what the next one revokes. Revocations ask the others each time; a renewal only when the leader is not
- * sure anyway (see leader-lease.ts), as there may be hundreds of thousands a second.
+ * A leader that was paused must not confirm a renewal of a lease that its successor revokes. It asks its peers only when its
+ * leader lease (leader-lease.ts) has lapsed, as there may be hundreds of thousands of renewals a second.
  * Source: etcd server/lease/lessor.go and `revokeExpiredLeases`, `LeaseRenew` in server/etcdserver.
  */
 import { promised } from "../../base/promised.ts";
-import { hex16 } from "../../base/hex.ts";
 import type { FailpointSlots } from "../../base/failpoints.ts";
-import type { Lease, Lessor } from "../../lease/lessor.ts";
-import type { Clock, Timer } from "../../platform/clock.ts";
-import type { Logger } from "../../platform/logger.ts";
+import type { Lease } from "../../lease/lessor.ts";
+import type { Timer } from "../../platform/clock.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import { EtcdError } from "../../wire/errors.ts";
-import { LeaseCheckpointRequest, LeaseRevokeRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
-import type { RequestKind } from "../../wire/hot/raft-request.ts";
+import { LeaseCheckpointRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 import type { ProposalCallback, ReadCallback, RenewCallback } from "../contract/member.ts";
+import { LeaseRevoker, type LeaseRevokerParts } from "./lease-revoker.ts";
 
 const CHECK_INTERVAL_MS = 500;
-const EXPIRED_PER_CHECK = 500;
-const REVOKES_IN_FLIGHT_MAX = 16;
 const CHECKPOINTS_PER_ENTRY = 1_000;
 
 interface Renewal {
@@ -31,17 +26,11 @@ interface Renewal {
   readonly elsewhere: () => void;
 }
 
-export interface LeaseLoopParts {
-  readonly lessor: Lessor;
-  readonly clock: Clock;
-  readonly log: Logger;
+export interface LeaseLoopParts extends LeaseRevokerParts {
   readonly checkpoints: boolean;
   readonly failpoints: FailpointSlots;
   /** Renews at the primary, wherever it is. @param renewHere - once it is here. */
   readonly forward: (id: bigint, renewHere: () => Promise<number>) => Promise<number>;
-  /** Proposes in the member's own name: it may revoke any lease. */
-  readonly propose: (kind: RequestKind, request: Uint8Array, callback: ProposalCallback) => void;
-  readonly readIndex: (callback: ReadCallback) => void;
   /** Whether this member leads, whatever is applied here. */
   readonly confirmLeader: (callback: ReadCallback) => void;
   /** What that would find out; false when the others must be asked. */
@@ -56,19 +45,23 @@ export interface LeaseLoopParts {
 export class LeaseLoop {
   readonly #parts: LeaseLoopParts;
   readonly #timer: Timer;
-  /** Taken from the lessor and not yet proposed. */
-  #toRevoke: bigint[] = [];
-  #revokesInFlight = 0;
+  readonly #revoker: LeaseRevoker;
+  #isScheduling = false;
+  #isCheckpointing = false;
   #isStopped = false;
   /** Renewals of leases that are over and not revoked yet. */
   readonly #waitingForRevoke = new Map<bigint, (() => void)[]>();
-  /** Leases revoked because they ran out. */
-  expired = 0;
 
   constructor(parts: LeaseLoopParts) {
     this.#parts = parts;
+    this.#revoker = new LeaseRevoker(parts);
     this.#timer = parts.clock.setTicker(() => this.#check(), CHECK_INTERVAL_MS);
     parts.lessor.onRevoked = (id) => this.#wake(id);
+  }
+
+  /** Leases revoked because they expired. */
+  get expired(): number {
+    return this.#revoker.revoked;
   }
 
   stop(): void {
@@ -79,7 +72,7 @@ export class LeaseLoop {
 
   /** This member is no longer the primary: who waits for a revocation looks for another one. */
   demoted(): void {
-    this.#toRevoke = [];
+    this.#revoker.dropBatch();
     for (const id of this.#waitingForRevoke.keys()) this.#wake(id);
   }
 
@@ -199,46 +192,35 @@ export class LeaseLoop {
   }
 
   #check(): void {
-    const { lessor, clock, readIndex, log } = this.#parts;
-    if (!lessor.isPrimary || this.#toRevoke.length > 0) return;
-    const nowMs = clock.monotonic();
-    const expired = lessor.takeExpired(nowMs, EXPIRED_PER_CHECK);
-    const checkpoints = this.#parts.checkpoints ? lessor.takeCheckpoints(nowMs, CHECKPOINTS_PER_ENTRY) : [];
-    if (expired.length === 0 && checkpoints.length === 0) return;
-    readIndex((error) => {
-      if (error !== undefined || !lessor.isPrimary) {
-        log.warn("Ignore the lease revoking request because current member isn't a leader");
-        return;
-      }
-      // Meanwhile leadership may have gone and come back, and with it new time for every lease.
-      this.#toRevoke = expired.filter((id) => lessor.isExpired(id, clock.monotonic()));
-      this.#revokeMore();
-      if (checkpoints.length > 0) {
-        const due = checkpoints.map(({ id, remainingTtlSeconds }) => ({
-          ID: id,
-          remainingTTL: BigInt(remainingTtlSeconds),
-        }));
-        this.#proposeCheckpoints(due, (failure) => {
-          if (failure !== undefined) log.debug("failed to checkpoint leases", { error: failure });
-        });
-      }
-    });
+    const { lessor, clock } = this.#parts;
+    if (!lessor.isPrimary) return;
+    if (lessor.hasUnscheduled && !this.#isScheduling) {
+      this.#isScheduling = true;
+      slicerOf(clock).start("lease promotion", lessor.scheduleRemaining(), () => (this.#isScheduling = false));
+    }
+    this.#revoker.poll();
+    if (this.#parts.checkpoints) this.#checkpoint();
   }
 
-  #revokeMore(): void {
-    while (this.#revokesInFlight < REVOKES_IN_FLIGHT_MAX) {
-      const id = this.#toRevoke.shift();
-      if (id === undefined) return;
-      this.#revokesInFlight++;
-      this.#parts.propose("leaseRevoke", LeaseRevokeRequest.encode({ ID: id }).finish(), (error) => {
-        this.#revokesInFlight--;
-        if (error === undefined) this.expired++;
-        else if (error.reason !== "stopped") {
-          this.#parts.log.warn("failed to revoke lease", { "lease-id": hex16(id), error });
-        }
-        if (!this.#isStopped) this.#revokeMore();
-      });
-    }
+  /** Proposes one entry at a time until no checkpoint is due. */
+  #checkpoint(): void {
+    const { lessor, clock, readIndex, log } = this.#parts;
+    if (this.#isStopped || this.#isCheckpointing || !lessor.hasDueCheckpoint(clock.monotonic())) return;
+    this.#isCheckpointing = true;
+    const ended = (error: EtcdError | undefined): void => {
+      this.#isCheckpointing = false;
+      if (error === undefined) clock.nextTurn(() => this.#checkpoint());
+      else log.debug("failed to checkpoint leases", { error });
+    };
+    readIndex((error) => {
+      const due = error === undefined ? lessor.takeCheckpoints(clock.monotonic(), CHECKPOINTS_PER_ENTRY) : [];
+      if (due.length === 0) return ended(error);
+      const checkpoints = due.map(({ id, remainingTtlSeconds }) => ({
+        ID: id,
+        remainingTTL: BigInt(remainingTtlSeconds),
+      }));
+      this.#proposeCheckpoints(checkpoints, ended);
+    });
   }
 
   #proposeCheckpoints(checkpoints: LeaseCheckpointRequest["checkpoints"], callback: ProposalCallback): void {

@@ -6,9 +6,11 @@ import { promised } from "../../base/promised.ts";
 import { assert } from "../../base/assert.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
 import { EtcdError } from "../../wire/errors.ts";
+import { Permission } from "../../wire/gen/authpb/auth.ts";
 import { InternalAuthenticateRequest } from "../../wire/gen/etcdserverpb/raft_internal.ts";
 import * as rpc from "../../wire/gen/etcdserverpb/rpc.ts";
 import type { RequestKind } from "../../wire/hot/raft-request.ts";
+import { encodeWithList } from "../../wire/long-list.ts";
 import type { ApplyResult, AuthOutcome, AuthResult } from "../contract/apply-result.ts";
 import type { ProposalCallback } from "../contract/member.ts";
 import type { MessageCodec, ServiceContext } from "./service-context.ts";
@@ -112,28 +114,40 @@ export class AuthService {
     );
     server.unary(
       path("UserList"),
-      unary(rpc.AuthUserListRequest, rpc.AuthUserListResponse, async (request, reply, call) => {
+      unary(rpc.AuthUserListRequest, rpc.AuthUserListResponse, async (request, _reply, call) => {
         const bytes = rpc.AuthUserListRequest.encode(request).finish();
         const result = await this.#propose("authUserList", bytes, call, "authNames");
-        reply({ header: header(result), users: [...result.names] });
+        this.#respondWithList(call, header(result), result.names, (name) => Buffer.from(name));
       }),
     );
     server.unary(
       path("RoleGet"),
-      unary(rpc.AuthRoleGetRequest, rpc.AuthRoleGetResponse, async (request, reply, call) => {
+      unary(rpc.AuthRoleGetRequest, rpc.AuthRoleGetResponse, async (request, _reply, call) => {
         const bytes = rpc.AuthRoleGetRequest.encode(request).finish();
         const result = await this.#propose("authRoleGet", bytes, call, "authPermissions");
-        reply({ header: header(result), perm: [...result.permissions] });
+        this.#respondWithList(call, header(result), result.permissions, (each) => Permission.encode(each).finish());
       }),
     );
     server.unary(
       path("RoleList"),
-      unary(rpc.AuthRoleListRequest, rpc.AuthRoleListResponse, async (request, reply, call) => {
+      unary(rpc.AuthRoleListRequest, rpc.AuthRoleListResponse, async (request, _reply, call) => {
         const bytes = rpc.AuthRoleListRequest.encode(request).finish();
         const result = await this.#propose("authRoleList", bytes, call, "authNames");
-        reply({ header: header(result), roles: [...result.names] });
+        this.#respondWithList(call, header(result), result.names, (name) => Buffer.from(name));
       }),
     );
+  }
+
+  /** The list responses all consist of a header and the list in field 2. */
+  #respondWithList<Item>(
+    call: UnaryCall,
+    header: rpc.ResponseHeader,
+    items: readonly Item[],
+    encode: (item: Item) => Uint8Array,
+  ): void {
+    const head = rpc.AuthUserListResponse.encode({ header, users: [] }).finish();
+    const steps = encodeWithList(head, { field: 2, items, encode }, this.#context.meter);
+    this.#context.respondInSlices(call, "auth list", steps);
   }
 
   /**

@@ -17,6 +17,7 @@ import {
 import { sizeOfPutResponse, writePutResponse } from "../../wire/hot/kv-responses.ts";
 import { canonicalTxnRequest, decodeTxnRequest } from "../../wire/hot/txn-request.ts";
 import type { PutRequest, RangeRequest, TxnRequest } from "../../wire/hot/types.ts";
+import { isWideTxn } from "../../wire/wide-request.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
 import type { DeleteRangeResult, PutResult, TxnResult } from "../contract/apply-result.ts";
 import type { ProposalCallback } from "../contract/member.ts";
@@ -37,6 +38,7 @@ import {
   isReadOnly,
   isSerializable,
 } from "./txn-check.ts";
+import { WideTxnQueue } from "./wide-txn-queue.ts";
 
 /**
  * Transactions up to this size are copied and kept until they are answered: they are decoded once, and shown should they turn out slow.
@@ -47,10 +49,12 @@ const ownBytesMax = 4096;
 export class KvService {
   readonly #context: ServiceContext;
   readonly #guard: LeaderGuard;
+  readonly #wideTxns: WideTxnQueue;
 
   constructor(context: ServiceContext, guard: LeaderGuard) {
     this.#context = context;
     this.#guard = guard;
+    this.#wideTxns = new WideTxnQueue(context, (call, request, bytes) => this.#wideTxn(call, request, bytes));
   }
 
   register(server: MethodRegistry): void {
@@ -197,6 +201,7 @@ export class KvService {
 
   #txn(call: UnaryCall, bytes: Uint8Array): void {
     const { member } = this.#context;
+    if (isWideTxn(bytes)) return this.#wideTxns.add(call, bytes);
     const own = bytes.length <= ownBytesMax ? copyBriefly(bytes) : undefined;
     const request = decodeRequest(decodeTxnRequest, own ?? bytes);
     const refusal = member.spaceGate.refusalOfTxn(request);
@@ -208,30 +213,48 @@ export class KvService {
     if (isReadOnly(request))
       return this.#readTxn(call, own === undefined ? decodeTxnRequest(copyBytes(bytes)) : request);
     const caller = this.#context.callers.of(call);
-    // Members that do not answer the client skip top-level ranges, so whether those fail is decided before the proposal.
-    if (hasRange(request) && !this.#isRefusedAnyway(request, bytes)) {
-      this.#context.requireTxn(caller, request);
-      if (hasRevisionRange(request)) {
-        return this.#context.attemptInSlices(call, "txn", this.#checkAndPropose(call, caller, own ?? copyBytes(bytes)));
-      }
+    const canonical = canonicalTxnRequest(bytes, request);
+    if (this.#mustCheckRanges(request, bytes)) {
+      return this.#context.attemptInSlices(call, "txn", this.#checkAndPropose(call, caller, copyBytes(canonical)));
     }
-    this.#proposeTxn(call, caller, request, bytes, own !== undefined);
+    this.#proposeTxn(call, caller, canonical, own !== undefined && canonical === bytes ? request : undefined);
   }
 
-  *#checkAndPropose(call: UnaryCall, caller: Caller, owned: Uint8Array): Steps<void> {
-    const request = decodeTxnRequest(owned);
-    yield* this.#context.member.store.checkTxn(request);
-    this.#proposeTxn(call, caller, request, owned, true);
+  *#wideTxn(call: UnaryCall, request: TxnRequest, canonical: Uint8Array): Steps<void> {
+    const refusal = this.#context.member.spaceGate.refusalOfTxn(request);
+    if (refusal !== undefined) {
+      return this.#context.refuseForSpace(call, refusal, canonical, (copy) => this.#txn(call, copy));
+    }
+    if (isReadOnly(request)) return this.#readTxn(call, request);
+    const caller = this.#context.callers.of(call);
+    if (this.#mustCheckRanges(request, canonical)) yield* this.#checkRanges(caller, request);
+    this.#proposeTxn(call, caller, canonical, undefined);
   }
 
-  /** @param isOwned - `request` stays valid, so applying it need not decode it again. */
-  #proposeTxn(call: UnaryCall, caller: Caller, request: TxnRequest, bytes: Uint8Array, isOwned: boolean): void {
+  /** Members that do not answer the client skip top-level ranges, so whether those fail is decided before the proposal. */
+  #mustCheckRanges(request: TxnRequest, bytes: Uint8Array): boolean {
+    const canFail = this.#context.member.auth.isEnabled ? hasRange(request) : hasRevisionRange(request);
+    return canFail && !this.#isRefusedAnyway(request, bytes);
+  }
+
+  *#checkRanges(caller: Caller, request: TxnRequest): Steps<void> {
+    yield* this.#context.requireTxn(caller, request);
+    if (hasRevisionRange(request)) yield* this.#context.member.store.checkTxn(request);
+  }
+
+  *#checkAndPropose(call: UnaryCall, caller: Caller, canonical: Uint8Array): Steps<void> {
+    const request = decodeTxnRequest(canonical);
+    yield* this.#checkRanges(caller, request);
+    this.#proposeTxn(call, caller, canonical, request);
+  }
+
+  /** @param txn - the decoded request if it stays valid, so that applying it need not decode it again. */
+  #proposeTxn(call: UnaryCall, caller: Caller, canonical: Uint8Array, txn: TxnRequest | undefined): void {
     const answer: ProposalCallback = (error, result) => {
       if (error !== undefined) return this.#context.fail(call, error);
       respondTxn(this.#context, call, result as TxnResult);
     };
-    const canonical = canonicalTxnRequest(bytes, request);
-    const decoded = isOwned && canonical === bytes ? { kind: "txn" as const, txn: request } : undefined;
+    const decoded = txn === undefined ? undefined : { kind: "txn" as const, txn };
     this.#context.member.propose("txn", canonical, answer, caller, decoded);
   }
 
@@ -266,7 +289,7 @@ export class KvService {
     let pin: RowPin | undefined;
     try {
       const caller = context.callers.of(call);
-      context.requireTxn(caller, request);
+      yield* context.requireTxn(caller, request);
       context.requireCurrent(caller);
       const answer = yield* context.member.store.readTxn(request);
       ({ pin } = answer);

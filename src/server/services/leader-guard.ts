@@ -4,8 +4,10 @@
  *
  * @see etcd server/etcdserver/api/v3rpc/interceptor.go, `monitorLeader`.
  */
+import type { Steps } from "../../base/steps.ts";
 import type { StreamCall } from "../../grpc/calls.ts";
 import type { Timer } from "../../platform/clock.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import type { Member } from "../contract/member.ts";
 
@@ -33,12 +35,18 @@ export class LeaderGuard {
     if (this.#member.raft.leaderId !== 0n) return;
     const { config, platform } = this.#member;
     const patienceMs = electionTimeoutsWithoutLeader * config.electionTimeoutMs;
-    this.#timer = platform.clock.setTimer(() => this.#endStreams(), patienceMs);
+    const end = (): unknown => slicerOf(platform.clock).start("stream teardown", this.#endStreams(), () => undefined);
+    this.#timer = platform.clock.setTimer(end, patienceMs);
   }
 
-  #endStreams(): void {
+  *#endStreams(): Steps<void> {
+    const { meter } = slicerOf(this.#member.platform.clock);
     const error = new EtcdError("noLeader");
-    for (const call of this.#calls) call.fail(error.code, error.message);
-    this.#calls.clear();
+    for (const call of this.#calls) {
+      if (this.#member.raft.leaderId !== 0n) return;
+      this.#calls.delete(call);
+      call.fail(error.code, error.message);
+      if (meter.spend(4)) yield;
+    }
   }
 }

@@ -1,7 +1,9 @@
 /** `etcdserverpb.Lease`. Keep-alives do not go through the log: the primary renews them in memory. */
 import { requireLeaseRead, requireLeaseWrite } from "../../auth/request-permissions.ts";
 import { copyBytes } from "../../base/bytes.ts";
+import { runAtOnce, type Steps } from "../../base/steps.ts";
 import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
+import { type Job, slicerOf } from "../../platform/slicer.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import {
   LeaseGrantRequest,
@@ -10,6 +12,7 @@ import {
   LeaseLeasesResponse,
   LeaseRevokeRequest,
   LeaseRevokeResponse,
+  LeaseStatus,
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
 } from "../../wire/gen/etcdserverpb/rpc.ts";
@@ -18,6 +21,8 @@ import {
   sizeOfLeaseKeepAliveResponse,
   writeLeaseKeepAliveResponse,
 } from "../../wire/hot/lease-keep-alive.ts";
+import { encodeTimeToLive, type TimeToLive } from "../../wire/lease-time-to-live.ts";
+import { encodeWithList } from "../../wire/long-list.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
 import type { EndSpan } from "../contract/stream-tracer.ts";
 import type { LeaderGuard } from "./leader-guard.ts";
@@ -27,6 +32,8 @@ import { MessageGate, type MethodRegistry } from "./token-gate.ts";
 const positive63 = (1n << 63n) - 1n;
 /** Renewals of one stream that wait for an answer; more would only be a client that does not read. */
 const waitingRenewalsMax = 10_000;
+/** The permissions for a lease with more keys are checked in slices. */
+const checkedImmediatelyMax = 32;
 
 export class LeaseService {
   readonly #context: ServiceContext;
@@ -49,13 +56,16 @@ export class LeaseService {
     );
     server.unary(
       "/etcdserverpb.Lease/LeaseTimeToLive",
-      unary(LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, async (request, reply, call) => {
-        reply(await this.#timeToLivePermitted(request, call));
+      unary(LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, async (request, _reply, call) => {
+        const response = await this.#timeToLivePermitted(request, call);
+        this.#context.respondInSlices(call, "lease keys", encodeTimeToLive(response, this.#context.meter));
       }),
     );
     server.unary(
       "/etcdserverpb.Lease/LeaseLeases",
-      unary(LeaseLeasesRequest, LeaseLeasesResponse, (_request, reply, call) => reply(this.#leases(call))),
+      unary(LeaseLeasesRequest, LeaseLeasesResponse, (_request, _reply, call) =>
+        this.#context.respondInSlices(call, "lease list", this.#leases(call)),
+      ),
     );
     server.bidi("/etcdserverpb.Lease/LeaseKeepAlive", (call) => this.#keepAlive(call));
   }
@@ -92,19 +102,20 @@ export class LeaseService {
   }
 
   /** Times may be asked by anybody known, keys by who may read them all, also when the answer has come. */
-  async #timeToLivePermitted(request: LeaseTimeToLiveRequest, call: UnaryCall): Promise<LeaseTimeToLiveResponse> {
+  async #timeToLivePermitted(request: LeaseTimeToLiveRequest, call: UnaryCall): Promise<TimeToLive> {
     const { callers, leases, member } = this.#context;
     const { auth } = member;
     if (!auth.isEnabled || !request.keys) return this.#timeToLive(request);
     const { revision } = auth;
-    requireLeaseRead(auth, leases, callers.of(call), request.ID);
+    const check = requireLeaseRead(auth, leases, callers.of(call), request.ID);
+    await slicerOf(member.platform.clock).run("permission check", check);
     const answer = await this.#timeToLive(request);
     if (auth.isEnabled && revision !== auth.revision) throw new EtcdError("authOldRevision");
     return answer;
   }
 
   /** A lease that is not there is an answer as well. */
-  async #timeToLive({ ID, keys }: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponse> {
+  async #timeToLive({ ID, keys }: LeaseTimeToLiveRequest): Promise<TimeToLive> {
     try {
       const left = await this.#context.member.leaseTimeToLive(ID, keys);
       return {
@@ -112,7 +123,7 @@ export class LeaseService {
         ID,
         TTL: BigInt(left.ttlSeconds),
         grantedTTL: BigInt(left.grantedTtlSeconds),
-        keys: [...left.keys],
+        keys: left.keys,
       };
     } catch (error) {
       if (!(error instanceof EtcdError) || error.reason !== "leaseNotFound") throw error;
@@ -121,13 +132,18 @@ export class LeaseService {
   }
 
   /** Whoever may read the keys of all leases may know of all leases. */
-  #leases(call: UnaryCall): LeaseLeasesResponse {
-    const { auth, lessor } = this.#context.member;
-    if (auth.isEnabled) {
-      const caller = this.#context.callers.of(call);
-      for (const id of lessor.leaseIds()) requireLeaseRead(auth, this.#context.leases, caller, id);
+  *#leases(call: UnaryCall): Steps<Uint8Array> {
+    const { callers, leases, member, meter } = this.#context;
+    const items = yield* member.lessor.leaseIds();
+    if (member.auth.isEnabled) {
+      const caller = callers.of(call);
+      for (const id of items) {
+        yield* requireLeaseRead(member.auth, leases, caller, id);
+        if (meter.spend()) yield;
+      }
     }
-    return { header: this.#context.coldHeader(), leases: lessor.leaseIds().map((ID) => ({ ID })) };
+    const head = LeaseLeasesResponse.encode({ header: this.#context.coldHeader(), leases: [] }).finish();
+    return yield* encodeWithList(head, { field: 2, items, encode: (ID) => LeaseStatus.encode({ ID }).finish() }, meter);
   }
 
   #keepAlive(call: StreamCall): void {
@@ -153,6 +169,7 @@ class Renewals {
   #isBusy = false;
   #isFinished = false;
   #isClosed = false;
+  #permissionCheck: Job | undefined;
   /** Of the renewal that is under way. */
   #endSpan: EndSpan | undefined;
 
@@ -176,6 +193,7 @@ class Renewals {
 
   close(): void {
     this.#isClosed = true;
+    this.#permissionCheck?.cancel();
     this.#waiting.length = 0;
   }
 
@@ -193,17 +211,32 @@ class Renewals {
   #renew(id: bigint): void {
     this.#endSpan = this.#context.streamTracer?.renewal(this.#call, id);
     this.#context.attemptRequest(this.#call, "lease-keepalive", () => {
-      this.#requirePermission(id);
-      this.#renewPermitted(id);
+      if (this.#context.member.auth.isEnabled) this.#checkAndRenew(id);
+      else this.#renewPermitted(id);
     });
   }
 
   /** Whoever may write all keys of a lease may keep it alive. */
-  #requirePermission(id: bigint): void {
+  #checkAndRenew(id: bigint): void {
     const { callers, leases, member } = this.#context;
-    if (!member.auth.isEnabled) return;
     callers.require(this.#call);
-    requireLeaseWrite(member.auth, leases, callers.of(this.#call), id);
+    const caller = callers.of(this.#call);
+    const check = requireLeaseWrite(member.auth, leases, caller, id);
+    if (member.auth.isAdmin(caller) || (member.lessor.lookup(id)?.keyCount ?? 0) <= checkedImmediatelyMax) {
+      runAtOnce(check);
+      return this.#renewPermitted(id);
+    }
+    this.#isBusy = true;
+    const permitted = (): void => {
+      this.#isBusy = false;
+      this.#renewPermitted(id);
+      this.#next();
+    };
+    this.#permissionCheck = slicerOf(member.platform.clock).defer("permission check", check, permitted, (error) =>
+      this.#context.attemptRequest(this.#call, "lease-keepalive", () => {
+        throw error;
+      }),
+    );
   }
 
   #renewPermitted(id: bigint): void {

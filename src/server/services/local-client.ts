@@ -64,7 +64,10 @@ export class LocalClient {
 
   async txn(compare: Compare[], success: RequestOp[], failure: RequestOp[] = []): Promise<TxnOutcome> {
     const request = { compare, success, failure };
-    this.#context.requireTxn(this.#context.callers.of(this.#call), request);
+    if (this.#member.auth.isEnabled) {
+      const check = this.#context.requireTxn(this.#context.callers.of(this.#call), request);
+      await slicerOf(this.#member.platform.clock).run("permission check", check);
+    }
     const { revision, response } = await this.#propose<TxnResult>("txn", encodeTxnRequest(request));
     return { revision, ...response };
   }

@@ -1,6 +1,6 @@
 /** All gRPC services of a member, on one server. */
 import type { GrpcServer } from "../../grpc/server.ts";
-import { WatchHub } from "../../mvcc/watch/watch-hub.ts";
+import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { Member } from "../contract/member.ts";
 import type { StreamTracer } from "../contract/stream-tracer.ts";
 import { AuthService } from "./auth.ts";
@@ -16,6 +16,7 @@ import { tokenGate } from "./token-gate.ts";
 import { registerSpaceService } from "./space.ts";
 import type { RequestLog } from "./request-log.ts";
 import type { ServiceMetrics } from "./service-metrics.ts";
+import { createWatchHub } from "./watch-jobs.ts";
 import { WatchService } from "./watch.ts";
 
 /** What the services know that the metrics want. */
@@ -42,12 +43,8 @@ export interface ServiceOptions {
 /** Registers every method of the etcd API, and ours, and connects the watch hub to the store. */
 export function registerServices(server: GrpcServer, member: Member, options: ServiceOptions = {}): Services {
   const context = new ServiceContext(member, options.streamTracer);
-  const hub = new WatchHub(member.store);
-  member.store.onCommit = (main, changes) =>
-    changes === undefined ? hub.resync(main - 1) : hub.onCommit(main, changes);
+  const hub = createWatchHub(member);
   member.life.onCongested = (isCongested) => server.holdWindows(isCongested);
-  member.life.onReloaded = (revision) => hub.resync(revision);
-  driveInTurns(hub, member);
   const guard = new LeaderGuard(member);
   const methods = tokenGate(server, member, context.callers);
   new KvService(context, guard).register(methods);
@@ -62,35 +59,4 @@ export function registerServices(server: GrpcServer, member: Member, options: Se
   const { clientRequests, metrics } = context;
   const slowReads = (): number => options.requestLog?.slowReads ?? 0;
   return { hub, clientRequests, metrics, authRevision: () => member.auth.revision, slowReads };
-}
-
-/** Watches that are behind and have no room are looked at again after this; etcd's period. */
-const retryMs = 100;
-
-/**
- * Watches that catch up read a slice of history in each turn of the loop, so that nothing else is late. A stream that drains
- * says so, but a watch may also wait for the queues of others.
- */
-function driveInTurns(hub: WatchHub, { platform }: Member): void {
-  let isScheduled = false;
-  const run = (): void => {
-    isScheduled = false;
-    if (hub.step()) schedule();
-    else if (hub.slowWatcherCount > 0) retry();
-  };
-  let isRetrying = false;
-  const retry = (): void => {
-    if (isRetrying) return;
-    isRetrying = true;
-    platform.clock.setTimer(() => {
-      isRetrying = false;
-      schedule();
-    }, retryMs);
-  };
-  const schedule = (): void => {
-    if (isScheduled) return;
-    isScheduled = true;
-    platform.clock.nextTurn(run);
-  };
-  hub.onWork = schedule;
 }

@@ -2,7 +2,7 @@
  * What every service shares: the member, response headers, the checks that every call passes first, and how errors
  * become statuses.
  */
-import type { Steps } from "../../base/steps.ts";
+import type { Steps, WorkMeter } from "../../base/steps.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import type { Caller } from "../../auth/caller.ts";
 import { type LeasedKeys, requireTxn } from "../../auth/request-permissions.ts";
@@ -48,6 +48,7 @@ const learnerMethods = new Set([
 
 export class ServiceContext {
   readonly member: Member;
+  readonly meter: WorkMeter;
   /** Undefined unless calls are traced. */
   readonly streamTracer: StreamTracer | undefined;
   /** Calls by kind and client API version, for `etcd_server_client_requests_total`: `unary 3.6` → count. */
@@ -63,6 +64,7 @@ export class ServiceContext {
 
   constructor(member: Member, streamTracer: StreamTracer | undefined) {
     this.member = member;
+    this.meter = slicerOf(member.platform.clock).meter;
     this.streamTracer = streamTracer;
     this.callers = new Callers(member);
     this.leases = { keysOf: (leaseId) => member.lessor.attachedKeys(leaseId) };
@@ -133,9 +135,9 @@ export class ServiceContext {
   }
 
   /** Everything a transaction asks for. @throws {EtcdError} */
-  requireTxn(caller: Caller, request: TxnRequest): void {
+  *requireTxn(caller: Caller, request: TxnRequest): Steps<void> {
     const { auth } = this.member;
-    if (auth.isEnabled) requireTxn(auth, this.leases, caller, request);
+    if (auth.isEnabled) yield* requireTxn(auth, this.leases, caller, request);
   }
 
   fail(call: AnyCall, error: EtcdError): void {
@@ -170,6 +172,14 @@ export class ServiceContext {
     const job = slicerOf(this.member.platform.clock).start(operation, steps, () => undefined, failed);
     if ("onCancel" in call) call.onCancel(() => job.cancel());
     else call.onClose(() => job.cancel());
+  }
+
+  /** Responds with the message that `steps` encode. */
+  respondInSlices(call: UnaryCall, operation: string, steps: Steps<Uint8Array>): void {
+    function* respond(): Steps<void> {
+      call.respond(yield* steps);
+    }
+    this.attemptInSlices(call, operation, respond());
   }
 
   /** As {@link attempt} for a request of a stream; counts those that fail. */

@@ -3,17 +3,20 @@
  *
  * @see etcd server/etcdserver/api/v3rpc/key.go; compat: keys put twice or deleted and put in one list are refused.
  */
-import { asBuffer, compareBytes } from "../../base/bytes.ts";
+import { runAtOnce, type Steps, WorkMeter } from "../../base/steps.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import {
   SortOrder,
   SortTarget,
+  type Compare,
   type DeleteRangeRequest,
   type PutRequest,
   type RangeRequest,
   type RequestOp,
   type TxnRequest,
 } from "../../wire/hot/types.ts";
+import { decodeWideTxn } from "../../wire/hot/wide-txn.ts";
+import { checkOverlaps } from "./txn-overlap.ts";
 
 /** @throws {EtcdError} */
 export function checkRange(request: RangeRequest): void {
@@ -41,8 +44,25 @@ export function checkDeleteRange(request: DeleteRangeRequest): void {
  */
 export function checkTxn(request: TxnRequest, opsMax: number): void {
   checkShape(request, opsMax);
-  if (canOverlap(request.success)) checkOverlaps(request.success);
-  if (canOverlap(request.failure)) checkOverlaps(request.failure);
+  if (canOverlap(request.success)) runAtOnce(checkOverlaps(request.success, new WorkMeter()));
+  if (canOverlap(request.failure)) runAtOnce(checkOverlaps(request.failure, new WorkMeter()));
+}
+
+/**
+ * Decodes a wide transaction and applies the checks of {@link checkTxn} while decoding.
+ *
+ * @param bytes - normalized, so that the fields and the errors come in etcd's order.
+ */
+export function* decodeCheckedTxn(bytes: Uint8Array, opsMax: number, meter: WorkMeter): Steps<TxnRequest> {
+  const operation = (op: RequestOp): void => checkOp(op, 0);
+  const request = yield* decodeWideTxn(bytes, meter, { opsMax, compare: checkCompare, operation });
+  yield* checkOverlaps(request.success, meter);
+  yield* checkOverlaps(request.failure, meter);
+  return request;
+}
+
+function checkCompare({ key }: Compare): void {
+  if (key.length === 0) throw new EtcdError("emptyKey");
 }
 
 /** One plain operation, the usual case, has nothing to overlap with. */
@@ -54,7 +74,7 @@ function checkShape(request: TxnRequest, opsMax: number): void {
   const { compare, success, failure } = request;
   const ops = Math.max(compare.length, success.length, failure.length);
   if (ops > opsMax) throw new EtcdError("tooManyOps");
-  for (const one of compare) if (one.key.length === 0) throw new EtcdError("emptyKey");
+  for (const one of compare) checkCompare(one);
   for (const op of success) checkOp(op, opsMax - ops);
   for (const op of failure) checkOp(op, opsMax - ops);
 }
@@ -72,46 +92,6 @@ function checkOp(op: RequestOp, opsLeft: number): void {
     default:
       throw new EtcdError("keyNotFound");
   }
-}
-
-interface Overlaps {
-  readonly puts: Map<string, Uint8Array>;
-  readonly deletes: DeleteRangeRequest[];
-}
-
-/** Puts and deletes of one list and everything nested in it; etcd's rule, asymmetries included (compat: api.md 4.4). */
-function checkOverlaps(ops: readonly RequestOp[]): Overlaps {
-  const deletes: DeleteRangeRequest[] = [];
-  for (const op of ops) if (op.kind === "deleteRange") deletes.push(op.deleteRange);
-  const nestedPuts = new Map<string, Uint8Array>();
-  for (const op of ops) {
-    if (op.kind !== "txn") continue;
-    const branches = [checkOverlaps(op.txn.success), checkOverlaps(op.txn.failure)];
-    // Both branches are compared with what stood before, so the same key may be put in either.
-    for (const { puts } of branches) {
-      for (const [text, key] of puts) {
-        if (nestedPuts.has(text) || deletes.some((range) => covers(range, key))) throw new EtcdError("duplicateKey");
-      }
-    }
-    for (const { puts, deletes: nested } of branches) {
-      for (const [text, key] of puts) nestedPuts.set(text, key);
-      deletes.push(...nested);
-    }
-  }
-  for (const op of ops) {
-    if (op.kind !== "put") continue;
-    const { key } = op.put;
-    const text = asBuffer(key).toString("latin1");
-    if (nestedPuts.has(text) || deletes.some((range) => covers(range, key))) throw new EtcdError("duplicateKey");
-    nestedPuts.set(text, key);
-  }
-  return { puts: nestedPuts, deletes };
-}
-
-/** A range to the end (`\0`) covers nothing here: etcd's interval of it is empty. */
-function covers({ key: start, rangeEnd }: DeleteRangeRequest, key: Uint8Array): boolean {
-  if (rangeEnd.length === 0) return compareBytes(start, key) === 0;
-  return compareBytes(start, key) <= 0 && compareBytes(key, rangeEnd) < 0;
 }
 
 /** Only ranges on the top level: served without the log. */

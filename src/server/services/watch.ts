@@ -7,9 +7,12 @@
 import { isVerified } from "../../base/assert.ts";
 import { copyBytes } from "../../base/bytes.ts";
 import { FailpointPath } from "../../base/failpoint-path.ts";
+import type { Steps } from "../../base/steps.ts";
 import type { StreamCall } from "../../grpc/calls.ts";
+import { StoredEvents } from "../../mvcc/watch/stored-events.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
-import { WatchRefused, type WatchSink, type WatchStream } from "../../mvcc/watch/watch-stream.ts";
+import { WatchRefused, type WatchEvents, type WatchSink, type WatchStream } from "../../mvcc/watch/watch-stream.ts";
+import type { WatchContext, WatchJob } from "../../mvcc/watch/watched-store.ts";
 import type { Watcher } from "../../mvcc/watch/watcher.ts";
 import type { Timer } from "../../platform/clock.ts";
 import {
@@ -27,11 +30,11 @@ import type { LeaderGuard } from "./leader-guard.ts";
 import type { ServiceContext } from "./service-context.ts";
 import { MessageGate, type MethodRegistry } from "./token-gate.ts";
 import { WatchAnswers } from "./watch-answer.ts";
+import { watchContext } from "./watch-jobs.ts";
+import { WatchOutbox } from "./watch-outbox.ts";
 
 /** Bytes that may wait for a client before its watches fall back to history. */
 const waitingBytesMax = 1024 * 1024;
-/** gRPC's share on top of the largest request: a fragment may be as large as both. */
-const fragmentOverheadBytes = 512 * 1024;
 /** Shortest pause between progress notifications. */
 const progressIntervalMinMs = 100;
 
@@ -42,18 +45,20 @@ export class WatchService {
   readonly #hub: WatchHub;
   readonly #guard: LeaderGuard;
   readonly #answers: WatchAnswers;
+  readonly #jobs: WatchContext;
 
   constructor(context: ServiceContext, hub: WatchHub, guard: LeaderGuard) {
     this.#context = context;
     this.#hub = hub;
     this.#guard = guard;
     this.#answers = new WatchAnswers(context);
+    this.#jobs = watchContext(context.member);
   }
 
   register(server: MethodRegistry): void {
     server.bidi("/etcdserverpb.Watch/Watch", (call) => {
       if (!this.#context.admit(call, "stream")) return;
-      const session = new WatchSession(this.#context, this.#hub, this.#answers, call);
+      const session = new WatchSession(this.#context, this.#hub, this.#answers, this.#jobs, call);
       this.#guard.watch(call);
       const gate = new MessageGate(this.#context.member, this.#context.callers, call);
       call.onMessage((bytes) =>
@@ -81,7 +86,10 @@ class WatchSession implements WatchSink {
   readonly #stream: WatchStream;
   readonly #settings = new Map<bigint, WatchSettings>();
   readonly #answers: WatchAnswers;
-  readonly #fragmentBytesMax: number;
+  readonly #jobs: WatchContext;
+  /** Created for the first large revision. */
+  #outbox: WatchOutbox | undefined;
+  #notifying: WatchJob | undefined;
   /** All that is sent, for a failpoint to hold; undefined in a process without failpoints. */
   readonly #path: FailpointPath | undefined;
   #progress: Timer | undefined;
@@ -89,12 +97,12 @@ class WatchSession implements WatchSink {
   #lastWatcher: Watcher | undefined;
   #lastSettings: WatchSettings | undefined;
 
-  constructor(context: ServiceContext, hub: WatchHub, answers: WatchAnswers, call: StreamCall) {
+  constructor(context: ServiceContext, hub: WatchHub, answers: WatchAnswers, jobs: WatchContext, call: StreamCall) {
     this.#context = context;
     this.#answers = answers;
     this.#call = call;
     this.#stream = hub.openStream(this);
-    this.#fragmentBytesMax = context.member.config.maxRequestBytes + fragmentOverheadBytes;
+    this.#jobs = jobs;
     const { failpoints: points } = context.member.platform;
     if (points !== undefined) {
       const freed = (): void => this.#stream.resume();
@@ -103,7 +111,8 @@ class WatchSession implements WatchSink {
   }
 
   get hasRoom(): boolean {
-    return this.#call.bufferedBytes < waitingBytesMax && !this.#call.isCrowded && this.#path?.isHeld !== true;
+    const waitingBytes = this.#call.bufferedBytes + (this.#outbox?.waitingBytes ?? 0);
+    return waitingBytes < waitingBytesMax && !this.#call.isCrowded && this.#path?.isHeld !== true;
   }
 
   request(bytes: Uint8Array): void {
@@ -113,31 +122,46 @@ class WatchSession implements WatchSink {
     );
     if (createRequest !== undefined) this.#create(createRequest);
     else if (cancelRequest !== undefined) this.#cancel(cancelRequest.watchId);
-    else if (progressRequest !== undefined) this.#answerProgress();
+    else if (progressRequest !== undefined) this.#stream.requestProgress();
   }
 
   resume(): void {
+    this.#outbox?.resume();
     this.#stream.resume();
   }
 
   close(): void {
     this.#progress?.cancel();
+    this.#notifying?.cancel();
+    this.#outbox?.close();
     this.#stream.close();
   }
 
-  deliver(watcher: Watcher, revision: number, events: readonly Uint8Array[]): void {
+  deliver(watcher: Watcher, revision: number, events: WatchEvents): void {
     const settings = watcher === this.#lastWatcher ? this.#lastSettings : this.#recall(watcher);
     if (settings === undefined) return;
     settings.hasNews = true;
+    if (events instanceof StoredEvents) return this.#deliverLarge(watcher.id, settings, revision, events);
     if (isVerified("assert")) checkDelivery(watcher, events);
     if (this.#path === undefined) return this.#sendEvents(watcher.id, settings, revision, events);
     this.#path.pass("beforeSendWatchResponse", () => this.#sendEvents(watcher.id, settings, revision, events));
+  }
+
+  #deliverLarge(watchId: bigint, { fragment }: WatchSettings, revision: number, events: StoredEvents): void {
+    const { clock } = this.#context.member.platform;
+    const outbox = (this.#outbox ??= new WatchOutbox(this.#call, this.#jobs, clock, () => this.#stream.resume()));
+    const sizes = fragment ? events.fragmentSizes : [events.encodedBytes];
+    const head = (isLast: boolean): Uint8Array => this.#head({ watchId, fragment: !isLast }, revision);
+    events.revision.retain();
+    if (this.#path === undefined) outbox.sendLarge({ events, sizes, head });
+    else this.#path.pass("beforeSendWatchResponse", () => outbox.sendLarge({ events, sizes, head }));
   }
 
   #sendEvents(id: bigint, { fragment }: WatchSettings, revision: number, events: readonly Uint8Array[]): void {
     const { metrics, member } = this.#context;
     const startedMs = metrics.watchSends.begin(member.platform.clock);
     if (fragment) this.#sendFragments(id, revision, events);
+    else if (this.#outbox?.isBusy === true) this.#write({ watchId: id, events }, revision);
     else this.#answers.send(this.#call, id, revision, events);
     metrics.eventsSent(member.platform.clock, startedMs, events.length);
   }
@@ -208,9 +232,8 @@ class WatchSession implements WatchSink {
     this.#send({ watchId: id, canceled: true }, this.#context.member.store.currentRevision);
   }
 
-  #answerProgress(): void {
-    const revision = this.#stream.progress();
-    if (revision !== undefined) this.#send({ watchId: -1n }, revision);
+  progressed(revision: number): void {
+    this.#send({ watchId: -1n }, revision);
   }
 
   /** One period for the stream, with a random share on top so that streams do not come together. */
@@ -219,17 +242,21 @@ class WatchSession implements WatchSink {
     const { config, platform } = this.#context.member;
     const interval = Math.max(config.watchProgressNotifyIntervalMs, progressIntervalMinMs);
     const jitter = platform.random.float() * (interval / 10);
-    this.#progress = platform.clock.setTicker(() => this.#notifyProgress(), interval + jitter);
+    this.#progress = platform.clock.setTicker(() => {
+      this.#notifying ??= this.#jobs.defer("watch progress", this.#notifyProgress());
+    }, interval + jitter);
   }
 
-  #notifyProgress(): void {
+  *#notifyProgress(): Steps<void> {
     for (const [id, settings] of this.#settings) {
-      if (!settings.progressNotify) continue;
+      if (this.#jobs.meter.spend(2)) yield;
+      if (!settings.progressNotify || this.#settings.get(id) !== settings) continue;
       const watcher = this.#stream.watchers.get(id);
       const revision = watcher === undefined || settings.hasNews ? undefined : this.#stream.progress(watcher);
       settings.hasNews = false;
       if (revision !== undefined) this.#send({ watchId: id }, revision, this.#context.metrics.watchProgressSeconds);
     }
+    this.#notifying = undefined;
   }
 
   #sendFragments(watchId: bigint, revision: number, events: readonly Uint8Array[]): void {
@@ -237,7 +264,8 @@ class WatchSession implements WatchSink {
     while (start < events.length) {
       let bytes = events[start].length;
       let end = start + 1;
-      while (end < events.length && bytes + events[end].length < this.#fragmentBytesMax) bytes += events[end++].length;
+      while (end < events.length && bytes + events[end].length < this.#jobs.fragmentBytesMax)
+        bytes += events[end++].length;
       this.#write({ watchId, events: events.slice(start, end), fragment: end < events.length }, revision);
       start = end;
     }
@@ -261,7 +289,15 @@ class WatchSession implements WatchSink {
 
   #write(response: Partial<WatchResponse> & { watchId: bigint }, revision: number): void {
     const { events = noEvents } = response;
-    const head = encodeWatchResponseHead(
+    const parts = [this.#head(response, revision), ...events];
+    if (this.#outbox?.isBusy === true) return this.#outbox.enqueue(parts);
+    let size = 0;
+    for (const part of parts) size += part.length;
+    this.#call.sendParts(parts, size);
+  }
+
+  #head(response: Partial<WatchResponse> & { watchId: bigint }, revision: number): Uint8Array {
+    return encodeWatchResponseHead(
       {
         watchId: response.watchId,
         created: response.created ?? false,
@@ -269,13 +305,10 @@ class WatchSession implements WatchSink {
         compactRevision: response.compactRevision ?? 0,
         cancelReason: response.cancelReason ?? "",
         fragment: response.fragment ?? false,
-        events,
+        events: noEvents,
       },
       this.#context.header(revision),
     );
-    let size = head.length;
-    for (const event of events) size += event.length;
-    this.#call.sendParts([head, ...events], size);
   }
 }
 

@@ -176,10 +176,12 @@ export function readTxnId(reader: WireReader): boolean {
   }
 }
 
+export type TxnReader = typeof readTxnRequest;
+
 /** @throws {WireError} when the bytes are no such message. */
-export function decodeRaftRequest(bytes: Uint8Array): RaftRequest {
+export function decodeRaftRequest(bytes: Uint8Array, readTxn: TxnReader = readTxnRequest): RaftRequest {
   try {
-    return readRaftRequest(bytes);
+    return readRaftRequest(bytes, readTxn);
   } catch (cause) {
     if (cause instanceof WireError || cause instanceof EtcdError || !(cause instanceof Error)) throw cause;
     // Generated codecs throw errors of no kind of their own.
@@ -187,7 +189,7 @@ export function decodeRaftRequest(bytes: Uint8Array): RaftRequest {
   }
 }
 
-function readRaftRequest(bytes: Uint8Array): RaftRequest {
+function readRaftRequest(bytes: Uint8Array, readTxn: TxnReader): RaftRequest {
   const reader = new WireReader(bytes);
   let ownId = 0n;
   let headerId = 0n;
@@ -210,7 +212,7 @@ function readRaftRequest(bytes: Uint8Array): RaftRequest {
       reader.leave(outer);
     } else if ((tag & 7) === WireType.Bytes) {
       const outer = reader.enter();
-      body = readBody(reader, tag >>> 3) ?? body;
+      body = readBody(reader, tag >>> 3, readTxn) ?? body;
       reader.leave(outer);
     } else {
       reader.unknown(tag, requestFields);
@@ -224,7 +226,7 @@ const kinds = new Map<number, RequestKind>(
 );
 
 /** @returns undefined for a field that is not known. */
-function readBody(reader: WireReader, field: number): Body | undefined {
+function readBody(reader: WireReader, field: number, readTxn: TxnReader): Body | undefined {
   if (field === 2) return { kind: "v2", v2: OldRequest.decode(rest(reader)) };
   const kind = kinds.get(field);
   switch (kind) {
@@ -237,7 +239,7 @@ function readBody(reader: WireReader, field: number): Body | undefined {
     case "deleteRange":
       return { kind, deleteRange: readDeleteRangeRequest(reader) };
     case "txn":
-      return { kind, txn: readTxnRequest(reader, 0) };
+      return { kind, txn: readTxn(reader, 0) };
     case "compaction":
       return { kind, compaction: rpc.CompactionRequest.decode(rest(reader)) };
     case "leaseGrant":

@@ -37,7 +37,7 @@ export const txnDepthMax = 512;
 /** The generated codec nests 100 messages and no more; a transaction in a transaction takes two. */
 const generatedDepthMax = 48;
 
-const txnFields = [undefined, "Compare", "Success", "Failure"];
+export const txnFields = [undefined, "Compare", "Success", "Failure"];
 const opFields = [undefined, "RequestRange", "RequestPut", "RequestDeleteRange", "RequestTxn"];
 const compareFields: (string | undefined)[] = [
   undefined,
@@ -77,7 +77,7 @@ export function readTxnRequest(reader: WireReader, depth: number): TxnRequest {
   return request;
 }
 
-function readRequestOp(reader: WireReader, depth: number): RequestOp {
+export function readRequestOp(reader: WireReader, depth: number): RequestOp {
   let op = none;
   while (reader.hasMore) {
     const tag = reader.tag();
@@ -95,7 +95,7 @@ function readRequestOp(reader: WireReader, depth: number): RequestOp {
   return op;
 }
 
-function readCompare(reader: WireReader): Compare {
+export function readCompare(reader: WireReader): Compare {
   const compare: Compare = {
     result: 0,
     target: 0,

@@ -19,8 +19,7 @@ import {
 
 /** Field 11 of WatchResponse: Event {type, kv, prev_kv} around encoded pairs. */
 export function encodeEvent(type: EventType, kv: Uint8Array, prevKv?: Uint8Array): Uint8Array {
-  const inner =
-    sizeOfNumberField(type) + sizeOfLength(kv.length) + (prevKv === undefined ? 0 : sizeOfLength(prevKv.length));
+  const inner = sizeOfEventBody(type, kv.length, prevKv?.length);
   // From Node's pool, completely written. A slow watcher keeps single events for long, and a slab would stay with each.
   const target = Buffer.allocUnsafe(sizeOfLength(inner));
   target[0] = 0x5a;
@@ -29,6 +28,15 @@ export function encodeEvent(type: EventType, kv: Uint8Array, prevKv?: Uint8Array
   at = writeBytes(target, at, 0x12, kv);
   if (prevKv !== undefined) writeBytes(target, at, 0x1a, prevKv);
   return target;
+}
+
+/** The length of what {@link encodeEvent} returns for pairs of these sizes. */
+export function sizeOfEvent(type: EventType, kvBytes: number, prevKvBytes: number | undefined): number {
+  return sizeOfLength(sizeOfEventBody(type, kvBytes, prevKvBytes));
+}
+
+function sizeOfEventBody(type: EventType, kvBytes: number, prevKvBytes: number | undefined): number {
+  return sizeOfNumberField(type) + sizeOfLength(kvBytes) + (prevKvBytes === undefined ? 0 : sizeOfLength(prevKvBytes));
 }
 
 /** Everything of an answer but its events, which follow. `header` as in kv-responses.ts. */

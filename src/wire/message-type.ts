@@ -1,6 +1,6 @@
-/** What the JSON gateway knows of a message: its fields by name and number, from the generated schema. */
-import { assert } from "../../base/assert.ts";
-import { enumValues, messageFields } from "../../wire/gen/schema.ts";
+/** The fields of a message by name and number, from the generated schema. */
+import { assert } from "../base/assert.ts";
+import { enumValues, messageFields } from "./gen/schema.ts";
 
 type ScalarKind = "bytes" | "string" | "bool" | "int64" | "uint64" | "uint32";
 

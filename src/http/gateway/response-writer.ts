@@ -1,0 +1,124 @@
+/** Writes the response messages of one exchange as JSON: in order, in slices, and no faster than the client reads. */
+import type { Steps } from "../../base/steps.ts";
+import type { Slicer } from "../../platform/slicer.ts";
+import type { MessageType } from "../../wire/message-type.ts";
+import { JsonEncoder } from "./json-encode.ts";
+
+/** Protobuf bytes converted without a pause. */
+export const jsonSliceBytes = 16 * 1024;
+const bytesPerUnit = 32;
+
+export interface ResponseSink {
+  /** @returns false to stop the writer until {@link ResponseWriter.drained}. */
+  write(text: string): boolean;
+  /** Everything is written and the client accepts more, after {@link ResponseWriter.push} returned false. */
+  ready(): void;
+}
+
+/** The text around a message. */
+export type Envelope = readonly [before: string, after: string];
+
+export class ResponseWriter {
+  readonly #slicer: Slicer;
+  readonly #sink: ResponseSink;
+  /** Pieces of messages, and actions between them; consumed from `#head`. */
+  #queue: (Uint8Array | (() => void))[] = [];
+  #head = 0;
+  #queuedBytes = 0;
+  #encoder: JsonEncoder | undefined;
+  #before = "";
+  #after = "";
+  #isBlocked = false;
+  #isRunning = false;
+  #isClosed = false;
+
+  constructor(slicer: Slicer, sink: ResponseSink) {
+    this.#slicer = slicer;
+    this.#sink = sink;
+  }
+
+  get queuedBytes(): number {
+    return this.#queuedBytes;
+  }
+
+  /** Whether the text written so far ends inside a message. */
+  get isInMessage(): boolean {
+    return this.#encoder?.isComplete === false;
+  }
+
+  /** Starts a message whose `size` bytes follow through {@link push}. */
+  begin(type: MessageType, size: number, envelope: Envelope): void {
+    this.afterWrites(() => {
+      this.#encoder = new JsonEncoder(type, size);
+      [this.#before, this.#after] = envelope;
+    });
+  }
+
+  /** @param piece - owned by the writer until written. @returns false if the producer must wait for `ready`. */
+  push(piece: Uint8Array): boolean {
+    if (this.#isClosed) return false;
+    if (!this.#isRunning && !this.#isBlocked && piece.length <= jsonSliceBytes) {
+      this.#slicer.meter.charge(piece.length / bytesPerUnit);
+      this.#write(piece);
+      return !this.#isBlocked;
+    }
+    this.#queue.push(piece);
+    this.#queuedBytes += piece.length;
+    this.#schedule();
+    return false;
+  }
+
+  afterWrites(action: () => void): void {
+    if (this.#head < this.#queue.length) this.#queue.push(action);
+    else if (!this.#isClosed) action();
+  }
+
+  /** The client accepts more. */
+  drained(): void {
+    this.#isBlocked = false;
+    this.#schedule();
+  }
+
+  /** Drops what is queued. */
+  close(): void {
+    this.#isClosed = true;
+    this.#queue = [];
+    this.#head = this.#queuedBytes = 0;
+  }
+
+  #schedule(): void {
+    if (this.#isRunning || this.#isBlocked) return;
+    this.#isRunning = true;
+    this.#slicer.defer("JSON encoding", this.#run(), () => (this.#isRunning = false));
+  }
+
+  *#run(): Steps<void> {
+    while (!this.#isBlocked && !this.#isClosed) {
+      if (this.#head === this.#queue.length) this.#sink.ready();
+      if (this.#head === this.#queue.length) return;
+      const next = this.#take();
+      if (typeof next === "function") next();
+      else this.#write(next);
+      if (this.#slicer.meter.spend(1 + next.length / bytesPerUnit)) yield;
+    }
+  }
+
+  #take(): Uint8Array | (() => void) {
+    let next = this.#queue[this.#head];
+    if (typeof next !== "function" && next.length > jsonSliceBytes) {
+      this.#queue[this.#head] = next.subarray(jsonSliceBytes);
+      next = next.subarray(0, jsonSliceBytes);
+    } else if (++this.#head * 2 >= this.#queue.length) {
+      this.#queue = this.#queue.slice(this.#head);
+      this.#head = 0;
+    }
+    if (typeof next !== "function") this.#queuedBytes -= next.length;
+    return next;
+  }
+
+  #write(piece: Uint8Array): void {
+    const text = this.#before + this.#encoder!.push(piece) + (this.isInMessage ? "" : this.#after);
+    this.#before = "";
+    if (text !== "") this.#isBlocked = !this.#sink.write(text);
+  }
+}

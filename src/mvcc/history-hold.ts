@@ -1,0 +1,139 @@
+/** History that stays readable while watchers read it over many event-loop iterations, even if it is compacted meanwhile. */
+import type { PinnedView } from "../storage/backend/bucket.ts";
+import { EtcdError } from "../wire/errors.ts";
+import type { Change, Revision } from "./change.ts";
+import { type Core, requireRow, type SlowReader } from "./core.ts";
+import { type ChangeChunk, readChanges } from "./history.ts";
+
+const notesPerPage = 1024;
+
+/** Delays the physical part of a compaction, so the holder must never wait for a client. */
+export class HistoryHold {
+  readonly #core: Core;
+  /** The compact revision when the hold began. */
+  readonly #floor: number;
+  #held: number;
+
+  /** @throws {EtcdError} `compacted`. */
+  constructor(core: Core, from: number) {
+    if (from < core.compactRevision) throw new EtcdError("compacted");
+    this.#core = core;
+    this.#floor = core.compactRevision;
+    this.#held = Math.max(from - 1, this.#floor);
+    core.addIndexReader(this.#held);
+  }
+
+  /** The first changes from `from` on and before revision `end`. */
+  read(from: Revision, end: number): ChangeChunk {
+    return readChanges(this.#core, this.#core.rows, from, { main: end, sub: 0 });
+  }
+
+  /** The pair that `change` replaced: a view, valid until the next row is read. */
+  previous(change: Change): Uint8Array | undefined {
+    const { index, rows } = this.#core;
+    if (change.main <= this.#floor || !findPrevious(this.#core, change)) return undefined;
+    return requireRow(rows, index.foundMain, index.foundSub, "last");
+  }
+
+  /** The caller must release the result. */
+  retainRevision(main: number): RetainedRevision {
+    return new RetainedRevision(this.#core, main, main <= this.#floor);
+  }
+
+  /** Releases the revisions before `from`. */
+  advance(from: number): void {
+    const before = this.#held;
+    this.#held = Math.max(from - 1, before);
+    this.#core.addIndexReader(this.#held);
+    this.#core.removeIndexReader(before);
+  }
+
+  release(): void {
+    this.#core.removeIndexReader(this.#held);
+  }
+}
+
+/** One revision, read as slowly as clients accept it. A compaction or a snapshot does not wait for it: it pins its rows then. */
+export class RetainedRevision implements SlowReader {
+  readonly main: number;
+  readonly #core: Core;
+  readonly #isCompactRevision: boolean;
+  /** Main and sub of each previous pair, by the sub of the change; main 0 means none. */
+  readonly #notes = new Map<number, Float64Array>();
+  #view: PinnedView | undefined;
+  #references = 1;
+
+  constructor(core: Core, main: number, isCompactRevision: boolean) {
+    this.main = main;
+    this.#core = core;
+    this.#isCompactRevision = isCompactRevision;
+    core.slowReaders.add(this);
+    // A compaction in progress may still delete rows of the compact revision.
+    if (core.isLeaving || isCompactRevision) this.pin();
+  }
+
+  get readRevision(): number {
+    return this.main - 1;
+  }
+
+  /** While true, the database cannot reuse freed pages. */
+  get isPinned(): boolean {
+    return this.#view !== undefined;
+  }
+
+  /** The first changes with a sub in `[from, end)`; without `end`, up to the end of the revision. */
+  read(from: number, end?: number): ChangeChunk {
+    const { main } = this;
+    const to = end === undefined ? { main: main + 1, sub: 0 } : { main, sub: end };
+    return readChanges(this.#core, this.#view ?? this.#core.rows, { main, sub: from }, to);
+  }
+
+  /** Looks up the pair that `change` replaced, for {@link previous}. Requires the {@link HistoryHold}. @returns its size. */
+  notePrevious(change: Change): number | undefined {
+    const { index } = this.#core;
+    if (this.#isCompactRevision || !findPrevious(this.#core, change)) return undefined;
+    const number = Math.floor(change.sub / notesPerPage);
+    let page = this.#notes.get(number);
+    if (page === undefined) this.#notes.set(number, (page = new Float64Array(2 * notesPerPage)));
+    const offset = 2 * (change.sub % notesPerPage);
+    page[offset] = index.foundMain;
+    page[offset + 1] = index.foundSub;
+    const { length } = this.previous(change)!;
+    this.#core.meter.chargeBytes(length);
+    return length;
+  }
+
+  /** A view, valid until the next row is read. */
+  previous({ sub }: Change): Uint8Array | undefined {
+    const page = this.#notes.get(Math.floor(sub / notesPerPage));
+    const offset = 2 * (sub % notesPerPage);
+    if (page === undefined || page[offset] === 0) return undefined;
+    return requireRow(this.#view ?? this.#core.rows, page[offset], page[offset + 1], "transient");
+  }
+
+  pin(): void {
+    this.#view ??= this.#core.rows.pin();
+  }
+
+  leaveIndex(): boolean {
+    this.pin();
+    this.#core.slowReaders.delete(this);
+    return true;
+  }
+
+  retain(): void {
+    this.#references++;
+  }
+
+  release(): void {
+    if (--this.#references > 0) return;
+    this.#core.slowReaders.delete(this);
+    this.#view?.release();
+  }
+}
+
+/** Leaves the revision of the previous pair in `index.foundMain` and `index.foundSub`. */
+function findPrevious({ index }: Core, { key, main, isCreate }: Change): boolean {
+  const slot = isCreate ? -1 : index.find(key);
+  return slot >= 0 && index.findAt(slot, main - 1);
+}

@@ -1,0 +1,178 @@
+/**
+ * Sends the events of large revisions on one watch stream, in slices and no faster than the client reads. Later responses of
+ * the stream wait here, because gRPC messages cannot interleave.
+ */
+import { assert } from "../../base/assert.ts";
+import type { Steps } from "../../base/steps.ts";
+import type { StreamCall } from "../../grpc/calls.ts";
+import type { RetainedRevision } from "../../mvcc/history-hold.ts";
+import type { StoredEvents } from "../../mvcc/watch/stored-events.ts";
+import type { WatchContext, WatchJob } from "../../mvcc/watch/watched-store.ts";
+import type { Clock, Timer } from "../../platform/clock.ts";
+import { Code } from "../../wire/errors.ts";
+
+const pieceBytes = 32 * 1024;
+/** What {@link WatchOutbox.waitingBytes} counts for a retained revision, and for each watcher that waits for one. */
+const revisionBytes = 8 * 1024;
+const largeResponseBytes = 4;
+/** Events stop long before this; only a client that sends requests without reading reaches it. */
+const waitingBytesMax = 16 * 1024 * 1024;
+/** How long a client that reads nothing may keep compacted pages from being reused. */
+const stallTimeoutMs = 30_000;
+
+export interface LargeResponse {
+  /** The outbox takes over one reference to `events.revision`. */
+  readonly events: StoredEvents;
+  /** The size of the events in each message. */
+  readonly sizes: readonly number[];
+  readonly head: (isLast: boolean) => Uint8Array;
+}
+
+/** Sends one response. After each piece it yields whether the call accepts more. */
+type Sender = Generator<boolean, void, undefined>;
+
+export class WatchOutbox {
+  waitingBytes = 0;
+  readonly #call: StreamCall;
+  readonly #context: WatchContext;
+  readonly #clock: Clock;
+  readonly #onIdle: () => void;
+  #waiting: (LargeResponse | readonly Uint8Array[])[] = [];
+  /** The number of unsent responses for each revision. The outbox holds one reference to each. */
+  readonly #revisions = new Map<RetainedRevision, number>();
+  #sender: Sender | undefined;
+  #job: WatchJob | undefined;
+  #stallTimer: Timer | undefined;
+  #isClosed = false;
+
+  constructor(call: StreamCall, context: WatchContext, clock: Clock, onIdle: () => void) {
+    this.#call = call;
+    this.#context = context;
+    this.#clock = clock;
+    this.#onIdle = onIdle;
+  }
+
+  /** Whether responses must go through {@link enqueue}. */
+  get isBusy(): boolean {
+    return this.#sender !== undefined;
+  }
+
+  /** Requires {@link isBusy}. @param parts - of one message. */
+  enqueue(parts: readonly Uint8Array[]): void {
+    this.#waiting.push(parts);
+    this.waitingBytes += sizeOf(parts);
+    if (this.waitingBytes > waitingBytesMax) this.#failSlowClient();
+  }
+
+  sendLarge(response: LargeResponse): void {
+    const { revision } = response.events;
+    if (this.#isClosed) return revision.release();
+    const earlier = this.#revisions.get(revision) ?? 0;
+    if (earlier > 0) revision.release();
+    this.#revisions.set(revision, earlier + 1);
+    this.waitingBytes += earlier > 0 ? largeResponseBytes : revisionBytes;
+    this.#waiting.push(response);
+    if (this.isBusy) return;
+    this.#sender = this.#sendWaiting();
+    this.resume();
+  }
+
+  /** The call accepts more. */
+  resume(): void {
+    this.#stallTimer?.cancel();
+    if (this.isBusy) this.#job ??= this.#context.defer("watch response", this.#run());
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#job?.cancel();
+    this.#stallTimer?.cancel();
+    this.#sender = undefined;
+    this.#waiting = [];
+    for (const revision of this.#revisions.keys()) revision.release();
+    this.#revisions.clear();
+  }
+
+  *#run(): Steps<void> {
+    for (;;) {
+      const { done, value: acceptsMore } = this.#sender!.next();
+      if (this.#isClosed) return;
+      if (done === true) {
+        this.#sender = this.#job = undefined;
+        return this.#onIdle();
+      }
+      if (!acceptsMore) {
+        this.#job = undefined;
+        this.#stallTimer = this.#clock.setTicker(() => this.#checkStall(), stallTimeoutMs);
+        return;
+      }
+      if (this.#context.meter.spend()) yield;
+    }
+  }
+
+  *#sendWaiting(): Sender {
+    while (this.#waiting.length > 0) {
+      for (const response of this.#waiting.splice(0)) {
+        if ("events" in response) {
+          yield* this.#sendPieces(response);
+          this.#sent(response.events.revision);
+        } else {
+          const size = sizeOf(response);
+          this.waitingBytes -= size;
+          this.#context.meter.charge(response.length);
+          yield this.#call.sendParts(response, size);
+        }
+      }
+    }
+  }
+
+  *#sendPieces({ events, sizes, head }: LargeResponse): Sender {
+    const encoded = events.encode();
+    for (const [index, size] of sizes.entries()) {
+      const first = head(index === sizes.length - 1);
+      this.#call.beginPieces(first.length + size);
+      yield this.#call.sendPiece(first);
+      for (let left = size; left > 0;) {
+        const piece = this.#nextPiece(encoded, Math.min(left, pieceBytes));
+        left -= piece.length;
+        yield this.#call.sendPiece(piece);
+      }
+    }
+  }
+
+  /** Whole events, up to the one that reaches `wantedBytes`. */
+  #nextPiece(encoded: Iterator<Uint8Array, void>, wantedBytes: number): Uint8Array {
+    const { meter } = this.#context;
+    const parts: Uint8Array[] = [];
+    let size = 0;
+    while (size < wantedBytes && parts.length < meter.unitsPerStep) {
+      const event = encoded.next();
+      assert(event.done !== true, "stored events have the measured size");
+      parts.push(event.value);
+      size += event.value.length;
+    }
+    meter.charge(parts.length + (size >>> 10));
+    return Buffer.concat(parts, size);
+  }
+
+  #sent(revision: RetainedRevision): void {
+    const left = this.#revisions.get(revision)! - 1;
+    this.waitingBytes -= left > 0 ? largeResponseBytes : revisionBytes;
+    if (left > 0) return void this.#revisions.set(revision, left);
+    this.#revisions.delete(revision);
+    revision.release();
+  }
+
+  #checkStall(): void {
+    if ([...this.#revisions.keys()].some((revision) => revision.isPinned)) this.#failSlowClient();
+  }
+
+  #failSlowClient(): void {
+    this.close();
+    this.#call.fail(Code.Unavailable, "etcdserver: the client does not read its watch responses");
+  }
+}
+
+function sizeOf(parts: readonly Uint8Array[]): number {
+  return parts.reduce((size, part) => size + part.length, 0);
+}
