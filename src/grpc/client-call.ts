@@ -162,7 +162,7 @@ export class ClientCall extends Http2Stream implements MessageSink {
     }
   }
 
-  receiveMessage(message: Uint8Array, flag: number): boolean {
+  receiveMessage(message: Uint8Array, flag: number, isOwned = false): boolean {
     if (flag !== 0) {
       this.abort(new GrpcError(Code.Internal, "grpc: compressed flag set with identity or empty encoding"));
       return false;
@@ -171,7 +171,7 @@ export class ClientCall extends Http2Stream implements MessageSink {
     // Something was returned only while this message was waited for: it is the first to be taken.
     this.#firstReturnedBytes = Math.max(this.#firstReturnedBytes, this.#returnedBytes);
     this.#returnedBytes = 0;
-    this.#events.message(copyBytes(message));
+    this.#events.message(isOwned ? message : copyBytes(message));
     return !this.#over;
   }
 

@@ -16,8 +16,8 @@ const spareBytesMax = 256 * 1024;
 let spare: Uint8Array = emptyBytes;
 
 export interface MessageSink {
-  /** One message, borrowed. `flag` as on the wire. Returns false to stop: the rest of the input is dropped. */
-  receiveMessage(message: Uint8Array, flag: number): boolean;
+  /** One message, borrowed unless `isOwned`. `flag` as on the wire. Returns false to drop the rest of the input. */
+  receiveMessage(message: Uint8Array, flag: number, isOwned?: boolean): boolean;
   /** The announced length is above the limit; nothing more is read. */
   messageTooLarge(length: number): void;
 }
@@ -84,8 +84,9 @@ export class MessageReader {
       this.#prefixHave = 0;
       this.#have = 0;
       this.#buffer = emptyBytes;
-      const goesOn = sink.receiveMessage(memory.subarray(0, this.#length), this.#flag);
-      if (memory.length > spare.length && memory.length <= spareBytesMax) spare = memory;
+      const isOwned = memory.length > spareBytesMax;
+      const goesOn = sink.receiveMessage(memory.subarray(0, this.#length), this.#flag, isOwned);
+      if (!isOwned && memory.length > spare.length) spare = memory;
       if (!goesOn) return;
     }
   }
