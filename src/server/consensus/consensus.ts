@@ -84,6 +84,7 @@ export class Consensus {
       now: () => clock.monotonic(),
       timeoutMs,
       requestBytesMax: config.maxRequestBytes,
+      queuedBytesMax: Math.max(config.memory.proposalBytes, 2 * config.maxRequestBytes),
       room: () => backend.room,
       onceRoom: () => this.#flushOnceRoom(),
     });

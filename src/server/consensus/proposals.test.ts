@@ -24,6 +24,7 @@ function fixture(room: number) {
     now: () => state.nowMs,
     timeoutMs: 7_000,
     requestBytesMax: 2 << 20,
+    queuedBytesMax: 256 << 20,
     room: () => state.room,
     onceRoom: () => state.wanted++,
   });

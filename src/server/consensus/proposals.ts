@@ -34,8 +34,6 @@ import { SequenceTable } from "./sequence-table.ts";
 
 /** Most proposals kept while there is no leader to take them. */
 const QUEUED_WITHOUT_LEADER_MAX = 5_000;
-/** Of entries that wait for a leader or for room. Clients that send much are slowed down long before. */
-const QUEUED_BYTES_MAX = 256 << 20;
 /** As QUEUED_WITHOUT_LEADER_MAX, for changes of the group. */
 const QUEUED_CHANGES_MAX = 100;
 
@@ -59,6 +57,8 @@ export interface ProposalsOptions {
   readonly timeoutMs: number;
   /** Largest entry. */
   readonly requestBytesMax: number;
+  /** Limit on the entries that wait for a leader or for the write buffer. Backpressure begins much earlier. */
+  readonly queuedBytesMax: number;
   /** How many bytes of entries raft may have in its hands now; 0 or less: wait for {@link onceRoom}. */
   readonly room: () => number;
   /** Sees to a {@link Proposals.flush} when there may be room again. Called at most once until then. */
@@ -131,7 +131,7 @@ export class Proposals {
     };
     const entry = encodeRaftRequest(kind, request, header);
     if (entry.length > requestBytesMax) throw new EtcdError("requestTooLarge");
-    if (this.#queuedBytes + entry.length > QUEUED_BYTES_MAX) throw new EtcdError("tooManyRequests");
+    if (this.#queuedBytes + entry.length > this.#options.queuedBytesMax) throw new EtcdError("tooManyRequests");
     this.#pending.add(sequence, {
       kind,
       callback,

@@ -13,6 +13,8 @@ const shares = {
   walReplayBytes: { divisor: 6, min: 8, max: 256, unlimited: 256 },
   /** Writes not yet committed to the database. Proposals wait while it is full. */
   writeBufferBytes: { divisor: 16, min: 4, max: 64, unlimited: 64 },
+  /** Proposals that wait for a leader or for the write buffer. */
+  proposalBytes: { divisor: 4, min: 32, max: 256, unlimited: 256 },
   /** Incomplete requests and unread responses of all clients. */
   clientBytes: { divisor: 2, min: 32, max: 512, unlimited: 512 },
   /** One half of V8's young generation. */
