@@ -26,6 +26,15 @@ test("the budget is logged at startup and its limit is exported", async () => {
   expect(await metric("quorate_memory_limit_bytes")).toBe(128 << 20);
 });
 
+test("buffers stay well below the amount of data written", async () => {
+  const body = JSON.stringify({ key: "aw==", value: Buffer.alloc(300_000).toString("base64") });
+  for (let count = 0; count < 300; count++) {
+    const response = await fetch(`${server.endpoint}/v3/kv/put`, { method: "POST", body });
+    expect(await response.json()).toHaveProperty("header");
+  }
+  expect(await metric("go_memstats_other_sys_bytes")).toBeLessThan(75e6);
+});
+
 test("a suspended process logs a stall and records the delay", async () => {
   const before = await metric("quorate_event_loop_delay_seconds_sum");
   server.lines.length = 0;
