@@ -1,6 +1,8 @@
 import { expect, test } from "vitest";
+import type { Backend } from "../../storage/backend/backend.ts";
 import type { RequestOp, TxnRequest } from "../../wire/hot/types.ts";
-import { putCost, txnCost } from "./quota.ts";
+import { spaceConfigDefaults } from "../contract/space.ts";
+import { putCost, Quota, txnCost } from "./quota.ts";
 
 const put = (value: string): RequestOp => ({
   kind: "put",
@@ -14,6 +16,17 @@ const put = (value: string): RequestOp => ({
   },
 });
 const txn = (success: RequestOp[], failure: RequestOp[] = []): TxnRequest => ({ compare: [], success, failure });
+
+test("with a reserve, history that a compaction is about to free raises no alarm", () => {
+  const config = { space: { ...spaceConfigDefaults, reserveBytes: 100 }, maxRequestBytes: 10 };
+  const isAvailable = (pendingCompactions: number, historyBytes: number): boolean => {
+    const store = { pendingCompactions, usage: { keys: 1, liveBytes: 500, historyRows: 1, historyBytes } };
+    return new Quota({ size: 2_000, sizeNeeded: 2_000 } as Backend, 1_000, { config, store }).isAvailable(10);
+  };
+  expect(isAvailable(1, 1_500), "the compaction is running").toBe(true);
+  expect(isAvailable(0, 0), "its last batch is not committed").toBe(true);
+  expect(isAvailable(0, 1_500)).toBe(false);
+});
 
 test("a transaction costs as much as its dearer branch, with what stands in transactions inside it", () => {
   const [small, large] = [put("v"), put("v".repeat(1_000))];

@@ -4,6 +4,7 @@
  * transaction; deletes and reads are free, so that one can always make room.
  */
 import { humanSize } from "../../base/human-size.ts";
+import type { Store } from "../../mvcc/store.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import type { PutRequest, RequestOp, TxnRequest } from "../../wire/hot/types.ts";
@@ -55,7 +56,13 @@ export function reserveOf(quotaBytes: number, configuredBytes: number, requestBy
   );
 }
 
+interface ReserveParts {
+  readonly config: Pick<MemberConfig, "space" | "maxRequestBytes">;
+  readonly store: Pick<Store, "pendingCompactions" | "usage">;
+}
+
 export class Quota {
+  readonly #store: ReserveParts["store"] | undefined;
   readonly #backend: Backend;
   /** Infinity when switched off. */
   readonly limitBytes: number;
@@ -63,7 +70,9 @@ export class Quota {
   readonly reserveBytes: number;
 
   /** @param configuredBytes - `--quota-backend-bytes`: 0 means the default, negative no quota. */
-  constructor(backend: Backend, configuredBytes: number, config?: Pick<MemberConfig, "space" | "maxRequestBytes">) {
+  constructor(backend: Backend, configuredBytes: number, reserve?: ReserveParts) {
+    const config = reserve?.config;
+    this.#store = reserve?.store;
     this.#backend = backend;
     if (configuredBytes < 0) this.limitBytes = Infinity;
     else this.limitBytes = configuredBytes === 0 ? QUOTA_BYTES_DEFAULT : configuredBytes;
@@ -77,7 +86,12 @@ export class Quota {
    */
   isAvailable(costBytes: number): boolean {
     if (costBytes === 0 || this.#backend.size + costBytes < this.limitBytes) return true;
-    return this.reserveBytes > 0 && this.#backend.sizeNeeded + costBytes < this.limitBytes + this.reserveBytes;
+    if (this.reserveBytes === 0 || this.#store === undefined) return false;
+    const bytesMax = this.limitBytes + this.reserveBytes - costBytes;
+    // A member that is catching up applies entries faster than the compactions among them free pages.
+    if (this.#backend.sizeNeeded < bytesMax || this.#store.pendingCompactions > 0) return true;
+    const { liveBytes, historyBytes } = this.#store.usage;
+    return liveBytes + historyBytes < bytesMax;
   }
 
   get remainingBytes(): number {

@@ -67,7 +67,7 @@ export function openState(
     failpoints: platform.failpoints ?? failpointsOff,
   });
   storeLog.info("kvstore restored", { "current-rev": store.currentRevision });
-  const quota = new Quota(backend, config.quotaBackendBytes, config);
+  const quota = new Quota(backend, config.quotaBackendBytes, { config, store });
   quota.logTo(log.withCaller("server/apply/quota.ts"), config.quotaBackendBytes);
   const alarms = AlarmStore.open(backend);
   return { backend, membership, consistentIndex, lessor, store, alarms, auth, passwords, quota };

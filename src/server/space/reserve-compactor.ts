@@ -16,7 +16,7 @@ const WORTHWHILE_SHARE = 1 / 32;
 export interface ReserveCompactorParts {
   readonly config: MemberConfig;
   readonly reserveBytes: number;
-  readonly store: Store;
+  readonly store: Pick<Store, "currentRevision" | "compactRevision" | "pendingCompactions" | "usage" | "whenCompacted">;
   readonly log: Logger;
   readonly isAlarmRaised: () => boolean;
   readonly compact: (revision: number) => Promise<EtcdError | undefined>;
@@ -26,10 +26,14 @@ export class ReserveCompactor {
   compactions = 0;
   readonly #parts: ReserveCompactorParts;
   #isProposing = false;
+  /** The pages of compactions up to this revision are free: their last batch is committed. */
+  #freedRevision: number;
+  #isAwaitingCommit = false;
   #measured = { revision: 0, compactRevision: 0, historyBytes: 0 };
 
   constructor(parts: ReserveCompactorParts) {
     this.#parts = parts;
+    this.#freedRevision = parts.store.compactRevision;
   }
 
   /** Whether a compaction is in progress, or is allowed and would free enough. */
@@ -41,9 +45,22 @@ export class ReserveCompactor {
     return store.currentRevision > store.compactRevision && this.#historyBytes >= reserveBytes * WORTHWHILE_SHARE;
   }
 
-  /** Does nothing while a compaction is in progress. */
+  /** Proposes a compaction unless one is in progress. */
   start(): void {
-    if (!this.#isRunning) void this.#run();
+    if (this.#isRunning) this.observe();
+    else void this.#run();
+  }
+
+  /** Follows the latest compaction, whoever proposed it, until it is committed. Call it regularly. */
+  observe(): void {
+    const { store, reserveBytes } = this.#parts;
+    const revision = store.compactRevision;
+    if (reserveBytes === 0 || this.#isAwaitingCommit || revision === this.#freedRevision) return;
+    this.#isAwaitingCommit = true;
+    store.whenCompacted(() => {
+      this.#isAwaitingCommit = false;
+      this.#freedRevision = revision;
+    });
   }
 
   /** Cached, because it is summed over the index and every deferred write polls it. */
@@ -57,7 +74,8 @@ export class ReserveCompactor {
   }
 
   get #isRunning(): boolean {
-    return this.#isProposing || this.#parts.store.pendingCompactions > 0;
+    const { pendingCompactions, compactRevision } = this.#parts.store;
+    return this.#isProposing || pendingCompactions > 0 || compactRevision !== this.#freedRevision;
   }
 
   async #run(): Promise<void> {

@@ -171,6 +171,7 @@ export class SpaceSide {
     const { base, state } = this.#parts;
     const { currentRevision, compactRevision, usage } = state.store;
     this.#history.observe(base.platform.clock.monotonic(), currentRevision, compactRevision, usage.historyBytes);
+    if (this.#room.isReserveLow(0)) this.#compactor.observe();
     this.#monitor.tick();
     void this.#keeper.tick();
   }

@@ -1,0 +1,28 @@
+import { expect, test } from "vitest";
+import { testPlatform } from "../../../test/support/member.ts";
+import { memberConfig } from "../contract/config.ts";
+import { ReserveCompactor } from "./reserve-compactor.ts";
+
+test("writes keep waiting for a finished compaction until its last batch is committed", () => {
+  const onCommit: (() => void)[] = [];
+  const store = {
+    currentRevision: 9,
+    compactRevision: 1,
+    pendingCompactions: 0,
+    usage: { keys: 1, liveBytes: 1, historyRows: 0, historyBytes: 0 },
+    whenCompacted: (callback: () => void) => void onCommit.push(callback),
+  };
+  const compactor = new ReserveCompactor({
+    config: memberConfig({ name: "m1", dataDir: "/data" }),
+    reserveBytes: 1_000,
+    store,
+    log: testPlatform().log,
+    isAlarmRaised: () => false,
+    compact: () => expect.unreachable(),
+  });
+  store.compactRevision = 9;
+  expect(compactor.canHelp).toBe(true);
+  compactor.start();
+  for (const callback of onCommit) callback();
+  expect(compactor.canHelp).toBe(false);
+});
