@@ -38,12 +38,12 @@ export class Outputs {
 
   /** Writes the queued lines. Call it from the process's `exit` event. */
   finish(exitCode: number): void {
-    // Listeners no longer run; without them the signals end the process even if it blocks here.
-    for (const signal of ["SIGTERM", "SIGINT"]) process.removeAllListeners(signal);
     const results = this.#outputs.filter((output) => output !== this.#stderr).map((output) => output.finish());
     results.push(this.#stderr?.finish() ?? true);
+    if (!results.includes(false)) return;
     // Node.js would wait for the hung thread. Supervisors treat death by SIGTERM as a clean stop.
-    if (results.includes(false)) process.kill(process.pid, exitCode === 0 ? "SIGTERM" : "SIGKILL");
+    process.removeAllListeners("SIGTERM");
+    process.kill(process.pid, exitCode === 0 ? "SIGTERM" : "SIGKILL");
   }
 
   #open(name: string, rotation: LogRotation | undefined, clock: Clock): Output {
