@@ -1,6 +1,7 @@
 /** The memory budget and the stall monitor in a real process. */
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { put, withClient } from "../support/client.ts";
 import { removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 const folder = temporaryFolder();
@@ -27,11 +28,10 @@ test("the budget is logged at startup and its limit is exported", async () => {
 });
 
 test("buffers stay well below the amount of data written", async () => {
-  const body = JSON.stringify({ key: "aw==", value: Buffer.alloc(300_000).toString("base64") });
-  for (let count = 0; count < 300; count++) {
-    const response = await fetch(`${server.endpoint}/v3/kv/put`, { method: "POST", body });
-    expect(await response.json()).toHaveProperty("header");
-  }
+  await withClient(server.endpoint, async (client) => {
+    const value = Buffer.alloc(1_000_000);
+    for (let count = 0; count < 90; count++) await put(client, "k", value);
+  });
   expect(await metric("go_memstats_other_sys_bytes")).toBeLessThan(75e6);
 });
 
