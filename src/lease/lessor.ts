@@ -11,6 +11,7 @@
  */
 import { assert } from "../base/assert.ts";
 import { goSortInSteps } from "../base/go-sort.ts";
+import { ShardedMap } from "../base/sharded-map.ts";
 import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
 import { exponentialBounds, Histogram } from "../base/histogram.ts";
 import { EtcdError } from "../wire/errors.ts";
@@ -90,10 +91,10 @@ class GrantedLease implements Lease {
 
 /** Leases that were read beside those in use; keys are attached to them as to a lessor. */
 export class PreparedLeases {
-  readonly leases: Map<bigint, GrantedLease>;
+  readonly leases: ShardedMap<bigint, GrantedLease>;
   readonly attachments = new Attachments();
 
-  constructor(leases: Map<bigint, GrantedLease>) {
+  constructor(leases: ShardedMap<bigint, GrantedLease>) {
     this.leases = leases;
   }
 
@@ -107,7 +108,7 @@ export class Lessor {
   readonly #minTtlSeconds: number;
   readonly #checkpointIntervalMs: number;
   readonly #expiredRetryMs: number;
-  #leases = new Map<bigint, GrantedLease>();
+  #leases = new ShardedMap<bigint, GrantedLease>();
   #attachments = new Attachments();
   #expiries = new DueHeap();
   #checkpoints = new DueHeap();
@@ -145,7 +146,7 @@ export class Lessor {
 
   /** Reads the leases of the database of a snapshot, which is not in use yet; see {@link adopt}. */
   *prepare(reader: BackendReader): Steps<PreparedLeases> {
-    const leases = new Map<bigint, GrantedLease>();
+    const leases = new ShardedMap<bigint, GrantedLease>();
     yield* readLeaseRows(reader, this.#meter, ({ id, ttlSeconds, remainingTtlSeconds }) => {
       leases.set(id, new GrantedLease(id, Math.max(ttlSeconds, this.#minTtlSeconds), remainingTtlSeconds));
     });

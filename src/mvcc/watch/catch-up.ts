@@ -2,6 +2,7 @@
  * Serves unsynced watchers in rounds. A round reads history once, from the oldest revision that any of its watchers needs. A
  * watcher whose stream has no capacity leaves the round at a revision boundary and continues in a later round.
  */
+import { ShardedMap } from "../../base/sharded-map.ts";
 import type { Steps } from "../../base/steps.ts";
 import type { HistoryHold } from "../history-hold.ts";
 import { FanOut } from "./fan-out.ts";
@@ -17,6 +18,8 @@ const batchBytes = 2 * 1024 * 1024;
 /** Synced watchers are paused for a round that lags by at most this many revisions. */
 const joinLagMax = 1000;
 
+type WatchersById = ShardedMap<bigint, Watcher>;
+
 export interface CatchUpOwner {
   synced(): SyncedWatchers;
   caughtUp(watcher: Watcher): void;
@@ -29,8 +32,8 @@ export class UnsyncedWatchers {
   readonly #context: WatchContext;
   readonly #owner: CatchUpOwner;
   /** Watchers that wait for a round, by stream. Streams take turns. */
-  readonly #ready = new Map<WatchStream, Set<Watcher>>();
-  readonly #blocked = new Map<WatchStream, Set<Watcher>>();
+  readonly #ready = new Map<WatchStream, WatchersById>();
+  readonly #blocked = new Map<WatchStream, WatchersById>();
   #job: WatchJob | undefined;
 
   constructor(context: WatchContext, owner: CatchUpOwner) {
@@ -41,15 +44,15 @@ export class UnsyncedWatchers {
   add(watcher: Watcher): void {
     const { stream } = watcher;
     const waiting = this.#ready.get(stream) ?? this.#blocked.get(stream);
-    if (waiting === undefined) this.#ready.set(stream, new Set([watcher]));
-    else waiting.add(watcher);
+    if (waiting === undefined) this.#ready.set(stream, new ShardedMap<bigint, Watcher>().set(watcher.id, watcher));
+    else waiting.set(watcher.id, watcher);
     this.#schedule();
   }
 
   remove(watcher: Watcher): void {
     const streams = this.#ready.has(watcher.stream) ? this.#ready : this.#blocked;
     const waiting = streams.get(watcher.stream);
-    if (waiting?.delete(watcher) === true && waiting.size === 0) streams.delete(watcher.stream);
+    if (waiting?.delete(watcher.id) === true && waiting.size === 0) streams.delete(watcher.stream);
   }
 
   /** The stream may have capacity again. */
@@ -113,10 +116,10 @@ export class UnsyncedWatchers {
   }
 
   /** @returns the number of watchers taken, including the compacted ones, which are not chosen. */
-  #take(waiting: Set<Watcher>, limit: number, chosen: Watcher[]): number {
+  #take(waiting: WatchersById, limit: number, chosen: Watcher[]): number {
     let taken = 0;
-    for (const watcher of waiting) {
-      waiting.delete(watcher);
+    for (const watcher of waiting.values()) {
+      waiting.delete(watcher.id);
       if (watcher.nextRevision < this.#context.store.compactRevision) this.#owner.compacted(watcher);
       else chosen.push(watcher);
       if (++taken === limit) break;

@@ -3,6 +3,7 @@
  * found, and their events encoded, once. Groups of a single key stand in a map, the others in {@link RangeGroups}.
  */
 import { asBuffer } from "../../base/bytes.ts";
+import { ShardedMap } from "../../base/sharded-map.ts";
 import { RangeGroups } from "./range-groups.ts";
 import { WatchGroup } from "./watch-group.ts";
 import type { Watcher } from "./watcher.ts";
@@ -11,7 +12,7 @@ import type { Watcher } from "./watcher.ts";
 export const matchedGroupsMax = 128;
 
 export class WatchIndex {
-  readonly #byKey = new Map<string, WatchGroup>();
+  readonly #byKey = new ShardedMap<string, WatchGroup>();
   readonly #byRange = new RangeGroups();
   #size = 0;
 

@@ -1,5 +1,6 @@
 /** The watches of one client stream, and the rules about their ids. */
 import { compareBytes } from "../../base/bytes.ts";
+import { ShardedMap } from "../../base/sharded-map.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import type { StoredEvents } from "./stored-events.ts";
 import { Watcher, type WatchOptions } from "./watcher.ts";
@@ -46,7 +47,7 @@ export class WatchRefused extends Error {
 
 export class WatchStream {
   readonly sink: WatchSink;
-  readonly watchers = new Map<bigint, Watcher>();
+  readonly watchers = new ShardedMap<bigint, Watcher>();
   /** Maintained by the hub. */
   syncedCount = 0;
   isClosed = false;

@@ -7,6 +7,7 @@
 import { isVerified } from "../../base/assert.ts";
 import { copyBytes } from "../../base/bytes.ts";
 import { FailpointPath } from "../../base/failpoint-path.ts";
+import { ShardedMap } from "../../base/sharded-map.ts";
 import type { Steps } from "../../base/steps.ts";
 import type { StreamCall } from "../../grpc/calls.ts";
 import { StoredEvents } from "../../mvcc/watch/stored-events.ts";
@@ -84,7 +85,7 @@ class WatchSession implements WatchSink {
   readonly #context: ServiceContext;
   readonly #call: StreamCall;
   readonly #stream: WatchStream;
-  readonly #settings = new Map<bigint, WatchSettings>();
+  readonly #settings = new ShardedMap<bigint, WatchSettings>();
   readonly #answers: WatchAnswers;
   readonly #jobs: WatchContext;
   /** Created for the first large revision. */
@@ -248,11 +249,12 @@ class WatchSession implements WatchSink {
   }
 
   *#notifyProgress(): Steps<void> {
-    for (const [id, settings] of this.#settings) {
+    for (const watcher of this.#stream.watchers.values()) {
       if (this.#jobs.meter.spend(2)) yield;
-      if (!settings.progressNotify || this.#settings.get(id) !== settings) continue;
-      const watcher = this.#stream.watchers.get(id);
-      const revision = watcher === undefined || settings.hasNews ? undefined : this.#stream.progress(watcher);
+      const { id } = watcher;
+      const settings = this.#settings.get(id);
+      if (settings?.progressNotify !== true) continue;
+      const revision = settings.hasNews ? undefined : this.#stream.progress(watcher);
       settings.hasNews = false;
       if (revision !== undefined) this.#send({ watchId: id }, revision, this.#context.metrics.watchProgressSeconds);
     }
