@@ -1,4 +1,5 @@
 /** Bugs of what is replicated and of the files below it: database, log, leases, history for watchers. */
+import { Core } from "../../src/mvcc/core.ts";
 import { Lessor } from "../../src/lease/lessor.ts";
 import { Store } from "../../src/mvcc/store.ts";
 import { WatchHub } from "../../src/mvcc/watch/watch-hub.ts";
@@ -10,7 +11,23 @@ import { buckets } from "../../src/storage/backend/bucket.ts";
 import { wrap } from "../world/wrap.ts";
 import { every, type Mutation, onConsistentIndex, restarts } from "./mutation.ts";
 
+const slicedApplies = { faults: ["slicedApply"], pace: { meanMs: 400, longestMs: 2_000 } } as const;
+
 export const stateMutations = {
+  "commit-inside-entry": {
+    what: "the backend commits while an entry is partly applied",
+    hints: slicedApplies,
+    plant: () => wrap(Backend.prototype, "pauseCommits", () => undefined),
+  },
+  "read-inside-entry": {
+    what: "a range sees the changes of an entry that is partly applied",
+    hints: slicedApplies,
+    plant: () =>
+      wrap(Core.prototype, "readableRevision", function (this: Core, readable, requested, current) {
+        const isInEntry = (this.rows.lastRow()?.main ?? 0) > current;
+        return requested <= 0 && isInEntry ? current + 1 : readable.call(this, requested, current);
+      }),
+  },
   "index-behind-data": {
     what: "the database holds effects of an entry that it does not claim to hold",
     hints: { faults: restarts },

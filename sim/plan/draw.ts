@@ -55,6 +55,7 @@ const weights: Readonly<Record<FaultKind, number>> = {
   compareHashes: 5,
   downgrade: 0.5,
   sleepAlone: 4,
+  slicedApply: 10,
 };
 
 /** Points where a member may die, and where it may be held, in any state. */
@@ -230,6 +231,16 @@ function drawFault(random: SeededRandom, kind: FaultKind, { atMs, members, optio
     case "blackout":
     case "downgrade":
       return { kind, atMs, forMs };
+    case "slicedApply":
+      return {
+        kind,
+        atMs,
+        target,
+        unitsPerStep: pick(random, [0.125, 1, 2]),
+        pauseMs: pick(random, [1, 10, 60]),
+        crashAtStep: pick(random, [0, 1 + random.below(20)]),
+        forMs,
+      };
     case "slow":
       return {
         kind,

@@ -26,6 +26,15 @@ export type Fault = { readonly atMs: number } & (
   | { readonly kind: "pause"; readonly target: Target; readonly forMs: number }
   /** Held for `forMs`, and cut off from all other members, not from clients, for `aloneMs` more: it wakes up with old news. */
   | { readonly kind: "sleepAlone"; readonly target: Target; readonly forMs: number; readonly aloneMs: number }
+  /** Steps of `unitsPerStep`, `pauseMs` apart inside an entry. The power fails before step `crashAtStep`, unless that is 0. */
+  | {
+      readonly kind: "slicedApply";
+      readonly target: Target;
+      readonly unitsPerStep: number;
+      readonly pauseMs: number;
+      readonly crashAtStep: number;
+      readonly forMs: number;
+    }
   /** Every turn of its loop, and every look at the clock in it, takes time. */
   | {
       readonly kind: "slow";

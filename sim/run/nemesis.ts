@@ -1,5 +1,6 @@
 /** Carries out the faults of a plan, and takes each back when its time is over. */
 import { join } from "node:path";
+import { sliceApplies } from "./sliced-apply.ts";
 import { DiskError } from "../../src/platform/disk.ts";
 import { FileInode } from "../../src/platform/virtual/drive.ts";
 import { FRAME_SIZE, isEndMark, parseRecord, readFrame } from "../../src/storage/wal/record.ts";
@@ -100,6 +101,11 @@ export class Nemesis {
       case "sleepAlone":
         this.#isolate(machine, { way: "both", fromClients: false, forMs: fault.forMs + fault.aloneMs });
         return this.#pause(machine, fault.forMs);
+      case "slicedApply":
+        return this.#cureAfter(
+          fault.forMs,
+          sliceApplies(machine, fault, () => this.#strike({ ...fault, kind: "powerFailure" }, machine)),
+        );
       case "slow": {
         const clock = machine.platform?.clock;
         if (clock === undefined) return;

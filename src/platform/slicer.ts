@@ -42,6 +42,8 @@ export class Slicer {
   stepsPerIteration = 8;
   /** Called after every step, for the stall log. */
   onStep: ((operation: string, durationMs: number) => void) | undefined;
+  /** The simulator replaces this to let time pass between slices. */
+  requestIteration = (run: () => void): void => this.#clock.nextTurn(run);
   readonly #clock: Clock;
   /** Waiting jobs by operation. Insertion order is the round-robin order at both levels. */
   readonly #waiting = new Map<string, Set<Advance>>();
@@ -79,6 +81,13 @@ export class Slicer {
     return new Promise((resolve, reject) => {
       this.start(operation, steps, resolve, (error) => reject(asError(error)));
     });
+  }
+
+  /** Accounts for a step of a job that schedules itself because it also rests between steps. */
+  charge(operation: string, durationMs: number): void {
+    this.#spentMs += durationMs;
+    this.#schedule();
+    this.onStep?.(operation, durationMs);
   }
 
   pace(operation: string): Pace {
@@ -133,7 +142,7 @@ export class Slicer {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.#clock.nextTurn(() => this.#runWaiting());
+    this.requestIteration(() => this.#runWaiting());
   }
 
   #runWaiting(): void {

@@ -2,6 +2,7 @@
  * Carries out the store's compactions in the background: a slice a turn of the loop, and a pause after each batch, so
  * that requests and commits get their turn (`--compaction-sleep-interval`).
  */
+import { slicerOf } from "../../platform/slicer.ts";
 import { formatDuration } from "../../base/duration.ts";
 import { humanSize } from "../../base/human-size.ts";
 import type { Store } from "../../mvcc/store.ts";
@@ -133,6 +134,7 @@ export class CompactionLoop {
     if (pendingCompactions === 0) return result;
     const endedMs = this.#clock.monotonic();
     this.#tookMs = endedMs - startedMs;
+    slicerOf(this.#clock).charge("compaction", this.#tookMs);
     this.#workedMs += this.#tookMs;
     this.#adapt(this.#tookMs);
     (isCompactingIndex ? this.metrics.indexPauseMs : this.metrics.rowsPauseMs).observe(endedMs - startedMs);
