@@ -29,6 +29,7 @@ import { World } from "../world/world.ts";
 import { type Undo, wrap } from "../world/wrap.ts";
 import { Nemesis } from "./nemesis.ts";
 import { Operator } from "./operator.ts";
+import { OverQuotaApplies } from "./over-quota.ts";
 import { describeError, isDiskTrouble, mayRefuse } from "./expected-errors.ts";
 import { everything } from "./restored-backup.ts";
 import type { SimulationOptions, SimulationResult } from "./simulation-result.ts";
@@ -51,7 +52,7 @@ const spaceMs = 720_000;
 export async function simulate(plan: Plan, options: SimulationOptions = {}): Promise<SimulationResult> {
   const undos = [limitSegments(plan.segmentSize)];
   const simulation = new Simulation(plan, options);
-  undos.push(observeRaft(simulation.raft), simulation.recordCompactions());
+  undos.push(observeRaft(simulation.raft), simulation.recordCompactions(), simulation.observeQuota());
   const strays = (error: unknown): void => simulation.stray(error);
   process.on("unhandledRejection", strays).on("uncaughtException", strays);
   try {
@@ -81,6 +82,7 @@ class Simulation {
   readonly #operator: Operator;
   readonly #nemesis: Nemesis;
   readonly #recording = new Recording();
+  readonly #overQuota = new OverQuotaApplies();
   readonly #violations: Violation[] = [];
   readonly #chronicle: string[] = [];
   readonly #random: SeededRandom;
@@ -152,6 +154,10 @@ class Simulation {
       if (error === undefined) operations[position] = { ...operation, return: now(), outcome: { kind: "ok", result } };
       return error;
     });
+  }
+
+  observeQuota(): Undo {
+    return this.#overQuota.observe(() => this.#world.nowMs);
   }
 
   async run(): Promise<SimulationResult> {
@@ -296,6 +302,7 @@ class Simulation {
   }
 
   #checkHistory(): void {
+    this.#overQuota.markUnknown(this.#recording.operations);
     this.#options.onHistory?.(this.#recording);
     const { violations, isUndecided, undecided } = checkHistory(this.#recording, {
       leases: { clockDrift, quietSince: this.#quietSinceMs, slackMs: leaseSlackMs },
