@@ -61,6 +61,8 @@ function parseLaunches(text: string, readFile: ReadFile): Launch[] | undefined {
   const isCommand = (line: string): boolean => /^(export\s|([^\s="']+\s+)*([^\s="']*\/)?etcd(\s|$))/.test(line);
   if (text.startsWith("#!") || lines.some(isCommand)) return parseShellScript(text);
   const environment = parseEnvironmentFile(text);
+  // The YAML parser reports why a file in no known format is invalid.
+  if (Object.keys(environment).length === 0) return undefined;
   // Distributions pass further flags in a variable such as DAEMON_ARGS.
   return [
     {

@@ -6,7 +6,10 @@ export type ReadFile = (path: string, isOptional: boolean) => string | undefined
 
 const escapes: Readonly<Record<string, string>> = { s: " ", t: "\t", n: "\n", r: "\r" };
 
-/** The last assignment wins. Quotes are special only at the start of a value, and `#` and `;` only at the start of a line. */
+/**
+ * The last assignment wins, and quotes are special only at the start of a value. Unlike in systemd, an unquoted ` #` starts a
+ * comment: a file that has one is written for a shell or for Compose, which share this format.
+ */
 export function parseEnvironmentFile(text: string): Record<string, string> {
   const variables: Record<string, string> = {};
   const assignment = /^[ \t]*(\w+)[ \t]*=[ \t]*((?:(?:'[^']*'|"(?:[^"\\]|\\.)*")[ \t]*)*)((?:[^\\\n]|\\.)*)/gms;
@@ -16,7 +19,8 @@ export function parseEnvironmentFile(text: string): Record<string, string> {
       /(?:'([^']*)'|"((?:[^"\\]|\\.)*)")[ \t]*/gs,
       (_, single: string | undefined, double: string) => single ?? double.replace(/\\\n|\\(["\\`$])/g, "$1"),
     );
-    variables[name] = head + plain.replace(/(?<![\\ \t])[ \t]+$/, "").replace(/\\\n|\\(.)/g, "$1");
+    const tail = plain.startsWith("#") && /\s$/.test(quoted) ? "" : plain.replace(/[ \t]#.*/s, "");
+    variables[name] = head + tail.replace(/(?<![\\ \t])[ \t]+$/, "").replace(/\\\n|\\(.)/g, "$1");
   }
   return variables;
 }

@@ -45,6 +45,7 @@ test.each(
     "environment file":
       '; ETCD_KEY_FILE=/old\nETCD_CLIENT_CERT_AUTH=false\nETCD_CLIENT_CERT_AUTH = 1 \r\nETCD_CERT_FILE="/my pki/a.crt"\nETCD_KEY_FILE=\n',
     "environment file with flags": "ETCD_CERT_FILE=/my pki/\\\na.crt\nDAEMON_ARGS='--client-cert-auth'",
+    "environment file with trailing comments": 'ETCD_CERT_FILE="/my pki/a.crt" # new\nETCD_CLIENT_CERT_AUTH=true  # on',
     "configuration file": yaml,
     unit: '[Unit]\nDescription=etcd --key-file x\n[Service]\nExecStart=/bin/etcd --key-file=/old\nExecStart=\nExecStart=-/bin/etcd --name %H --client-cert-auth \\\n# --key-file=/old \\\n --cert-file "/my pki/a.crt"',
     "unit with variables": `[Service]\nEnvironmentFile=${variables}\nEnvironmentFile=-${folder}/none\nEnvironment=PKI=/old "MORE=--name a --client-cert-auth"\nExecStart=/bin/etcd $MORE --cert-file=\${PKI}/a.crt`,
