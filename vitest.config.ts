@@ -28,7 +28,7 @@ const suites = [
     ...common,
     name: "long",
     maxWorkers: availableParallelism(),
-    include: ["{src,test}/**/*.long.test.ts", "test/etcdctl-transcripts/replay.test.ts"],
+    include: ["{src,sim,test}/**/*.long.test.ts", "test/etcdctl-transcripts/replay.test.ts"],
     isolate: false,
     // Replays each command of the transcripts in its own process.
     env: { QUORATE_TEST_ETCDCTL: program("etcdctl"), QUORATE_TEST_ETCDUTL: program("etcdutl") },

@@ -5,8 +5,10 @@
 import { closeSync, openSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
+import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
+import { flipBit } from "../support/flip-bit.ts";
 import { freePorts, program, runBeside, ServerProcess } from "../support/process.ts";
 import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
 
@@ -18,6 +20,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "members are replac
     let fresh: ServerProcess | undefined;
     try {
       await withClient(other.endpoint, async (client) => {
+        await put(client, "pay", "AMOUNT-1000");
         for (let number = 0; number < 50; number++) await put(client, `key-${number}`, "value");
       });
       await dead.kill();
@@ -42,7 +45,12 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "members are replac
         const file = openSync(join(ours.dataDir, "member/snap/db"), "r+");
         writeSync(file, new Uint8Array(8192).fill(0xee), 0, 8192, 0);
         closeSync(file);
+        const { disk } = createNodePlatform({ log: createStderrLogger("fatal") });
+        const upstreamFile = join(other.dataDir, "member/snap/db");
+        flipBit(disk, upstreamFile, "AMOUNT-1000");
         await cluster.start(ours);
+        flipBit(disk, upstreamFile, "AMOUNT-1001");
+        expect(ours.lines.join("\n")).toContain("the database of a peer is corrupt");
         expect(ours.lines.join("\n")).toContain("replaced the database with a verified copy");
       });
       const expectEqual = async (): Promise<void> => {
