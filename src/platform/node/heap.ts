@@ -11,6 +11,9 @@ export interface HeapBudget {
   readonly garbageBytes: number;
 }
 
+/** For commands that stream a snapshot: they keep few objects, and must fit a small container. */
+export const toolHeapBudget: HeapBudget = { semiSpaceBytes: 2 << 20, garbageBytes: 8 << 20 };
+
 /** Growth of the old generation between full collections. The minimum bounds the collector's CPU time on a large heap. */
 const growthPercent = { min: 30, max: 300 };
 
