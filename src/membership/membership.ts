@@ -174,7 +174,7 @@ export function oldStoreOf(image: MembershipRows): Uint8Array {
 /** What is read of a database. */
 export type MembershipRows = Pick<Backend, "get" | "range">;
 
-function readMemberTable(rows: MembershipRows): MemberTable {
+export function readMemberTable(rows: MembershipRows): MemberTable {
   const members: ClusterMember[] = [];
   rows.range(buckets.members, emptyBytes, undefined, 0, (key, value) => {
     members.push(readRow(buckets.members, key, () => parseMember(value)));

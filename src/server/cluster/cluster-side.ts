@@ -46,7 +46,7 @@ export class ClusterSide {
   readonly #client: PeerClient;
 
   constructor(parts: ClusterSideParts) {
-    const { config, platform, log, bootstrapped, applied, consensus, life } = parts.base;
+    const { config, platform, log, bootstrapped, consensus, life } = parts.base;
     const { state } = parts;
     const { clock, failpoints = failpointsOff } = platform;
     const { memberId, clusterId } = bootstrapped;
@@ -58,7 +58,7 @@ export class ClusterSide {
     const client = new PeerClient({ platform, dialTimeoutMs, dial: peerDial(config, platform) });
     this.#client = client;
     this.#verifier = new SnapshotVerifier({ ...parts, client });
-    this.snapshots = new SnapshotSource({ backend, clock, log, memberId, confState: () => applied.confState });
+    this.snapshots = new SnapshotSource({ backend, clock, log, memberId });
     const peers = new Peers({
       config,
       platform,

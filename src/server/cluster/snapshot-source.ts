@@ -2,7 +2,7 @@
  * Snapshots on their way to members that have fallen behind the log. Raft only says that one is needed; what is sent is
  * put together here from one image of the database, so that all parts describe the same point:
  *
- *     image ──┬─ consistent_index, term, confState ──► the message's metadata
+ *     image ──┬─ consistent_index, term, members ────► the message's metadata
  *             ├─ members, cluster version ───────────► its payload (the old store)
  *             └─ all bytes ──────────────────────────► the body behind it
  *
@@ -11,13 +11,13 @@
  */
 import { formatDuration } from "../../base/duration.ts";
 import { formatId } from "../../membership/member.ts";
-import { oldStoreOf } from "../../membership/membership.ts";
+import { oldStoreOf, readMemberTable } from "../../membership/membership.ts";
 import type { PeerTransport } from "../../peer/transport.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Backend, SnapshotImage } from "../../storage/backend/backend.ts";
-import { readConfState, readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
-import type { ConfState, Message } from "../../wire/raft/types.ts";
+import { readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
+import { type ConfState, createConfState, type Message } from "../../wire/raft/types.ts";
 
 /** As many as etcd queues; each pins the pages of its image. */
 const SENDING_MAX = 16;
@@ -29,8 +29,6 @@ export interface SnapshotSourceParts {
   readonly clock: Clock;
   readonly log: Logger;
   readonly memberId: bigint;
-  /** The raft group as applied now: for databases from before etcd 3.5, which do not hold it. */
-  readonly confState: () => ConfState;
 }
 
 export class SnapshotSource {
@@ -61,13 +59,13 @@ export class SnapshotSource {
   }
 
   #sendImage(message: Message, image: SnapshotImage, transport: PeerTransport): void {
-    const { clock, log, memberId, confState } = this.#parts;
+    const { clock, log, memberId } = this.#parts;
     const snapshot = {
       data: oldStoreOf(image),
       metadata: {
         index: readConsistentIndex(image),
         term: readTerm(image),
-        confState: confStateOf(image) ?? confState(),
+        confState: confStateOf(image),
       },
     };
     const fields = { from: formatId(memberId), to: formatId(message.to), bytes: image.size };
@@ -95,15 +93,12 @@ export class SnapshotSource {
   }
 }
 
-function confStateOf(image: SnapshotImage): ConfState | undefined {
-  const state = readConfState(image);
-  if (state === undefined) return undefined;
-  const { voters, learners, votersOutgoing, learnersNext, autoLeave } = state;
+/** Derived from the members. The `confState` row is not used: after a restore it still describes the former cluster. */
+function confStateOf(image: SnapshotImage): ConfState {
+  const members = readMemberTable(image).list();
   return {
-    voters: [...voters],
-    learners: [...learners],
-    votersOutgoing: [...votersOutgoing],
-    learnersNext: [...learnersNext],
-    autoLeave,
+    ...createConfState(),
+    voters: members.filter(({ isLearner }) => !isLearner).map(({ id }) => id),
+    learners: members.filter(({ isLearner }) => isLearner).map(({ id }) => id),
   };
 }
