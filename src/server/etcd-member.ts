@@ -81,6 +81,7 @@ export class EtcdMember implements Member {
   readonly raft: RaftState;
   readonly walMetrics: WalMetrics;
   readonly life: MemberLife;
+  readonly integrity: Member["integrity"];
 
   readonly #base: Foundation;
   readonly #consensus: Consensus;
@@ -146,6 +147,7 @@ export class EtcdMember implements Member {
     const install = new SnapshotInstall({ base, state, snapshotter, peers, publication });
     this.#loop = new RaftLoop({ base, entries, peers, leadership, snapshotter, snapshots: install });
     this.life = life;
+    this.integrity = cluster.integrity;
     this.raft = new RaftView(consensus.node, applied, membership);
     this.#base = base;
     this.#consensus = consensus;
@@ -214,10 +216,6 @@ export class EtcdMember implements Member {
       if (!error.isOutvoted) this.#base.log.error("the data of the members differs", { error, advice });
       return error.isOutvoted;
     }
-  }
-
-  get integrity(): Member["integrity"] {
-    return this.#cluster.integrity;
   }
 
   get changes(): MembershipChanges {
