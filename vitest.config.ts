@@ -34,6 +34,13 @@ const suites = [
     env: { QUORATE_TEST_ETCDCTL: program("etcdctl"), QUORATE_TEST_ETCDUTL: program("etcdutl") },
   },
   { ...common, name: "interop", maxWorkers: availableParallelism(), include: ["test/interop/**/*.test.ts"] },
+  {
+    ...common,
+    name: "installation",
+    include: ["test/installation/*.test.ts"],
+    testTimeout: 900_000,
+    hookTimeout: 900_000,
+  },
   { ...sequential, name: "kubernetes", include: ["test/kubernetes/**/*.test.ts"] },
 ];
 

@@ -1,13 +1,19 @@
-// What npm runs after an install in a checkout, and before it packs one (npm pack, npm install git+…): builds what the
-// package holds.
-import { existsSync } from "node:fs";
-import { join } from "node:path";
-import { build, root } from "./setup.mjs";
+// npm runs this after an install in a checkout and before it packs one (npm pack, npm install git+…). It builds the package.
+import { build, hasBuildTools, install, root } from "./setup.mjs";
 
-if (existsSync(join(root, "node_modules", "esbuild"))) build();
-else {
-  // npm ci --omit=dev: whoever wants only the run-time part of a checkout has built it before, or will be told by the programs.
-  console.error(
-    "quorate: not built, because the development dependencies were left out; `npm ci && npm run build` builds it",
-  );
+const { env } = process;
+const isGlobal = env.npm_config_global === "true" || env.npm_config_location === "global";
+const isOwnInstall =
+  !isGlobal && env.npm_config_local_prefix === root && !["pack", "publish"].includes(env.npm_command);
+
+if (hasBuildTools()) build();
+else if (isGlobal && env._PACOTE_NO_PREPARE_ !== undefined && env.npm_config_install_links !== "true") {
+  // npm passes --global on to the install in its temporary clone, links that clone, deletes it, and reports success.
+  console.error("quorate: npm cannot install globally from a git URL; run `npm pack URL` and install that file");
+  process.exit(1);
+} else if (isOwnInstall) {
+  console.error("quorate: not built, because the development dependencies were omitted; `npm ci` builds it");
+} else {
+  install();
+  build();
 }

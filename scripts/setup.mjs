@@ -25,11 +25,21 @@ function newestUnder(folder) {
   return newest;
 }
 
+export function hasBuildTools() {
+  return existsSync(join(root, "node_modules", "esbuild"));
+}
+
 /** Installs the locked dependencies unless node_modules is already newer than the lock file. */
 export function install({ quiet = false } = {}) {
   const installed = modifiedAt(join(root, "node_modules", ".package-lock.json"));
-  if (installed >= modifiedAt(join(root, "package-lock.json"))) return;
-  run("npm", ["ci", "--no-audit", "--no-fund"], { stdio: quiet ? "ignore" : ["ignore", "ignore", "inherit"] });
+  if (hasBuildTools() && installed >= modifiedAt(join(root, "package-lock.json"))) return;
+  // An enclosing npm command passes its options on through the environment, as in `npm pack --dry-run`.
+  const overrides = "--include=dev --global=false --location=project --dry-run=false";
+  // On Windows npm is a batch file, which needs a shell.
+  run(`npm ci --no-audit --no-fund ${overrides}`, [], {
+    shell: true,
+    stdio: quiet ? "ignore" : ["ignore", "ignore", "inherit"],
+  });
 }
 
 /** Builds dist/ unless it is already newer than every source. */
@@ -38,6 +48,7 @@ export function build() {
   const sources = Math.max(
     newestUnder(join(root, "src")),
     modifiedAt(join(root, "package.json")),
+    modifiedAt(join(root, "package-lock.json")),
     ...["build.mjs", "bundle-options.mjs", "bundle-testing.mjs", "bundle-tools.mjs"].map((script) =>
       modifiedAt(join(root, "scripts", script)),
     ),

@@ -5,6 +5,8 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { parse } from "yaml";
 import { parseArguments } from "../src/embed/settings/parse.ts";
+import { quorateVersion } from "../src/embed/version.ts";
+import { etcdVersion } from "../src/membership/version.ts";
 import { CertificateAuthority, certificatesMissing } from "./support/certificates.ts";
 import { freePorts, program, removeFolder, root, runToEnd, temporaryFolder } from "./support/process.ts";
 
@@ -151,7 +153,8 @@ test("the image is built from what the build needs, and has the programs where t
   }
   expect(dockerfile.match(/^FROM node:24-slim/gm)).toHaveLength(2);
   const linked = /for name in (.*); do ln -s/.exec(dockerfile)?.[1].split(" ");
-  expect(linked).toEqual(Object.keys(bin));
+  const embedded = /make-executables.* \/opt\/executables (.*)/.exec(dockerfile)?.[1].split(" ");
+  expect(new Set([linked, embedded].flat())).toEqual(new Set(Object.keys(bin)));
   // Where a member without --data-dir puts its data.
   expect(dockerfile.match(/^WORKDIR .*$/gm)?.at(-1)).toBe("WORKDIR /var/lib/etcd");
   expect(dockerfile).toContain('CMD ["/usr/local/bin/etcd"]');
@@ -169,8 +172,26 @@ test("the package holds what it needs to run, and the files to deploy it", () =>
   }
   expect(paths).toEqual(expect.arrayContaining(["deploy/etcd.service", "deploy/etcd.yaml", "deploy/Dockerfile"]));
   expect(paths.filter((path) => /\.test\.|\.map$/.test(path))).toEqual([]);
-  // Programs and library are bundles: nothing of dist is left over, and nothing is installed beside it.
+  // Programs and library are bundles: nothing of dist is left over.
   const built = paths.filter((path) => path.startsWith("dist/")).map((path) => path.split("/")[1]);
   expect(new Set(built)).toEqual(new Set(["tools", "library", "THIRD-PARTY-LICENSES.txt"]));
-  expect(JSON.parse(file("package.json"))).not.toHaveProperty("dependencies");
 });
+
+test("`npm audit --omit=dev` covers every bundled library", () => {
+  const { packages } = JSON.parse(file("package-lock.json")) as {
+    packages: Record<string, { version: string; dev?: true }>;
+  };
+  const audited = Object.entries(packages)
+    .filter(([, { dev }]) => dev === undefined)
+    .map(([path, { version }]) => `${path.replace(/.*node_modules\//, "")} ${version}`);
+  const bundled = file("dist/THIRD-PARTY-LICENSES.txt").match(/^\S+ \d+\.\d+\.\S+(?= \()/gm) ?? ["none found"];
+  expect(audited).toEqual(expect.arrayContaining(bundled));
+});
+
+test.each(["deploy/Dockerfile", "deploy/etcd.yaml", "docs/operations/deployment.md"])(
+  "the image tags in %s carry both versions",
+  (name) => {
+    const tags = file(name).match(/(?<=quorate\/etcd:|imageTag: )[\w.-]+/g);
+    expect(new Set(tags)).toEqual(new Set([`${etcdVersion}-quorate.${quorateVersion}`]));
+  },
+);

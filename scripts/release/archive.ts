@@ -1,0 +1,32 @@
+/** The release archive: the npm package, installable without a registry. */
+import { execFileSync } from "node:child_process";
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { sbom } from "./sbom.ts";
+
+/** Runs `npm pack`. @returns the path of the tarball. */
+export function pack(specifier: string, destination: string): string {
+  const args = ["pack", specifier, "--ignore-scripts", "--loglevel=error", "--pack-destination", destination];
+  const printed = execFileSync("npm", args, { encoding: "utf8", stdio: "pipe" }).trim();
+  return join(destination, printed.slice(printed.lastIndexOf("\n") + 1));
+}
+
+export function unpack(tarball: string, folder: string): void {
+  mkdirSync(folder);
+  execFileSync("tar", ["-xzf", tarball, "--strip-components=1", "-C", folder]);
+}
+
+/** @param title - the archive's top-level folder. */
+export function writeArchive(target: string, title: string, scratch: string): void {
+  const folder = join(scratch, title);
+  unpack(pack(".", scratch), folder);
+  const manifest = JSON.parse(readFileSync("package.json", "utf8")) as object;
+  // The dependencies are bundled, and the SBOM lists them.
+  const shipped = { ...manifest, scripts: undefined, dependencies: undefined, devDependencies: undefined };
+  writeFileSync(join(folder, "package.json"), `${JSON.stringify(shipped, undefined, 2)}\n`);
+  writeFileSync(join(folder, "sbom.cdx.json"), sbom());
+  cpSync("deploy/README.md", join(folder, "README.md"));
+  const isGnu = execFileSync("tar", ["--version"], { encoding: "utf8" }).includes("GNU");
+  const reproducible = isGnu ? ["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mtime=@0"] : [];
+  execFileSync("tar", [...reproducible, "-czf", target, "-C", scratch, title]);
+}

@@ -1,0 +1,63 @@
+/** The Node.js that the single executables embed. */
+import { execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import { existsSync, readFileSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import { pack, unpack } from "./archive.ts";
+
+/** The fallback, from the npm packages node-linux-ARCH. Its major version is also the oldest that may be embedded. */
+const pinnedVersion = "24.24.0";
+const pinnedSha512: Partial<Record<NodeJS.Architecture, string>> = {
+  x64: "xYN4A7XAcYxmqIBttSk7fqc+bJzsZoID7vOkRt0Q15P21Sjc9NdoOQWk94YYs8LQNaCUhN7P0Kz0quC7Q6+/TA==",
+  arm64: "pxQg6NSyNSbDkc/kp1M+AiVWL5piml+GwA7qVlho/cwdJ/7EHbxWGlyM4rnaDtsSN6opRIRQb3mt0tzoslDotQ==",
+};
+
+export interface Runtime {
+  readonly program: string;
+  readonly license: string;
+  readonly version: string;
+}
+
+/** The installation in `given`; otherwise the running Node.js if it is suitable; otherwise the pinned release. */
+export function selectRuntime(given: string | undefined, scratch: string): Runtime {
+  if (given !== undefined) return inspect(resolve(given));
+  try {
+    return inspect(dirname(dirname(process.execPath)));
+  } catch (error) {
+    console.error(`${(error as Error).message}; embedding ${pinnedVersion} from npm (see --node and --archive-only)`);
+    return inspect(download(scratch));
+  }
+}
+
+/** @throws {Error} with the reason why this installation cannot be embedded. */
+function inspect(prefix: string): Runtime {
+  const program = join(prefix, "bin", "node");
+  if (!existsSync(program)) throw new Error(`${program} does not exist`);
+  const query = "JSON.stringify([process.versions.node, !!process.release.lts, process.config.variables])";
+  const printed = execFileSync(program, ["-p", query], { encoding: "utf8" });
+  const [version, isLts, build] = JSON.parse(printed) as [string, boolean, Record<string, unknown>];
+  const oldest = Number.parseInt(pinnedVersion);
+  if (!isLts || Number.parseInt(version) < oldest)
+    throw new Error(`Node.js ${version} is not an LTS release of ${oldest} or newer`);
+  if (Object.entries(build).some(([name, value]) => name.startsWith("node_shared") && value === true)) {
+    throw new Error(`${program} depends on shared libraries that other machines may lack`);
+  }
+  const license = ["LICENSE", "share/doc/nodejs/LICENSE"]
+    .map((path) => join(prefix, path))
+    .find((path) => existsSync(path));
+  if (license === undefined) throw new Error(`${prefix} has no LICENSE to distribute with Node.js`);
+  return { program, license, version };
+}
+
+function download(scratch: string): string {
+  const expected = pinnedSha512[process.arch];
+  if (expected === undefined) throw new Error(`no Node.js is pinned for ${process.arch}`);
+  const specifier = `node-linux-${process.arch}@${pinnedVersion}`;
+  const tarball = pack(specifier, scratch);
+  if (createHash("sha512").update(readFileSync(tarball)).digest("base64") !== expected) {
+    throw new Error(`${specifier} does not match its pinned checksum`);
+  }
+  const folder = join(scratch, "node");
+  unpack(tarball, folder);
+  return folder;
+}

@@ -1,0 +1,87 @@
+/** The README's commands, as printed, in fresh clones. */
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { root } from "../support/process.ts";
+import { examplesOf, type Job, lacksRoot, Shell } from "./shell.ts";
+import { createProject, expectWorkingDependency, expectWorkingPrograms, greeting } from "./usage.ts";
+
+const underJsdom = `
+const { methods, startCluster, startEtcd } = require("quorate/testing");
+test.each([startEtcd, startCluster, () => startEtcd({ dataDir: "jsdom.etcd" })])("%#", async (start) => {
+  expect(typeof document).toBe("object");
+  jest.useFakeTimers();
+  const etcd = await start();
+  await etcd.client.put("grüße", "hello", { lease: await etcd.client.grant(60) });
+  await etcd.client.call(methods.put, { key: Uint8Array.of(97), value: Uint8Array.of(98) });
+  expect((await etcd.client.list("")).map(({ key }) => key)).toStrictEqual(["a", "grüße"]);
+  await etcd.client.call(methods.userAdd, { name: "ann", password: "secret" });
+  await etcd.close();
+}, 60000);`;
+
+describe("the Install section", () => {
+  let shell: Shell;
+  let project: string;
+
+  beforeAll(() => {
+    shell = new Shell();
+    project = createProject(join(shell.home, "my-project"));
+    for (const { command, output } of examplesOf("README.md", (heading) => heading === "Install")) {
+      expect(shell.run(command), command).toContain(output);
+    }
+    // The installations must not depend on the clone's build.
+    shell.run("rm -rf dist node_modules");
+    shell.run("npm install jest jest-environment-jsdom mocha vitest etcd3 typescript@5 @types/node@20", project);
+  });
+
+  afterAll(() => shell[Symbol.asyncDispose]());
+
+  test("installs the programs globally", () => expectWorkingPrograms(shell.globalBin));
+
+  test("adds the package to a project", () => expectWorkingDependency(project));
+
+  test("the manual's examples work with every test runner", () => {
+    const printed = shell.run(`node scripts/page-examples.mjs docs/reference/testing-library.md "${project}"`);
+    expect(printed).not.toContain("skipped");
+  });
+
+  test("the test library works in Jest with jsdom", () => {
+    writeFileSync(join(project, "jsdom.test.js"), underJsdom);
+    expect(JSON.parse(shell.run("npx jest --json --env=jsdom jsdom.test.js", project))).toMatchObject({
+      numPassedTests: 3,
+    });
+  });
+
+  test.each([
+    ["node10", "commonjs"],
+    ["node16", "node16"],
+  ])("TypeScript 5 finds the types with %s resolution", (resolution, module) => {
+    writeFileSync(
+      join(project, "types.ts"),
+      `import { startEtcd } from "quorate/testing";\nvoid (async () => {${greeting}})();\n`,
+    );
+    const flags = `--noEmit --strict --types node --moduleResolution ${resolution} --module ${module}`;
+    expect(shell.run(`npx tsc ${flags} types.ts`, project)).toBe("");
+  });
+});
+
+test.skipIf(lacksRoot)("the commands of the other sections work, and SIGTERM stops the servers", async () => {
+  await using shell = new Shell();
+  await shell.isolateNetwork();
+  // CI itself runs these in a fresh clone.
+  const ciSteps = Array.from(
+    readFileSync(join(root, ".ci", "run"), "utf8").matchAll(/^step "[^"]+" (.*)$/gm),
+    ([, step]) => step.replace(" --silent", ""),
+  );
+  const servers: Job[] = [];
+  for (const { command, output } of examplesOf("README.md", (heading) => heading !== "Install")) {
+    if (/^npm start|local-cluster/.test(command))
+      servers.push(await shell.start(command, /ready to serve client requests|Ctrl-C stops/));
+    else if (!ciSteps.includes(command)) expect(shell.run(command), command).toContain(output);
+  }
+  expect(servers).not.toEqual([]);
+  for (const { child, ended, output } of servers) {
+    child.kill("SIGTERM");
+    expect(await ended, output()).toBe(0);
+  }
+});

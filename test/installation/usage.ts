@@ -1,0 +1,76 @@
+/** What every installation must be able to do. */
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect } from "vitest";
+import { eventually } from "../support/eventually.ts";
+import { freePorts, patienceMs, removeFolder, temporaryFolder } from "../support/process.ts";
+
+/** No HOME, no writable working directory and, if possible, a user that owns nothing. */
+const unprivileged = {
+  cwd: "/",
+  env: { PATH: process.env["PATH"] },
+  ...(process.getuid?.() === 0 ? { uid: 65_534, gid: 65_534 } : {}),
+};
+
+function execute(program: string, ...args: string[]): string {
+  return execFileSync(program, args, { ...unprivileged, encoding: "utf8", stdio: "pipe", timeout: patienceMs });
+}
+
+/** Starts a member from the folder `bin`, uses each tool, and stops the member gracefully. */
+export async function expectWorkingPrograms(bin: string): Promise<void> {
+  expect(execute(join(bin, "quorate"), "--version")).toContain("etcd Version: 3.");
+  const folder = temporaryFolder();
+  chmodSync(folder, 0o777);
+  const [client, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
+  const urls = [
+    `--listen-client-urls=${client}`,
+    `--advertise-client-urls=${client}`,
+    `--listen-peer-urls=${peer}`,
+    `--initial-advertise-peer-urls=${peer}`,
+  ];
+  const member = spawn(join(bin, "etcd"), [`--data-dir=${folder}/data`, "--log-level=error", ...urls], {
+    ...unprivileged,
+    stdio: "inherit",
+  });
+  const exited = once(member, "exit");
+  const etcdctl = (...args: string[]): string => execute(join(bin, "etcdctl"), `--endpoints=${client}`, ...args);
+  try {
+    await eventually("a write succeeds", () => etcdctl("put", "greeting", "hello"));
+    expect(etcdctl("get", "greeting", "--print-value-only")).toBe("hello\n");
+    etcdctl("snapshot", "save", `${folder}/snapshot.db`);
+    execute(join(bin, "etcdutl"), "snapshot", "restore", `${folder}/snapshot.db`, `--data-dir=${folder}/restored`);
+    if (process.platform === "linux") expect(readFileSync(`/proc/${member.pid}/comm`, "utf8")).toBe("etcd\n");
+  } finally {
+    member.kill("SIGTERM");
+    await exited;
+    removeFolder(folder);
+  }
+  expect(member.exitCode).toBe(0);
+}
+
+/** The body of an async function that has `startEtcd` in scope. */
+export const greeting = `
+  const etcd = await startEtcd();
+  await etcd.client.put("greeting", "hello");
+  console.log(await etcd.client.get("greeting"));`;
+
+export function createProject(folder: string): string {
+  mkdirSync(folder);
+  writeFileSync(join(folder, "package.json"), '{ "private": true }');
+  return folder;
+}
+
+/** Uses the programs and the test library of a project that depends on quorate. */
+export async function expectWorkingDependency(project: string): Promise<void> {
+  await expectWorkingPrograms(join(project, "node_modules", ".bin"));
+  const imports = {
+    "use.mjs": 'import { startEtcd } from "quorate/testing"',
+    "use.cjs": 'const { startEtcd } = require("quorate/testing")',
+  };
+  for (const [name, statement] of Object.entries(imports)) {
+    writeFileSync(join(project, name), `${statement};\n(async () => {${greeting}})();\n`);
+    expect(execute(process.execPath, join(project, name))).toBe("hello\n");
+  }
+}
