@@ -59,6 +59,15 @@ describe.skipIf(!hasScript)("passwords on a terminal (skipped without util-linux
     expect(seen).not.toContain("secret");
   });
 
+  test("are hidden without a shell, as on Windows", { timeout: patienceMs }, async () => {
+    const seen = await typed(`PATH=${folder} '${process.execPath}' ${etcdctl("user add dan")}`, [
+      ["Password of dan: ", "secrex\u007ft\r"],
+      ["again for confirmation: ", "secret\r"],
+    ]);
+    expect(seen).toContain("User dan created");
+    expect(seen).not.toContain("secre");
+  });
+
   test("end with their line when they are not asked for", { timeout: patienceMs }, async () => {
     const seen = await typed(`echo go; ${etcdctl("user add ben --interactive=false")}`, [["go", "secret\n"]]);
     expect(seen).toContain("User ben created");

@@ -163,7 +163,8 @@ function start(member: LocalMember, all: readonly LocalMember[]): ChildProcess {
     // In a group of its own: Ctrl-C in the terminal reaches this program alone, which then stops them in order.
     return spawn(program.file, [...program.args, ...memberFlags(member, all)], {
       stdio: ["ignore", log, log],
-      detached: true,
+      // On Windows a detached member would outlive the closed console.
+      detached: process.platform !== "win32",
     });
   } finally {
     closeSync(log);

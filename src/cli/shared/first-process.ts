@@ -20,6 +20,7 @@ export function endFirstProcessOnSignals(): void {
 
 /** Ends this process as the signal would. Nobody may listen for it any more. */
 export function endBySignal(signal: NodeJS.Signals): void {
-  if (process.pid === 1) process.exit(signalStatus + constants.signals[signal]);
+  // Windows cannot send SIGHUP, and emulates the other signals with exit code 1.
+  if (process.pid === 1 || process.platform === "win32") process.exit(signalStatus + constants.signals[signal]);
   process.kill(process.pid, signal);
 }

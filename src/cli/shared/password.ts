@@ -2,6 +2,7 @@
 import { readSync } from "node:fs";
 import { isatty } from "node:tty";
 import { decodeUserText, detectEncoding } from "../../base/user-text.ts";
+import { endBySignal } from "./first-process.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** Longest password line read. */
@@ -17,7 +18,9 @@ stty -echo; printf %s "$0" >&3; IFS= read -r line; stty echo; printf %s "$line"`
 /** @returns the line; empty when the input has ended. */
 export async function askPassword(prompt: string, terminal: Terminal): Promise<string> {
   terminal.flush();
-  const line = (isatty(0) ? await hiddenAnswer(prompt) : undefined) ?? shownAnswer(prompt, terminal);
+  const line = isatty(0)
+    ? ((await hiddenAnswer(prompt)) ?? (await readWithoutEcho(prompt, terminal)))
+    : shownAnswer(prompt, terminal);
   terminal.output.write("\n");
   return line;
 }
@@ -49,12 +52,30 @@ function shownAnswer(prompt: string, terminal: Terminal): string {
   return readPasswordLine();
 }
 
-/** @returns undefined where there is no shell: the password is seen then, but it can be typed. */
+/** @returns undefined where there is no POSIX shell. */
 async function hiddenAnswer(prompt: string): Promise<string | undefined> {
+  if (process.platform === "win32") return undefined;
   const { spawnSync } = await import("node:child_process");
   const shell = spawnSync("sh", ["-c", hiddenLine, prompt], {
     stdio: ["inherit", "pipe", "ignore", 1],
     encoding: "utf8",
   });
   return shell.error === undefined ? shell.stdout : undefined;
+}
+
+/** readline puts the terminal in raw mode, and without an output stream it echoes nothing. */
+async function readWithoutEcho(prompt: string, terminal: Terminal): Promise<string> {
+  const { createInterface } = await import("node:readline");
+  const reader = createInterface({ input: process.stdin, terminal: true });
+  terminal.output.write(prompt);
+  terminal.flush();
+  const line = await new Promise<string | undefined>((resolve) => {
+    reader.once("line", resolve);
+    reader.once("close", () => resolve(""));
+    reader.once("SIGINT", () => resolve(undefined));
+  });
+  reader.close();
+  if (line !== undefined) return line;
+  endBySignal("SIGINT");
+  throw new Error("interrupted");
 }

@@ -27,6 +27,8 @@ export function writeStandard(descriptor: 1 | 2, part: string | Uint8Array): voi
 
 /** Node ignores the signal from its start on; a listener that is taken off again brings back what the system does. */
 function endBySigpipe(): never {
+  // Windows has no such signal.
+  if (process.platform === "win32") process.exit(1);
   const listener = (): void => undefined;
   process.on("SIGPIPE", listener);
   process.off("SIGPIPE", listener);

@@ -1,7 +1,8 @@
+import { promises as dns } from "node:dns";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, afterEach, expect, test } from "vitest";
+import { afterAll, afterEach, expect, onTestFinished, test, vi } from "vitest";
 import { DnsServer, type Zone } from "../../../test/support/dns-server.ts";
 import { NodeResolver } from "./resolver.ts";
 
@@ -34,6 +35,18 @@ async function resolver(zone = example): Promise<NodeResolver> {
   writeFileSync(nsswitch, "hosts: files dns\n");
   return new NodeResolver({ servers: [server.address], hosts, resolvConf, nsswitch });
 }
+
+test.each(["darwin", "win32"] as const)("on %s, names and name servers come from the system", async (platform) => {
+  server = await DnsServer.start(example);
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(process, "platform", "get").mockReturnValue(platform);
+  vi.spyOn(dns, "getServers").mockReturnValue([server.address]);
+  vi.spyOn(dns, "lookup").mockResolvedValue([{ address: "127.0.0.3", family: 4 }] as never);
+  const names = new NodeResolver({ resolvConf: join(folder, "missing") });
+  const concurrent = ["a.vpn.test", "b.vpn.test"].map((name) => names.lookupAddresses(name));
+  expect(await Promise.all(concurrent)).toEqual([["127.0.0.3"], ["127.0.0.3"]]);
+  expect(await names.lookupServices("_etcd-server._tcp.example.com")).toHaveLength(2);
+});
 
 test("SRV records come by priority, with full names; a short name is looked for in the search domains", async () => {
   const names = await resolver();

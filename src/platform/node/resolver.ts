@@ -8,7 +8,7 @@
  *
  * Error texts are Go's, which people know from etcd's logs. Source: Go net/dnsclient_unix.go.
  */
-import type { promises as dns } from "node:dns";
+import { promises as dns } from "node:dns";
 import { domainToASCII } from "node:url";
 import { ipVersion, parseIp } from "../../base/ip.ts";
 import { NetworkError } from "../network.ts";
@@ -62,6 +62,8 @@ export class NodeResolver implements Resolver {
   readonly #conf: ParsedFile<ResolvConf>;
   readonly #servers: readonly string[] | undefined;
   readonly #system: SystemLookup;
+  /** Windows has no resolv.conf, and on macOS it omits VPN and mDNS domains. Go also calls getaddrinfo there. */
+  readonly #usesSystemSettings: boolean;
   /** What name servers said last, for when they say nothing. */
   readonly #answers = new Map<string, readonly string[]>();
   readonly #worked = new Map<string, string>();
@@ -71,7 +73,9 @@ export class NodeResolver implements Resolver {
   constructor({ servers, resolvConf = "/etc/resolv.conf", hosts, nsswitch }: NodeResolverOptions = {}) {
     this.hostsFile = new HostsFile(hosts);
     this.#conf = new ParsedFile(resolvConf, (text) => parseResolvConf(text));
-    this.#servers = servers;
+    this.#usesSystemSettings = process.platform !== "linux" && servers === undefined;
+    const known = this.#usesSystemSettings ? dns.getServers() : [];
+    this.#servers = known.length > 0 ? known : servers;
     this.#system = new SystemLookup(nsswitch);
   }
 
@@ -140,7 +144,7 @@ export class NodeResolver implements Resolver {
   async #ask(name: string): Promise<readonly string[]> {
     let found: readonly string[];
     try {
-      found = await this.#askInTurn(name, bothFamilies);
+      found = await (this.#usesSystemSettings ? askSystem(name) : this.#askInTurn(name, bothFamilies));
     } catch (error) {
       const others = await this.#system.lookup(name.replace(/\.$/, ""));
       if (others.length === 0) throw error;
@@ -175,6 +179,14 @@ export class NodeResolver implements Resolver {
     const all = this.#servers ?? servers;
     const first = rotates ? this.#turn++ % all.length : 0;
     return [...all.slice(first), ...all.slice(0, first)];
+  }
+}
+
+async function askSystem(name: string): Promise<readonly string[]> {
+  try {
+    return ipv4First((await dns.lookup(name, { all: true })).map(({ address }) => address));
+  } catch (error) {
+    throw failure((error as NodeJS.ErrnoException).code ?? "EIO", name);
   }
 }
 

@@ -23,9 +23,7 @@ export class SystemLookup {
   #isBusy = false;
 
   constructor(nsswitch = "/etc/nsswitch.conf") {
-    // Other systems than Linux have no such file, and sources of their own.
-    const isElsewhere = process.platform !== "linux";
-    this.#hasOthers = new ParsedFile(nsswitch, (text) => isElsewhere || hasOtherSources(text));
+    this.#hasOthers = new ParsedFile(nsswitch, hasOtherSources);
   }
 
   /** Empty when nothing is known, or nobody can be asked now. Never rejects. */

@@ -120,6 +120,8 @@ export class TlsContextSource {
   }
 
   #warnOfOpenKey(): void {
+    // Windows uses ACLs, and libuv reports every file there as readable by all.
+    if (process.platform === "win32") return;
     const { keyFile, log } = this.#material;
     if (keyFile === undefined || openKeys.has(keyFile) || (statSync(keyFile).mode & 0o004) === 0) return;
     openKeys.add(keyFile);
