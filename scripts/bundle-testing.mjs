@@ -11,12 +11,13 @@ import { root, run } from "./setup.mjs";
 
 /**
  * Test runners replace the clock of the global scope; a member must not stand still with it. These are the real ones, as far
- * as they are there when the library is loaded.
+ * as they are there when the library is loaded. Jest's jsdom environment also removes or replaces other globals of Node.js.
  */
 const realTime = `
 const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate, clearImmediate } = require("node:timers");
 const { performance } = require("node:perf_hooks");
-const { queueMicrotask, Date } = globalThis;
+const globalThis = require("node:vm").runInThisContext("globalThis");
+const { AbortController, AbortSignal, Date, queueMicrotask, TextDecoder, TextEncoder, Uint8Array, URL } = globalThis;
 `;
 
 /** What generated codecs say of the library that reads and writes for them; who uses the package does not have it. */
@@ -122,7 +123,7 @@ function copyTypes(from, to, entry) {
         left.push(relative(from, join(from, dirname(path), `${name}.d.ts`)));
         return `${quote}${name}.js${quote}`;
       })
-      .replaceAll(wireLibrary, join(relative(dirname(path), "."), "wire-library.js"))
+      .replaceAll(wireLibrary, join(relative(dirname(path), "."), "wire-library.js").replaceAll("\\", "/"))
       // Neither says anything to a user, and both need more than the oldest language that a program may be compiled for.
       .replaceAll(/^\s*#private;\n/gm, "")
       .replaceAll(/\bErrorOptions\b/g, "{ cause?: unknown }");
