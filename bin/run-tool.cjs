@@ -21,7 +21,9 @@ module.exports = function runTool(name) {
   }
   var root = path.dirname(__dirname);
   var filename = path.join(root, "dist", "tools", name + ".cjs");
-  var cache = path.join(root, "dist", "tools", name + ".cache");
+  // See cacheName in scripts/bundle-options.mjs.
+  var cacheName = [name, process.platform, process.arch, process.version, "cache"].join(".");
+  var cache = path.join(root, "dist", "tools", cacheName);
   var source;
   try {
     source = fs.readFileSync(filename, "utf8");

@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process";
 import { createRequire } from "node:module";
 import { dirname, join, relative } from "node:path";
 import { build } from "esbuild";
-import { bundleOptions } from "./bundle-options.mjs";
+import { bundleOptions, cacheName } from "./bundle-options.mjs";
 import { root, run } from "./setup.mjs";
 
 /**
@@ -39,7 +39,8 @@ const loader = `"use strict";
 const { existsSync, readFileSync } = require("node:fs");
 const { join } = require("node:path");
 const { runInThisContext, Script } = require("node:vm");
-const cache = join(__dirname, "library.cache");
+${cacheName.toString()}
+const cache = join(__dirname, cacheName("library"));
 if (runInThisContext("globalThis") !== globalThis || !existsSync(cache)) module.exports = require("./library.cjs");
 else {
   const filename = join(__dirname, "library.cjs");
@@ -88,7 +89,7 @@ export async function bundleTesting() {
     minifyWhitespace: true,
     lineLimit: 160,
   });
-  execFileSync(process.execPath, ["-e", produceCache, bundle, join(target, "library.cache")], { env: {} });
+  execFileSync(process.execPath, ["-e", produceCache, bundle, join(target, cacheName("library"))], { env: {} });
   writeFileSync(join(target, "testing.cjs"), loader);
   const names = Object.keys(createRequire(import.meta.url)(join(target, "testing.cjs")));
   // By require: Node would read the whole library once more to find out what it exports.

@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
-import { bundleOptions } from "./bundle-options.mjs";
+import { bundleOptions, cacheName } from "./bundle-options.mjs";
 import { root } from "./setup.mjs";
 
 /** A command line per tool that runs through most of its code without needing a server. */
@@ -47,7 +47,7 @@ export async function bundleTools() {
       lineLimit: 160,
     });
     metafiles.push(metafile);
-    const cache = join(target, `${name}.cache`);
+    const cache = join(target, cacheName(name));
     spawnSync(process.execPath, ["-e", produceCache, filename, cache, ...warmUp], { stdio: "ignore", env: {} });
     if (!existsSync(cache)) throw new Error(`the code cache of ${name} could not be made`);
   }
