@@ -1,12 +1,14 @@
 /**
  * `npm run test:raft-traces -- [--rewrite] PATH...`: runs the trace files (`*.txt`) in the given folders, at any depth, and
  * compares what the core prints. Exit status 1 if a file differs or there is none. `--rewrite` writes what was printed
- * into the files, for a look at the difference afterwards; only for traces of our own.
+ * into the files, for a look at the difference afterwards; only for traces of our own. Without a path, runs the traces in
+ * the Go module of etcd-io/raft.
  */
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { messageOf } from "../../src/base/errors.ts";
 import { setVerify } from "../../src/base/assert.ts";
+import { downloadGoModule } from "../support/go-module.ts";
 import { describeMismatch, rewriteTrace, runTrace } from "./runner.ts";
 
 setVerify("all");
@@ -19,16 +21,22 @@ function traceFiles(path: string): string[] {
     .map((name) => join(path, name));
 }
 
+/** The version is the one that etcd 3.6 uses. */
+function upstreamTraces(): string[] {
+  const { directory } = downloadGoModule("go.etcd.io/raft/v3", "v3.6.0");
+  return ["testdata", "confchange/testdata", "quorum/testdata"].map((name) => join(directory, name));
+}
+
 function main(args: readonly string[]): number {
   const rewrite = args.includes("--rewrite");
   const paths = args.filter((arg) => arg !== "--rewrite");
-  if (paths.length === 0) {
+  if (rewrite && paths.length === 0) {
     console.error("usage: npm run test:raft-traces -- [--rewrite] PATH...");
     return 2;
   }
   let passed = 0;
   let failed = 0;
-  for (const file of paths.flatMap(traceFiles)) {
+  for (const file of (paths.length > 0 ? paths : upstreamTraces()).flatMap(traceFiles)) {
     if (rewrite) writeFileSync(file, rewriteTrace(readFileSync(file, "utf8")));
     const problem = checkFile(file);
     if (problem === undefined) {

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
@@ -6,8 +6,6 @@ import { describeMismatch, rewriteTrace, runTrace } from "./runner.ts";
 import { parseScript } from "./script.ts";
 
 const ours = fileURLToPath(new URL("testdata", import.meta.url));
-/** The traces of etcd-io/raft v3.6.0, if a copy lies beside this repository. */
-const upstream = fileURLToPath(new URL("../../../shared/raft-testdata", import.meta.url));
 
 function traceFiles(folder: string): string[] {
   return readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".txt"));
@@ -20,12 +18,6 @@ function problems(text: string): string {
 describe("traces of our own", () => {
   test.each(traceFiles(ours))("%s", (name) => {
     expect(problems(readFileSync(join(ours, name), "utf8"))).toBe("");
-  });
-});
-
-describe.skipIf(!existsSync(upstream))("traces of etcd-io/raft (skipped: ../shared/raft-testdata is not there)", () => {
-  test.each(existsSync(upstream) ? traceFiles(upstream) : [])("%s", (name) => {
-    expect(problems(readFileSync(join(upstream, name), "utf8"))).toBe("");
   });
 });
 

@@ -1,0 +1,56 @@
+/**
+ * Runs one upstream test in its own process and namespaces. The tests use fixed ports, hence the network namespace. A test that
+ * times out leaves its members running, hence the PID namespace, whose processes end with the test.
+ */
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdtemp, open, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import type { Suite } from "./suites.ts";
+
+const unshareArguments = [
+  ...(process.getuid?.() === 0 ? [] : ["--map-root-user"]),
+  "--net",
+  "--pid",
+  "--mount-proc",
+  "--kill-child",
+  "sh",
+  "-c",
+  'PATH="$PATH:/usr/sbin:/sbin" ip link set lo up && "$@"',
+  "sh",
+];
+
+export interface RunOptions {
+  readonly binDir: string;
+  readonly timeoutSeconds: number;
+  /** Receives the output of the test and of every process that it starts. */
+  readonly logFile: string;
+}
+
+export function checkIsolation(): void {
+  const { status, error, stderr } = spawnSync("unshare", [...unshareArguments, "true"], { encoding: "utf8" });
+  if (status === 0) return;
+  throw new Error(`Linux namespaces and the programs unshare and ip are required: ${error?.message ?? stderr.trim()}`);
+}
+
+/** @returns whether the process exited with status 0. */
+export async function runIsolated(suite: Suite, test: string, options: RunOptions): Promise<boolean> {
+  const { binDir, timeoutSeconds, logFile } = options;
+  const pattern = test.replace(/[^\w/]/g, "\\$&").replace(/[^/]+/g, "^$&$$");
+  const flags = ["-test.v", "-test.run", pattern, `-test.timeout=${timeoutSeconds}s`, "-bin-dir", binDir];
+  const temporary = await mkdtemp(join(tmpdir(), "upstream-"));
+  const log = await open(logFile, "w");
+  try {
+    const child = spawn("unshare", [...unshareArguments, suite.executable, ...flags, ...suite.flags], {
+      cwd: suite.directory,
+      env: { PATH: process.env["PATH"], TMPDIR: temporary, EXPECT_DEBUG: "true", RESULTS_DIR: dirname(logFile) },
+      stdio: ["ignore", log.fd, log.fd],
+    });
+    await once(child, "exit");
+    return child.exitCode === 0;
+  } finally {
+    await log.close();
+    await rm(temporary, { recursive: true, force: true });
+  }
+}

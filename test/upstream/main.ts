@@ -1,0 +1,116 @@
+/** `npm run test:upstream`: runs etcd's own e2e and robustness suites against quorate's programs. */
+import { mkdirSync, readFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import { messageOf } from "../../src/base/errors.ts";
+import { ciSelection } from "./ci-selection.ts";
+import { expectedFailures } from "./expected-failures.ts";
+import { checkIsolation, runIsolated } from "./isolated-run.ts";
+import { buildE2e, buildRobustness, type Suite } from "./suites.ts";
+import { type Verdict, verdictOf } from "./verdict.ts";
+
+const usage = `usage: npm run test:upstream -- [OPTIONS] [TEST[/SUBTEST]...]    (default: all tests)
+  --ci           run the selection for CI
+  --list         print the names of the tests
+  --repeat N     run each test N times
+  --jobs N       run N tests concurrently (default 1)
+  --bin-dir DIR  where etcd, etcdctl and etcdutl are (default bin)
+  --logs DIR     where the output of each run is kept, with the server logs (default .cache/upstream)`;
+
+const flags = {
+  ci: { type: "boolean" },
+  list: { type: "boolean" },
+  help: { type: "boolean" },
+  repeat: { type: "string", default: "1" },
+  jobs: { type: "string", default: "1" },
+  "bin-dir": { type: "string", default: "bin" },
+  logs: { type: "string", default: ".cache/upstream" },
+} as const;
+
+const defaultTimeoutSeconds = 600;
+
+interface Run {
+  readonly suite: Suite;
+  readonly test: string;
+  readonly logFile: string;
+}
+
+async function main(): Promise<number> {
+  const { values, positionals } = parseArgs({ options: flags, allowPositionals: true });
+  if (values.help === true) return print(usage);
+  const repeat = positiveInteger("--repeat", values.repeat);
+  const jobs = positiveInteger("--jobs", values.jobs);
+  checkIsolation();
+  const lastRelease = resolve(process.env["QUORATE_PEERS"] ?? "node_modules/.cache/peers", "etcd35");
+  const suites = [buildE2e(lastRelease), buildRobustness()];
+  const named = [...positionals, ...(values.ci === true ? ciSelection : [])];
+  const selected = (named.length > 0 ? named : suites.flatMap(({ tests }) => tests)).flatMap((name) =>
+    find(suites, name),
+  );
+  if (values.list === true) return print(selected.map(({ test }) => test).join("\n"));
+  mkdirSync(values.logs, { recursive: true });
+  const runs = selected.flatMap(({ suite, test }) => {
+    const prefix = join(resolve(values.logs), test.replace(/\W/g, "_"));
+    return Array.from({ length: repeat }, (_, round) => ({ suite, test, logFile: `${prefix}.${round + 1}.log` }));
+  });
+  return runAll(runs, jobs, resolve(values["bin-dir"]));
+}
+
+function print(text: string): number {
+  console.log(text);
+  return 0;
+}
+
+function positiveInteger(flag: string, text: string): number {
+  if (!/^[1-9]\d{0,4}$/.test(text)) throw new Error(`${flag} must be an integer from 1 to 99999`);
+  return Number(text);
+}
+
+/** @param name - a test, one of its subtests, or the parent of several scenarios. */
+function find(suites: readonly Suite[], name: string): { suite: Suite; test: string }[] {
+  for (const suite of suites) {
+    if (suite.tests.some((test) => `${name}/`.startsWith(`${test}/`))) return [{ suite, test: name }];
+    const scenarios = suite.tests.filter((test) => test.startsWith(`${name}/`));
+    if (scenarios.length > 0) return scenarios.map((test) => ({ suite, test }));
+  }
+  throw new Error(`unknown test ${name}; --list prints the names`);
+}
+
+async function runAll(runs: readonly Run[], jobs: number, binDir: string): Promise<number> {
+  const counts = { passed: 0, "failed as expected": 0, skipped: 0, failed: 0 };
+  const failures: string[] = [];
+  const queue = runs.values();
+  const work = async (): Promise<void> => {
+    for (const run of queue) {
+      const { outcome, problems } = await runOne(run, binDir);
+      counts[outcome]++;
+      failures.push(...problems.map((problem) => `${problem}: ${run.logFile}`));
+    }
+  };
+  await Promise.all(Array.from({ length: jobs }, work));
+  const totals = Object.entries(counts).map(([outcome, count]) => `${count} ${outcome}`);
+  console.log([...failures, totals.join(", ")].join("\n"));
+  return counts.failed === 0 ? 0 : 1;
+}
+
+async function runOne({ suite, test, logFile }: Run, binDir: string): Promise<Verdict> {
+  const { timeoutSeconds = defaultTimeoutSeconds } = expectedFailures.find(({ tests }) => tests.includes(test)) ?? {};
+  const startedMs = performance.now();
+  const exitedCleanly = await runIsolated(suite, test, { binDir, timeoutSeconds, logFile });
+  const output = readFileSync(logFile, "latin1");
+  const verdict = verdictOf({ test, output, exitedCleanly }, expectedFailures);
+  console.log(`${verdict.outcome.padEnd(18)} ${test} (${Math.round((performance.now() - startedMs) / 1000)} s)`);
+  // CI keeps only what is printed.
+  if (verdict.outcome === "failed") console.log(messagesOfTest(output).slice(-20).join("\n"));
+  return verdict;
+}
+
+/** Go indents what a test logs; the framework's routine lines come from logger.go. */
+function messagesOfTest(output: string): string[] {
+  return (output.match(/^(?: {4}(?!logger\.go)|panic: ).*/gm) ?? []).map((line) => line.slice(0, 300));
+}
+
+process.exitCode = await main().catch((error: unknown) => {
+  console.error(messageOf(error));
+  return 2;
+});

@@ -1,0 +1,82 @@
+/** Builds etcd's e2e and robustness suites from their Go module, and lists their tests. */
+import { execFileSync } from "node:child_process";
+import { copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { formatVersion, newestVersion, usualVersion, type Version } from "../../src/membership/version.ts";
+import { downloadGoModule, runGo } from "../support/go-module.ts";
+
+const testsModule = "go.etcd.io/etcd/tests/v3";
+const cache = resolve("node_modules/.cache/upstream");
+
+export interface Suite {
+  readonly executable: string;
+  readonly flags: readonly string[];
+  /** The working directory, relative to which the tests find their certificates. */
+  readonly directory: string;
+  readonly tests: readonly string[];
+}
+
+/**
+ * The e2e suite checks flags and messages, so it has the version that `etcd --version` prints.
+ *
+ * @param lastRelease - an upstream etcd of the previous minor version, for upgrade tests and mixed clusters.
+ */
+export function buildE2e(lastRelease: string): Suite {
+  const suite = compile(join(checkOut(usualVersion), "e2e"), usualVersion);
+  // One of these cases panics (see expected-failures.ts), which would skip the later ones if they shared its process.
+  const probes = "TestHTTPLivezReadyzHandler";
+  const source = readFileSync(join(suite.directory, "http_health_check_test.go"), "utf8");
+  const cases = subtestsOf(probes, source.slice(source.indexOf(`func ${probes}`)), /name:\s+"([\w ]+)"/g);
+  const tests = suite.tests.flatMap((test) => (test === probes ? cases : test));
+  return { ...suite, tests, flags: ["-bin-last-release", lastRelease] };
+}
+
+/** The robustness suite checks guarantees that all versions give, so it has the newest version that a member can report. */
+export function buildRobustness(): Suite {
+  const directory = join(checkOut(newestVersion), "robustness");
+  copyFileSync("test/upstream/defrag_restart_test.go", join(directory, "defrag_restart_test.go"));
+  const suite = compile(directory, newestVersion);
+  const source = readFileSync(join(directory, "scenarios/scenarios.go"), "utf8");
+  return { ...suite, tests: suite.tests.flatMap((test) => scenariosOf(test, source)) };
+}
+
+/** Finds subtests in the source, because a Go test executable cannot list them. */
+function subtestsOf(test: string, source: string, pattern: RegExp): string[] {
+  const names = Array.from(source.matchAll(pattern), ([, name]) => `${test}/${name.replaceAll(" ", "_")}`);
+  if (names.length === 0) throw new Error(`found no subtests of ${test}`);
+  return names;
+}
+
+function scenariosOf(test: string, source: string): string[] {
+  const named = (pattern: RegExp): string[] => subtestsOf(test, source, pattern);
+  if (test === "TestRobustnessRegression") return named(/Name:\s+"(Issue\w+)"/g);
+  if (test !== "TestRobustnessExploratory") return [test];
+  return named(/Name:\s+"(\w+Traffic\w*)"/g).flatMap((name) => [`${name}/ClusterOfSize1`, `${name}/ClusterOfSize3`]);
+}
+
+/** Makes a writable copy of the module. A module proxy can lag behind a release; the closest earlier version is used then. */
+function checkOut(reported: Version): string {
+  const wanted = `v${formatVersion(reported)}`;
+  const { version, directory } = downloadGoModule(testsModule, `<=${wanted}`);
+  console.log(`${testsModule} ${version}${version === wanted ? "" : ` (the module proxy does not list ${wanted})`}`);
+  const target = join(cache, version, "tests");
+  if (existsSync(target)) return target;
+  const partial = `${target}.partial`;
+  rmSync(partial, { recursive: true, force: true });
+  mkdirSync(join(cache, version), { recursive: true });
+  execFileSync("cp", ["-R", "--no-preserve=mode", directory, partial]);
+  // The replacements point to other directories of etcd's repository, which are published as modules too.
+  const goMod = join(partial, "go.mod");
+  writeFileSync(goMod, readFileSync(goMod, "utf8").replace(/^replace \([^)]*\)$/m, ""));
+  renameSync(partial, target);
+  return target;
+}
+
+function compile(directory: string, reported: Version): Suite {
+  const executable = `${directory}.test`;
+  // Tests compare the reported version with this variable, which differs in an earlier module.
+  const linker = `-ldflags=-s -w -X go.etcd.io/etcd/api/v3/version.Version=${formatVersion(reported)}`;
+  runGo(["test", "-c", "-vet=off", "-trimpath", linker, "-o", executable, "."], directory);
+  const listed = execFileSync(executable, ["-test.list", "^Test"], { cwd: directory, encoding: "utf8" });
+  return { executable, flags: [], directory, tests: listed.split("\n").filter((line) => line.startsWith("Test")) };
+}

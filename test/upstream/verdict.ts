@@ -1,0 +1,37 @@
+/** Compares the output of `go test -v` with the expected failures. */
+import type { ExpectedFailure } from "./expected-failures.ts";
+
+export interface Verdict {
+  readonly outcome: "passed" | "skipped" | "failed as expected" | "failed";
+  readonly problems: readonly string[];
+}
+
+export interface FinishedRun {
+  readonly test: string;
+  readonly output: string;
+  readonly exitedCleanly: boolean;
+}
+
+export function verdictOf(run: FinishedRun, expected: readonly ExpectedFailure[]): Verdict {
+  const lines = run.output.matchAll(/--- (PASS|FAIL|SKIP): (\S+) \(/g);
+  const results = new Map(Array.from(lines, ([, result, name]) => [name, result]));
+  const failures = failuresOf(run, results);
+  const problems = failures.flatMap((name) => {
+    const entry = expected.find(({ tests }) => tests.includes(name));
+    if (entry === undefined) return `${name} ${results.has(name) ? "failed" : "timed out or did not run"}`;
+    return entry.evidence.test(run.output) ? [] : `${name} failed, but its output lacks ${entry.evidence}`;
+  });
+  for (const name of expected.flatMap(({ tests, mayPass }) => (mayPass === true ? [] : tests))) {
+    if (results.get(name) === "PASS") problems.push(`${name} passed, but is listed as an expected failure`);
+  }
+  if (problems.length > 0) return { outcome: "failed", problems };
+  if (failures.length > 0) return { outcome: "failed as expected", problems };
+  return { outcome: results.get(run.test) === "SKIP" ? "skipped" : "passed", problems };
+}
+
+/** The innermost tests that failed: a parent fails with each of its subtests. */
+function failuresOf({ test, exitedCleanly }: FinishedRun, results: ReadonlyMap<string, string>): string[] {
+  const failed = [...results.keys()].filter((name) => results.get(name) === "FAIL");
+  if (!results.has(test) || (failed.length === 0 && !exitedCleanly)) return [test];
+  return failed.filter((name) => !failed.some((other) => other.startsWith(`${name}/`)));
+}
