@@ -21,7 +21,7 @@ import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { MemoryStorage } from "../../raft/memory-storage.ts";
 import { Backend } from "../../storage/backend/backend.ts";
-import { readConsistentIndex } from "../../storage/backend/schema.ts";
+import { readStorageVersion, readConsistentIndex } from "../../storage/backend/schema.ts";
 import { loadNewestSnapshot, newestSnapshotName, snapshotDatabaseName } from "../../storage/snap/snap-files.ts";
 import { type ReadLog, readValidSnapshots, tryReadLog } from "../../storage/wal/log-reader.ts";
 import type { WalSnapshot } from "../../storage/wal/wal-snapshot.ts";
@@ -45,6 +45,7 @@ import { mendLog } from "./mend-log.ts";
 import { logRecoveredMembership } from "./recovered-membership.ts";
 import { LostDatabaseError, StartError } from "../contract/start-error.ts";
 import { WalMetrics } from "../contract/wal-metrics.ts";
+import { checkV2Entries } from "./v2-wal-check.ts";
 
 /** Larger requests make elections and heartbeats late; etcd warns above this. */
 const REQUEST_BYTES_RECOMMENDED_MAX = 10 * 1024 * 1024;
@@ -185,6 +186,8 @@ async function restart(context: Context): Promise<Bootstrapped> {
       : undefined;
     const { snapshot, hardState, entries } = forced?.history ?? found;
     checkLog({ snapshot, hardState, entries, memberId, backend, dirs, maxLearners: config.maxLearners });
+    // Only etcd 3.5 and older serve the v2 API, and they store no storage version.
+    if (readStorageVersion(backend) === undefined) checkV2Entries(entries, { log, skips: config.skipsOldKeysCheck });
     for (const member of membership.promoteAsIn(promoted)) {
       log.warn("Syncing member in v3store", { member: memberToText(member) });
     }
