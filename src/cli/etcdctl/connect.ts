@@ -24,6 +24,8 @@ export interface Context {
   readonly printer: Printer;
   /** `--endpoints`, or the client URLs of all members with `--cluster`. */
   readonly endpoints: readonly string[];
+  /** The TLS flags. */
+  readonly security: ClientSecurity | undefined;
   /** `--command-timeout`. */
   readonly timeoutMs: number;
   /**
@@ -75,6 +77,7 @@ export async function openContext(invocation: Invocation, options: ContextOption
   return {
     printer,
     endpoints: flags.bool("cluster") ? await clusterEndpoints(connect, timeoutMs) : endpoints,
+    security,
     timeoutMs,
     connect,
   };

@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { createNodePlatform, createStderrLogger } from "../../platform/node/index.ts";
 import { commandOf } from "../../platform/node/own-program.ts";
+import { httpGet } from "../shared/http-get.ts";
 import { firstTaken, freeShift } from "./free-ports.ts";
 
 const portStep = 10;
@@ -198,7 +199,7 @@ async function areReady(
 
 async function isHealthy({ endpoint }: LocalMember): Promise<boolean> {
   try {
-    return (await fetch(`${endpoint}/health`, { signal: AbortSignal.timeout(healthTimeoutMs) })).status === 200;
+    return (await httpGet(endpoint, "/health", { timeoutMs: healthTimeoutMs })).head.status === 200;
   } catch {
     // It does not listen yet, or somebody else does who does not answer.
     return false;

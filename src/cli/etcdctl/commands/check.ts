@@ -7,6 +7,7 @@ import type { Command, Invocation } from "../../shared/command.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { quote } from "../../../base/quote.ts";
 import type { FlagSpec } from "../../shared/flags.ts";
+import { httpGet } from "../../shared/http-get.ts";
 import { ProgressBar } from "../../shared/progress-bar.ts";
 import type { Terminal } from "../../shared/terminal.ts";
 import { type Context, openContext, request } from "../connect.ts";
@@ -181,7 +182,7 @@ async function checkScale(invocation: Invocation): Promise<void> {
   const { keys, clients: count } = scale[sizeOf(invocation)];
   const [context, clients] = await openClients(invocation, count, "etcdctl del --prefix %s");
   const print = (line: string): void => terminal.output.write(`${line}\n`);
-  const before = await residentBytes(context.endpoints[0], "before", terminal);
+  const before = await residentBytes(context, "before", terminal);
   print(
     `Start data scale check for work load [${keys} key-value pairs, 1024 bytes per key-value, ${count} concurrent clients].`,
   );
@@ -202,7 +203,7 @@ async function checkScale(invocation: Invocation): Promise<void> {
   });
   ticker.cancel();
   bar.finish();
-  const after = await residentBytes(context.endpoints[0], "after", terminal);
+  const after = await residentBytes(context, "after", terminal);
   const { header } = await request(clients[0].call(methods.deleteRange, below(prefix)));
   if (flags.bool("auto-compact")) await compact(clients[0], header?.revision ?? 0n, terminal);
   if (flags.bool("auto-defrag")) await defragment(context, terminal);
@@ -211,12 +212,16 @@ async function checkScale(invocation: Invocation): Promise<void> {
 }
 
 /** From the member's metrics. @throws {CommandFailure} when they cannot be read. */
-async function residentBytes(endpoint: string, when: "before" | "after", terminal: Terminal): Promise<number> {
+async function residentBytes(
+  { endpoints: [endpoint], security }: Context,
+  when: "before" | "after",
+  terminal: Terminal,
+): Promise<number> {
   const print = (line: string): void => terminal.output.write(`${line}\n`);
   const base = /^https?:\/\//.test(endpoint) ? endpoint : `http://${endpoint}`;
   try {
-    const response = await fetch(`${base}/metrics`);
-    const value = /^process_resident_memory_bytes (.+)$/m.exec(await response.text())?.[1];
+    const { body } = await httpGet(base, "/metrics", { timeoutMs: maintenanceMs, security });
+    const value = /^process_resident_memory_bytes (.+)$/m.exec(Buffer.from(body).toString())?.[1];
     if (value === undefined) print("could not find: process_resident_memory_bytes");
     else if (Number(value) > 0) return Number(value);
   } catch (error) {
