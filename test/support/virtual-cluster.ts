@@ -1,4 +1,5 @@
 /** Members of one cluster in virtual time, each with a drive of its own, on a virtual network. */
+import { type FailpointSlots, failpointsOff } from "../../src/base/failpoints.ts";
 import { createStderrLogger } from "../../src/platform/node/stderr-logger.ts";
 import {
   createVirtualPlatform,
@@ -19,6 +20,8 @@ export class VirtualMember {
   readonly host: string;
   readonly drive: VirtualDrive;
   readonly lines: string[] = [];
+  /** Takes effect at the next start. */
+  failpoints: FailpointSlots = failpointsOff;
   platform!: VirtualPlatform;
   member!: Member;
 
@@ -68,6 +71,7 @@ export class VirtualCluster {
       scheduler: this.scheduler,
       drive: target.drive,
       internet: this.internet,
+      failpoints: target.failpoints,
       host: target.host,
       seed: ++this.#boots,
       log: createStderrLogger("info", (line) => void target.lines.push(line)),

@@ -200,6 +200,9 @@ export class RaftLoop {
   #run(): void {
     const consensus = this.#consensus;
     if (this.#path?.isHeld === true) {
+      // No Ready is handled meanwhile. Reads must still time out, and a deposed leader must forward lease renewals.
+      consensus.reads.start(this.#clock.monotonic());
+      if (this.#leaderId === this.#node.id && !this.#node.isLeader) this.#setLeader(NONE);
       if (!this.#applySlice()) consensus.turns.ask();
       return;
     }
@@ -221,11 +224,7 @@ export class RaftLoop {
   }
 
   #handleReady(ready: Ready): void {
-    if (ready.softState !== undefined && ready.softState.lead !== this.#leaderId) {
-      this.#leaderId = ready.softState.lead;
-      this.heartbeats.reset();
-      this.#parts.leadership.changed(this.#leaderId);
-    }
+    if (ready.softState !== undefined && ready.softState.lead !== this.#leaderId) this.#setLeader(ready.softState.lead);
     if (ready.readStates.length > 0) this.#confirmReads(ready.readStates);
     let voteRequests: Message[] = none;
     for (const message of ready.messages) {
@@ -245,6 +244,12 @@ export class RaftLoop {
     const isAcknowledgement = message.type === MessageType.AppResp || message.type === MessageType.VoteResp;
     assert(!isAcknowledgement, "append and vote responses wait for the WAL");
     if (!this.#hold.keeps(message)) this.#outbox.push(message);
+  }
+
+  #setLeader(leaderId: bigint): void {
+    this.#leaderId = leaderId;
+    this.heartbeats.reset();
+    this.#parts.leadership.changed(leaderId);
   }
 
   #confirmReads(states: Ready["readStates"]): void {
