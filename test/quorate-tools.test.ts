@@ -135,7 +135,7 @@ test("preflight asks for a backup, and says what it found", () => {
   expect(ready.stdout.split("\n")).toEqual([
     "ok    no alarms",
     "warn  1 member(s): the cluster stands still while one is down",
-    `ok    ${server.endpoint} serves; version 3.6.17, storage 3.6.0`,
+    `ok    ${server.endpoint} serves; version 3.6.18, storage 3.6.0`,
     expect.stringMatching(/^ok {4}all follow the leader [0-9a-f]+$/),
     expect.stringMatching(/^ok {4}the newest verified backup, etcd-\S+\.db, is \S+ old$/),
     "ok    the cluster, at 3.6, can be downgraded to 3.5",

@@ -1,7 +1,5 @@
 /** What we say we are. */
-
-/** The etcd release whose behaviour this is; programs decide by it which flags and calls exist. */
-export const etcdVersion = "3.6.17";
+import { etcdVersion } from "../membership/version.ts";
 
 /** The release of this project; that of package.json. */
 export const quorateVersion = "0.2.0";

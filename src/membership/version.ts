@@ -7,9 +7,12 @@ export interface Version {
 }
 
 /** The etcd release that a member says it is as long as nothing asks for a newer one. */
-export const usualVersion: Version = { major: 3, minor: 6, patch: 17 };
+export const usualVersion: Version = { major: 3, minor: 6, patch: 18 };
 /** The newest release whose behaviour and formats this program has. */
-export const newestVersion: Version = { major: 3, minor: 7, patch: 4 };
+export const newestVersion: Version = { major: 3, minor: 7, patch: 5 };
+/** What `--version` prints. Scripts decide by it which flags and methods exist. */
+export const etcdVersion = formatVersion(usualVersion);
+export const apiVersion = formatMinor(usualVersion);
 /** The cluster version that is decided on while nobody knows better. */
 export const minClusterVersion: Version = { major: 3, minor: 0, patch: 0 };
 

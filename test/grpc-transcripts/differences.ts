@@ -1,6 +1,6 @@
 /**
  * Where etcd 3.6 answers otherwise than the recorded 3.5.30. Every row says what and why; what no row names must be
- * equal. The rows hold for Go's etcd 3.6.17 too: QUORATE_TEST_ETCD=/path/to/etcd plays the scenes against another
+ * equal. The rows hold for upstream etcd 3.6 too, apart from the patch version: QUORATE_TEST_ETCD=/path/to/etcd plays the scenes against another
  * program.
  */
 import type { Answer, Json, Step, UnaryStep } from "./transcript.ts";
@@ -28,7 +28,7 @@ const differences: readonly Difference[] = [
     method: "/etcdserverpb.Maintenance/Status",
     change: (step, scene) =>
       withFields(step, {
-        version: "3.6.17",
+        version: "3.6.18",
         storageVersion: "3.6.0",
         dbSizeQuota: scene === "limits-quota" ? "300000" : "2147483648",
         downgradeInfo: {},
@@ -132,7 +132,7 @@ const differences: readonly Difference[] = [
 /** What Status answers to a user without permissions. */
 const statusAnswer: Json = {
   header: { cluster_id: "17913364820440770173", member_id: "${id_s1}" },
-  version: "3.6.17",
+  version: "3.6.18",
   storageVersion: "3.6.0",
   dbSizeQuota: "2147483648",
   downgradeInfo: {},

@@ -71,6 +71,6 @@ describe.skipIf(missing !== undefined)(title, { timeout: 2 * patienceMs }, () =>
   test("the gateway's pages", async () => {
     const body = JSON.stringify({ key: Buffer.from("b").toString("base64"), value: "Mg==" });
     expect(await fetchPage({ port, path: "/v3/kv/put", body, authority })).toMatchObject({ status: 200 });
-    expect((await fetchPage({ port, path: "/version", authority })).text).toContain('"etcdserver":"3.6.17"');
+    expect((await fetchPage({ port, path: "/version", authority })).text).toContain('"etcdserver":"3.6.18"');
   });
 });

@@ -25,7 +25,7 @@ import type { Member } from "../../server/contract/member.ts";
 import type { Services } from "../../server/services/register.ts";
 import { shownGates } from "../settings/feature-gates.ts";
 import type { Settings } from "../settings/settings.ts";
-import { etcdVersion } from "../version.ts";
+import { etcdVersion } from "../../membership/version.ts";
 
 export class MemberPages {
   /** Of the client port. */

@@ -290,7 +290,7 @@ func maintenance(ctx context.Context, client *clientv3.Client) {
 	endpoint := client.Endpoints()[0]
 	status, err := client.Status(ctx, endpoint)
 	must(err)
-	say("status %s %s learner %v leader %v errors %v", status.Version, status.StorageVersion, status.IsLearner, status.Leader == status.Header.MemberId, status.Errors)
+	say("status %s %s learner %v leader %v errors %v", status.Version[:len("3.6")], status.StorageVersion, status.IsLearner, status.Leader == status.Header.MemberId, status.Errors)
 	members, err := client.MemberList(ctx)
 	must(err)
 	say("members %d %s", len(members.Members), members.Members[0].Name)
