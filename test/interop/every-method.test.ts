@@ -97,6 +97,8 @@ const own = new Set([...ids, ...moments]);
 function shown(answer: unknown): string {
   return JSON.stringify(answer, (name, value: unknown) => {
     if (own.has(name)) return Boolean(value);
+    // The upstream build may be an earlier patch release.
+    if (name === "version" && typeof value === "string") return value.replace(/^(3\.\d+)\.[1-9]\d*$/, "$1.x");
     return typeof value === "bigint" ? String(value) : value;
   });
 }
