@@ -1,6 +1,6 @@
 # Image of a member, laid out as etcd's own: programs in /usr/local/bin, no entry point. Built from a checkout, or from the unpacked
 # archive that `npm run package` makes; the image holds the content of that archive either way:
-#     docker build -f deploy/Dockerfile -t registry.example.com/quorate/etcd:3.6.17-quorate.0.2.0 .
+#     docker build -f deploy/Dockerfile -t registry.example.com/quorate/etcd:3.6.18-quorate.0.2.0 .
 
 FROM node:24-slim AS package
 WORKDIR /src

@@ -1,7 +1,7 @@
 # Static pod of a member as kubeadm (1.34) writes it to /etc/kubernetes/manifests/etcd.yaml; only the image is ours. kubeadm
 # writes it so by itself with, in its ClusterConfiguration:
 #
-#     etcd: {local: {imageRepository: registry.example.com/quorate, imageTag: 3.6.17-quorate.0.2.0}}
+#     etcd: {local: {imageRepository: registry.example.com/quorate, imageTag: 3.6.18-quorate.0.2.0}}
 #
 # Otherwise put in the node's name and address. A backup schedule is added with three flags more and a mount for its directory.
 apiVersion: v1
@@ -37,7 +37,7 @@ spec:
         - --snapshot-count=10000
         - --trusted-ca-file=/etc/kubernetes/pki/etcd/ca.crt
         - --watch-progress-notify-interval=5s
-      image: registry.example.com/quorate/etcd:3.6.17-quorate.0.2.0
+      image: registry.example.com/quorate/etcd:3.6.18-quorate.0.2.0
       imagePullPolicy: IfNotPresent
       livenessProbe:
         failureThreshold: 8

@@ -5,7 +5,8 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { parse } from "yaml";
 import { parseArguments } from "../src/embed/settings/parse.ts";
-import { etcdVersion, quorateVersion } from "../src/embed/version.ts";
+import { quorateVersion } from "../src/embed/version.ts";
+import { etcdVersion } from "../src/membership/version.ts";
 import { CertificateAuthority, certificatesMissing } from "./support/certificates.ts";
 import { freePorts, program, removeFolder, root, runToEnd, temporaryFolder } from "./support/process.ts";
 
