@@ -17,7 +17,7 @@ import type { Membership } from "../../membership/membership.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import type { BackendReader } from "../../storage/backend/bucket.ts";
-import { readConfState, readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
+import { readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
 import { saveSnapshot } from "../../storage/snap/snap-files.ts";
 import type { WalSnapshot } from "../../storage/wal/wal-snapshot.ts";
 import type { Wal } from "../../storage/wal/wal.ts";
@@ -132,10 +132,10 @@ export function behindDatabase(
 ): History & { readonly snapshot: Snapshot } {
   const { hardState } = found;
   const index = readConsistentIndex(backend);
-  // Databases of before 3.5 name neither the term nor the configuration.
+  // Databases of before 3.5 do not store the term.
   const term = readTerm(backend) || hardState.term;
-  const { voters, learners } = readConfState(backend) ?? confStateOf(membership);
-  const confState = { ...createConfState(), voters: [...voters], learners: [...learners] };
+  // After a restore, the stored ConfState still describes the former cluster.
+  const confState = { ...createConfState(), ...confStateOf(membership) };
   return {
     snapshot: { data: membership.toOldStore(), metadata: { index, term, confState } },
     entries: found.entries.filter((entry) => entry.index > index),
