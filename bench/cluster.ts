@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import type { Client } from "../src/client/client.ts";
 import { methods } from "../src/client/methods.ts";
 import { connect } from "./connect.ts";
-import { type Contender, type Doors, freePorts, type Place, RunningServer } from "./servers.ts";
+import { type Contender, type Servers, freePorts, type Place, RunningServer } from "./servers.ts";
 
 /** Longest time until a new leader is waited for. */
 const leaderTimeoutMs = 30_000;
@@ -29,12 +29,12 @@ interface Member {
 export class RunningCluster {
   readonly startMs: number;
   readonly #contender: Contender;
-  readonly #doors: Doors;
+  readonly #doors: Servers;
   readonly #folder: string;
   /** The leader comes first as of the last {@link findLeader}. */
   #members: Member[];
 
-  private constructor(contender: Contender, doors: Doors, folder: string, members: Member[], startMs: number) {
+  private constructor(contender: Contender, doors: Servers, folder: string, members: Member[], startMs: number) {
     this.#contender = contender;
     this.#doors = doors;
     this.#folder = folder;
@@ -46,7 +46,7 @@ export class RunningCluster {
     contender: Contender,
     base: string,
     count: number,
-    doors: Doors,
+    doors: Servers,
     seed?: Seed,
   ): Promise<RunningCluster> {
     const folder = mkdtempSync(join(base, `bench-${contender.name}-`));

@@ -27,7 +27,7 @@ import { lists } from "./lists.ts";
 import type { Job, Result } from "./load.ts";
 import { RunningCluster } from "./cluster.ts";
 import { printCapacity, printFailOvers, printTable, type CapacityRow, type Row } from "./report.ts";
-import { delaySyncs, makeCertificate, RunningServer, type Contender, type Doors } from "./servers.ts";
+import { delaySyncs, makeCertificate, RunningServer, type Contender, type Servers } from "./servers.ts";
 import { compareStalls } from "./stalls/compare.ts";
 
 const { values: options } = parseArgs({
@@ -73,7 +73,7 @@ const streamCounts = options.streams.split(",").map(Number);
 const folder = join(options.folder, "quorate-bench");
 mkdirSync(folder, { recursive: true });
 const tls = options.tls ? makeCertificate(folder) : undefined;
-const doors: Doors = { tls, isSplit: options.split || options.tls };
+const doors: Servers = { tls, isSplit: options.split || options.tls };
 
 interface Scenario {
   readonly name: string;

@@ -16,7 +16,7 @@ const clockTicksPerSecond = 100;
 const readyTimeoutMs = 120_000;
 
 /** How the load reaches the servers. */
-export interface Doors {
+export interface Servers {
   /** gRPC under TLS, with this certificate; its own CA. */
   readonly tls?: TlsFiles | undefined;
   /** HTTP on a listener of its own, which lets Go serve gRPC with its own HTTP/2 and not net/http's. */
@@ -56,7 +56,7 @@ export class RunningServer {
     contender: Contender,
     base: string,
     keep?: string,
-    doors: Doors = { isSplit: false },
+    doors: Servers = { isSplit: false },
   ): Promise<RunningServer & { startMs: number }> {
     const folder = keep ?? mkdtempSync(join(base, `bench-${contender.name}-`));
     const [port, peer] = await freePorts(2);
@@ -72,7 +72,7 @@ export class RunningServer {
     contender: Contender,
     folder: string,
     place: Place,
-    { tls, isSplit }: Doors,
+    { tls, isSplit }: Servers,
     onSpawned?: (server: RunningServer) => void,
   ): Promise<RunningServer> {
     const [http, spare] = await freePorts(2);

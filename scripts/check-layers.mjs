@@ -23,7 +23,7 @@ const protocols = ["base", "platform", "wire", "http2", "grpc"];
 const formats = ["storage/bbolt", "storage/wal", "storage/snap", "storage/backend"];
 const replicated = ["mvcc", "lease", "auth", "alarm", "membership"];
 const member = [...protocols, "http1", "raft", ...formats, ...replicated, "peer"];
-const rooms = ["contract", "auth", "consensus", "apply", "keeping", "cluster", "space", "start", "services"].map(
+const rooms = ["contract", "auth", "consensus", "apply", "background", "cluster", "space", "bootstrap", "services"].map(
   (room) => `server/${room}`,
 );
 const around = [...member, "server", ...rooms, "http", "client", "discovery", "backup", "repair"];
@@ -53,10 +53,10 @@ const allowed = {
   "server/auth": [...member, "server/contract"],
   "server/consensus": [...member, "server/contract"],
   "server/apply": [...member, "server/contract", "server/auth", "server/consensus"],
-  "server/keeping": [...member, "server/contract", "server/consensus", "server/apply"],
-  "server/cluster": [...member, "server/contract", "server/consensus", "server/apply", "server/keeping"],
+  "server/background": [...member, "server/contract", "server/consensus", "server/apply"],
+  "server/cluster": [...member, "server/contract", "server/consensus", "server/apply", "server/background"],
   "server/space": [...member, "server/contract", "server/consensus", "server/apply", "server/cluster"],
-  "server/start": [...member, "server/contract", "server/consensus", "server/apply", "server/cluster"],
+  "server/bootstrap": [...member, "server/contract", "server/consensus", "server/apply", "server/cluster"],
   "server/services": [...member, "server/contract", "server/apply"],
   server: [...member, ...rooms],
   http: [...protocols, "http1", "alarm", "membership", "server", ...rooms],
@@ -162,7 +162,7 @@ const together = [
     "mvcc/watch/watch-stream.ts",
     "mvcc/watch/watcher.ts",
     "mvcc/watch/watch-group.ts",
-    "mvcc/watch/catch-up.ts",
+    "mvcc/watch/unsynced-watchers.ts",
     "mvcc/watch/watch-index.ts",
     "mvcc/watch/range-groups.ts",
   ],

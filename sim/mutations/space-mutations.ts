@@ -1,5 +1,5 @@
 /** Bugs in the admission of writes near the quota. */
-import { Room } from "../../src/server/space/room.ts";
+import { Headroom } from "../../src/server/space/headroom.ts";
 import { wrap } from "../world/wrap.ts";
 import type { Mutation } from "./mutation.ts";
 
@@ -8,7 +8,7 @@ export const spaceMutations = {
     what: "ordinary writes are admitted beyond their limit, as if the pages that each commit frees could hold them",
     hints: { faults: ["compareHashes"], fills: "reserve" },
     plant: () =>
-      wrap(Room.prototype, "excessBytes", function (this: Room, excessBytes, demand) {
+      wrap(Headroom.prototype, "excessBytes", function (this: Headroom, excessBytes, demand) {
         const isCredited = demand.writeClass === "ordinary" && !this.isFileAtQuota(demand.costBytes);
         return isCredited ? -Infinity : excessBytes.call(this, demand);
       }),

@@ -3,7 +3,7 @@ import { Core } from "../../src/mvcc/core.ts";
 import { Lessor } from "../../src/lease/lessor.ts";
 import { Store } from "../../src/mvcc/store.ts";
 import { WatchHub } from "../../src/mvcc/watch/watch-hub.ts";
-import { SurvivingLog } from "../../src/server/start/force-new-cluster.ts";
+import { SurvivingLog } from "../../src/server/bootstrap/force-new-cluster.ts";
 import { Freelist } from "../../src/storage/bbolt/freelist.ts";
 import { PageCache } from "../../src/storage/bbolt/page-cache.ts";
 import { Backend } from "../../src/storage/backend/backend.ts";

@@ -9,7 +9,7 @@
  */
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
 import { Wal } from "../../src/storage/wal/wal.ts";
-import { SpaceKeeper } from "../../src/server/space/space-keeper.ts";
+import { QuotaController } from "../../src/server/space/quota-controller.ts";
 import { CrashedError, SeededRandom } from "../../src/platform/virtual/index.ts";
 import { checkHistory } from "../checkers/check-history.ts";
 import { RaftInvariants } from "../checkers/raft-invariants.ts";
@@ -140,7 +140,7 @@ class Simulation {
   recordCompactions(): Undo {
     const { operations } = this.#recording;
     const now = (): number => this.#world.nowMs;
-    return wrap(SpaceKeeper.prototype, "compact", async function (this: SpaceKeeper, compact, revision) {
+    return wrap(QuotaController.prototype, "compact", async function (this: QuotaController, compact, revision) {
       const outcome = { kind: "unknown", message: "no answer to the end" } as const;
       const operation = {
         client: 903,

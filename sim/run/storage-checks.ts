@@ -5,7 +5,7 @@ import { checkDatabase } from "../../src/storage/bbolt/check.ts";
 import { BoltDb } from "../../src/storage/bbolt/db.ts";
 import { buckets } from "../../src/storage/backend/bucket.ts";
 import { metaKeys } from "../../src/storage/backend/schema.ts";
-import { readLog, readValidSnapshots } from "../../src/storage/wal/log-reader.ts";
+import { readWal, readValidSnapshots } from "../../src/storage/wal/wal-reader.ts";
 import { walExists } from "../../src/storage/wal/segment.ts";
 import { loadNewestSnapshot, snapshotDatabaseName } from "../../src/storage/snap/snap-files.ts";
 import { Scheduler, VirtualClock, VirtualDisk, VirtualDrive } from "../../src/platform/virtual/index.ts";
@@ -26,7 +26,7 @@ export function checkDrive(drive: VirtualDrive): string[] {
   try {
     const snapshot = loadNewestSnapshot(disk, silent, snapDir, readValidSnapshots(disk, walDir, silent));
     const from = { index: snapshot?.metadata.index ?? 0, term: snapshot?.metadata.term ?? 0 };
-    const { contents } = readLog(disk, walDir, from, silent);
+    const { contents } = readWal(disk, walDir, from, silent);
     const last = contents.entries.at(-1)?.index ?? from.index;
     const isReceived = disk.exists(join(snapDir, snapshotDatabaseName(from.index)));
     if (database.consistentIndex > last) {

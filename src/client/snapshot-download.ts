@@ -7,7 +7,7 @@ import type { Clock } from "../platform/clock.ts";
 import type { DiskFile } from "../platform/disk.ts";
 import type { Logger } from "../platform/logger.ts";
 import { statusText } from "../wire/errors.ts";
-import { Standstill, standstillSecondsMax } from "./standstill.ts";
+import { StallDetector, stallSecondsMax } from "./stall-detector.ts";
 
 /** The stream ends with the SHA-256 of all before it; the database's part is a multiple of 512 bytes. */
 const digestBytes = 32;
@@ -98,7 +98,7 @@ async function* received<Response>(
 ): AsyncIterableIterator<Response> {
   let isFirst = true;
   let isGivenUp = false;
-  const standstill = new Standstill(clock, {
+  const standstill = new StallDetector(clock, {
     quiet: (seconds) => log.warn("the snapshot stands still", { endpoint, for: `${seconds}s` }),
     givenUp() {
       isGivenUp = true;
@@ -113,7 +113,7 @@ async function* received<Response>(
     }
   } catch (error) {
     clientLog.warn("failed to receive from snapshot stream; closing", { error: statusOf(error) });
-    if (isGivenUp) throw new Error(`the snapshot has stood still for ${standstillSecondsMax}s`, { cause: error });
+    if (isGivenUp) throw new Error(`the snapshot has stood still for ${stallSecondsMax}s`, { cause: error });
     throw isFirst ? new Error(statusOf(error), { cause: error }) : error;
   } finally {
     standstill.stop();

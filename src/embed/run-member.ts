@@ -6,8 +6,8 @@ import { asError } from "../base/errors.ts";
 import type { HandledListener } from "../grpc/calls.ts";
 import { GrpcServer } from "../grpc/server.ts";
 import { HealthService, ServingStatus } from "../grpc/health.ts";
-import { pprofPage, pprofPrefix } from "../http/pprof/pprof-pages.ts";
-import type { Page } from "../http/page.ts";
+import { pprofHandler, pprofPrefix } from "../http/pprof/pprof-handlers.ts";
+import type { Handler } from "../http/handler.ts";
 import { formatId } from "../membership/member.ts";
 import type { Disk } from "../platform/disk.ts";
 import type { Logger } from "../platform/logger.ts";
@@ -15,17 +15,17 @@ import type { Platform } from "../platform/platform.ts";
 import type { Member } from "../server/contract/member.ts";
 import { RequestLog } from "../server/services/request-log.ts";
 import { registerServices } from "../server/services/register.ts";
-import { verifyPersistedState } from "../server/start/persisted-state.ts";
+import { verifyPersistedState } from "../server/bootstrap/persisted-state.ts";
 import type { BackupScheduler } from "../backup/backup-scheduler.ts";
 import { prepareBackups } from "../backup/prepare-backups.ts";
 import { promoteWhenReady } from "../repair/auto-promotion.ts";
 import { startOrRepair, tellWhenOutvoted } from "./start-or-repair.ts";
 import { discoveryOf } from "./settings/discovery-settings.ts";
-import { Doors } from "./doors/doors.ts";
-import { peerLocalAddressOf } from "./doors/local-address.ts";
+import { Servers } from "./listeners/servers.ts";
+import { peerLocalAddressOf } from "./listeners/local-address.ts";
 import { effectiveConfiguration } from "./logging/effective-configuration.ts";
 import { warnOfReadableTokenKey } from "./settings/key-permissions.ts";
-import { MemberPages } from "./doors/member-pages.ts";
+import { HttpRoutes } from "./listeners/http-routes.ts";
 import { joinSettings } from "./settings/join-settings.ts";
 import type { Settings } from "./settings/settings.ts";
 import { memberTls } from "./settings/tls-settings.ts";
@@ -78,7 +78,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
   const settings = await joinSettings(options.settings, platform, log);
   const { values } = settings;
   warnOfReadableTokenKey(values, platform.disk, log);
-  const doors = new Doors(platform, values, log);
+  const doors = new Servers(platform, values, log);
   const tracer = Tracer.start(values, platform);
   const requestLog = requestLogOf(settings, platform);
   const onHandled: HandledListener = (call, code, tookMs, message) => {
@@ -91,7 +91,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     const tls = await memberTls(values, platform, log);
     await doors.bind(settings, tls, log);
     const pprof = values["enable-pprof"] ? await startPprof(platform, log) : undefined;
-    const pages = new MemberPages(settings, platform, pprof);
+    const pages = new HttpRoutes(settings, platform, pprof);
     doors.openPages(pages, grpc, log);
     const peerLocalAddress = settings.gates.SetMemberLocalAddr ? peerLocalAddressOf(values, log) : undefined;
     const startBackups = await prepareBackups(settings.backup);
@@ -192,13 +192,13 @@ function tellServing(log: Logger): void {
   log.info(statusChanged, { service: "", status: "SERVING" });
 }
 
-function startPprof({ clock }: Platform, log: Logger): Promise<Page> {
+function startPprof({ clock }: Platform, log: Logger): Promise<Handler> {
   log.info("pprof is enabled", { path: pprofPrefix.slice(0, -1) });
-  return pprofPage(clock);
+  return pprofHandler(clock);
 }
 
 interface StopContext {
-  readonly doors: Doors;
+  readonly doors: Servers;
   readonly grpc: GrpcServer;
   readonly health: HealthService;
   readonly member: Member;

@@ -13,7 +13,7 @@ import type { Connection } from "../platform/network.ts";
 import { Code } from "../wire/errors.ts";
 import type { BidiHandler, HandledListener, MethodStats, ServerStreamHandler, UnaryHandler } from "./calls.ts";
 import type { DeadlineQueue } from "./deadline-queue.ts";
-import type { PageStreams } from "./page-streams.ts";
+import type { HttpStreams } from "./http-streams.ts";
 import { PingPolicy } from "./ping-policy.ts";
 import { RequestHead, contentSubtype } from "./request-head.ts";
 import { type HttpStatus, ResponseBlocks } from "./response-blocks.ts";
@@ -32,7 +32,7 @@ export type Route =
 /** What a connection is for. */
 export interface ConnectionService {
   /** Takes the requests that are no gRPC calls; without it they are refused with grpc-go's answer. */
-  readonly pages: PageStreams;
+  readonly pages: HttpStreams;
   /** False: calls go to the pages as well, which have none. */
   readonly takesCalls: boolean;
 }
@@ -229,7 +229,7 @@ export class ServerConnection implements SessionOwner {
     if (end) call.onHeaders();
   }
 
-  #openPage(pages: PageStreams, id: number, list: HeaderList, receivedEnd: boolean): void {
+  #openPage(pages: HttpStreams, id: number, list: HeaderList, receivedEnd: boolean): void {
     const { session, clock } = this;
     if (this.#pageBytes > this.#shared.limits.refuseAboveQueuedBytes) {
       session.rejectStream(id, ErrorCode.refusedStream);

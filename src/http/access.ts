@@ -4,7 +4,7 @@
  *
  * @see etcd server/embed/serve.go, `accessController`
  */
-import type { PageRequest, PageResponse } from "./page.ts";
+import type { HandlerRequest, HandlerResponse } from "./handler.ts";
 import type { TlsIdentity } from "../platform/network.ts";
 import { sendError } from "./responses.ts";
 
@@ -33,8 +33,8 @@ export interface AccessSubject {
 /** Sets the CORS headers and answers what needs no page. @returns true when the request was answered. */
 export function answeredByRules(
   rules: AccessRules,
-  request: PageRequest,
-  response: PageResponse,
+  request: HandlerRequest,
+  response: HandlerResponse,
   { tls, path }: AccessSubject,
 ): boolean {
   if (tls === undefined) {

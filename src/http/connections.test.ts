@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { eventually } from "../../test/support/eventually.ts";
 import { VirtualClock } from "../platform/virtual/clock.ts";
 import { Scheduler } from "../platform/virtual/scheduler.ts";
-import type { Page } from "./page.ts";
+import type { Handler } from "./handler.ts";
 import { sendText } from "./responses.ts";
 import { HttpServer } from "./server.ts";
 
@@ -14,7 +14,7 @@ const openHead = "GET /hello HTTP/1.1\r\nHost: x\r\n";
 const wholeRequest = `${openHead}\r\n`;
 const halfPosted = "POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n12345";
 
-const pages = new Map<string, Page>([
+const pages = new Map<string, Handler>([
   ["/hello", (_request, response) => sendText(response, "hello")],
   [
     "/echo",

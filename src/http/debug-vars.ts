@@ -7,7 +7,7 @@ import { getHeapStatistics } from "node:v8";
 import { formatId } from "../membership/member.ts";
 import type { Member } from "../server/contract/member.ts";
 import { openFileLimit } from "./metrics/runtime-metrics.ts";
-import type { Page } from "./page.ts";
+import type { Handler } from "./handler.ts";
 import { onlyGet } from "./responses.ts";
 
 const raftStates = {
@@ -18,7 +18,7 @@ const raftStates = {
 } as const;
 const progressStates = { probe: "StateProbe", replicate: "StateReplicate", snapshot: "StateSnapshot" } as const;
 
-export function debugVarsPage(member: Member): Page {
+export function debugVarsHandler(member: Member): Handler {
   const fileLimit = openFileLimit(member.platform.disk);
   return (request, response) => {
     if (!onlyGet(request, response)) return;

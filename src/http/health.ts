@@ -4,7 +4,7 @@
  * @see etcd server/etcdserver/api/etcdhttp/health.go
  */
 import type { Logger } from "../platform/logger.ts";
-import type { Page, PageResponse } from "./page.ts";
+import type { Handler, HandlerResponse } from "./handler.ts";
 import { onlyGet, sendError, sendText } from "./responses.ts";
 
 /** What the checks ask of the member. */
@@ -58,20 +58,20 @@ const kinds: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
 };
 
 /** The health pages by path. */
-export function healthPages(source: HealthSource, counters: HealthCounters, log: Logger): Map<string, Page> {
-  const pages = new Map<string, Page>();
-  pages.set("/health", healthPage(source, counters, log));
+export function healthHandlers(source: HealthSource, counters: HealthCounters, log: Logger): Map<string, Handler> {
+  const pages = new Map<string, Handler>();
+  pages.set("/health", healthHandler(source, counters, log));
   for (const [kind, checks] of Object.entries(kinds)) {
     const names = Object.keys(checks);
-    pages.set(`/${kind}`, checksPage(kind, names, { source, counters, log, excludable: true }));
+    pages.set(`/${kind}`, checksHandler(kind, names, { source, counters, log, excludable: true }));
     for (const name of names) {
-      pages.set(`/${kind}/${name}`, checksPage(kind, [name], { source, counters, log, excludable: false }));
+      pages.set(`/${kind}/${name}`, checksHandler(kind, [name], { source, counters, log, excludable: false }));
     }
   }
   return pages;
 }
 
-function healthPage(source: HealthSource, counters: HealthCounters, log: Logger): Page {
+function healthHandler(source: HealthSource, counters: HealthCounters, log: Logger): Handler {
   return (request, response, url) => {
     if (!onlyGet(request, response)) return;
     const excluded = new Set(url.searchParams.getAll("exclude"));
@@ -111,7 +111,7 @@ interface ChecksContext {
   readonly excludable: boolean;
 }
 
-function checksPage(kind: string, all: readonly string[], context: ChecksContext): Page {
+function checksHandler(kind: string, all: readonly string[], context: ChecksContext): Handler {
   return (request, response, url) => {
     if (!onlyGet(request, response)) return;
     const excluded = new Set(
@@ -129,11 +129,11 @@ function checksPage(kind: string, all: readonly string[], context: ChecksContext
   };
 }
 
-function sendPassed(response: PageResponse, lines: string): void {
+function sendPassed(response: HandlerResponse, lines: string): void {
   sendText(response, `${lines}ok\n`, { "X-Content-Type-Options": "nosniff" });
 }
 
-function sendFailed(response: PageResponse, failure: { path: string; lines: string; log: Logger }): void {
+function sendFailed(response: HandlerResponse, failure: { path: string; lines: string; log: Logger }): void {
   failure.log.error("Health check error", { path: failure.path, reason: failure.lines, "status-code": 503 });
   sendError(response, 503, failure.lines);
 }

@@ -3,12 +3,12 @@ import { afterEach, expect, test } from "vitest";
 import { NodeClock } from "../platform/node/clock.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { AccessRules } from "./access.ts";
-import { HealthCounters, healthPages, type HealthSource } from "./health.ts";
+import { HealthCounters, healthHandlers, type HealthSource } from "./health.ts";
 import { HttpServer, type Upgrade } from "./server.ts";
-import type { Page } from "./page.ts";
-import { versionPage } from "./version.ts";
+import type { Handler } from "./handler.ts";
+import { versionHandler } from "./version.ts";
 
-const echo: Page = (request, response) => {
+const echo: Handler = (request, response) => {
   request.on("data", (chunk) => response.write(chunk));
   request.on("end", () => response.end());
 };
@@ -55,10 +55,10 @@ async function start({
     read: (serializable, callback) => queueMicrotask(() => callback(serializable ? undefined : fake.readError)),
   };
   const counters = new HealthCounters();
-  const pages = healthPages(source, counters, quiet);
+  const pages = healthHandlers(source, counters, quiet);
   pages.set(
     "/version",
-    versionPage(() => ({ server: "3.6.17", cluster: "3.6.0", storage: undefined })),
+    versionHandler(() => ({ server: "3.6.17", cluster: "3.6.0", storage: undefined })),
   );
   const http = new HttpServer({
     clock: new NodeClock(),

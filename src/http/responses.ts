@@ -1,19 +1,19 @@
 /** How etcd's HTTP pages answer: plain text with a final newline for errors, as Go's `http.Error` writes them. */
-import type { PageRequest, PageResponse } from "./page.ts";
+import type { HandlerRequest, HandlerResponse } from "./handler.ts";
 
 const plainText = "text/plain; charset=utf-8";
 
 /** `text` plus a newline, marked as text that must not be sniffed. */
-export function sendError(response: PageResponse, status: number, text: string): void {
+export function sendError(response: HandlerResponse, status: number, text: string): void {
   send(response, status, `${text}\n`, { "Content-Type": plainText, "X-Content-Type-Options": "nosniff" });
 }
 
-export function sendText(response: PageResponse, text: string, headers: Record<string, string> = {}): void {
+export function sendText(response: HandlerResponse, text: string, headers: Record<string, string> = {}): void {
   send(response, 200, text, { "Content-Type": plainText, ...headers });
 }
 
 export function sendJson(
-  response: PageResponse,
+  response: HandlerResponse,
   status: number,
   text: string,
   headers: Record<string, string> = {},
@@ -21,23 +21,23 @@ export function sendJson(
   send(response, status, text, { "Content-Type": "application/json", ...headers });
 }
 
-function send(response: PageResponse, status: number, body: string, headers: Record<string, string>): void {
+function send(response: HandlerResponse, status: number, body: string, headers: Record<string, string>): void {
   response.writeHead(status, { ...headers, "Content-Length": Buffer.byteLength(body) });
   response.end(body);
 }
 
-export function notFound(response: PageResponse): void {
+export function notFound(response: HandlerResponse): void {
   sendError(response, 404, "404 page not found");
 }
 
 /** Go's answer to a request of HTTP/1.1 that does not say which host it is for. */
-export function refuseWithoutHost(response: PageResponse): void {
+export function refuseWithoutHost(response: HandlerResponse): void {
   const text = "400 Bad Request: missing required Host header";
   send(response, 400, text, { "Content-Type": plainText, Connection: "close" });
 }
 
 /** Sends the client elsewhere, as Go's `http.Redirect` with status 307 does. */
-export function redirect(request: PageRequest, response: PageResponse, location: string): void {
+export function redirect(request: HandlerRequest, response: HandlerResponse, location: string): void {
   const isRead = request.method === "GET" || request.method === "HEAD";
   const page = `<a href="${location.replaceAll("&", "&amp;").replaceAll('"', "&#34;").replaceAll("<", "&lt;")}">Temporary Redirect</a>.\n\n`;
   const body = isRead ? page : "";
@@ -45,7 +45,7 @@ export function redirect(request: PageRequest, response: PageResponse, location:
 }
 
 /** Answers 405 and returns false unless the request is a GET. */
-export function onlyGet(request: PageRequest, response: PageResponse): boolean {
+export function onlyGet(request: HandlerRequest, response: HandlerResponse): boolean {
   if (request.method === "GET") return true;
   response.setHeader("Allow", "GET");
   sendError(response, 405, "Method Not Allowed");

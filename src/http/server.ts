@@ -4,13 +4,13 @@
  */
 import { createServer, ServerResponse, type IncomingMessage, type Server } from "node:http";
 import type { Duplex } from "node:stream";
-import { cleanPath } from "../base/clean-path.ts";
+import { normalizeUrlPath } from "../base/url-path.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { TlsIdentity } from "../platform/network.ts";
 import { answeredByRules, type AccessRules } from "./access.ts";
 import { HttpConnections } from "./connections.ts";
-import { completeHead } from "./hand-written.ts";
-import type { Page, PageRequest, PageResponse } from "./page.ts";
+import { completeHead } from "./bare-lf.ts";
+import type { Handler, HandlerRequest, HandlerResponse } from "./handler.ts";
 import { notFound, redirect, refuseWithoutHost, sendError } from "./responses.ts";
 
 /** From the first byte of a request to the end of its head: etcd's `ReadHeaderTimeout`. */
@@ -30,9 +30,9 @@ export type Upgrade = (request: IncomingMessage, socket: Duplex, head: Uint8Arra
 /** What there is to see. */
 export interface Site {
   /** Exact paths. */
-  readonly pages: ReadonlyMap<string, Page>;
+  readonly pages: ReadonlyMap<string, Handler>;
   /** Tried in order when no exact path fits; a prefix ends with `/`. */
-  readonly prefixes?: readonly (readonly [string, Page])[];
+  readonly prefixes?: readonly (readonly [string, Handler])[];
   /** WebSockets, by prefix; an upgrade to anything else, or elsewhere, is answered as if it had not been asked for. */
   readonly upgrades?: readonly (readonly [string, Upgrade])[];
 }
@@ -55,7 +55,7 @@ export class HttpServer {
   #site: Site;
   #isOpening: boolean;
   /** Requests for pages that are not there yet, by their connection: what serves them. */
-  readonly #waiting = new Map<PageResponse | Duplex, () => void>();
+  readonly #waiting = new Map<HandlerResponse | Duplex, () => void>();
   readonly #identities = new WeakMap<Duplex, TlsIdentity>();
   readonly #connections: HttpConnections;
 
@@ -113,13 +113,13 @@ export class HttpServer {
   }
 
   /** Answers one request, of whatever version of HTTP. @param tls - what the client proved, under TLS. */
-  serve(request: PageRequest, response: PageResponse, tls: TlsIdentity | undefined): void {
+  serve(request: HandlerRequest, response: HandlerResponse, tls: TlsIdentity | undefined): void {
     const { pages, prefixes = [] } = this.#site;
     const access = this.#access;
     const url = this.#urlOf(request);
     if (access !== undefined && answeredByRules(access, request, response, { tls, path: url?.pathname })) return;
     if (url === undefined) return notFound(response);
-    const path = cleanPath(rawPath(request, url));
+    const path = normalizeUrlPath(rawPath(request, url));
     const page = pages.get(path) ?? prefixes.find(([prefix]) => path.startsWith(prefix))?.[1];
     if (prefixes.some(([prefix]) => prefix === `${path}/`)) redirect(request, response, `${path}/${url.search}`);
     else if (path !== rawPath(request, url)) redirect(request, response, path + url.search);
@@ -140,7 +140,7 @@ export class HttpServer {
   }
 
   /** The page may be there soon. A request on a stream of HTTP/2 cannot wait: its body has nowhere to stay. */
-  #await(request: PageRequest, response: PageResponse, tls: TlsIdentity | undefined): void {
+  #await(request: HandlerRequest, response: HandlerResponse, tls: TlsIdentity | undefined): void {
     if (request.httpVersion === undefined || this.#waiting.size >= waitingMax) {
       sendError(response, 503, "the member is starting");
       return;
@@ -205,7 +205,7 @@ export class HttpServer {
   }
 
   /** The request's target, with former prefixes brought up to date; undefined when it is none. */
-  #urlOf(request: PageRequest): URL | undefined {
+  #urlOf(request: HandlerRequest): URL | undefined {
     const target = request.url ?? "/";
     let url: URL;
     try {
@@ -222,7 +222,7 @@ export class HttpServer {
 }
 
 /** The path as it stands in the request: a URL has its dot segments resolved, but Go sends the client to the clean path. */
-function rawPath({ url: target = "/" }: PageRequest, url: URL): string {
+function rawPath({ url: target = "/" }: HandlerRequest, url: URL): string {
   if (!/\/\.{1,2}(?=[/?]|$)/.test(target) || !target.startsWith("/")) return url.pathname;
   return target.replace(/\?.*$/s, "");
 }

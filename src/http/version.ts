@@ -1,5 +1,5 @@
 /** `/version`: what this member, the cluster and the store are. */
-import type { Page } from "./page.ts";
+import type { Handler } from "./handler.ts";
 import { onlyGet, sendJson } from "./responses.ts";
 
 export interface Versions {
@@ -10,7 +10,7 @@ export interface Versions {
   readonly storage: string | undefined;
 }
 
-export function versionPage(versions: () => Versions): Page {
+export function versionHandler(versions: () => Versions): Handler {
   return (request, response) => {
     if (!onlyGet(request, response)) return;
     const { server, cluster, storage } = versions();

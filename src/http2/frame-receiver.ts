@@ -10,7 +10,7 @@ import type { FrameSink } from "./frame-reader.ts";
 import { HeaderBlock } from "./header-block.ts";
 import { type HeaderList, HpackDecoder } from "./hpack-decoder.ts";
 import type { Http2Limits } from "./limits.ts";
-import { PeerMeters } from "./peer-meters.ts";
+import { FrameRateLimits } from "./rate-limits.ts";
 import type { Http2Session } from "./session.ts";
 import type { SessionOwner } from "./session-owner.ts";
 import type { SessionStreams } from "./session-streams.ts";
@@ -21,7 +21,7 @@ const prioritySize = 5;
 const debugBytesMax = 1024;
 
 export class FrameReceiver implements FrameSink {
-  readonly meters: PeerMeters;
+  readonly meters: FrameRateLimits;
   /** The peer's first SETTINGS frame has come. */
   settingsSeen = false;
   readonly #session: Http2Session;
@@ -44,7 +44,7 @@ export class FrameReceiver implements FrameSink {
     this.#owner = owner;
     this.#limits = limits;
     this.#isServer = isServer;
-    this.meters = new PeerMeters(limits);
+    this.meters = new FrameRateLimits(limits);
     this.#decoder = new HpackDecoder({ maxListSize: limits.maxHeaderListSize });
     this.#block = new HeaderBlock(limits);
   }

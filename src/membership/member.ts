@@ -1,6 +1,6 @@
 /**
  * One member of the cluster, and its JSON in the three places where etcd keeps it: the `members` bucket, the context
- * of a configuration change in the log, and the old store inside `.snap` files (old-store.ts).
+ * of a configuration change in the log, and the old store inside `.snap` files (v2store.ts).
  *
  *     {"id":8161,"peerURLs":["http://10.0.0.1:2380"],"isLearner":true,"name":"m1","clientURLs":["http://10.0.0.1:2379"]}
  *

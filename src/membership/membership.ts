@@ -17,7 +17,7 @@ import type { ConfChange } from "../wire/raft/types.ts";
 import { asObject, asString, parseJson, quoteJson } from "./json.ts";
 import { type ConfChangeRefusal, MemberTable } from "./member-table.ts";
 import { formatId, type ClusterMember, memberToJson, parseId, parseMember } from "./member.ts";
-import { encodeOldStore } from "./old-store.ts";
+import { encodeV2Store } from "./v2store.ts";
 import { formatMinor, formatVersion, parseVersion, type Version } from "./version.ts";
 
 export interface DowngradeInfo {
@@ -158,7 +158,7 @@ export class Membership {
 
   /** Payload of a `.snap` file for the state as applied now. */
   toOldStore(): Uint8Array {
-    return encodeOldStore(this.#table, this.#clusterVersion);
+    return encodeV2Store(this.#table, this.#clusterVersion);
   }
 
   #writeMember(member: ClusterMember): void {
@@ -168,7 +168,7 @@ export class Membership {
 
 /** Payload of a snapshot whose database is `image`. @throws {CorruptionError} when a row is not what etcd writes. */
 export function oldStoreOf(image: MembershipRows): Uint8Array {
-  return encodeOldStore(readMemberTable(image), readClusterVersion(image));
+  return encodeV2Store(readMemberTable(image), readClusterVersion(image));
 }
 
 /** What is read of a database. */

@@ -18,8 +18,8 @@ import { decodeEntryRequest } from "../server/apply/entry-request.ts";
 import { storageVersion, storageVersionRow } from "../server/cluster/version-monitor.ts";
 import { writeStorageVersion } from "../storage/backend/schema.ts";
 import { loadNewestSnapshot } from "../storage/snap/snap-files.ts";
-import { readLog, readValidSnapshots } from "../storage/wal/log-reader.ts";
-import { overwrittenSegments } from "../storage/wal/scattered-log.ts";
+import { readWal, readValidSnapshots } from "../storage/wal/wal-reader.ts";
+import { overwrittenSegments } from "../storage/wal/overwritten-wal-reader.ts";
 import { walExists } from "../storage/wal/segment.ts";
 import type { Disk } from "../platform/disk.ts";
 import { EntryType } from "../wire/raft/types.ts";
@@ -115,7 +115,7 @@ function versionOfWal({ disk, log, walDir, snapDir }: MemberStorage): Version | 
   try {
     const snapshot = loadNewestSnapshot(disk, log, snapDir, readValidSnapshots(disk, walDir, log));
     const from = { index: snapshot?.metadata.index ?? 0, term: snapshot?.metadata.term ?? 0 };
-    ({ entries } = readLog(disk, walDir, from, log).contents);
+    ({ entries } = readWal(disk, walDir, from, log).contents);
   } catch (error) {
     log.error("Failed to finalize config", { error: messageOf(error) });
     throw new Error(`failed to read wal: ${messageOf(error)}${hintFor(disk, walDir)}`, { cause: error });

@@ -1,5 +1,5 @@
 /**
- * Asks other members what `pages.ts` answers. Every call goes to one URL; whoever has several goes through them, since
+ * Asks other members what `handlers.ts` answers. Every call goes to one URL; whoever has several goes through them, since
  * what a failure means differs. Needs no transport, so it serves a member that is only joining.
  *
  * Source: etcd server/etcdserver/{cluster_util,corrupt}.go, lease/leasehttp/http.go.
@@ -14,9 +14,9 @@ import { LeaseInternalRequest } from "../wire/gen/leasepb/lease.ts";
 import { HttpDialer } from "../http1/client.ts";
 import { fetchWhole, type HttpResponse } from "../http1/fetch.ts";
 import { decodeInternalTimeToLive } from "../wire/lease-time-to-live.ts";
-import { clusterIdMismatchText } from "./introduction.ts";
+import { clusterIdMismatchText } from "./peer-headers.ts";
 import { leaseResponseBytesMax, smallBodyBytesMax } from "./limits.ts";
-import { peerTexts, type LeaseRemaining, type MemberVersions, type RevisionHash } from "./pages.ts";
+import { peerTexts, type LeaseRemaining, type MemberVersions, type RevisionHash } from "./handlers.ts";
 import type { Dial } from "../http1/client.ts";
 import { peerUrlOf } from "./url-picker.ts";
 

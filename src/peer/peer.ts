@@ -13,7 +13,7 @@ import { formatId } from "../membership/member.ts";
 import type { Logger } from "../platform/logger.ts";
 import { MessageType, type Message } from "../wire/raft/types.ts";
 import { AppendDecoder, AppendEncoder } from "./append-codec.ts";
-import { CauseLog } from "./cause-log.ts";
+import { RateLimitedLogger } from "./rate-limited-logger.ts";
 import { MessageDecoder, MessageEncoder } from "./message-codec.ts";
 import type { HttpDialer } from "../http1/client.ts";
 import type { PeerCounters } from "./metrics.ts";
@@ -69,7 +69,7 @@ export class Peer {
   readonly #readers: readonly StreamReader[];
   readonly #pipeline: Pipeline;
   readonly #snapshots: SnapshotSender;
-  readonly #causes: CauseLog;
+  readonly #causes: RateLimitedLogger;
   #prober: Prober;
 
   constructor(parts: PeerParts) {
@@ -77,7 +77,7 @@ export class Peer {
     log.info("starting remote peer", { "remote-peer-id": formatId(peerId) });
     this.#parts = parts;
     this.#picker = new UrlPicker(parts.urls);
-    this.#causes = new CauseLog(dialer.clock);
+    this.#causes = new RateLimitedLogger(dialer.clock);
     this.status = new PeerStatus({ peerId, clock: dialer.clock, log, counters });
     const posting = {
       local,

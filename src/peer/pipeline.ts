@@ -6,10 +6,10 @@ import { formatId } from "../membership/member.ts";
 import type { Logger } from "../platform/logger.ts";
 import { encodeMessage } from "../wire/raft/message-codec.ts";
 import type { Message } from "../wire/raft/types.ts";
-import type { CauseLog } from "./cause-log.ts";
+import type { RateLimitedLogger } from "./rate-limited-logger.ts";
 import type { HttpDialer } from "../http1/client.ts";
 import { fetchWhole } from "../http1/fetch.ts";
-import { introduction } from "./introduction.ts";
+import { introduction } from "./peer-headers.ts";
 import {
   pipelineConcurrency,
   pipelineQueueMax,
@@ -28,7 +28,7 @@ export interface PipelineParts {
   readonly peerId: bigint;
   readonly dialer: HttpDialer;
   readonly log: Logger;
-  readonly causes: CauseLog;
+  readonly causes: RateLimitedLogger;
   readonly picker: UrlPicker;
   readonly status: PeerStatus;
   readonly counters: PeerCounters;

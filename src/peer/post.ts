@@ -1,9 +1,9 @@
 /** What the answer to a posted raft message or snapshot means. Source: etcd rafthttp/util.go, `checkPostResponse`. */
 import { formatId } from "../membership/member.ts";
 import type { Logger } from "../platform/logger.ts";
-import type { CauseLog } from "./cause-log.ts";
+import type { RateLimitedLogger } from "./rate-limited-logger.ts";
 import type { HttpResponse } from "../http1/fetch.ts";
-import { clusterIdMismatchText, incompatibleVersionText } from "./introduction.ts";
+import { clusterIdMismatchText, incompatibleVersionText } from "./peer-headers.ts";
 import type { LocalMember } from "./types.ts";
 
 /** A peer refuses us because we are no longer a member. */
@@ -18,7 +18,7 @@ export function removedError(): RemovedError {
 /** Undefined when the peer has taken it. */
 export function postProblem(
   { head, body }: HttpResponse,
-  context: { local: LocalMember; peerId: bigint; log: Logger; causes: CauseLog; url: string },
+  context: { local: LocalMember; peerId: bigint; log: Logger; causes: RateLimitedLogger; url: string },
 ): Error | undefined {
   if (head.status === 204) return undefined;
   if (head.status === 403) return removedError();

@@ -5,7 +5,7 @@
 import type { Logger } from "../platform/logger.ts";
 import type { Message } from "../wire/raft/types.ts";
 import { formatId } from "../membership/member.ts";
-import { CauseLog } from "./cause-log.ts";
+import { RateLimitedLogger } from "./rate-limited-logger.ts";
 import type { HttpDialer } from "../http1/client.ts";
 import type { PeerCounters } from "./metrics.ts";
 import { typeName } from "./peer.ts";
@@ -28,12 +28,12 @@ export class Remote {
   readonly #parts: RemoteParts;
   readonly #status: PeerStatus;
   readonly #pipeline: Pipeline;
-  readonly #causes: CauseLog;
+  readonly #causes: RateLimitedLogger;
 
   constructor(parts: RemoteParts) {
     const { peerId, dialer, log, counters } = parts;
     this.#parts = parts;
-    this.#causes = new CauseLog(dialer.clock);
+    this.#causes = new RateLimitedLogger(dialer.clock);
     this.#status = new PeerStatus({ peerId, clock: dialer.clock, log, counters });
     this.#pipeline = new Pipeline({
       ...parts,

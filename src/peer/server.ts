@@ -1,11 +1,11 @@
 /**
  * The peer port: accepts connections, reads HTTP/1.1 requests and routes them by path. The transport registers the raft
- * endpoints, `pages.ts` the others.
+ * endpoints, `handlers.ts` the others.
  */
 import type { Connection } from "../platform/network.ts";
 import type { Platform } from "../platform/platform.ts";
 import { emptyBytes, joinBytes } from "../base/bytes.ts";
-import { cleanPath } from "../base/clean-path.ts";
+import { normalizeUrlPath } from "../base/url-path.ts";
 import { Http1Connection, type Exchange, type ExchangeHandler, type HeaderFields } from "../http1/server-connection.ts";
 
 /** Open connections; more are closed at once. A cluster of seven needs about fifty. */
@@ -52,7 +52,7 @@ export class PeerServer {
 
   #route(exchange: Exchange): void {
     const { path } = exchange;
-    const cleaned = cleanPath(path);
+    const cleaned = normalizeUrlPath(path);
     if (cleaned !== path) return redirect(exchange, cleaned);
     const handler = this.#paths.get(path) ?? this.#prefixes.find(([prefix]) => path.startsWith(prefix))?.[1];
     if (handler !== undefined) handler(exchange);

@@ -15,7 +15,7 @@ import { chunkHeadBytes, chunkTailBytes, lastChunk, writeChunkHead, writeChunkTa
 import type { HttpExchange } from "../http1/client.ts";
 import type { HttpResponse } from "../http1/fetch.ts";
 import { HttpSyntaxError, type ResponseHead } from "../http1/head.ts";
-import { introduction } from "./introduction.ts";
+import { introduction } from "./peer-headers.ts";
 import { connectionTimeoutMs } from "../http1/limits.ts";
 import { smallBodyBytesMax, snapshotPieceBytes, snapshotResponseMs, snapshotStallMs } from "./limits.ts";
 import { MessageEncoder } from "./message-codec.ts";

@@ -14,7 +14,7 @@ import type { Logger } from "../platform/logger.ts";
 import { NetworkError } from "../platform/network.ts";
 import { RaftDecodeError } from "../wire/raft/reader.ts";
 import type { Message } from "../wire/raft/types.ts";
-import { CauseLog } from "./cause-log.ts";
+import { RateLimitedLogger } from "./rate-limited-logger.ts";
 import type { HttpDialer, HttpExchange } from "../http1/client.ts";
 import type { ResponseHead } from "../http1/head.ts";
 import {
@@ -23,7 +23,7 @@ import {
   hasStreams,
   incompatibleVersionText,
   introduction,
-} from "./introduction.ts";
+} from "./peer-headers.ts";
 import { connectionTimeoutMs } from "../http1/limits.ts";
 import { redialMs, streamAnswerMs, watchPeriodMs } from "./limits.ts";
 import type { PeerCounters } from "./metrics.ts";
@@ -59,7 +59,7 @@ export class StreamReader {
   /** Why the last dial failed; undefined if it succeeded. */
   dialError: string | undefined;
   readonly #parts: StreamReaderParts;
-  readonly #causes: CauseLog;
+  readonly #causes: RateLimitedLogger;
   readonly #watch: Timer;
   #exchange: HttpExchange | undefined;
   #decoder: StreamDecoder | undefined;
@@ -69,7 +69,7 @@ export class StreamReader {
 
   constructor(parts: StreamReaderParts) {
     this.#parts = parts;
-    this.#causes = new CauseLog(parts.dialer.clock);
+    this.#causes = new RateLimitedLogger(parts.dialer.clock);
     this.#watch = parts.dialer.clock.setTicker(this.#checkLife, watchPeriodMs);
     parts.log.info("started stream reader with remote peer", this.#fields());
     this.#dial();

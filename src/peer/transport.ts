@@ -16,11 +16,11 @@ import type { Version } from "../membership/version.ts";
 import { decodeMessage } from "../wire/raft/message-codec.ts";
 import { RaftDecodeError } from "../wire/raft/reader.ts";
 import { MessageType, NONE, type Message } from "../wire/raft/types.ts";
-import { CauseLog } from "./cause-log.ts";
+import { RateLimitedLogger } from "./rate-limited-logger.ts";
 import { DialPacer } from "./dial-pacer.ts";
 import { HttpDialer } from "../http1/client.ts";
 import type { Exchange, HeaderFields } from "../http1/server-connection.ts";
-import { foreignVersion, incompatibility, introducedBy, tryParseId } from "./introduction.ts";
+import { foreignVersion, incompatibility, peerIdentityOf, tryParseId } from "./peer-headers.ts";
 import { messageBytesMax } from "./limits.ts";
 import { PeerMetrics } from "./metrics.ts";
 import { Peer, typeName, type PeerLink, type StreamKind } from "./peer.ts";
@@ -44,7 +44,7 @@ export class PeerTransport {
   readonly #snapshotDirectory: string;
   readonly #checkDatabase: (path: string, index: number, senderId: bigint) => void | Promise<void>;
   readonly #dialer: HttpDialer;
-  readonly #causes: CauseLog;
+  readonly #causes: RateLimitedLogger;
   readonly #pacer: DialPacer;
   readonly #peers = new Map<bigint, Peer>();
   readonly #remotes = new Map<bigint, Remote>();
@@ -62,7 +62,7 @@ export class PeerTransport {
     this.#checkDatabase = options.checkDatabase ?? (() => undefined);
     this.#pacer = new DialPacer(options.platform.clock);
     this.#dialer = new HttpDialer({ ...options, dial: options.dial && this.#pacer.pace(options.dial) });
-    this.#causes = new CauseLog(options.platform.clock);
+    this.#causes = new RateLimitedLogger(options.platform.clock);
     this.#answerFields = [["X-Etcd-Cluster-Id", formatId(options.local.clusterId)]];
   }
 
@@ -330,7 +330,7 @@ export class PeerTransport {
   }
 
   #badMessage(exchange: Exchange, log: string, text: string): void {
-    const { from } = introducedBy(exchange);
+    const { from } = peerIdentityOf(exchange);
     if (this.#causes.isNews(`${log} ${from}`)) {
       this.#log.warn(log, { "local-member-id": formatId(this.#local.memberId), error: text });
     }
@@ -383,7 +383,7 @@ export class PeerTransport {
     }
     const peer = this.#peers.get(from);
     if (peer === undefined) {
-      this.addRemote(from, introducedBy(exchange).peerUrls);
+      this.addRemote(from, peerIdentityOf(exchange).peerUrls);
       this.#refuseStream("failed to find remote peer in cluster", {
         ...sender,
         "cluster-id": formatId(this.#local.clusterId),
@@ -397,7 +397,7 @@ export class PeerTransport {
     }
     peer.foreignVersion = foreignVersion(exchange);
     peer.writer(kind).attach(exchange.stream(fields));
-    for (const url of introducedBy(exchange).peerUrls) this.#pacer.release(peerUrlOf(url));
+    for (const url of peerIdentityOf(exchange).peerUrls) this.#pacer.release(peerUrlOf(url));
   }
 
   #refuseStream(message: string, fields: Record<string, unknown>): void {
@@ -415,7 +415,7 @@ export class PeerTransport {
   }
 
   #noteSender(exchange: Exchange): void {
-    const { from, peerUrls } = introducedBy(exchange);
+    const { from, peerUrls } = peerIdentityOf(exchange);
     if (from !== undefined) this.addRemote(from, peerUrls);
   }
 

@@ -1,7 +1,7 @@
 /** Stream sockets: TCP and Unix, plain or under TLS. */
 import type { Duplex } from "node:stream";
 import type { Address } from "./address.ts";
-import type { ConnectionPlaces } from "./connection-places.ts";
+import type { ConnectionLimiter } from "./connection-limiter.ts";
 import type { ClientTls, ServerTls, TlsMaterial } from "./tls.ts";
 
 export interface Network {
@@ -41,7 +41,7 @@ export interface ListenOptions {
   readonly tls?: ServerTls | undefined;
   /** With `tls`: clients that begin in clear text are taken too. Not on virtual networks, which have no TLS. */
   readonly takesClearText?: boolean | undefined;
-  readonly places?: ConnectionPlaces | undefined;
+  readonly places?: ConnectionLimiter | undefined;
 }
 
 export interface Listener {

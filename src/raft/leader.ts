@@ -5,7 +5,7 @@ import { createMessage, EntryType, MessageType, NONE } from "../wire/raft/types.
 import type { Entry, Message } from "../wire/raft/types.ts";
 import { decodeConfChangeEntry, isConfChangeEntry, toV2 } from "./confchange/conf-change.ts";
 import { describeConfChange, describeConfig, describeProgress, hex } from "./describe.ts";
-import { handoverTo } from "./handover.ts";
+import { startLeaderTransfer } from "./leader-transfer.ts";
 import type { Progress } from "./progress.ts";
 import type { Raft } from "./raft.ts";
 import { contextOf, PENDING_READS_MAX } from "./read-only.ts";
@@ -68,7 +68,7 @@ function stepFrom(raft: Raft, message: Message): void {
       );
       break;
     case MessageType.TransferLeader:
-      handoverTo(raft, member);
+      startLeaderTransfer(raft, member);
       break;
     default:
       break;

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "vitest";
-import type { LogStretch } from "../storage/wal/log-survey.ts";
+import type { SalvagedRun } from "../storage/wal/salvage.ts";
 import { commonIndex, historyFrom } from "./history.ts";
 
 /** Terms of the entries from `first` on, one digit each. */
-function stretch(first: number, terms: string): LogStretch {
+function stretch(first: number, terms: string): SalvagedRun {
   const starts = terms
     .split("")
     .flatMap((term, at) => (terms[at - 1] === term ? [] : [{ index: first + at, term: Number(term) }]));

@@ -11,7 +11,7 @@
  * at the highest (term, index), as in an election, so it contains every committed entry of any source. Its tail is kept,
  * because it may have been acknowledged.
  */
-import { type LogPosition, type LogStretch, termAt } from "../storage/wal/log-survey.ts";
+import { type WalPosition, type SalvagedRun, termAt } from "../storage/wal/salvage.ts";
 
 /** The entries `(after, to]` of one stretch. */
 export interface HistoryStep {
@@ -23,16 +23,16 @@ export interface HistoryStep {
 
 export interface History {
   readonly steps: readonly HistoryStep[];
-  readonly end: LogPosition;
+  readonly end: WalPosition;
 }
 
 /** Negative when `a` is the worse one. */
-export function comparePositions(a: LogPosition, b: LogPosition): number {
+export function comparePositions(a: WalPosition, b: WalPosition): number {
   return a.term === b.term ? a.index - b.index : a.term - b.term;
 }
 
 /** The most up-to-date history that continues from a database. */
-export function historyFrom(base: LogPosition, stretches: readonly LogStretch[]): History {
+export function historyFrom(base: WalPosition, stretches: readonly SalvagedRun[]): History {
   let history: History = { steps: [], end: base };
   for (;;) {
     const longer = stretches
@@ -49,9 +49,9 @@ export function historyFrom(base: LogPosition, stretches: readonly LogStretch[])
 
 /** Index up to which two histories of one cluster are equal. */
 export function commonIndex(
-  a: { readonly base: LogPosition; readonly history: History },
-  b: { readonly base: LogPosition; readonly history: History },
-  stretches: readonly LogStretch[],
+  a: { readonly base: WalPosition; readonly history: History },
+  b: { readonly base: WalPosition; readonly history: History },
+  stretches: readonly SalvagedRun[],
 ): number {
   const low = Math.max(a.base.index, b.base.index);
   for (let index = Math.min(a.history.end.index, b.history.end.index); index > low; index--) {
@@ -63,9 +63,9 @@ export function commonIndex(
 
 /** Extends `history` by a stretch. Undefined if the stretch is not more up to date or shares no entry with it. */
 function joined(
-  base: LogPosition,
+  base: WalPosition,
   { steps, end }: History,
-  stretches: readonly LogStretch[],
+  stretches: readonly SalvagedRun[],
   number: number,
 ): History | undefined {
   const stretch = stretches[number];
@@ -83,9 +83,9 @@ function joined(
 }
 
 function termIn(
-  base: LogPosition,
+  base: WalPosition,
   { steps }: History,
-  stretches: readonly LogStretch[],
+  stretches: readonly SalvagedRun[],
   index: number,
 ): number | undefined {
   if (index === base.index) return base.term;

@@ -14,7 +14,7 @@ import { checkDatabase } from "../storage/bbolt/check.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";
 import type { Tx } from "../storage/bbolt/tx.ts";
 import { parseSnapshotDatabaseName } from "../storage/snap/snap-files.ts";
-import { type LogPosition, type LogSurvey, surveyLog } from "../storage/wal/log-survey.ts";
+import { type WalPosition, type WalSalvage, salvageWal } from "../storage/wal/salvage.ts";
 import { walExists } from "../storage/wal/segment.ts";
 import { Metadata } from "../wire/gen/etcdserverpb/etcdserver.ts";
 import { inTransaction, pairsOf } from "../inspect/database.ts";
@@ -67,7 +67,7 @@ export function readDataDir(disk: Disk, dataDir: string, dedicated?: string): Lo
     const damage: string[] = [];
     const ofDatabases: string[] = [];
     const databases = readDatabases(disk, snapDir, ofDatabases);
-    const log = readLog(disk, walDir, damage, databases.at(0)?.position);
+    const log = readWal(disk, walDir, damage, databases.at(0)?.position);
     damage.push(...ofDatabases);
     const ids = log.metadata === undefined ? undefined : Metadata.decode(log.metadata);
     const source: Source = {
@@ -124,14 +124,14 @@ function lock(disk: Disk, dataDir: string, paths: readonly string[]): DiskFile[]
   return locks;
 }
 
-const noLog: LogSurvey = { metadata: undefined, stretches: [], damage: [] };
+const noLog: WalSalvage = { metadata: undefined, stretches: [], damage: [] };
 
-function readLog(disk: Disk, walDir: string, damage: string[], applied: LogPosition | undefined): LogSurvey {
+function readWal(disk: Disk, walDir: string, damage: string[], applied: WalPosition | undefined): WalSalvage {
   if (!walExists(disk, walDir)) {
     damage.push(`${walDir}: there is no WAL (pass --wal-dir if the member used it)`);
     return noLog;
   }
-  const survey = surveyLog(disk, walDir, applied);
+  const survey = salvageWal(disk, walDir, applied);
   damage.push(...survey.damage);
   return survey;
 }

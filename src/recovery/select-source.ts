@@ -1,5 +1,5 @@
 /** Selects the initial state of the new cluster, and computes what each source alone would lose. No I/O. */
-import type { LogPosition, LogStretch } from "../storage/wal/log-survey.ts";
+import type { WalPosition, SalvagedRun } from "../storage/wal/salvage.ts";
 import { commonIndex, comparePositions, type History, historyFrom } from "./history.ts";
 import type { DatabaseFacts, Source } from "./source.ts";
 
@@ -7,7 +7,7 @@ import type { DatabaseFacts, Source } from "./source.ts";
 export interface State {
   /** Undefined: the WALs reach back to the first entry, and an empty database does. */
   readonly database: DatabaseFacts | undefined;
-  readonly base: LogPosition;
+  readonly base: WalPosition;
   readonly history: History;
 }
 
@@ -31,10 +31,10 @@ export interface Assessment {
 
 export interface OwnedStretch {
   readonly source: Source;
-  readonly stretch: LogStretch;
+  readonly stretch: SalvagedRun;
 }
 
-const beginning: LogPosition = { index: 0, term: 0 };
+const beginning: WalPosition = { index: 0, term: 0 };
 
 /** @param usable - sources that the state may be made of. Default: all. */
 export function selectSource(sources: readonly Source[], usable: readonly Source[] = sources): Selection {
@@ -73,9 +73,9 @@ function bestState(sources: readonly Source[], owned: readonly OwnedStretch[]): 
   }, undefined);
 }
 
-const nothing: LogStretch = { first: 0, last: -1, terms: [] };
+const nothing: SalvagedRun = { first: 0, last: -1, terms: [] };
 
-function stateFrom(database: DatabaseFacts | undefined, stretches: readonly LogStretch[]): State {
+function stateFrom(database: DatabaseFacts | undefined, stretches: readonly SalvagedRun[]): State {
   const base = database?.position ?? beginning;
   return { database, base, history: historyFrom(base, stretches) };
 }

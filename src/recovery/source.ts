@@ -1,7 +1,7 @@
 /** Describes the sources of a recovery as plain data, which may have been read on another machine. */
 import type { ClusterMember } from "../membership/member.ts";
 import type { SshOptions } from "./ssh-options.ts";
-import type { LogPosition, LogStretch } from "../storage/wal/log-survey.ts";
+import type { WalPosition, SalvagedRun } from "../storage/wal/salvage.ts";
 
 export interface Source {
   /** For reports: a path, or host and path. */
@@ -19,7 +19,7 @@ export interface Source {
   readonly clusterId: bigint | undefined;
   /** The valid databases, newest first. */
   readonly databases: readonly DatabaseFacts[];
-  readonly stretches: readonly LogStretch[];
+  readonly stretches: readonly SalvagedRun[];
   /** Everything that the member ever acknowledged can be read, unless this is an older copy. */
   readonly hasWholeLog: boolean;
   readonly damage: readonly string[];
@@ -42,7 +42,7 @@ export interface DatabaseFacts {
   /** The original path of a fetched copy. */
   readonly name?: string;
   /** The last entry of the WAL whose effect it holds. */
-  readonly position: LogPosition;
+  readonly position: WalPosition;
   readonly revision: number;
   readonly sizeBytes: number;
   readonly members: readonly ClusterMember[];

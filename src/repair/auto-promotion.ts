@@ -6,7 +6,7 @@
 import { messageOf } from "../base/errors.ts";
 import { formatId } from "../membership/member.ts";
 import type { Member } from "../server/contract/member.ts";
-import { keepingUpMs } from "./keeping-up.ts";
+import { caughtUpMs } from "./learner-progress.ts";
 
 const lookMs = 1_000;
 /** After a refusal; the leader has the last word. */
@@ -24,7 +24,7 @@ export function promoteWhenReady(member: Member): void {
     const now = clock.monotonic();
     if (!isWithLeader || !member.integrity.isVerified || now - startedMs > lookMs) sinceMs = undefined;
     else sinceMs ??= startedMs;
-    if (sinceMs === undefined || now - sinceMs < keepingUpMs) return member.life.after(lookMs, () => void look());
+    if (sinceMs === undefined || now - sinceMs < caughtUpMs) return member.life.after(lookMs, () => void look());
     try {
       await member.changes.promote(member.memberId, undefined);
       log.info("this learner has kept up, and votes from now on", local);
@@ -36,7 +36,7 @@ export function promoteWhenReady(member: Member): void {
     }
   };
   if (!isLearner(member)) return;
-  log.info("this learner asks for a vote when it has kept up", { ...local, for: `${keepingUpMs / 1_000}s` });
+  log.info("this learner asks for a vote when it has kept up", { ...local, for: `${caughtUpMs / 1_000}s` });
   void look();
 }
 

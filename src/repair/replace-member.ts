@@ -16,7 +16,7 @@ import {
   pause,
   withMembers,
 } from "./cluster-health.ts";
-import { KeepingUp } from "./keeping-up.ts";
+import { LearnerProgress } from "./learner-progress.ts";
 import { type MemberHealth, nameOf, nextStep, planOf, type Replacement, type Step } from "./replacement.ts";
 import { findCorruptVoters } from "./source-check.ts";
 
@@ -234,7 +234,7 @@ async function keepsUp(
 ): Promise<boolean> {
   const { access, wish } = job;
   const wait = waiting(job);
-  const keepingUp = new KeepingUp();
+  const keepingUp = new LearnerProgress();
   for (;;) {
     const { members, leaderId } = await lookPatiently(access);
     const learner = members.find((member) => member.id === id);

@@ -18,13 +18,13 @@ import { peerDial } from "../server/cluster/peer-dial.ts";
 import { peerDialTimeoutMs } from "../server/cluster/peers.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import { DifferentDataError, LostDatabaseError, MismatchedDataError } from "../server/contract/start-error.ts";
-import { adoptDatabase } from "../server/start/adopt-database.ts";
-import { formerSelf, hasLog } from "../server/start/former-self.ts";
+import { adoptDatabase } from "../server/bootstrap/adopt-database.ts";
+import { storedIdentity, hasWal } from "../server/bootstrap/stored-identity.ts";
 import { EtcdError } from "../wire/errors.ts";
 import { type ClusterAccess, lookAtCluster, type MemberReport } from "./cluster-health.ts";
 import { initialClusterOf } from "./joining.ts";
 import { replaceMember } from "./replace-member.ts";
-import { brokenName, setAsideToday } from "./set-aside.ts";
+import { brokenName, quarantinedToday } from "./quarantine.ts";
 import { DisagreementError, findCorruptVoters } from "./source-check.ts";
 import { storedPeerUrls } from "./stored-peers.ts";
 import { type VerifiedCopy, VerifiedDownload } from "./verified-download.ts";
@@ -89,7 +89,7 @@ async function replaceDatabase(repair: SelfRepair): Promise<Repaired> {
   const { disk, clock } = platform;
   const directory = join(config.dataDir, "member", "snap");
   refuseSecond(repair, directory, "db");
-  const self = formerSelf(disk, config.dataDir, config.walDir);
+  const self = storedIdentity(disk, config.dataDir, config.walDir);
   if (self === undefined) throw new Error("its log does not say who it is");
   const access = accessTo(repair, await askOthers(repair, self));
   const aside = join(directory, brokenName("db", clock));
@@ -176,7 +176,7 @@ async function rejoin(repair: SelfRepair): Promise<Repaired> {
       "its vote may be lost with the log, so it would have to join anew: start it with --quorate-repair to allow that",
     );
   }
-  if (!hasLog(disk, config.dataDir, config.walDir)) {
+  if (!hasWal(disk, config.dataDir, config.walDir)) {
     throw new Error(`there is no log in ${walDirOf(config)}: look at --wal-dir, and whether its volume is mounted`);
   }
   refuseSecond(repair, config.dataDir, "member");
@@ -188,7 +188,7 @@ async function rejoin(repair: SelfRepair): Promise<Repaired> {
     disk.rename(aside, path);
   }
   const wish = { old: config.name, name: config.name, peerUrls: config.initialAdvertisePeerUrls };
-  const cluster = await askOthers(repair, formerSelf(disk, config.dataDir, config.walDir));
+  const cluster = await askOthers(repair, storedIdentity(disk, config.dataDir, config.walDir));
   const access = accessTo(repair, cluster);
   const corruptIds = await findCorruptPeers(repair, access);
   await replaceMember({ access, wish, corruptIds, say: (line) => log.warn(line), isStartedByCaller: true });
@@ -205,7 +205,7 @@ async function rejoin(repair: SelfRepair): Promise<Repaired> {
 }
 
 function refuseSecond({ platform: { disk, clock } }: SelfRepair, directory: string, name: string): void {
-  const earlier = setAsideToday(disk, directory, name, clock);
+  const earlier = quarantinedToday(disk, directory, name, clock);
   if (earlier === undefined) return;
   throw new Error(
     `it has done so within a day (${join(directory, earlier)}): look at the disk first; to try again now, remove that one`,

@@ -7,12 +7,12 @@
 import { join } from "node:path";
 import { CorruptionError } from "../base/corruption.ts";
 import { type ClusterMember, parseMember } from "../membership/member.ts";
-import { decodeOldStore } from "../membership/old-store.ts";
+import { decodeV2Store } from "../membership/v2store.ts";
 import { type Disk, DiskError } from "../platform/disk.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";
 import { parseSnapshotDatabaseName, readSnapshotFile } from "../storage/snap/snap-files.ts";
-import { readConfChanges } from "../storage/wal/log-survey.ts";
+import { readConfChanges } from "../storage/wal/salvage.ts";
 import { decodeConfChange } from "../wire/raft/conf-change-codec.ts";
 
 /** Peer URLs without duplicates, the most reliable first. */
@@ -24,7 +24,7 @@ export function storedPeerUrls(disk: Disk, snapDir: string, walDir: string): str
   const members = [
     ...databases.flatMap((name) => readable(() => membersInDatabase(disk, join(snapDir, name)))),
     ...snapshots.flatMap((name) =>
-      readable(() => decodeOldStore(readSnapshotFile(disk, join(snapDir, name)).data).table.list()),
+      readable(() => decodeV2Store(readSnapshotFile(disk, join(snapDir, name)).data).table.list()),
     ),
     ...changes
       .map(({ data }) => decodeConfChange(data).context)

@@ -12,8 +12,8 @@ import { tryRemove } from "../platform/try-remove.ts";
 import { readMarkers } from "../server/cluster/unverified-marker.ts";
 import { checkDatabase } from "../storage/bbolt/check.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";
-import { tryReadLog } from "../storage/wal/log-reader.ts";
-import { surveyLog } from "../storage/wal/log-survey.ts";
+import { tryReadWal } from "../storage/wal/wal-reader.ts";
+import { salvageWal } from "../storage/wal/salvage.ts";
 import { type ClusterAccess, type MemberReport, withMembers } from "./cluster-health.ts";
 import { CopyVote, type RowWitness } from "./copy-vote.ts";
 import { DatabaseCopy } from "./database-diff.ts";
@@ -144,8 +144,8 @@ export class VerifiedDownload {
   /** @returns undefined when the WAL is corrupt or does not hold the whole history. */
   async #replay(): Promise<DatabaseCopy | undefined> {
     const { platform, walDir } = this.#parts;
-    if (surveyLog(platform.disk, walDir).stretches.at(0)?.first !== 0) return undefined;
-    const contents = tryReadLog(platform.disk, walDir, { index: 0, term: 0 })?.contents;
+    if (salvageWal(platform.disk, walDir).stretches.at(0)?.first !== 0) return undefined;
+    const contents = tryReadWal(platform.disk, walDir, { index: 0, term: 0 })?.contents;
     const committed = contents?.entries.filter(({ index }) => index <= contents.hardState.commit) ?? [];
     if (committed.length === 0) return undefined;
     const copy = await replayWal(platform, committed, this.#temporaryPath());

@@ -6,7 +6,7 @@
 import { type ClusterMember, memberToJson } from "../membership/member.ts";
 import { type NamedUrls, parseUrlsMap } from "../membership/peer-urls.ts";
 import { deriveClusterId, deriveMemberId } from "../server/consensus/ids.ts";
-import { refuseDuplicates } from "../server/start/initial-cluster.ts";
+import { refuseDuplicates } from "../server/bootstrap/initial-cluster.ts";
 import { encodeConfChange } from "../wire/raft/conf-change-codec.ts";
 import {
   type ConfState,

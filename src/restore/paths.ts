@@ -1,9 +1,9 @@
 /** Resolves and validates the staging and final paths of a restore. */
 import { basename, dirname, join, relative, resolve, sep } from "node:path";
 import { quote } from "../base/quote.ts";
-import { tidyPath } from "../base/tidy-path.ts";
+import { normalizeFilePath } from "../base/file-path.ts";
 import type { Disk } from "../platform/disk.ts";
-import { unfinishedMember, unfinishedWalDir } from "../server/start/interrupted-restore.ts";
+import { unfinishedMember, unfinishedWalDir } from "../server/bootstrap/interrupted-restore.ts";
 
 /** As the user wrote them, which is how errors name them. */
 interface GivenPaths {
@@ -31,10 +31,10 @@ export function checkRestorePaths(disk: Disk, given: GivenPaths): RestorePaths {
 }
 
 function pathsOf(given: GivenPaths): RestorePaths {
-  const dataDir = tidyPath(given.dataDir);
+  const dataDir = normalizeFilePath(given.dataDir);
   const member = join(dataDir, "member");
   const memberDir = join(dataDir, unfinishedMember);
-  const walDir = tidyPath(given.walDir ?? join(member, "wal"));
+  const walDir = normalizeFilePath(given.walDir ?? join(member, "wal"));
   const isWalSeparate = !holds(member, walDir);
   const newWalDir = isWalSeparate ? unfinishedWalDir(walDir) : join(memberDir, relative(member, walDir));
   return { dataDir, walDir, memberDir, newWalDir, isWalSeparate };

@@ -12,11 +12,11 @@
 import { dirname, join, resolve } from "node:path";
 import type { Disk } from "../platform/disk.ts";
 import { tryRemove } from "../platform/try-remove.ts";
-import { verifyPersistedState } from "../server/start/persisted-state.ts";
+import { verifyPersistedState } from "../server/bootstrap/persisted-state.ts";
 import { checkDatabase } from "../storage/bbolt/check.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";
 import { Backend } from "../storage/backend/backend.ts";
-import { nameRestoredLog } from "../server/start/interrupted-restore.ts";
+import { nameRestoredLog } from "../server/bootstrap/interrupted-restore.ts";
 import { decodeKeyValue } from "../wire/hot/key-value.ts";
 import { describingFailure } from "../platform/file-error.ts";
 import { copySnapshot } from "./copy-snapshot.ts";

@@ -1,7 +1,7 @@
 /**
  * The payload of a restored member's `.snap` file: the v2 store as it looks right after its members were created
  * in it, in order of their ids. etcd 3.5 writes it byte for byte like this; 3.6 writes the same but for one counter, and
- * the members in random order. (A member's own snapshots hold the tree alone: src/membership/old-store.ts.)
+ * the members in random order. (A member's own snapshots hold the tree alone: src/membership/v2store.ts.)
  *
  *     {"Root": tree, "WatcherHub": {the creations, in a ring of 1000}, "CurrentIndex": n, "Stats": ..., "CurrentVersion": 2}
  */

@@ -13,7 +13,7 @@ import { formatId } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import { formatMinor, formatVersion } from "../membership/version.ts";
 import type { Store } from "../mvcc/store.ts";
-import type { LeaseRemaining } from "../peer/pages.ts";
+import type { LeaseRemaining } from "../peer/handlers.ts";
 import type { PeerServer } from "../peer/server.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { RaftStatus } from "../raft/status.ts";
@@ -25,7 +25,7 @@ import { EntryApplier } from "./apply/entry-applier.ts";
 import { MembershipApplier } from "./apply/membership-applier.ts";
 import { type MemberState, persistsCheckpoints } from "./apply/state.ts";
 import type { Passwords } from "./auth/passwords.ts";
-import { ClusterSide } from "./cluster/cluster-side.ts";
+import { ClusterComponents } from "./cluster/cluster-components.ts";
 import { Leadership } from "./cluster/leadership.ts";
 import { ProgressMonitor } from "./cluster/progress-monitor.ts";
 import { Publication } from "./cluster/publication.ts";
@@ -34,13 +34,13 @@ import { storageVersion } from "./cluster/version-monitor.ts";
 import { Applied } from "./consensus/applied.ts";
 import { Consensus } from "./consensus/consensus.ts";
 import { advanceFirstElection } from "./consensus/first-election.ts";
-import type { Foundation } from "./consensus/foundation.ts";
+import type { MemberContext } from "./consensus/member-context.ts";
 import { RaftLoop } from "./consensus/raft-loop.ts";
 import { RaftView } from "./consensus/raft-node.ts";
 import type { Bootstrapped } from "./contract/bootstrapped.ts";
 import type { CompactionMetrics } from "./contract/compaction-metrics.ts";
 import { type MemberConfig, requestTimeoutMs } from "./contract/config.ts";
-import { MemberLife } from "./contract/life.ts";
+import { MemberLifecycle } from "./contract/lifecycle.ts";
 import { DifferentDataError } from "./contract/start-error.ts";
 import type {
   DiskStallCounters,
@@ -55,11 +55,11 @@ import type {
   SpaceUse,
 } from "./contract/member.ts";
 import type { WalMetrics } from "./contract/wal-metrics.ts";
-import { Background } from "./keeping/background.ts";
-import { SpaceAlarm } from "./keeping/space-alarm.ts";
+import { Background } from "./background/background.ts";
+import { SpaceAlarm } from "./background/space-alarm.ts";
 import type { SpaceCounters, SpaceGate } from "./contract/space.ts";
 import type { RequestDurations } from "./contract/request-durations.ts";
-import { SpaceSide } from "./space/space-side.ts";
+import { SpaceComponents } from "./space/space-components.ts";
 
 /** Requests that wait for an entry which their token names; a token may name any. */
 const APPLIED_WAITERS_MAX = 1_000;
@@ -80,13 +80,13 @@ export class EtcdMember implements Member {
   readonly requestTimeoutMs: number;
   readonly raft: RaftState;
   readonly walMetrics: WalMetrics;
-  readonly life: MemberLife;
+  readonly life: MemberLifecycle;
   readonly integrity: Member["integrity"];
 
-  readonly #base: Foundation;
+  readonly #base: MemberContext;
   readonly #consensus: Consensus;
-  readonly #space: SpaceSide;
-  readonly #cluster: ClusterSide;
+  readonly #space: SpaceComponents;
+  readonly #cluster: ClusterComponents;
   readonly #background: Background;
   readonly #leadership: Leadership;
   readonly #install: SnapshotInstall;
@@ -116,11 +116,11 @@ export class EtcdMember implements Member {
     this.requestTimeoutMs = requestTimeoutMs(config);
     this.walMetrics = bootstrapped.walMetrics;
 
-    const life = new MemberLife(clock, log);
+    const life = new MemberLifecycle(clock, log);
     const applied = new Applied(clock, storage.snapshot().metadata);
     const consensus = new Consensus({ config, platform, log, memberId, storage, backend, applied, life });
     const base = { config, platform, log, bootstrapped, life, applied, consensus };
-    const cluster = new ClusterSide({ base, state });
+    const cluster = new ClusterComponents({ base, state });
     const { peers, ownVersion, versions, leaseRequests, snapshots: snapshotSource } = cluster;
     const background = new Background({ base, state, leaseRequests, snapshotSource });
     const { snapshotter, leases } = background;
@@ -154,7 +154,7 @@ export class EtcdMember implements Member {
     this.#cluster = cluster;
     this.#background = background;
     this.#leadership = leadership;
-    this.#space = new SpaceSide({ base, state, spaceAlarm, use: background.usage });
+    this.#space = new SpaceComponents({ base, state, spaceAlarm, use: background.usage });
     this.#entries = entries;
     this.#install = install;
     this.#publication = publication;

@@ -1,6 +1,6 @@
 /** Starts a member on a data directory. */
 import type { Platform } from "../platform/platform.ts";
-import { bootstrap } from "./start/bootstrap.ts";
+import { bootstrap } from "./bootstrap/bootstrap.ts";
 import type { MemberConfig } from "./contract/config.ts";
 import { EtcdMember } from "./etcd-member.ts";
 import type { Member } from "./contract/member.ts";

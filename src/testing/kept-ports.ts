@@ -2,7 +2,7 @@
  * The network of a member inside a test: ports of the loopback interface that stay ours from the first start to the last
  * stop, so that a restarted member comes back at the same address and no other program can take it in between.
  */
-import { listenErrorText } from "../embed/doors/listeners.ts";
+import { listenErrorText } from "../embed/listeners/listeners.ts";
 import type { Address } from "../platform/address.ts";
 import { type Connection, type Listener, type Network, NetworkError } from "../platform/network.ts";
 import type { TlsMaterial } from "../platform/tls.ts";

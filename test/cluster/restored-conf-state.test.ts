@@ -1,6 +1,6 @@
 /** A restore replaces the members in the database and keeps the former cluster's `confState` row. */
 import { expect, test } from "vitest";
-import { behindDatabase } from "../../src/server/start/force-new-cluster.ts";
+import { behindDatabase } from "../../src/server/bootstrap/force-new-cluster.ts";
 import { writeConfState } from "../../src/storage/backend/schema.ts";
 import { createConfState } from "../../src/wire/raft/types.ts";
 import { put } from "../support/member.ts";

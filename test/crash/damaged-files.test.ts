@@ -6,7 +6,7 @@ import { cpSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writ
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Member } from "../../src/server/contract/member.ts";
-import { readLog } from "../../src/storage/wal/log-reader.ts";
+import { readWal } from "../../src/storage/wal/wal-reader.ts";
 import { FRAME_SIZE, readFrame } from "../../src/storage/wal/record.ts";
 import { dumpSha256, put, startReadyMember, testPlatform } from "../support/member.ts";
 import { removeFolder, temporaryFolder } from "../support/process.ts";
@@ -193,7 +193,7 @@ test("log: wherever a bit is flipped it is refused with the place and what to do
   const { disk, log } = testPlatform([]);
   const directory = dirname(files.wal);
   const from = { index: 0, term: 0 };
-  const whole = readLog(disk, directory, from).contents.entries.length;
+  const whole = readWal(disk, directory, from).contents.entries.length;
   const bytes = readFileSync(files.wal).subarray(0, files.walEnd + 64);
   const outcomes = { refused: 0, torn: 0, harmless: 0 };
   for (let position = 0; position < bytes.length; position += 37) {
@@ -201,7 +201,7 @@ test("log: wherever a bit is flipped it is refused with the place and what to do
     damaged[position] ^= 1 << (position % 8);
     writeFileSync(files.wal, damaged);
     try {
-      const { contents, tail } = readLog(disk, directory, from, log);
+      const { contents, tail } = readWal(disk, directory, from, log);
       if (tail.ending === "torn") outcomes.torn++;
       else {
         expect(contents.entries.length, `flipped at ${position}`).toBe(whole);

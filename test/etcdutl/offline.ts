@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { BoltDb } from "../../src/storage/bbolt/db.ts";
 import { readSnapshotFile } from "../../src/storage/snap/snap-files.ts";
-import { readLog, readValidSnapshots } from "../../src/storage/wal/log-reader.ts";
+import { readWal, readValidSnapshots } from "../../src/storage/wal/wal-reader.ts";
 import { Metadata } from "../../src/wire/gen/etcdserverpb/etcdserver.ts";
 
 export const platform = createNodePlatform({ log: createStderrLogger("fatal") });
@@ -48,7 +48,7 @@ export function filesOf(dataDir: string, walDir?: string): string[] {
 /** Of the log of a restored member: everything that its records say. */
 export function logFacts(dataDir: string, walDir: string): object {
   const snapshots = readValidSnapshots(disk, walDir);
-  const { contents } = readLog(disk, walDir, { index: 0, term: 0 });
+  const { contents } = readWal(disk, walDir, { index: 0, term: 0 });
   const { NodeID, ClusterID } = Metadata.decode(contents.metadata);
   const [name] = readdirSync(join(dataDir, "member/snap")).filter((each) => each.endsWith(".snap"));
   const { index, term, confState } = readSnapshotFile(disk, join(dataDir, "member/snap", name)).metadata;

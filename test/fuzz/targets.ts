@@ -24,7 +24,7 @@ import { createStderrLogger } from "../../src/platform/node/stderr-logger.ts";
 import { checkDatabase } from "../../src/storage/bbolt/check.ts";
 import { BoltDb } from "../../src/storage/bbolt/db.ts";
 import { encodeSnapshotFile, readSnapshotFile } from "../../src/storage/snap/snap-files.ts";
-import { readLog } from "../../src/storage/wal/log-reader.ts";
+import { readWal } from "../../src/storage/wal/wal-reader.ts";
 import { RecordEncoder } from "../../src/storage/wal/record-encoder.ts";
 import { RecordType } from "../../src/storage/wal/record.ts";
 import { segmentName } from "../../src/storage/wal/segment.ts";
@@ -298,7 +298,7 @@ const wal: FuzzTarget = {
     return [Buffer.concat([encoder.buffer.subarray(0, encoder.length), new Uint8Array(600)])];
   },
   run(input) {
-    readLog(diskWith(`/d/${segmentName(0, 0).name}`, input), "/d", { index: 0, term: 0 });
+    readWal(diskWith(`/d/${segmentName(0, 0).name}`, input), "/d", { index: 0, term: 0 });
   },
   refuses: kinds(CorruptionError, DiskError),
   bytesMax: 8192,

@@ -1,6 +1,6 @@
 /**
  * Changes of the group that could cost the quorum, asked for on a cluster of ours and on one of Go's: each is refused by both, in
- * the same words, or by none. The whole table of the rules is in src/server/cluster/member-changes.test.ts.
+ * the same words, or by none. The whole table of the rules is in src/server/cluster/reconfiguration.test.ts.
  */
 import { describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";

@@ -5,7 +5,7 @@
 import { CorruptionError } from "../../src/base/corruption.ts";
 import { createStderrLogger } from "../../src/platform/node/stderr-logger.ts";
 import { Scheduler, SeededRandom, VirtualClock, VirtualDisk, VirtualDrive } from "../../src/platform/virtual/index.ts";
-import { readLog } from "../../src/storage/wal/log-reader.ts";
+import { readWal } from "../../src/storage/wal/wal-reader.ts";
 import { RecordEncoder } from "../../src/storage/wal/record-encoder.ts";
 import { RecordType } from "../../src/storage/wal/record.ts";
 import { segmentName } from "../../src/storage/wal/segment.ts";
@@ -60,7 +60,7 @@ export function outcomeOf(bytes: Uint8Array): string {
   file.writeSync(bytes, 0);
   file.close();
   try {
-    const { contents, tail } = readLog(disk, "/wal", { index: 0, term: 0 }, createStderrLogger("fatal"));
+    const { contents, tail } = readWal(disk, "/wal", { index: 0, term: 0 }, createStderrLogger("fatal"));
     return `${tail.ending === "torn" ? "repaired" : "read"} ${contents.entries.length}`;
   } catch (error) {
     if (!(error instanceof CorruptionError)) throw error;

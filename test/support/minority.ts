@@ -18,7 +18,7 @@ export async function page(member: ClusterMember, path: string): Promise<Answer>
   return { status: response.status, body: lines.sort().join("\n") };
 }
 
-const healthPages = [
+const healthHandlers = [
   "/health",
   "/health?serializable=true",
   "/livez",
@@ -66,7 +66,7 @@ export async function observeMinority(commands: readonly (string | undefined)[])
 
 async function pages(member: ClusterMember): Promise<Record<string, Answer>> {
   const answers: Record<string, Answer> = {};
-  for (const path of healthPages) answers[path] = await page(member, path);
+  for (const path of healthHandlers) answers[path] = await page(member, path);
   return answers;
 }
 

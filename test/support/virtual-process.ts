@@ -1,7 +1,7 @@
 /** A whole member as `etcd` runs it, doors and all, in virtual time on a virtual network, with failpoints. */
 import { Failpoints } from "../../src/base/failpoints.ts";
 import { Url } from "../../src/base/url.ts";
-import { serveFailpoints } from "../../src/embed/doors/failpoint-control.ts";
+import { serveFailpoints } from "../../src/embed/listeners/failpoint-control.ts";
 import { runMember, type RunningMember } from "../../src/embed/run-member.ts";
 import { parseArguments } from "../../src/embed/settings/parse.ts";
 import { resolveSettings } from "../../src/embed/settings/settings.ts";

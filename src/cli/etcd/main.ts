@@ -18,7 +18,7 @@ import { cgroupMemoryLimit } from "../../platform/node/cgroup.ts";
 import { readUserText } from "../../platform/node/user-file.ts";
 import { FileUrlError } from "../../embed/settings/config-value.ts";
 import { ShadowedVariableError } from "../../embed/settings/environment.ts";
-import { serveFailpoints } from "../../embed/doors/failpoint-control.ts";
+import { serveFailpoints } from "../../embed/listeners/failpoint-control.ts";
 import { help, usage } from "./help.ts";
 import { createLogger, UnknownLevelError } from "../../embed/logging/logging.ts";
 import { parseLogRotation } from "../../embed/logging/log-rotation.ts";
@@ -26,7 +26,7 @@ import { endFirstProcessOnSignals } from "../shared/first-process.ts";
 import { outliveStraySignals } from "../shared/stray-signals.ts";
 import { writeStandard } from "../shared/standard-streams.ts";
 import { parseArguments, UsageError } from "../../embed/settings/parse.ts";
-import { whyNotStarted, whyStopped } from "./last-words.ts";
+import { startupError, runtimeError } from "./fatal-errors.ts";
 import { exitCodes, exitOnBugs, stopOnSignals } from "./process-exit.ts";
 import { applyMemoryLimit, createStallMonitor, logMemoryBudget } from "../../embed/process-runtime.ts";
 import { type RunningMember, runMember } from "../../embed/run-member.ts";
@@ -55,7 +55,7 @@ async function main(args: readonly string[]): Promise<void> {
   const platform = createNodePlatform({ log, ...(failpoints === undefined ? {} : { failpoints: failpoints.slots }) });
   const stalls = createStallMonitor(platform);
   const fail = (error: Error): void => {
-    const { message, fields } = whyStopped(error);
+    const { message, fields } = runtimeError(error);
     log.fatal(message, fields);
     process.exit(exitCodes.failed);
   };
@@ -121,7 +121,7 @@ async function main(args: readonly string[]): Promise<void> {
 
 function reportFailedStart(log: Logger, { values }: Settings, error: Error): void {
   if (!(error instanceof DiscoveryError)) {
-    const { message, fields } = whyNotStarted(error);
+    const { message, fields } = startupError(error);
     log.fatal(message, fields);
     return;
   }

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { RangeResponse, TxnResponse, WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import type { Terminal } from "../shared/terminal.ts";
-import type { AnswerKind, Answers } from "./answers.ts";
+import type { ResponseKind, Responses } from "./responses.ts";
 import { createPrinter, type OutputFormat, Printer } from "./printer.ts";
 import { Page } from "./printers/page.ts";
 
@@ -16,10 +16,10 @@ const pair = {
 };
 const range = { header, kvs: [pair], more: true, count: 3n };
 
-function printed<Kind extends AnswerKind>(
+function printed<Kind extends ResponseKind>(
   format: string,
   kind: Kind,
-  answer: Answers[Kind],
+  answer: Responses[Kind],
   hex = false,
   storageVersion = "",
 ): string {

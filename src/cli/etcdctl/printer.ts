@@ -3,7 +3,7 @@ import { CommandFailure, ExitCode } from "../shared/failure.ts";
 import { renderTable } from "../shared/text-table.ts";
 import { hasNewForms } from "../shared/version.ts";
 import type { Terminal } from "../shared/terminal.ts";
-import type { AnswerKind, Answers } from "./answers.ts";
+import type { ResponseKind, Responses } from "./responses.ts";
 import { fieldForms } from "./printers/fields.ts";
 import { printJson } from "./printers/json.ts";
 import { Page } from "./printers/page.ts";
@@ -15,9 +15,9 @@ const formats = ["simple", "fields", "json", "protobuf", "table"] as const;
 export type OutputFormat = (typeof formats)[number];
 
 /** The text form of one kind of answer. */
-type Form<Kind extends AnswerKind> = (answer: Answers[Kind], page: Page) => void;
+type Form<Kind extends ResponseKind> = (answer: Responses[Kind], page: Page) => void;
 
-const tableForms: { readonly [Kind in AnswerKind]?: (answer: Answers[Kind]) => Rows } = {
+const tableForms: { readonly [Kind in ResponseKind]?: (answer: Responses[Kind]) => Rows } = {
   memberList: ({ response }) => memberRows(response),
   endpointHealth: ({ response }) => healthRows(response),
   endpointStatus: ({ response }) => statusRows(response),
@@ -46,13 +46,13 @@ export class Printer {
   }
 
   /** @throws {CommandFailure} when the format has no form for this kind of answer. */
-  print<Kind extends AnswerKind>(kind: Kind, answer: Answers[Kind]): void {
+  print<Kind extends ResponseKind>(kind: Kind, answer: Responses[Kind]): void {
     if (!this.#tryPrint(kind, answer)) {
       throw new CommandFailure(ExitCode.BadFeature, `${this.format} not supported as output format`);
     }
   }
 
-  #tryPrint<Kind extends AnswerKind>(kind: Kind, answer: Answers[Kind]): boolean {
+  #tryPrint<Kind extends ResponseKind>(kind: Kind, answer: Responses[Kind]): boolean {
     switch (this.format) {
       case "simple": {
         const form: Form<Kind> = simpleForms[kind];
@@ -60,7 +60,7 @@ export class Printer {
         return true;
       }
       case "fields": {
-        const forms: { readonly [Each in AnswerKind]?: Form<Each> } = fieldForms;
+        const forms: { readonly [Each in ResponseKind]?: Form<Each> } = fieldForms;
         const form: Form<Kind> | undefined = forms[kind];
         form?.(answer, this.#page);
         return form !== undefined;

@@ -12,7 +12,7 @@ import { clientUrlsLike, initialClusterOf, listenUrlFor, type Newcomer, placeOf 
 import { peerDial } from "../../server/cluster/peer-dial.ts";
 import { peerDialTimeoutMs } from "../../server/cluster/peers.ts";
 import { StartError } from "../../server/contract/start-error.ts";
-import { formerSelf, hasLog } from "../../server/start/former-self.ts";
+import { storedIdentity, hasWal } from "../../server/bootstrap/stored-identity.ts";
 import type { FlagValues } from "./flags.ts";
 import { type Settings, withValues } from "./settings.ts";
 import { joiningTls } from "./tls-settings.ts";
@@ -33,7 +33,7 @@ type Implied = Pick<
 export async function joinSettings(settings: Settings, platform: Platform, log: Logger): Promise<Settings> {
   const { values } = settings;
   if (values.join.length === 0) return settings;
-  const self = formerSelf(platform.disk, values["data-dir"], settings.member.walDir);
+  const self = storedIdentity(platform.disk, values["data-dir"], settings.member.walDir);
   if (self?.member !== undefined) {
     const urls = [...self.member.peerUrls, ...self.member.clientUrls];
     const isHere = await localUrls(urls, platform);
@@ -46,7 +46,7 @@ export async function joinSettings(settings: Settings, platform: Platform, log: 
     members.flatMap(({ peerUrls }) => peerUrls),
     platform,
   );
-  const hasRun = hasLog(platform.disk, values["data-dir"], settings.member.walDir);
+  const hasRun = hasWal(platform.disk, values["data-dir"], settings.member.walDir);
   const own = ownPlace(values, { id: self?.id, hasRun, isHere }, members);
   const implied = impliedBy(settings, { own, members, isHere });
   log.info("the cluster says how to join it", { ...implied });

@@ -10,7 +10,7 @@ import { memberConfig } from "../../server/contract/config.ts";
 import { memoryBudget } from "../../server/contract/memory-budget.ts";
 import { parseDuration } from "../../base/duration.ts";
 import { oddCharacterHint } from "../../base/odd-characters.ts";
-import { tidyPath } from "../../base/tidy-path.ts";
+import { normalizeFilePath } from "../../base/file-path.ts";
 import { variableText } from "../../base/user-text.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { backupSettings, type BackupSettings } from "../../backup/backup-settings.ts";
@@ -19,7 +19,7 @@ import { addEnvironment, variableOf } from "./environment.ts";
 import { resolveGates, textOfGates, type GateValues } from "./feature-gates.ts";
 import { defaultValues, flags, formerNames, type Flag, type FlagName, type FlagValues } from "./flags.ts";
 import { chooseMemoryLimit, type MemoryLimit } from "./memory-limit.ts";
-import { refusal } from "./not-yet.ts";
+import { refusal } from "./unsupported-flags.ts";
 import type { ParsedArguments } from "./parse.ts";
 import { refuseBothNames, validate } from "./validate.ts";
 
@@ -154,7 +154,7 @@ function toMemberConfig(values: FlagValues, gates: GateValues, memoryLimit: Memo
   return memberConfig({
     name: values.name,
     dataDir: values["data-dir"],
-    walDir: values["wal-dir"] === "" ? undefined : tidyPath(values["wal-dir"]),
+    walDir: values["wal-dir"] === "" ? undefined : normalizeFilePath(values["wal-dir"]),
     snapshotCount: values["snapshot-count"],
     snapshotCatchUpEntries: Math.max(values["snapshot-catchup-entries"], 1),
     maxSnapshots: values["max-snapshots"],

@@ -9,7 +9,7 @@ import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { ClientTls, ServerTls, TlsMaterial, TlsVersion } from "../../platform/tls.ts";
 import type { FlagValues } from "./flags.ts";
-import { selfMadePair } from "./self-made-pair.ts";
+import { autoTlsPair } from "./auto-tls.ts";
 import { refusalLog, rejectionLog } from "./tls-log.ts";
 
 /** Go's cipher suites below TLS 1.3 → OpenSSL's; those of TLS 1.3 are always on, as in Go. */
@@ -140,7 +140,7 @@ async function makePair(
   const directory = join(values["data-dir"], "fixtures", side);
   const validityYears = values["self-signed-cert-validity"];
   try {
-    return await selfMadePair({ directory, urls, validityYears }, platform, log);
+    return await autoTlsPair({ directory, urls, validityYears }, platform, log);
   } catch (cause) {
     const text = messageOf(cause);
     throw new Error(`failed to get ${side} self-signed certs: ${text}`, { cause });

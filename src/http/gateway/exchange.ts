@@ -1,6 +1,6 @@
 /**
  * One request to the JSON gateway, from its headers to the end of its answer. It knows neither HTTP nor WebSocket: bytes
- * of the body come in, heads and text go out, so both serve it (gateway-page.ts, websocket-bridge.ts). All meaning is in
+ * of the body come in, heads and text go out, so both serve it (gateway-handler.ts, websocket-bridge.ts). All meaning is in
  * the gRPC handlers, called here as they are.
  */
 import { assert } from "../../base/assert.ts";

@@ -13,7 +13,7 @@ import { JobQueue } from "../../platform/job-queue.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import type { Upgrade } from "../server.ts";
 import { GatewayExchange, type GatewayContext, type GatewayOutput } from "./exchange.ts";
-import { remoteOf } from "./gateway-page.ts";
+import { remoteOf } from "./gateway-handler.ts";
 import { CloseCode, encodeClose, encodeFrame, FrameReader, Opcode, WebSocketError } from "./websocket-frames.ts";
 
 /** RFC 6455 section 1.3. */

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { runAtOnce } from "../../base/steps.ts";
 import { KeyIndex } from "../index/key-index.ts";
-import { describeFilling, whatFills } from "./filling.ts";
+import { describeUsage, whatFills } from "./summary.ts";
 import { Growth } from "./growth.ts";
 import { largestPrefixes } from "./largest-prefixes.ts";
 
@@ -69,7 +69,7 @@ test("the words of the refusal", () => {
   }
   const report = runAtOnce(largestPrefixes(indexOf(entries)));
   const filling = whatFills(report, growth, { usedBytes: 30e6, limitBytes: 430e6 });
-  expect(describeFilling(filling)).toBe("80 % is /registry/minions/, growing 8.0 MB a minute, full in 40 minutes");
+  expect(describeUsage(filling)).toBe("80 % is /registry/minions/, growing 8.0 MB a minute, full in 40 minutes");
 });
 
 /** With so many keys most chunks have less than this part, and are added by their sums alone. */

@@ -22,7 +22,7 @@ import { copyBytes } from "../../base/bytes.ts";
 import type { Steps } from "../../base/steps.ts";
 import type { KeyIndex } from "../index/key-index.ts";
 import type { OrderPosition } from "../index/sorted-slots.ts";
-import { Division, levelsMax } from "./division.ts";
+import { PrefixSeparator, levelsMax } from "./prefix-separator.ts";
 import { bytesOf, type PrefixUsage, type Usage, type UsageReport } from "./usage.ts";
 
 /** A hundredth: see above. */
@@ -99,7 +99,7 @@ export function* largestPrefixes(index: KeyIndex, leastShare: number = listedSha
 
 class PrefixWalk {
   readonly #index: KeyIndex;
-  readonly #division: Division;
+  readonly #division: PrefixSeparator;
   readonly #listedMin: number;
   readonly #listed: PrefixUsage[] = [];
   /** The open prefixes are `#path.subarray(0, level.end)` for the levels up to `#depth`. The first is of all keys. */
@@ -112,7 +112,7 @@ class PrefixWalk {
   constructor(index: KeyIndex, listedMin: number) {
     this.#index = index;
     this.#listedMin = Math.max(listedMin, 1);
-    this.#division = new Division(sampleKeys(index));
+    this.#division = new PrefixSeparator(sampleKeys(index));
   }
 
   get isOver(): boolean {

@@ -2,12 +2,12 @@
  * Delivers the store's changes to watchers.
  *
  * A *synced* watcher receives revisions as they commit (synced-watchers.ts). A watcher that starts in the past, or whose stream
- * has no capacity, is *unsynced* and catches up from history (catch-up.ts). A slow client therefore costs no memory, unlike
+ * has no capacity, is *unsynced* and catches up from history (unsynced-watchers.ts). A slow client therefore costs no memory, unlike
  * the "victims" of etcd server/storage/mvcc/watchable_store.go, which hold their events.
  */
 import type { Steps } from "../../base/steps.ts";
 import type { Change } from "../change.ts";
-import { UnsyncedWatchers } from "./catch-up.ts";
+import { UnsyncedWatchers } from "./unsynced-watchers.ts";
 import { SyncedWatchers } from "./synced-watchers.ts";
 import type { WatchIndex } from "./watch-index.ts";
 import { type WatchRegistry, type WatchSink, WatchStream } from "./watch-stream.ts";

@@ -14,7 +14,7 @@
 import * as net from "node:net";
 import { assert } from "../../base/assert.ts";
 import type { Address } from "../address.ts";
-import type { ConnectionPlaces } from "../connection-places.ts";
+import type { ConnectionLimiter } from "../connection-limiter.ts";
 import type { Connection, ConnectionHandlers, NetworkError, TlsIdentity } from "../network.ts";
 import { networkError } from "./network-errors.ts";
 
@@ -43,7 +43,7 @@ export class NodeConnection implements Connection {
   #receivedBytes = 0;
   /** The other end went before it said anything. */
   #isSilent = false;
-  readonly #places: ConnectionPlaces | undefined;
+  readonly #places: ConnectionLimiter | undefined;
   readonly #explainSilence: (() => NetworkError) | undefined;
 
   /**
@@ -54,7 +54,7 @@ export class NodeConnection implements Connection {
     socket: net.Socket,
     isOrdinary: boolean,
     tls: TlsIdentity | undefined,
-    places: ConnectionPlaces | undefined,
+    places: ConnectionLimiter | undefined,
     explainSilence?: () => NetworkError,
   ) {
     this.tls = tls;

@@ -7,7 +7,7 @@
 import { formatDuration } from "../../base/duration.ts";
 import { dialText } from "../../client/dial-text.ts";
 import type { Timer } from "../../platform/clock.ts";
-import type { ConnectionPlaces } from "../../platform/connection-places.ts";
+import type { ConnectionLimiter } from "../../platform/connection-limiter.ts";
 import type { Address } from "../../platform/address.ts";
 import { NetworkError, type Connection, type Listener } from "../../platform/network.ts";
 import type { Platform } from "../../platform/platform.ts";
@@ -32,7 +32,7 @@ export interface TcpGatewayOptions {
    */
   readonly check?: EndpointCheck | undefined;
   /** Connections of clients. */
-  readonly places: ConnectionPlaces;
+  readonly places: ConnectionLimiter;
 }
 
 export class TcpGateway {

@@ -16,19 +16,19 @@ import { decodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import { type ConfChange, type Entry, EntryType, NONE } from "../../wire/raft/types.ts";
 import type { Applied } from "../consensus/applied.ts";
 import type { Consensus } from "../consensus/consensus.ts";
-import type { Foundation } from "../consensus/foundation.ts";
+import type { MemberContext } from "../consensus/member-context.ts";
 import { ApplyDurations } from "./apply-durations.ts";
 import { warnOfFailedApply, warnOfSlowApply } from "./slow-apply.ts";
 import type { Applier } from "./applier.ts";
 import type { ConsistentIndex } from "./consistent-index.ts";
 import { applyRequest } from "./apply-request.ts";
 import { decodeEntryRequest, decodeLongEntryRequest, type EntryRequest, shortEntryBytesMax } from "./entry-request.ts";
-import { GroupChanges } from "./group-changes.ts";
+import { ConfChangeApplier } from "./conf-change.ts";
 import type { MembershipApplier } from "./membership-applier.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
 
 export interface EntryApplierParts {
-  readonly base: Foundation;
+  readonly base: MemberContext;
   readonly consistentIndex: ConsistentIndex;
   readonly applier: Applier;
   readonly membershipApplier: MembershipApplier;
@@ -56,7 +56,7 @@ export class EntryApplier {
   readonly #parts: EntryApplierParts;
   readonly #applied: Applied;
   readonly #consensus: Consensus;
-  readonly #groupChanges: GroupChanges;
+  readonly #groupChanges: ConfChangeApplier;
   /** Answers to proposers of changes, kept until raft knows that these are applied: the next change is refused before. */
   #answers: (() => void)[] = [];
   /** What the last entry was and gave. */
@@ -67,7 +67,7 @@ export class EntryApplier {
     this.#applied = parts.base.applied;
     this.#consensus = parts.base.consensus;
     const { bootstrapped, platform } = parts.base;
-    this.#groupChanges = new GroupChanges(bootstrapped, platform.log.withCaller("server/apply/group-changes.ts"));
+    this.#groupChanges = new ConfChangeApplier(bootstrapped, platform.log.withCaller("server/apply/conf-change.ts"));
   }
 
   /** Answers those whose change was applied. Call it when raft knows that. */

@@ -40,7 +40,7 @@ const RESERVE_SHARE = 0.01;
 const RESERVE_BYTES_MIN = 16 << 20;
 /** For a small quota the minimum would be too much. */
 const RESERVE_SHARE_MAX = 0.05;
-/** The part of the reserve that only deletions can use must hold the largest request; see space/room.ts. */
+/** The part of the reserve that only deletions can use must hold the largest request; see space/headroom.ts. */
 const RESERVE_REQUESTS = 6;
 const RESERVE_REQUESTS_SHARE_MAX = 0.25;
 

@@ -11,7 +11,7 @@ import { type ClusterMember, formatId } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
 import type { KeyValueHash } from "../../mvcc/hash.ts";
 import type { Store } from "../../mvcc/store.ts";
-import type { RevisionHash } from "../../peer/pages.ts";
+import type { RevisionHash } from "../../peer/handlers.ts";
 import type { Timer } from "../../platform/clock.ts";
 import { AlarmRequest, AlarmRequest_AlarmAction as AlarmAction } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { EtcdError } from "../../wire/errors.ts";

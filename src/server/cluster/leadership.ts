@@ -2,16 +2,16 @@
 import type { Lessor } from "../../lease/lessor.ts";
 import type { ReasonName } from "../../wire/errors.ts";
 import { NONE } from "../../wire/raft/types.ts";
-import type { Foundation } from "../consensus/foundation.ts";
+import type { MemberContext } from "../consensus/member-context.ts";
 import { logLeaderChange } from "../consensus/raft-node.ts";
-import type { LeaseLoop } from "../keeping/lease-loop.ts";
+import type { LeaseExpiry } from "../background/lease-expiry.ts";
 import type { Peers } from "./peers.ts";
 import type { VersionMonitor } from "./version-monitor.ts";
 
 export interface LeadershipParts {
-  readonly base: Foundation;
+  readonly base: MemberContext;
   readonly lessor: Lessor;
-  readonly leases: LeaseLoop;
+  readonly leases: LeaseExpiry;
   readonly peers: Peers;
   readonly versions: VersionMonitor;
 }

@@ -3,7 +3,7 @@ import { slicerOf } from "../../platform/slicer.ts";
 import type { Failpoint, FailpointSlots } from "../../base/failpoints.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import type { PeerClient } from "../../peer/client.ts";
-import type { LeaseRemaining } from "../../peer/pages.ts";
+import type { LeaseRemaining } from "../../peer/handlers.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import type { Consensus } from "../consensus/consensus.ts";

@@ -4,7 +4,7 @@ import { type ClusterMember, formatId } from "../../membership/member.ts";
 import type { HashSource, KeyValueHash } from "../../mvcc/hash.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { PeerClient } from "../../peer/client.ts";
-import type { RevisionHash } from "../../peer/pages.ts";
+import type { RevisionHash } from "../../peer/handlers.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { slicerOf } from "../../platform/slicer.ts";

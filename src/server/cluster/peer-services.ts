@@ -4,16 +4,16 @@ import { promised } from "../../base/promised.ts";
 import { nobody } from "../../auth/caller.ts";
 import { bareToken } from "../../auth/tokens.ts";
 import { formatVersion } from "../../membership/version.ts";
-import type { PeerServices, RevisionHash } from "../../peer/pages.ts";
+import type { PeerServices, RevisionHash } from "../../peer/handlers.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import type { MemberState } from "../apply/state.ts";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { DataIntegrity } from "../contract/member.ts";
-import type { LeaseLoop } from "../keeping/lease-loop.ts";
+import type { LeaseExpiry } from "../background/lease-expiry.ts";
 import type { LeaseRequests } from "./lease-requests.ts";
-import type { MemberChanges } from "./member-changes.ts";
+import type { Reconfiguration } from "./reconfiguration.ts";
 import type { OwnVersion } from "./own-version.ts";
 import { declined, hashKv } from "./peer-hashes.ts";
 import { storageVersion } from "./version-monitor.ts";
@@ -26,9 +26,9 @@ export interface PeerServicesParts {
   readonly ownVersion: OwnVersion;
   readonly consensus: Consensus;
   readonly integrity: DataIntegrity;
-  readonly changes: MemberChanges;
+  readonly changes: Reconfiguration;
   readonly leaseRequests: LeaseRequests;
-  readonly leases: LeaseLoop;
+  readonly leases: LeaseExpiry;
   /** As in the settings of the member. */
   readonly promotesOnRequest: boolean;
 }

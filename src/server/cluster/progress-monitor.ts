@@ -9,7 +9,7 @@ import type { Logger } from "../../platform/logger.ts";
 import type { Progress } from "../../raft/progress.ts";
 import type { RaftStatus } from "../../raft/status.ts";
 import { NONE } from "../../wire/raft/types.ts";
-import type { Foundation } from "../consensus/foundation.ts";
+import type { MemberContext } from "../consensus/member-context.ts";
 import type { Peers } from "./peers.ts";
 
 /** Checks without progress before the first warning. Counted, not timed, so that a suspended process reports no stall. */
@@ -19,7 +19,7 @@ const REPEAT_AFTER_CHECKS = 30;
 const CHECK_INTERVAL_MS_MIN = 1_000;
 
 export interface ProgressMonitorParts {
-  readonly base: Foundation;
+  readonly base: MemberContext;
   readonly peers: Pick<Peers, "link" | "reportedCommit">;
   readonly install: { readonly isInstalling: boolean };
   readonly diskStall: { readonly isStalled: boolean };

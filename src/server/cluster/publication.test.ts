@@ -5,7 +5,7 @@ import { EtcdError } from "../../wire/errors.ts";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
 import { memberConfig } from "../contract/config.ts";
 import type { ProposalCallback } from "../contract/member.ts";
-import { MemberLife } from "../contract/life.ts";
+import { MemberLifecycle } from "../contract/lifecycle.ts";
 import { Publication } from "./publication.ts";
 
 const own = { name: "m4", clientUrls: ["http://10.0.0.4:2379"] };
@@ -22,7 +22,7 @@ function begin(name: string) {
     clusterId: 1n,
     membership: { member: (id) => table.get(id) },
     consensus: { submit: (_kind, _request, callback) => void proposals.push(callback) },
-    life: new MemberLife(clock, log),
+    life: new MemberLifecycle(clock, log),
     log,
   });
   let count = 0;

@@ -6,7 +6,7 @@ import { ClusterMemberAttrSetRequest } from "../../wire/gen/membershippb/members
 import type { Logger } from "../../platform/logger.ts";
 import type { Consensus } from "../consensus/consensus.ts";
 import { type MemberConfig, requestTimeoutMs } from "../contract/config.ts";
-import type { MemberLife } from "../contract/life.ts";
+import type { MemberLifecycle } from "../contract/lifecycle.ts";
 
 export interface PublicationParts {
   readonly config: MemberConfig;
@@ -14,7 +14,7 @@ export interface PublicationParts {
   readonly clusterId: bigint;
   readonly membership: Pick<Membership, "member">;
   readonly consensus: Pick<Consensus, "submit">;
-  readonly life: MemberLife;
+  readonly life: MemberLifecycle;
   readonly log: Logger;
 }
 

@@ -22,8 +22,8 @@ import type { BackendReader } from "../../storage/backend/bucket.ts";
 import { readConsistentIndex } from "../../storage/backend/schema.ts";
 import { saveSnapshot, snapshotDatabaseName } from "../../storage/snap/snap-files.ts";
 import type { Snapshot } from "../../wire/raft/types.ts";
-import type { Foundation } from "../consensus/foundation.ts";
-import type { Snapshotter } from "../keeping/snapshotter.ts";
+import type { MemberContext } from "../consensus/member-context.ts";
+import type { Snapshotter } from "../background/snapshotter.ts";
 import type { Peers } from "./peers.ts";
 import type { Publication } from "./publication.ts";
 import type { MemberState } from "../apply/state.ts";
@@ -37,7 +37,7 @@ const restoredParts = [
 ];
 
 export interface SnapshotInstallParts {
-  readonly base: Foundation;
+  readonly base: MemberContext;
   readonly state: MemberState;
   readonly snapshotter: Snapshotter;
   readonly peers: Peers;

@@ -19,7 +19,7 @@ import { Backend } from "../../storage/backend/backend.ts";
 import { readConsistentIndex } from "../../storage/backend/schema.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import type { MemberState } from "../apply/state.ts";
-import type { Foundation } from "../consensus/foundation.ts";
+import type { MemberContext } from "../consensus/member-context.ts";
 import { requestTimeoutMs } from "../contract/config.ts";
 import { compareWithPeers, type HashComparison, hashKv, type LocalHash, PRESENT } from "./peer-hashes.ts";
 import { markerPath, readMarkers, type UnverifiedMarker, writeMarker } from "./unverified-marker.ts";
@@ -32,7 +32,7 @@ const PAGE_CACHE_BYTES = 1 << 20;
 const advice = "compare `etcdctl endpoint hashkv --cluster`, then remove or repair the member whose data is wrong";
 
 export interface SnapshotVerifierParts {
-  readonly base: Foundation;
+  readonly base: MemberContext;
   readonly state: MemberState;
   readonly client: PeerClient;
 }

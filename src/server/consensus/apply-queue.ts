@@ -9,7 +9,7 @@ import type { Clock } from "../../platform/clock.ts";
 import { type Slicer, slicerOf } from "../../platform/slicer.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { type Entry, EntryType, type Message } from "../../wire/raft/types.ts";
-import type { LoopTurns } from "./loop-turns.ts";
+import type { ReadyScheduler } from "./ready-scheduler.ts";
 
 /** Longest time that entries are applied in one turn of the loop; the rest waits for the next turn. */
 const APPLY_SLICE_MS = 5;
@@ -28,7 +28,7 @@ export interface ApplyQueueParts {
   readonly backend: Pick<Backend, "pauseCommits" | "resumeCommits" | "abortCommits">;
   readonly clock: Clock;
   readonly failpoints: FailpointSlots;
-  readonly turns: LoopTurns;
+  readonly turns: ReadyScheduler;
   /** All entries of a message are applied. */
   readonly done: (message: Message) => void;
 }

@@ -26,14 +26,14 @@ import {
   NONE,
 } from "../../wire/raft/types.ts";
 import { type MemberConfig, requestTimeoutMs } from "../contract/config.ts";
-import type { MemberLife } from "../contract/life.ts";
+import type { MemberLifecycle } from "../contract/lifecycle.ts";
 import type { ProposalCallback, ReadCallback } from "../contract/member.ts";
 import type { Applied } from "./applied.ts";
 import { HeldProposals } from "./held-proposals.ts";
 import { RequestIds } from "./ids.ts";
 import { LeaderLease } from "./leader-lease.ts";
 import { isTooFarBehind } from "./apply-gap.ts";
-import { LoopTurns } from "./loop-turns.ts";
+import { ReadyScheduler } from "./ready-scheduler.ts";
 import { Proposals } from "./proposals.ts";
 import { createRaftNode } from "./raft-node.ts";
 import { ReadIndex } from "./read-index.ts";
@@ -54,7 +54,7 @@ export interface ConsensusParts {
   readonly storage: Storage;
   readonly backend: Pick<Backend, "room" | "drained">;
   readonly applied: Applied;
-  readonly life: MemberLife;
+  readonly life: MemberLifecycle;
 }
 
 export class Consensus {
@@ -62,7 +62,7 @@ export class Consensus {
   readonly ids: RequestIds;
   readonly proposals: Proposals;
   readonly reads: ReadIndex;
-  readonly turns: LoopTurns;
+  readonly turns: ReadyScheduler;
   readonly #parts: ConsensusParts;
   readonly #leaderLease: LeaderLease;
   readonly #soleVoter: SoleVoter;
@@ -74,7 +74,7 @@ export class Consensus {
     const { clock, random } = platform;
     const timeoutMs = requestTimeoutMs(config);
     this.#parts = parts;
-    this.turns = new LoopTurns(clock);
+    this.turns = new ReadyScheduler(clock);
     this.node = createRaftNode({ config, memberId, storage, random, log: platform.log.withCaller("raft") });
     this.#soleVoter = new SoleVoter(config, this.node, parts.applied);
     this.ids = new RequestIds(memberId, clock.now());

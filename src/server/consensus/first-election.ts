@@ -6,7 +6,7 @@ import type { Clock } from "../../platform/clock.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import { NONE } from "../../wire/raft/types.ts";
 import { electionTicksOf, type MemberConfig } from "../contract/config.ts";
-import type { MemberLife } from "../contract/life.ts";
+import type { MemberLifecycle } from "../contract/lifecycle.ts";
 
 const CHECK_INTERVAL_MS = 50;
 /** After this long an election has begun by itself. */
@@ -19,7 +19,7 @@ export interface FirstElectionParts {
   readonly clock: Clock;
   readonly node: RawNode;
   readonly peers: { readonly activeCount: number };
-  readonly life: MemberLife;
+  readonly life: MemberLifecycle;
 }
 
 export function advanceFirstElection(parts: FirstElectionParts): void {

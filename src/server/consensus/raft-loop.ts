@@ -49,8 +49,8 @@ import type { Applied } from "./applied.ts";
 import { ApplyQueue, type CommittedEntries } from "./apply-queue.ts";
 import type { Consensus } from "./consensus.ts";
 import { DiskStall } from "./disk-stall.ts";
-import type { Foundation } from "./foundation.ts";
-import { HeartbeatWatch } from "./heartbeat-watch.ts";
+import type { MemberContext } from "./member-context.ts";
+import { HeartbeatMonitor } from "./heartbeat-monitor.ts";
 
 /** The way to the other members. */
 export interface PeerLinks {
@@ -75,7 +75,7 @@ export interface LeadershipWatch {
 }
 
 export interface RaftLoopParts {
-  readonly base: Foundation;
+  readonly base: MemberContext;
   readonly entries: CommittedEntries;
   readonly peers: PeerLinks;
   readonly snapshots: ReceivedSnapshots;
@@ -95,7 +95,7 @@ const none: Message[] = [];
 
 export class RaftLoop {
   readonly diskStall: DiskStall;
-  readonly heartbeats: HeartbeatWatch;
+  readonly heartbeats: HeartbeatMonitor;
   readonly #parts: RaftLoopParts;
   readonly #consensus: Consensus;
   readonly #applied: Applied;
@@ -148,7 +148,7 @@ export class RaftLoop {
     });
     const [freed, failed] = [() => turns.ask(), (error: unknown) => this.#fail(error)];
     if (failpoints !== failpointsOff) this.#path = new FailpointPath({ points: failpoints, freed, failed });
-    this.heartbeats = new HeartbeatWatch(config.heartbeatIntervalMs, log);
+    this.heartbeats = new HeartbeatMonitor(config.heartbeatIntervalMs, log);
     const voters = (): readonly ClusterMember[] => membership.voters();
     this.diskStall = new DiskStall({
       node: this.#node,

@@ -37,7 +37,7 @@ export interface MemberConfig {
   readonly name: string;
   /** `--data-dir`: holds `member/snap` and, unless {@link walDir} is set, `member/wal`. */
   readonly dataDir: string;
-  /** `--wal-dir`: the WAL's own directory, as `tidyPath` spells it; undefined puts it into the data directory. */
+  /** `--wal-dir`: the WAL's own directory, as `normalizeFilePath` spells it; undefined puts it into the data directory. */
   readonly walDir: string | undefined;
 
   /** `--snapshot-count`: applied entries between two raft snapshots on disk. */

@@ -13,12 +13,12 @@ import type { ClusterMember } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
 import type { KeyValueHash } from "../../mvcc/hash.ts";
 import type { Store } from "../../mvcc/store.ts";
-import type { Filling } from "../../mvcc/usage/filling.ts";
+import type { UsageSummary } from "../../mvcc/usage/summary.ts";
 import type { Growth } from "../../mvcc/usage/growth.ts";
 import type { UsageReport } from "../../mvcc/usage/usage.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
-import type { LeaseRemaining } from "../../peer/pages.ts";
+import type { LeaseRemaining } from "../../peer/handlers.ts";
 import type { PeerServer } from "../../peer/server.ts";
 import type { PeerTransport } from "../../peer/transport.ts";
 import type { EtcdError } from "../../wire/errors.ts";
@@ -26,7 +26,7 @@ import type { ApplyResult } from "./apply-result.ts";
 import type { MemberConfig } from "./config.ts";
 import type { CompactionMetrics } from "./compaction-metrics.ts";
 import type { SpaceCounters, SpaceGate } from "./space.ts";
-import type { MemberLife } from "./life.ts";
+import type { MemberLifecycle } from "./lifecycle.ts";
 import type { RequestDurations } from "./request-durations.ts";
 import type { WalMetrics } from "./wal-metrics.ts";
 import type { RaftStatus } from "../../raft/status.ts";
@@ -117,8 +117,8 @@ export interface SpaceUse {
   readonly latest: UsageReport | undefined;
   /** As of now; takes some turns of the loop. */
   look(): Promise<UsageReport>;
-  /** The largest prefix, its growth, and how long there is room, for messages (`describeFilling`); undefined as `latest`. */
-  whatFills(): Filling | undefined;
+  /** The largest prefix, its growth, and how long there is room, for messages (`describeUsage`); undefined as `latest`. */
+  whatFills(): UsageSummary | undefined;
 }
 
 /** Changes of the cluster's members. All reject with an EtcdError. */
@@ -251,7 +251,7 @@ export interface Member {
   registerPeerEndpoints(server: PeerServer): void;
 
   /** How far its start or end has come, and whom it tells. */
-  readonly life: MemberLife;
+  readonly life: MemberLifecycle;
 
   /** Called on every change of leader or of readiness; returns the unsubscribe function. */
   onLeadershipChange(callback: () => void): () => void;

@@ -21,7 +21,7 @@ import { CallerGone, createRevisionIs, LocalClient, put, type RecipeCall } from 
 import { failRecipe, recipe } from "./recipe.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
-import { enter, firstOf, leave, linePrefix, waitForTurn } from "./waiting-line.ts";
+import { enter, firstOf, leave, queuePrefix, waitForTurn } from "./wait-queue.ts";
 
 const sessionTtlSeconds = 60;
 
@@ -57,7 +57,7 @@ export class ElectionService {
       if (!context.admit(call, "stream")) return;
       context.attempt(call, () => {
         const { name } = decodeRequest((input: Uint8Array) => LeaderRequest.decode(input), bytes);
-        context.attemptLater(call, () => this.#observe(linePrefix(copyBytes(name)), call));
+        context.attemptLater(call, () => this.#observe(queuePrefix(copyBytes(name)), call));
       });
     });
   }
@@ -68,7 +68,7 @@ export class ElectionService {
 
   async #campaign(request: CampaignRequest, call: UnaryCall): Promise<CampaignResponse> {
     const client = this.#clientOf(call);
-    const prefix = linePrefix(copyBytes(request.name));
+    const prefix = queuePrefix(copyBytes(request.name));
     const value = copyBytes(request.value);
     const lease = request.lease === 0n ? await client.grant(sessionTtlSeconds) : request.lease;
     const place = await enter(client, prefix, { lease, value });
@@ -103,7 +103,7 @@ export class ElectionService {
   }
 
   async #leader({ name }: LeaderRequest, call: UnaryCall): Promise<LeaderResponse> {
-    const { kvs, revision } = await this.#clientOf(call).range(firstOf(linePrefix(copyBytes(name))));
+    const { kvs, revision } = await this.#clientOf(call).range(firstOf(queuePrefix(copyBytes(name))));
     if (kvs.length === 0) throw new EtcdError("electionNoLeader");
     return { header: this.#context.coldHeader(revision), kv: toMessage(kvs[0]) };
   }

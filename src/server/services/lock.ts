@@ -8,7 +8,7 @@ import { CallerGone, LocalClient, rangeOf } from "./local-client.ts";
 import { recipe } from "./recipe.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
-import { enter, leave, linePrefix, waitForTurn } from "./waiting-line.ts";
+import { enter, leave, queuePrefix, waitForTurn } from "./wait-queue.ts";
 
 /** Lease of a lock without one; nobody keeps it alive. */
 const sessionTtlSeconds = 60;
@@ -35,7 +35,7 @@ export class LockService {
 
   async #lock({ name, lease }: LockRequest, call: UnaryCall): Promise<LockResponse> {
     const client = new LocalClient(this.#context, this.#hub, call);
-    const prefix = linePrefix(copyBytes(name));
+    const prefix = queuePrefix(copyBytes(name));
     const session = lease === 0n ? await client.grant(sessionTtlSeconds) : lease;
     const place = await enter(client, prefix, { lease: session, value: emptyBytes });
     const isFirst = place.first === undefined || place.first.createRevision === place.createRevision;

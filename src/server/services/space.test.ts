@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { call, put, ServiceMember } from "../../../test/support/service-member.ts";
 import type { Method } from "../../client/methods.ts";
-import { describeFilling } from "../../mvcc/usage/filling.ts";
+import { describeUsage } from "../../mvcc/usage/summary.ts";
 import { UsageRequest, UsageResponse } from "../../wire/gen/quoratepb/space.ts";
 
 const usage: Method<UsageRequest, UsageResponse> = {
@@ -24,7 +24,7 @@ test("a member knows what grows, how fast, and how long there is room", async ()
   for (let question = 0; question < 200; question++) await running.run(member.spaceUse.look());
   const filling = member.spaceUse.whatFills();
   expect(filling?.bytesPerMinute).toBeCloseTo(600_000, -4);
-  expect(describeFilling(filling!)).toMatch(
+  expect(describeUsage(filling!)).toMatch(
     /^100 % is \/registry\/minions\/, growing 60\d kB a minute, full in 2 hours$/,
   );
   const { total, prefixes, largestKeys, bytesPerMinute } = await running.run(call(client, usage, { limit: 3 }));

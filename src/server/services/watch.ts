@@ -30,7 +30,7 @@ import { checkDelivery } from "./delivery-check.ts";
 import type { LeaderGuard } from "./leader-guard.ts";
 import type { ServiceContext } from "./service-context.ts";
 import { MessageGate, type MethodRegistry } from "./token-gate.ts";
-import { WatchAnswers } from "./watch-answer.ts";
+import { WatchResponses } from "./watch-response.ts";
 import { watchContext } from "./watch-jobs.ts";
 import { WatchOutbox } from "./watch-outbox.ts";
 
@@ -45,14 +45,14 @@ export class WatchService {
   readonly #context: ServiceContext;
   readonly #hub: WatchHub;
   readonly #guard: LeaderGuard;
-  readonly #answers: WatchAnswers;
+  readonly #answers: WatchResponses;
   readonly #jobs: WatchContext;
 
   constructor(context: ServiceContext, hub: WatchHub, guard: LeaderGuard) {
     this.#context = context;
     this.#hub = hub;
     this.#guard = guard;
-    this.#answers = new WatchAnswers(context);
+    this.#answers = new WatchResponses(context);
     this.#jobs = watchContext(context.member);
   }
 
@@ -86,7 +86,7 @@ class WatchSession implements WatchSink {
   readonly #call: StreamCall;
   readonly #stream: WatchStream;
   readonly #settings = new ShardedMap<bigint, WatchSettings>();
-  readonly #answers: WatchAnswers;
+  readonly #answers: WatchResponses;
   readonly #jobs: WatchContext;
   /** Created for the first large revision. */
   #outbox: WatchOutbox | undefined;
@@ -98,7 +98,7 @@ class WatchSession implements WatchSink {
   #lastWatcher: Watcher | undefined;
   #lastSettings: WatchSettings | undefined;
 
-  constructor(context: ServiceContext, hub: WatchHub, answers: WatchAnswers, jobs: WatchContext, call: StreamCall) {
+  constructor(context: ServiceContext, hub: WatchHub, answers: WatchResponses, jobs: WatchContext, call: StreamCall) {
     this.#context = context;
     this.#answers = answers;
     this.#call = call;

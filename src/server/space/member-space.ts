@@ -1,5 +1,5 @@
 /** What is known of a member's space. Pure. */
-import type { SpaceReport } from "../../peer/space-page.ts";
+import type { SpaceReport } from "../../peer/space-handler.ts";
 
 /** Shares of the quota at which something is done. */
 export const shares = {

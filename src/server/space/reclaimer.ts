@@ -2,12 +2,12 @@
 import { InvariantError } from "../../base/assert.ts";
 import { formatDuration } from "../../base/duration.ts";
 import { humanSize } from "../../base/human-size.ts";
-import type { ReclaimState } from "../../peer/space-page.ts";
+import type { ReclaimState } from "../../peer/space-handler.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { cheaperWay, type LastReclamation, wantsToReclaim, WORTHWHILE_SHARE } from "./reclaim-rule.ts";
-import type { VolumeWatch } from "./volume-watch.ts";
+import type { VolumeMonitor } from "./volume-monitor.ts";
 
 /** For a copy beside the file: as much as is in use, and so much for what is written meanwhile. */
 const COPY_SPARE_BYTES = 32 << 20;
@@ -18,7 +18,7 @@ export interface ReclaimerParts {
   readonly backend: Backend;
   readonly clock: Clock;
   readonly log: Logger;
-  readonly volume: Pick<VolumeWatch, "freeBytes">;
+  readonly volume: Pick<VolumeMonitor, "freeBytes">;
   /** The quota without the reserve: no spare space is kept beyond it. */
   readonly limitBytes: number;
   readonly isEnabled: boolean;

@@ -1,6 +1,6 @@
 /** What the pure parts decide, without a cluster. */
 import { expect, test } from "vitest";
-import type { SpaceReport } from "../../peer/space-page.ts";
+import type { SpaceReport } from "../../peer/space-handler.ts";
 import { type CompactionNeed, historyToKeepMs, revisionToCompact } from "./compaction-rule.ts";
 import { DisarmRule } from "./disarm-rule.ts";
 import { keeperOf, type KnownMember } from "./member-space.ts";

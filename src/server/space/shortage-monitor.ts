@@ -6,7 +6,7 @@ import type { MemberState } from "../apply/state.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import type { SpaceShortage } from "../contract/space.ts";
 import type { RevisionHistory } from "./revision-history.ts";
-import type { Room } from "./room.ts";
+import type { Headroom } from "./headroom.ts";
 import { explainShortage } from "./shortage.ts";
 
 const LOG_INTERVAL_MS = 60_000;
@@ -14,7 +14,7 @@ const LOG_INTERVAL_MS = 60_000;
 export interface ShortageMonitorParts {
   readonly config: MemberConfig;
   readonly state: Pick<MemberState, "alarms" | "backend" | "quota" | "store">;
-  readonly room: Room;
+  readonly room: Headroom;
   readonly history: RevisionHistory;
   readonly clock: Clock;
   readonly log: Logger;

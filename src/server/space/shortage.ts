@@ -2,7 +2,7 @@
 import { formatDuration } from "../../base/duration.ts";
 import { humanSize } from "../../base/human-size.ts";
 import type { SpaceShortage } from "../contract/space.ts";
-import type { Obstacle } from "./room.ts";
+import type { Obstacle } from "./headroom.ts";
 
 export interface ShortageFacts {
   /** Undefined if only the alarm rejects writes. */

@@ -35,14 +35,14 @@ import {
 } from "./bucket.ts";
 import { batchLimitDefault, Commits, sealedStagesMax } from "./commits.ts";
 import { snapshotImage, type SnapshotImage } from "./copy.ts";
-import { replaceByDenseCopy } from "./dense-copy.ts";
+import { defragmentOnline } from "./defrag.ts";
 import { hashBuckets } from "./file-hash.ts";
 import { LayeredReader } from "./layered-reader.ts";
 import { boltOptions, createBuckets, openWaiting } from "./open-database.ts";
 import { BackendView } from "./pinned-view.ts";
-import type { Stage } from "./stage.ts";
+import type { WriteBuffer } from "./write-buffer.ts";
 import { type ShrinkOptions, Shrinking, type ShrinkPlan, type ShrinkStep } from "./shrink.ts";
-import { Stages } from "./stages.ts";
+import { WriteBuffers } from "./write-buffers.ts";
 import { TreeReader } from "./tree-reader.ts";
 
 export type { BackendOptions } from "./backend-options.ts";
@@ -61,7 +61,7 @@ export class Backend implements BackendReader {
   readonly #batchLimit: number;
   readonly #file: { db: BoltDb };
   readonly metrics = new BackendMetrics();
-  readonly #stages: Stages;
+  readonly #stages: WriteBuffers;
   readonly #commits: Commits;
   readonly #shrinking: Shrinking;
   /** The last defragmentation asked for; never rejects. */
@@ -77,7 +77,7 @@ export class Backend implements BackendReader {
     this.#options = options;
     this.#batchLimit = options.batchLimit ?? batchLimitDefault;
     this.#file = { db };
-    this.#stages = new Stages(new TreeReader(db.peek()));
+    this.#stages = new WriteBuffers(new TreeReader(db.peek()));
     const { metrics } = this;
     const stages = this.#stages;
     this.#commits = new Commits({ file: this.#file, stages, clock, log, path, options, metrics });
@@ -359,7 +359,7 @@ export class Backend implements BackendReader {
       "current-db-size-in-use": humanSize(sizeInUse),
     });
     try {
-      const copied = await replaceByDenseCopy(this.#file.db, {
+      const copied = await defragmentOnline(this.#file.db, {
         disk: this.#disk,
         clock: this.#clock,
         log: this.#log,
@@ -412,7 +412,7 @@ export class Backend implements BackendReader {
   }
 
   /** The current stage; a new one when a pinned view must not see a change of it. */
-  #changeable(): Stage {
+  #changeable(): WriteBuffer {
     assert(this.#options.readOnly !== true, "backend: opened for reading only");
     if (this.#stages.current.pinned) this.#seal();
     return this.#stages.current;

@@ -13,8 +13,8 @@ import type { BackendOptions } from "./backend-options.ts";
 import type { Tx } from "../bbolt/tx.ts";
 import { type Pace, slicerOf } from "../../platform/slicer.ts";
 import { mergeStage } from "./merge.ts";
-import type { Stage } from "./stage.ts";
-import type { Stages } from "./stages.ts";
+import type { WriteBuffer } from "./write-buffer.ts";
+import type { WriteBuffers } from "./write-buffers.ts";
 import { TreeReader } from "./tree-reader.ts";
 
 const batchIntervalMsDefault = 100;
@@ -52,7 +52,7 @@ const idle: Activity = { kind: "idle" };
 export interface CommitsParts {
   /** In use now; a defragmentation or a snapshot puts another one in its place. */
   readonly file: { readonly db: BoltDb };
-  readonly stages: Stages;
+  readonly stages: WriteBuffers;
   readonly clock: Clock;
   readonly log: Logger;
   readonly path: string;
@@ -236,7 +236,7 @@ export class Commits {
     this.#activity = { kind: "commit", ended };
   }
 
-  async #commitStages(stages: readonly Stage[], rider: Rider | undefined): Promise<void> {
+  async #commitStages(stages: readonly WriteBuffer[], rider: Rider | undefined): Promise<void> {
     const started = this.#parts.clock.monotonic();
     const pace = slicerOf(this.#parts.clock).pace("backend commit");
     // Let the turn that closed the batch end first.

@@ -14,16 +14,16 @@ import {
   type RowVisitor,
   type ScanMode,
 } from "./bucket.ts";
-import { nameOf, type Stage, type StagedPair } from "./stage.ts";
+import { nameOf, type WriteBuffer, type BufferedPair } from "./write-buffer.ts";
 import type { TreeReader, TreeRows } from "./tree-reader.ts";
 
 /** A stage as one view sees it. */
 export class Layer {
-  readonly stage: Stage;
+  readonly stage: WriteBuffer;
   readonly #rowsMax: number;
 
   /** @param rowsMax - rows beyond were appended after the view was pinned; infinite for the live view. */
-  constructor(stage: Stage, rowsMax: number = Number.POSITIVE_INFINITY) {
+  constructor(stage: WriteBuffer, rowsMax: number = Number.POSITIVE_INFINITY) {
     this.stage = stage;
     this.#rowsMax = rowsMax;
   }
@@ -202,8 +202,8 @@ export class LayeredReader implements BackendReader {
     return undefined;
   }
 
-  #stagedPairs(bucket: Bucket, start: Uint8Array, end: Uint8Array | undefined): StagedPair[] {
-    let merged: Map<string, StagedPair> | undefined;
+  #stagedPairs(bucket: Bucket, start: Uint8Array, end: Uint8Array | undefined): BufferedPair[] {
+    let merged: Map<string, BufferedPair> | undefined;
     for (let depth = this.#layers.length - 1; depth >= 0; depth--) {
       for (const [name, pair] of this.#layers[depth].stage.pairs(bucket) ?? []) {
         merged ??= new Map();

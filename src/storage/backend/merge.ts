@@ -5,8 +5,8 @@ import type { Pace } from "../../platform/slicer.ts";
 import type { Tx } from "../bbolt/tx.ts";
 import { allBuckets, buckets } from "./bucket.ts";
 import { encodeRowKey, rowKeySize, tombstoneKeySize, writeRowKey } from "./row-key.ts";
-import type { Stage } from "./stage.ts";
-import type { StagedRows } from "./staged-rows.ts";
+import type { WriteBuffer } from "./write-buffer.ts";
+import type { BufferedRows } from "./buffered-rows.ts";
 
 /** So many rows, or bytes, lie between two looks at the clock. */
 const rowsPerStep = 256;
@@ -14,7 +14,7 @@ const bytesPerStep = 256 << 10;
 /** etcd fills pages of sequential rows so far: little is ever inserted between them. */
 export const sequentialFill = 0.9;
 
-export async function mergeStage(tx: Tx, stage: Stage, pace: Pace): Promise<void> {
+export async function mergeStage(tx: Tx, stage: WriteBuffer, pace: Pace): Promise<void> {
   const tree = tx.root.createBucket(buckets.key.bytes);
   await deleteRows(tx, tree, stage.deletes, pace);
   if (stage.puts.length > 0) {
@@ -35,7 +35,7 @@ export async function mergeStage(tx: Tx, stage: Stage, pace: Pace): Promise<void
   }
 }
 
-async function deleteRows(tx: Tx, tree: TreeBucket, rows: StagedRows, pace: Pace): Promise<void> {
+async function deleteRows(tx: Tx, tree: TreeBucket, rows: BufferedRows, pace: Pace): Promise<void> {
   const plain = new Uint8Array(rowKeySize);
   const tombstone = new Uint8Array(tombstoneKeySize);
   const keyAt = (index: number): Uint8Array => {
@@ -51,7 +51,7 @@ async function deleteRows(tx: Tx, tree: TreeBucket, rows: StagedRows, pace: Pace
   }
 }
 
-async function appendRows(tree: TreeBucket, rows: StagedRows, pace: Pace): Promise<void> {
+async function appendRows(tree: TreeBucket, rows: BufferedRows, pace: Pace): Promise<void> {
   const appender = tree.appender(rows);
   for (let from = 0; from < rows.length;) {
     let to = from;
@@ -64,7 +64,7 @@ async function appendRows(tree: TreeBucket, rows: StagedRows, pace: Pace): Promi
 }
 
 /** Rows that do not simply come last. */
-async function putRows(tree: TreeBucket, rows: StagedRows, pace: Pace): Promise<void> {
+async function putRows(tree: TreeBucket, rows: BufferedRows, pace: Pace): Promise<void> {
   for (let index = 0; index < rows.length; index++) {
     const key = encodeRowKey(rows.main(index), rows.sub(index), rows.isTombstone(index));
     tree.put(key, rows.value(index));

@@ -12,7 +12,7 @@ import { createStderrLogger } from "../../platform/node/stderr-logger.ts";
 import { decodeEntry, decodeHardState, encodeEntry, encodeHardState } from "../../wire/raft/entry-codec.ts";
 import { EntryType } from "../../wire/raft/types.ts";
 import { encodeSnapshotFile, loadNewestSnapshot, readSnapshotFile } from "../snap/snap-files.ts";
-import { readLog, readValidSnapshots, verifyLog } from "./log-reader.ts";
+import { readWal, readValidSnapshots, verifyWal } from "./wal-reader.ts";
 import { RecordEncoder } from "./record-encoder.ts";
 import { RecordReader } from "./record-reader.ts";
 import { RecordType } from "./record.ts";
@@ -70,7 +70,7 @@ const readerOf = (expected: Expected): RecordReader =>
     expected.offline.wal.segments.map((segment) => join(wal, segment.name)),
   );
 
-function entriesHash(entries: ReturnType<typeof readLog>["contents"]["entries"]): string {
+function entriesHash(entries: ReturnType<typeof readWal>["contents"]["entries"]): string {
   const text = entries.map(
     (entry) =>
       `${entry.term} ${entry.index} ${entryNames[entry.type]} ${createHash("sha256").update(encodeEntry(entry)).digest("hex")}`,
@@ -130,7 +130,7 @@ describe.each(names)("%s", (name) => {
     const from = { index: 0, term: 0 };
     if (corrupt.includes(name)) {
       const before = disk.list(wal);
-      expect(() => verifyLog(disk, wal, from)).toThrow(CorruptionError);
+      expect(() => verifyWal(disk, wal, from)).toThrow(CorruptionError);
       expect(() => readValidSnapshots(disk, wal)).toThrow(/crc mismatch/);
       await expect(Wal.open(disk, wal, from, options)).rejects.toMatchObject({
         name: "CorruptionError",
@@ -144,7 +144,7 @@ describe.each(names)("%s", (name) => {
     expect(valid.map(({ index, term }) => ({ index: `${index}`, term: `${term}` }))).toEqual(
       offline.wal.snapshot_records,
     );
-    expect(readLog(disk, wal, from).tail.lastIndex).toBe(offline.wal.last_index);
+    expect(readWal(disk, wal, from).tail.lastIndex).toBe(offline.wal.last_index);
     const opened = await Wal.open(disk, wal, from, options);
     const { term, vote, commit } = opened.hardState;
     expect({ term: `${term}`, vote: `${vote}`, commit: `${commit}` }).toEqual(offline.wal.hard_state);
@@ -156,7 +156,7 @@ describe.each(names)("%s", (name) => {
     await saved;
     await opened.wal.close();
     expect(disk.list(wal).filter((file) => file.endsWith(".broken"))).toEqual(outcome.after_stop?.broken ?? []);
-    const again = readLog(disk, wal, from);
+    const again = readWal(disk, wal, from);
     expect(again.tail.ending).toBe("end");
     expect(again.contents.entries.pop()).toEqual(next);
     expect(entriesHash(again.contents.entries)).toBe(offline.wal.entries_sha256);

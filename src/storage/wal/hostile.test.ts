@@ -4,7 +4,7 @@ import { CorruptionError } from "../../base/corruption.ts";
 import { createStderrLogger } from "../../platform/node/stderr-logger.ts";
 import { Scheduler, VirtualClock, VirtualDisk, VirtualDrive } from "../../platform/virtual/index.ts";
 import { type Entry, EntryType } from "../../wire/raft/types.ts";
-import { readLog, readValidSnapshots, verifyLog } from "./log-reader.ts";
+import { readWal, readValidSnapshots, verifyWal } from "./wal-reader.ts";
 import { RecordEncoder } from "./record-encoder.ts";
 import { Wal } from "./wal.ts";
 
@@ -26,7 +26,7 @@ async function logWith(entries: readonly Entry[], damage: (crc: number) => Uint8
     }),
   );
   await scheduler.run(wal.close());
-  const { tail } = readLog(disk, "/m/wal", start);
+  const { tail } = readWal(disk, "/m/wal", start);
   const file = disk.open(`/m/wal/${tail.segments[tail.segments.length - 1].name}`, "write");
   await scheduler.run(file.write(damage(tail.crc), tail.offset));
   file.close();
@@ -51,10 +51,10 @@ describe("a record that claims a size", () => {
     const disk = await logWith([entry(1), entry(2), entry(3)], () => damage);
     const before = process.memoryUsage.rss();
     // As behind a write that a crash cut short: what stands before it is the log.
-    const { contents, tail } = readLog(disk, "/m/wal", start);
+    const { contents, tail } = readWal(disk, "/m/wal", start);
     expect(contents.entries.map(({ index }) => index)).toEqual([1, 2, 3]);
     expect(tail).toMatchObject({ ending: "torn", lastIndex: 3 });
-    expect(() => verifyLog(disk, "/m/wal", start)).not.toThrow();
+    expect(() => verifyWal(disk, "/m/wal", start)).not.toThrow();
     expect(process.memoryUsage.rss() - before).toBeLessThan(200 << 20);
   });
 });
@@ -65,6 +65,6 @@ test("entries that begin far behind the snapshot are refused, not put into a sli
     encoder.addEntry(entry(1_000_000_000));
     return encoder.buffer.subarray(0, encoder.length);
   });
-  expect(() => readLog(disk, "/m/wal", start)).toThrow(CorruptionError);
+  expect(() => readWal(disk, "/m/wal", start)).toThrow(CorruptionError);
   expect(() => readValidSnapshots(disk, "/m/wal")).not.toThrow();
 });

@@ -6,7 +6,7 @@ import { basename } from "node:path";
 import { CorruptionError } from "../../base/corruption.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
-import type { LogTail } from "./log-reader.ts";
+import type { WalTail } from "./wal-reader.ts";
 import { CORRUPT_ADVICE } from "./record-reader.ts";
 
 const COPY_SIZE = 1 << 20;
@@ -20,7 +20,7 @@ const zeros = new Uint8Array(COPY_SIZE);
  * @throws {CorruptionError} by rejection, when it is another segment that ends too early: they were synced before the next one
  *   got its name, so no crash has done it.
  */
-export async function repairTornTail(disk: Disk, tail: LogTail, log: Logger): Promise<void> {
+export async function repairTornTail(disk: Disk, tail: WalTail, log: Logger): Promise<void> {
   const { path, offset, segments } = tail;
   if (basename(path) !== segments[segments.length - 1].name) {
     throw new CorruptionError({ path, offset }, "unexpected EOF", CORRUPT_ADVICE);

@@ -5,7 +5,7 @@ import { DiskError } from "../../platform/disk.ts";
 import { createStderrLogger } from "../../platform/node/stderr-logger.ts";
 import { Scheduler, SeededRandom, VirtualClock, VirtualDisk, VirtualDrive } from "../../platform/virtual/index.ts";
 import { type Entry, EntryType, type HardState } from "../../wire/raft/types.ts";
-import { isUnchanged, readLog, readValidSnapshots, tryReadLog } from "./log-reader.ts";
+import { isUnchanged, readWal, readValidSnapshots, tryReadWal } from "./wal-reader.ts";
 import { walExists } from "./segment.ts";
 import { type OpenedWal, Wal, type WalOptions } from "./wal.ts";
 
@@ -227,7 +227,7 @@ test("a log that was read before is taken as it was read, unless something was w
   const world = newWorld();
   const wal = await create(world);
   await world.scheduler.run(save(wal, state(1), [entry(1)]));
-  const before = tryReadLog(world.disk, "/m/wal", start)!;
+  const before = tryReadWal(world.disk, "/m/wal", start)!;
   expect(isUnchanged(world.disk, "/m/wal", before)).toBe(true);
   await world.scheduler.run(wal.close());
   const opened = await world.scheduler.run(Wal.open(world.disk, "/m/wal", start, world.options, before));
@@ -250,17 +250,17 @@ test("a try to read behind a snapshot gives nothing when it is not there, not co
       wal.saveSnapshot({ index: 2, term: 1, confState }, () => resolve());
     }),
   );
-  expect(tryReadLog(world.disk, "/m/wal", { index: 2, term: 1 })).toBeUndefined();
+  expect(tryReadWal(world.disk, "/m/wal", { index: 2, term: 1 })).toBeUndefined();
   await world.scheduler.run(save(wal, state(2), []));
-  expect(tryReadLog(world.disk, "/m/wal", { index: 2, term: 1 })?.contents.entries).toEqual([]);
-  expect(tryReadLog(world.disk, "/m/wal", { index: 1, term: 1 })).toBeUndefined();
-  expect(tryReadLog(world.disk, "/m/wal", { index: 2, term: 2 })).toBeUndefined();
+  expect(tryReadWal(world.disk, "/m/wal", { index: 2, term: 1 })?.contents.entries).toEqual([]);
+  expect(tryReadWal(world.disk, "/m/wal", { index: 1, term: 1 })).toBeUndefined();
+  expect(tryReadWal(world.disk, "/m/wal", { index: 2, term: 2 })).toBeUndefined();
   await world.scheduler.run(wal.close());
   const [name] = world.disk.list("/m/wal");
   const file = world.disk.open(`/m/wal/${name}`, "write");
   file.writeSync(Uint8Array.of(0xff), 200);
   file.close();
-  expect(tryReadLog(world.disk, "/m/wal", start)).toBeUndefined();
+  expect(tryReadWal(world.disk, "/m/wal", start)).toBeUndefined();
 });
 
 test("after a snapshot, reading begins there, and the segments before it can be purged but no others", async () => {
@@ -377,7 +377,7 @@ test("what was encoded is read again, whatever its sizes", async () => {
         void save(wal, state(position), entries.slice(position, position + perSave + 1));
       }
       await world.scheduler.run(wal.close());
-      const read = readLog(world.disk, "/m/wal", start).contents.entries;
+      const read = readWal(world.disk, "/m/wal", start).contents.entries;
       expect(read.map(({ index, term }) => ({ index, term }))).toEqual(
         entries.map(({ index, term }) => ({ index, term })),
       );

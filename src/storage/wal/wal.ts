@@ -25,7 +25,7 @@ import { assert } from "../../base/assert.ts";
 import { emptyBytes } from "../../base/bytes.ts";
 import { type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
 import { type Entry, type HardState, NONE } from "../../wire/raft/types.ts";
-import { isUnchanged, type LogContents, type ReadLog, readLog } from "./log-reader.ts";
+import { isUnchanged, type WalContents, type ReadWal, readWal } from "./wal-reader.ts";
 import { makeFirstSegment } from "./first-segment.ts";
 import { lockDirectory } from "./lock-directory.ts";
 import { purgeSegments, removeSpareSegments } from "./purge.ts";
@@ -43,7 +43,7 @@ const BUFFER_KEPT_SIZE = 8 << 20;
 /** After a batch with more entries than this, the next write starts before the callbacks run. */
 const SMALL_ENTRIES = 32;
 
-export interface OpenedWal extends LogContents {
+export interface OpenedWal extends WalContents {
   readonly wal: Wal;
 }
 
@@ -150,12 +150,12 @@ export class Wal {
     directory: string,
     from: WalSnapshot,
     options: WalOptions,
-    before?: ReadLog,
+    before?: ReadWal,
   ): Promise<OpenedWal> {
     const lock = lockDirectory(disk, directory);
     try {
       const isKnown = before !== undefined && before.from.index === from.index && isUnchanged(disk, directory, before);
-      const { contents, tail } = isKnown ? before : readLog(disk, directory, from, options.log);
+      const { contents, tail } = isKnown ? before : readWal(disk, directory, from, options.log);
       const last = tail.segments[tail.segments.length - 1];
       await removeSpareSegments(disk, directory, options.log);
       if (tail.ending === "torn") await repairTornTail(disk, tail, options.log);

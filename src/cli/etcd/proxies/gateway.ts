@@ -9,7 +9,7 @@ import { quote } from "../../../base/quote.ts";
 import { Url } from "../../../base/url.ts";
 import { parseEndpoint, wholeEndpoints } from "../../../client/endpoint.ts";
 import { openFileLimit } from "../../../http/metrics/runtime-metrics.ts";
-import { ConnectionPlaces } from "../../../platform/connection-places.ts";
+import { ConnectionLimiter } from "../../../platform/connection-limiter.ts";
 import type { Address } from "../../../platform/address.ts";
 import type { Platform } from "../../../platform/platform.ts";
 import type { Resolver } from "../../../platform/resolver.ts";
@@ -176,11 +176,11 @@ async function refuseItself(
   }
 }
 
-function places({ disk, log }: Platform): ConnectionPlaces {
+function places({ disk, log }: Platform): ConnectionLimiter {
   const limit = openFileLimit(disk);
   const files = limit > 0 ? limit : Number.MAX_SAFE_INTEGER;
   const max = Math.max(1, Math.floor((files - reservedFiles) / 2));
-  return new ConnectionPlaces(max, () => {
+  return new ConnectionLimiter(max, () => {
     log.warn("too many connections of clients; closing further ones", { "connections-limit": max });
   });
 }

@@ -5,7 +5,7 @@ import { readKeyPair } from "../../../platform/node/certificate-files.ts";
 import type { Platform } from "../../../platform/platform.ts";
 import type { ClientTls, ServerTls } from "../../../platform/tls.ts";
 import type { FlagSet } from "../../shared/flags.ts";
-import { selfMadePair } from "../../../embed/settings/self-made-pair.ts";
+import { autoTlsPair } from "../../../embed/settings/auto-tls.ts";
 import { rejectionLog } from "../../../embed/settings/tls-log.ts";
 import { requirePair, tlsPolicy } from "../../../embed/settings/tls-settings.ts";
 
@@ -43,7 +43,7 @@ export async function listenTls(given: FlagSet, platform: Platform): Promise<Ser
     const directory = join(given.text("data-dir"), "fixtures", "proxy");
     const validityYears = Number(given.integer("self-signed-cert-validity"));
     const urls = [`https://${given.text("listen-addr")}`];
-    ({ certFile, keyFile } = await selfMadePair({ directory, urls, validityYears }, platform, log));
+    ({ certFile, keyFile } = await autoTlsPair({ directory, urls, validityYears }, platform, log));
   }
   const crlFile = given.text("client-crl-file");
   const policy = tlsPolicy(

@@ -14,20 +14,20 @@ import { WatchCreateRequest } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import type { HandledListener } from "../../../grpc/calls.ts";
 import { GrpcServer } from "../../../grpc/server.ts";
 import { openFileLimit } from "../../../http/metrics/runtime-metrics.ts";
-import { pprofPage, pprofPrefix } from "../../../http/pprof/pprof-pages.ts";
-import type { Page } from "../../../http/page.ts";
+import { pprofHandler, pprofPrefix } from "../../../http/pprof/pprof-handlers.ts";
+import type { Handler } from "../../../http/handler.ts";
 import { HttpServer } from "../../../http/server.ts";
-import { ConnectionPlaces } from "../../../platform/connection-places.ts";
+import { ConnectionLimiter } from "../../../platform/connection-limiter.ts";
 import type { Platform } from "../../../platform/platform.ts";
 import type { ServerTls } from "../../../platform/tls.ts";
 import { discoverEndpoints } from "../../../proxy/discover-endpoints.ts";
 import { GrpcProxy } from "../../../proxy/grpc/grpc-proxy.ts";
-import { proxyPages } from "../../../proxy/grpc/pages.ts";
+import { proxyHandlers } from "../../../proxy/grpc/http-handlers.ts";
 import { httpGet } from "../../../proxy/http-get.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { CommandFailure } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
-import { ListenError, Listeners } from "../../../embed/doors/listeners.ts";
+import { ListenError, Listeners } from "../../../embed/listeners/listeners.ts";
 import { isSecureUrl } from "../../../embed/settings/tls-settings.ts";
 import { stopOnSignals } from "../process-exit.ts";
 import { serviceManager } from "../service-manager/notify.ts";
@@ -84,7 +84,7 @@ function checkFlags(given: FlagSet): void {
 async function serve(given: FlagSet, platform: Platform): Promise<void> {
   const { log } = platform;
   const tls = await listenTls(given, platform);
-  const doors = new Doors(given, platform, tls);
+  const doors = new Servers(given, platform, tls);
   await doors.bind();
   const security = memberSecurity(given, platform);
   const channel = await channelOptions(given, platform, security);
@@ -113,7 +113,7 @@ async function serve(given: FlagSet, platform: Platform): Promise<void> {
   proxy.register(grpc);
   const own = new OwnDoor(given, platform, tls);
   const page = security === undefined ? undefined : pageTls(security, platform);
-  const pages = proxyPages({
+  const pages = proxyHandlers({
     proxy,
     platform,
     grpc,
@@ -175,10 +175,10 @@ async function channelOptions(
   };
 }
 
-async function pprofPages(given: FlagSet, { clock, log }: Platform): Promise<(readonly [string, Page])[]> {
+async function pprofPages(given: FlagSet, { clock, log }: Platform): Promise<(readonly [string, Handler])[]> {
   if (!given.bool("enable-pprof")) return [];
   log.info("gRPC proxy enabled pprof", { path: pprofPrefix.slice(0, -1) });
-  return [[pprofPrefix, await pprofPage(clock)]];
+  return [[pprofPrefix, await pprofHandler(clock)]];
 }
 
 /** `--experimental-enable-grpc-logging`: every call, but not what is in it, which may be secret. */
@@ -189,7 +189,7 @@ function callLog({ log }: Platform): HandledListener {
 }
 
 /** The ports that the proxy serves. */
-class Doors {
+class Servers {
   readonly #given: FlagSet;
   readonly #log: Platform["log"];
   readonly #tls: ServerTls | undefined;
@@ -202,7 +202,7 @@ class Doors {
     this.#tls = tls;
     const limit = openFileLimit(platform.disk);
     const max = Math.max(1, (limit > 0 ? limit : Number.MAX_SAFE_INTEGER) - reservedFiles);
-    const places = new ConnectionPlaces(max, () => {
+    const places = new ConnectionLimiter(max, () => {
       this.#log.warn("too many connections of clients; closing further ones", { "connections-limit": max });
     });
     this.#clients = new Listeners(platform, places);

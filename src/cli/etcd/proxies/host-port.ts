@@ -2,7 +2,7 @@
 import { HostPortError, parsePort, splitHostPort } from "../../../base/host-port.ts";
 import type { Address } from "../../../platform/address.ts";
 import { NetworkError } from "../../../platform/network.ts";
-import { listenErrorText } from "../../../embed/doors/listeners.ts";
+import { listenErrorText } from "../../../embed/listeners/listeners.ts";
 
 /** What to listen at. @throws {NetworkError} with Go's text for what is no address. */
 export function listenAddress(text: string): Address {

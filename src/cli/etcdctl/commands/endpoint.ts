@@ -13,7 +13,7 @@ import { reasons } from "../../../wire/errors.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSpec } from "../../shared/flags.ts";
-import type { EndpointHash, EndpointHealth, EndpointStatus } from "../answers.ts";
+import type { EndpointHash, EndpointHealth, EndpointStatus } from "../responses.ts";
 import { openContext, suitCluster, type Context } from "../connect.ts";
 
 export const clusterFlag: FlagSpec = {

@@ -4,12 +4,12 @@ import { Event_EventType, type KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
 import { Permission_Type } from "../../../wire/gen/authpb/auth.ts";
 import { hex, hex16 } from "../../shared/go-number.ts";
 import { quote, quoteBytes } from "../../../base/quote.ts";
-import type { AnswerKind, Answers } from "../answers.ts";
+import type { ResponseKind, Responses } from "../responses.ts";
 import type { Page } from "./page.ts";
 import { alarmName } from "./simple.ts";
 
 /** Kinds without an entry have no fields form, as in etcdctl. */
-type FieldForms = { readonly [Kind in AnswerKind]?: (answer: Answers[Kind], page: Page) => void };
+type FieldForms = { readonly [Kind in ResponseKind]?: (answer: Responses[Kind], page: Page) => void };
 
 const headerOnly = ({ response }: { response: { header: ResponseHeader | undefined } }, page: Page) =>
   printHeader(response.header, page);

@@ -1,6 +1,6 @@
 /** Go's JSON names of every answer, in the order in which its structs declare them. */
 import type { Shape } from "../../shared/go-json.ts";
-import type { AnswerKind } from "../answers.ts";
+import type { ResponseKind } from "../responses.ts";
 
 /** Members whose name is the snake-case form of ours, left out when zero. */
 function plain(...properties: readonly string[]): Shape {
@@ -86,7 +86,7 @@ const status: Shape = [
 
 const downgrade: Shape = [...header, ...same("version")];
 
-export const jsonShapes: Readonly<Record<AnswerKind, Shape>> = {
+export const jsonShapes: Readonly<Record<ResponseKind, Shape>> = {
   get,
   put,
   delete: deleteRange,

@@ -2,16 +2,16 @@
 import type { MemberListResponse } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { goJsonString, writeGoJson } from "../../shared/go-json.ts";
 import { hex } from "../../shared/go-number.ts";
-import type { AnswerKind, Answers } from "../answers.ts";
+import type { ResponseKind, Responses } from "../responses.ts";
 import { jsonShapes, newWatchShape, wrapOperations } from "./json-shapes.ts";
 import type { Page } from "./page.ts";
 
 /** Small pieces of text are joined up to this length before they are written. */
 const batchLength = 16 * 1024;
 
-export function printJson<Kind extends AnswerKind>(
+export function printJson<Kind extends ResponseKind>(
   kind: Kind,
-  answer: Answers[Kind],
+  answer: Responses[Kind],
   page: Page,
   isNewForm = false,
 ): void {

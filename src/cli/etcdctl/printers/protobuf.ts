@@ -19,7 +19,7 @@ import {
   type MessageFns,
 } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
-import type { AnswerKind, Answers } from "../answers.ts";
+import type { ResponseKind, Responses } from "../responses.ts";
 import type { EncodedRange } from "../../../client/encoded-range.ts";
 import type { Page } from "./page.ts";
 
@@ -54,7 +54,7 @@ function* deleteParts(response: DeleteRangeResponse): Iterable<Uint8Array> {
 }
 
 /** Kinds without an entry have no protobuf form. */
-const encoders: { readonly [Kind in AnswerKind]?: Encoder } = {
+const encoders: { readonly [Kind in ResponseKind]?: Encoder } = {
   get: rangeParts,
   put: encoderOf(PutResponse),
   delete: deleteParts,
@@ -93,8 +93,8 @@ const encoders: { readonly [Kind in AnswerKind]?: Encoder } = {
 };
 
 /** @returns false when the kind has no protobuf form. */
-export function printProtobuf<Kind extends AnswerKind>(kind: Kind, answer: Answers[Kind], page: Page): boolean {
-  if (kind === "leaseRevoke") throw leaseRevokeFailure(answer as Answers["leaseRevoke"]);
+export function printProtobuf<Kind extends ResponseKind>(kind: Kind, answer: Responses[Kind], page: Page): boolean {
+  if (kind === "leaseRevoke") throw leaseRevokeFailure(answer as Responses["leaseRevoke"]);
   const encode = encoders[kind];
   if (encode === undefined) return false;
   const encoded = encode(answer.response as never);
@@ -103,7 +103,7 @@ export function printProtobuf<Kind extends AnswerKind>(kind: Kind, answer: Answe
 }
 
 /** The one message of Go's client that cannot be encoded; etcdctl says so after the lease is gone. */
-function leaseRevokeFailure({ response }: Answers["leaseRevoke"]): CommandFailure {
+function leaseRevokeFailure({ response }: Responses["leaseRevoke"]): CommandFailure {
   const { clusterId, memberId, revision, raftTerm } = response.header ?? ResponseHeader.create();
   const fields: string[] = [];
   if (clusterId !== 0n) fields.push(`cluster_id:${clusterId}`);

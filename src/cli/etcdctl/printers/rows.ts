@@ -2,7 +2,7 @@
 import { humanSize } from "../../../base/human-size.ts";
 import { hex } from "../../shared/go-number.ts";
 import type { MemberListResponse } from "../../../wire/gen/etcdserverpb/rpc.ts";
-import type { EndpointHash, EndpointHealth, EndpointStatus } from "../answers.ts";
+import type { EndpointHash, EndpointHealth, EndpointStatus } from "../responses.ts";
 
 export interface Rows {
   readonly header: readonly string[];

@@ -4,11 +4,11 @@ import { Event_EventType, type KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
 import { Permission_Type, type Permission } from "../../../wire/gen/authpb/auth.ts";
 import { equalBytes, prefixEnd } from "../../../base/bytes.ts";
 import { hex, hex16 } from "../../shared/go-number.ts";
-import type { AnswerKind, Answers } from "../answers.ts";
+import type { ResponseKind, Responses } from "../responses.ts";
 import { hashRows, memberRows, statusRows, type Rows } from "./rows.ts";
 import type { Page } from "./page.ts";
 
-type SimpleForms = { readonly [Kind in AnswerKind]: (answer: Answers[Kind], page: Page) => void };
+type SimpleForms = { readonly [Kind in ResponseKind]: (answer: Responses[Kind], page: Page) => void };
 
 export const simpleForms: SimpleForms = {
   get: ({ response }, page) => {
@@ -165,7 +165,7 @@ function printRows({ rows }: Rows, page: Page): void {
   for (const row of rows) page.line(row.join(", "));
 }
 
-function printMemberChange(change: string, answer: Answers["memberRemove"], page: Page): void {
+function printMemberChange(change: string, answer: Responses["memberRemove"], page: Page): void {
   page.line(`Member ${hexWide(answer.memberId)} ${change} cluster ${hexWide(answer.response.header?.clusterId)}`);
 }
 

@@ -68,7 +68,7 @@ export const restoreCommand: Command = {
         import("../../../platform/node/disk.ts"),
         import("../../../platform/node/resolver.ts"),
         import("../../shared/console-logger.ts"),
-        import("../../../server/start/initial-cluster.ts"),
+        import("../../../server/bootstrap/initial-cluster.ts"),
         import("../../../membership/peer-urls.ts"),
         import("../../../restore/restore.ts"),
       ]);

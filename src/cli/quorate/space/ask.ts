@@ -2,7 +2,7 @@
 import { ClientError } from "../../../client/client-error.ts";
 import type { Client } from "../../../client/client.ts";
 import { type Method, methods } from "../../../client/methods.ts";
-import { type Filling, fillingOf } from "../../../mvcc/usage/filling.ts";
+import { type UsageSummary, summarizeUsage } from "../../../mvcc/usage/summary.ts";
 import { Code } from "../../../wire/errors.ts";
 import type { StatusResponse } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { type PrefixUsage, type Rows, UsageRequest, UsageResponse } from "../../../wire/gen/quoratepb/space.ts";
@@ -23,7 +23,7 @@ export interface MemberSpace {
   /** Exactly one of the two is there. */
   readonly usage: UsageResponse | undefined;
   readonly counts: KeyCounts | undefined;
-  readonly filling: Filling | undefined;
+  readonly filling: UsageSummary | undefined;
 }
 
 export interface Question {
@@ -58,9 +58,9 @@ function leftBytes({ dbSize, dbSizeInUse }: StatusResponse, quotaBytes = Infinit
   return Math.min(quotaBytes - Number(dbSizeInUse), onVolume);
 }
 
-function fillingOfUsage({ total, bytesPerMinute, prefixes }: UsageResponse, left: number): Filling {
+function fillingOfUsage({ total, bytesPerMinute, prefixes }: UsageResponse, left: number): UsageSummary {
   const largest = prefixes.find(({ prefix }) => prefix.length > 0);
-  return fillingOf({
+  return summarizeUsage({
     bytes: bytesOfRows(total),
     bytesPerMinute: numberOf(bytesPerMinute),
     leftBytes: left,

@@ -1,7 +1,7 @@
 /** The answer for people: first the one sentence that matters, then a line for each member, then what takes the space. */
 import { humanSize } from "../../../base/human-size.ts";
 import { printableKey } from "../../../base/printable-key.ts";
-import { describeFilling, describeMinutes } from "../../../mvcc/usage/filling.ts";
+import { describeUsage, describeMinutes } from "../../../mvcc/usage/summary.ts";
 import type { UsageResponse } from "../../../wire/gen/quoratepb/space.ts";
 import { bytesOfRows, type MemberSpace, numberOf } from "./ask.ts";
 import type { KeyCounts } from "./count-keys.ts";
@@ -11,7 +11,7 @@ const keyWidth = 60;
 /** @param members - not empty. */
 export function spaceText(members: readonly MemberSpace[]): string {
   const teller = members.find(({ usage }) => usage !== undefined) ?? members[0];
-  const sentence = teller.filling === undefined ? "" : describeFilling(teller.filling);
+  const sentence = teller.filling === undefined ? "" : describeUsage(teller.filling);
   const parts = [sentence === "" ? "" : `${sentence}\n`, ...new Set(members.flatMap(({ status }) => alarms(status)))];
   parts.push(...shortages(members), columns([memberHeader, ...members.map(memberRow)]));
   const source = members.length > 1 ? `As ${teller.endpoint} has it; the data of all members is the same.\n` : "";

@@ -1,0 +1,143 @@
+/**
+ * What a member's ports show to browsers, probes and Prometheus, from the first moment on:
+ *
+ *     ports bound ─► alive, no leader ─► (its data is open) the member's own state ─► (ready) the JSON gateway too
+ *
+ * Requests for what is not there yet wait for it on the client port; the metrics port has the same pages all the time.
+ */
+import type { GrpcServer } from "../../grpc/server.ts";
+import type { AccessRules } from "../../http/access.ts";
+import { debugVarsHandler } from "../../http/debug-vars.ts";
+import { gatewayHandler } from "../../http/gateway/gateway-handler.ts";
+import { gatewayUpgrade } from "../../http/gateway/websocket-bridge.ts";
+import { HealthCounters, healthHandlers, type HealthSource } from "../../http/health.ts";
+import { healthBeforeStart, memberHealth } from "../../http/member-health.ts";
+import type { BackupCounters } from "../../server/contract/backup-counters.ts";
+import { MetricsHandler } from "../../http/metrics/metrics-handler.ts";
+import type { Handler } from "../../http/handler.ts";
+import { pprofPrefix } from "../../http/pprof/pprof-handlers.ts";
+import { HttpServer, type Site } from "../../http/server.ts";
+import { versionHandler } from "../../http/version.ts";
+import { formatVersion } from "../../membership/version.ts";
+import type { Logger } from "../../platform/logger.ts";
+import type { Platform } from "../../platform/platform.ts";
+import type { Member } from "../../server/contract/member.ts";
+import type { Services } from "../../server/services/register.ts";
+import { shownGates } from "../settings/feature-gates.ts";
+import type { Settings } from "../settings/settings.ts";
+import { etcdVersion } from "../../membership/version.ts";
+
+export class HttpRoutes {
+  /** Of the client port. */
+  readonly client: HttpServer;
+  /** Of the metrics port. */
+  readonly metrics: HttpServer;
+  readonly #settings: Settings;
+  readonly #log: Logger;
+  readonly #startedAt: number;
+  readonly #features: ReturnType<typeof shownGates>;
+  readonly #health = new HealthCounters();
+  readonly #metricsHandler: MetricsHandler;
+  readonly #prefixes: readonly (readonly [string, Handler])[];
+  #member: Member | undefined;
+
+  /** @param pprof - what is below `/debug/pprof/`, if anything. */
+  constructor(settings: Settings, { clock, disk, log }: Platform, pprof: Handler | undefined) {
+    this.#settings = settings;
+    this.#log = log.withCaller("http/health.ts");
+    this.#startedAt = clock.now() - process.uptime() * 1000;
+    this.#prefixes = pprof === undefined ? [] : [[pprofPrefix, pprof]];
+    this.#features = shownGates(settings.gates, settings.values["feature-gates"]);
+    this.#metricsHandler = new MetricsHandler({
+      features: this.#features,
+      health: this.#health,
+      startedAt: this.#startedAt,
+      disk,
+    });
+    const pages = this.#statusHandlers(healthBeforeStart);
+    this.metrics = new HttpServer({ clock, pages });
+    this.client = new HttpServer({ clock, access: this.#accessRules(), isOpening: true, ...this.#clientSite(pages) });
+  }
+
+  /** The member runs, and may wait for the others. */
+  showMember(member: Member, services: Services, grpc: GrpcServer): void {
+    this.#member = member;
+    this.#showMetrics({ member, services, grpc, backups: undefined });
+    const pages = this.#statusHandlers(memberHealth(member));
+    this.metrics.show({ pages });
+    this.client.show({ isOpening: true, ...this.#clientSite(pages) });
+  }
+
+  /** The member serves clients: nothing is missing any more. */
+  complete(shown: ShownMember): void {
+    const { member, grpc, backups } = shown;
+    if (backups !== undefined) this.#showMetrics(shown);
+    const site = this.#clientSite(this.#statusHandlers(memberHealth(member)));
+    if (!this.#settings.values["enable-grpc-gateway"]) {
+      this.client.show(site);
+      return;
+    }
+    const gateway = { grpc, clock: member.platform.clock };
+    this.client.show({
+      ...site,
+      prefixes: [["/v3/", gatewayHandler(gateway)], ...this.#prefixes],
+      upgrades: [["/v3/", gatewayUpgrade(gateway)]],
+    });
+  }
+
+  #statusHandlers(source: HealthSource): Map<string, Handler> {
+    return healthHandlers(source, this.#health, this.#log).set("/metrics", this.#metricsHandler.page);
+  }
+
+  #clientSite(statusHandlers: ReadonlyMap<string, Handler>): Site {
+    const member = this.#member;
+    const pages = new Map(statusHandlers);
+    pages.set(
+      "/version",
+      versionHandler(() => versions(member)),
+    );
+    if (member !== undefined) pages.set("/debug/vars", debugVarsHandler(member));
+    return { pages, prefixes: this.#prefixes };
+  }
+
+  #showMetrics(shown: ShownMember): void {
+    this.#metricsHandler.show({
+      ...shown,
+      health: this.#health,
+      features: this.#features,
+      startedAt: this.#startedAt,
+    });
+  }
+
+  #accessRules(): AccessRules {
+    const { values } = this.#settings;
+    const asksGateway = values["enable-grpc-gateway"] && values["client-cert-auth"];
+    return {
+      cors: values.cors,
+      hostWhitelist: values["host-whitelist"],
+      onRefusedHost: (host) => this.#log.warn("rejecting HTTP request to prevent DNS rebinding attacks", { host }),
+      namelessPath: () => (asksGateway && this.#member?.auth.isEnabled === true ? "/v3/" : undefined),
+    };
+  }
+}
+
+export interface ShownMember {
+  readonly member: Member;
+  readonly services: Services;
+  readonly grpc: GrpcServer;
+  /** Undefined on a member without a backup schedule. */
+  readonly backups: BackupCounters | undefined;
+}
+
+function versions(member: Member | undefined): {
+  server: string;
+  cluster: string | undefined;
+  storage: string | undefined;
+} {
+  const clusterVersion = member?.membership.clusterVersion;
+  return {
+    server: member?.serverVersion ?? etcdVersion,
+    cluster: clusterVersion === undefined ? undefined : formatVersion(clusterVersion),
+    storage: member?.storageVersion,
+  };
+}

@@ -1,0 +1,162 @@
+/** All sockets of a member, and the servers behind them: clients, their pages, metrics, other members. */
+import type { GrpcServer } from "../../grpc/server.ts";
+import { openFileLimit } from "../../http/metrics/runtime-metrics.ts";
+import type { HttpServer } from "../../http/server.ts";
+import { PeerServer } from "../../peer/server.ts";
+import type { Timer } from "../../platform/clock.ts";
+import type { Logger } from "../../platform/logger.ts";
+import type { Platform } from "../../platform/platform.ts";
+import type { Member } from "../../server/contract/member.ts";
+import { listenerLimits } from "./connection-limits.ts";
+import { monitorFileDescriptors } from "./fd-monitor.ts";
+import type { FlagValues } from "../settings/flags.ts";
+import { ListenError, Listeners } from "./listeners.ts";
+import type { HttpRoutes } from "./http-routes.ts";
+import type { Settings } from "../settings/settings.ts";
+import { isSecureUrl, type MemberTls } from "../settings/tls-settings.ts";
+
+/** All sockets and HTTP servers of a member. */
+export class Servers {
+  readonly #client: Listeners;
+  readonly #clientHttp: Listeners;
+  readonly #metrics: Listeners;
+  readonly #peer: Listeners;
+  readonly #httpServers: HttpServer[] = [];
+  readonly #peerServer: PeerServer;
+  readonly #descriptors: Timer;
+  /** `--listen-client-http-urls`: the client port has calls alone. */
+  readonly #hasHttpApart: boolean;
+
+  constructor(platform: Platform, values: FlagValues, log: Logger) {
+    const { clients, peers } = listenerLimits(openFileLimit(platform.disk), log);
+    const options = socketOptions(values, log);
+    this.#client = new Listeners(platform, clients, options);
+    this.#clientHttp = new Listeners(platform, clients, options);
+    this.#metrics = new Listeners(platform, clients, options);
+    this.#peer = new Listeners(platform, peers, options);
+    this.#peerServer = new PeerServer(platform);
+    this.#descriptors = monitorFileDescriptors(platform);
+    this.#hasHttpApart = values["listen-client-http-urls"].length > 0;
+  }
+
+  async bind({ values }: Settings, { client: tls, peer: peerTls }: MemberTls, log: Logger): Promise<void> {
+    const both = values["listen-client-urls"].find((url) => values["listen-client-http-urls"].includes(url));
+    if (both !== undefined) {
+      throw new ListenError(
+        `cannot bind both --listen-client-urls and --listen-client-http-urls on the same url ${both}`,
+      );
+    }
+    log.info("configuring peer listeners", { "listen-peer-urls": values["listen-peer-urls"] });
+    for (const url of values["listen-peer-urls"]) {
+      if (isSecureUrl(url) && peerTls === undefined) {
+        const host = url.replace(/^\w+:\/\//, "");
+        throw new ListenError(`cannot listen on TLS for ${host}: KeyFile and CertFile are not presented`);
+      }
+      if (url.startsWith("http:"))
+        warnOfUnusedTls(
+          { url, side: "peer", hasFiles: peerTls !== undefined, asksForCertificates: values["peer-client-cert-auth"] },
+          log,
+        );
+      await this.#peer.bind(url, peerTls);
+    }
+    log.info("configuring client listeners", { "listen-client-urls": values["listen-client-urls"] });
+    for (const [listeners, urls] of [
+      [this.#client, values["listen-client-urls"]],
+      [this.#clientHttp, values["listen-client-http-urls"]],
+    ] as const) {
+      for (const url of urls) {
+        if (isSecureUrl(url) && tls === undefined) {
+          throw new ListenError(
+            `TLS key/cert (--cert-file, --key-file) must be provided for client url ${url} with HTTPS scheme`,
+          );
+        }
+        if (!isSecureUrl(url))
+          warnOfUnusedTls(
+            { url, side: "client", hasFiles: tls !== undefined, asksForCertificates: values["client-cert-auth"] },
+            log,
+          );
+      }
+      await listeners.bindAll(urls, tls);
+    }
+    for (const url of values["listen-metrics-urls"]) {
+      if (isSecureUrl(url) && tls === undefined) {
+        throw new ListenError("client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url");
+      }
+      await this.#metrics.bind(url, tls);
+    }
+  }
+
+  openPeers(member: Member, log: Logger): void {
+    member.registerPeerEndpoints(this.#peerServer);
+    this.#peer.serve({ peers: this.#peerServer });
+    for (const address of this.#peer.addresses) log.info("serving peer traffic", { address: addressText(address) });
+  }
+
+  /** Pages are there before the member is, and calls wait until {@link openClients}. */
+  openPages({ client, metrics }: HttpRoutes, grpc: GrpcServer, log: Logger): void {
+    this.#httpServers.push(client, metrics);
+    this.#client.serve({ grpc, http: this.#hasHttpApart ? undefined : client, callsWait: true });
+    this.#clientHttp.serve({ grpc, http: client, takesCalls: false });
+    this.#metrics.serve({ grpc, http: metrics, takesCalls: false });
+    for (const address of this.#metrics.addresses) log.info("serving metrics", { address: addressText(address) });
+  }
+
+  openClients({ client }: HttpRoutes, grpc: GrpcServer, log: Logger): void {
+    this.#client.serve({ grpc, http: this.#hasHttpApart ? undefined : client });
+    announce(this.#client, this.#hasHttpApart ? "grpc" : "grpc+http", log);
+    announce(this.#clientHttp, "http", log);
+  }
+
+  /** Stops accepting. */
+  async close(): Promise<void> {
+    for (const http of this.#httpServers) http.close();
+    await Promise.all([this.#client.close(), this.#clientHttp.close(), this.#metrics.close()]);
+  }
+
+  /** Ends what is still open. The peers were served to the last: leadership is handed over while the member stops. */
+  destroy(): void {
+    this.#descriptors.cancel();
+    void this.#peer.close();
+    this.#peerServer.close();
+    for (const http of this.#httpServers) http.destroy();
+  }
+}
+
+/** SO_REUSEADDR is always set: without it a member that restarts would wait for its former connections' ports. */
+function socketOptions(values: FlagValues, log: Logger): { reusesPort: boolean } {
+  const [reusesPort, reusesAddress] = [values["socket-reuse-port"], values["socket-reuse-address"]];
+  if (reusesPort || reusesAddress) {
+    log.info("configuring socket options", { "reuse-address": reusesAddress, "reuse-port": reusesPort });
+  }
+  return { reusesPort };
+}
+
+function announce(listeners: Listeners, traffic: string, log: Logger): void {
+  for (const { address, isSecure } of listeners.doors) {
+    const fields = { traffic, address: addressText(address) };
+    if (isSecure) log.info("serving client traffic securely", fields);
+    else log.info("serving client traffic insecurely; this is strongly discouraged!", fields);
+  }
+}
+
+interface PlainUrl {
+  readonly url: string;
+  readonly side: "client" | "peer";
+  readonly hasFiles: boolean;
+  readonly asksForCertificates: boolean;
+}
+
+/** Certificates were given and this URL makes no use of them. */
+function warnOfUnusedTls({ url, side, hasFiles, asksForCertificates }: PlainUrl, log: Logger): void {
+  const fields = { [`${side}-url`]: url };
+  const scheme = side === "peer" ? "scheme is HTTP" : "scheme is http or unix";
+  if (hasFiles) log.warn(`${scheme} while key and cert files are present; ignoring key and cert files`, fields);
+  if (!asksForCertificates) return;
+  const flag = side === "peer" ? "--peer-client-cert-auth" : "--client-cert-auth";
+  log.warn(`${scheme} while ${flag} is enabled; ignoring client cert auth for this URL`, fields);
+}
+
+function addressText(address: Listeners["addresses"][number]): string {
+  if ("path" in address) return address.path;
+  return address.host.includes(":") ? `[${address.host}]:${address.port}` : `${address.host}:${address.port}`;
+}

@@ -1,0 +1,113 @@
+/** `/metrics`: everything there is to know in numbers. */
+import { gzip } from "node:zlib";
+import type { Disk } from "../../platform/disk.ts";
+import type { Handler } from "../handler.ts";
+import type { BackupCounters } from "../../server/contract/backup-counters.ts";
+import { registerBackupMetrics } from "./backup-metrics.ts";
+import { registerGrpcMetrics, type GrpcCounters } from "./grpc-metrics.ts";
+import { registerEarlyMetrics, registerMemberMetrics, type MemberMetricsSources } from "./member-metrics.ts";
+import { registerNetworkMetrics } from "./network-metrics.ts";
+import { registerLegacyMetrics } from "./legacy-metrics.ts";
+import { contentType, MetricsRegistry } from "./registry.ts";
+import { registerRuntimeMetrics } from "./runtime-metrics.ts";
+import { registerSpaceMetrics } from "./space-metrics.ts";
+import { registerUsageMetrics } from "./usage-metrics.ts";
+
+/** Text like this shrinks to a tenth at any level. */
+const gzipLevel = 1;
+
+/** As in etcd, which adds them to its server after the metrics. */
+const shownWhenUsed = new Set(["v3lockpb.Lock", "v3electionpb.Election", "quoratepb.Space"]);
+
+export interface MetricsSources extends MemberMetricsSources {
+  readonly grpc: GrpcCounters;
+  /** Undefined on a member without a backup schedule. */
+  readonly backups: BackupCounters | undefined;
+  /** Wall clock of the process' start, milliseconds. */
+  readonly startedAt: number;
+}
+
+/** What is known before the member is. */
+export type EarlyMetricsSources = Pick<MetricsSources, "features" | "health" | "startedAt"> & { readonly disk: Disk };
+
+/** The page. What is on it is registered when it is read for the first time: a start need not wait for that. */
+export class MetricsHandler {
+  #register: (registry: MetricsRegistry) => void;
+  #registry: MetricsRegistry | undefined;
+  #requests = 0;
+  #inFlight = 0;
+
+  /** Shows what there is to say before the member runs: the process, and that no leader is known. */
+  constructor({ disk, startedAt, ...sources }: EarlyMetricsSources) {
+    this.#register = (registry) => {
+      registerEarlyMetrics(registry, sources);
+      registerRuntimeMetrics(registry, disk, startedAt);
+    };
+  }
+
+  /** Shows a running member from now on. */
+  show(sources: MetricsSources): void {
+    this.#registry = undefined;
+    this.#register = (registry) => {
+      registerMemberMetrics(registry, sources);
+      registerNetworkMetrics(registry, sources);
+      registerLegacyMetrics(registry);
+      registerGrpcMetrics(registry, sources.grpc, (service) => !shownWhenUsed.has(service));
+      registerSpaceMetrics(registry, sources.member);
+      registerUsageMetrics(registry, sources.member);
+      if (sources.backups !== undefined) registerBackupMetrics(registry, sources.backups);
+      registerRuntimeMetrics(registry, sources.member.platform.disk, sources.startedAt);
+    };
+  }
+
+  readonly page: Handler = (request, response) => {
+    this.#inFlight++;
+    const text = this.#text();
+    this.#inFlight--;
+    this.#requests++;
+    const headers = { "Content-Type": contentType };
+    if (!acceptsGzip(request.headers["accept-encoding"])) {
+      response.writeHead(200, headers);
+      response.end(text);
+      return;
+    }
+    // Compressed on another thread.
+    gzip(text, { level: gzipLevel }, (error, compressed) => {
+      if (error !== null) {
+        response.destroy(error);
+        return;
+      }
+      response.writeHead(200, { ...headers, "Content-Encoding": "gzip" });
+      response.end(compressed);
+    });
+  };
+
+  #text(): string {
+    this.#registry ??= this.#registered();
+    return this.#registry.text();
+  }
+
+  #registered(): MetricsRegistry {
+    const registry = new MetricsRegistry();
+    this.#register(registry);
+    registry.gauge(
+      "promhttp_metric_handler_requests_in_flight",
+      "Current number of scrapes being served.",
+      () => this.#inFlight,
+    );
+    registry.counter("promhttp_metric_handler_requests_total", "Total number of scrapes by HTTP status code.", () => [
+      { labels: { code: "200" }, value: this.#requests },
+      { labels: { code: "500" }, value: 0 },
+      { labels: { code: "503" }, value: 0 },
+    ]);
+    return registry;
+  }
+}
+
+/** Whether gzip is among what the client accepts, in the simple form that Prometheus and its Go client use. */
+function acceptsGzip(header: string | undefined): boolean {
+  return (header ?? "").split(",").some((part) => {
+    const [name, ...parameters] = part.split(";").map((text) => text.trim());
+    return name === "gzip" && !parameters.some((text) => /^q=0(\.0*)?$/.test(text));
+  });
+}

@@ -1,0 +1,25 @@
+import { expect, test } from "vitest";
+import { LearnerProgress, caughtUpMs } from "./learner-progress.ts";
+
+test("a learner keeps up when it always has what the leader had a look ago", () => {
+  const learner = new LearnerProgress();
+  let leader = 1_000;
+  // A busy cluster: the learner is never at the end.
+  for (let now = 0; now < caughtUpMs; now += 1_000, leader += 500) {
+    expect(learner.sees({ applied: leader - 200, leader }, now)).toBe(false);
+  }
+  expect(learner.describe(caughtUpMs)).toBe("has kept up for 9s");
+  expect(learner.sees({ applied: leader - 200, leader }, caughtUpMs + 1_000)).toBe(true);
+});
+
+test("one that falls behind or does not answer begins anew", () => {
+  const learner = new LearnerProgress();
+  learner.sees({ applied: 10, leader: 10 }, 0);
+  learner.sees({ applied: 10, leader: 500 }, 5_000);
+  learner.sees({ applied: 100, leader: 600 }, 9_000);
+  expect(learner.describe(9_000)).toBe("is 400 entries behind");
+  expect(learner.sees({ applied: 600, leader: 600 }, 10_000)).toBe(false);
+  learner.sees(undefined, 15_000);
+  expect(learner.sees({ applied: 600, leader: 600 }, 20_000)).toBe(false);
+  expect(learner.sees({ applied: 600, leader: 600 }, 30_000)).toBe(true);
+});

@@ -1,0 +1,24 @@
+/**
+ * Damaged files are renamed, never deleted: `db.20261225T101112Z.broken`. The time in the name is also what remembers the last
+ * repair, as a member that is damaged again and again needs a new disk and not another copy.
+ */
+import type { Clock } from "../platform/clock.ts";
+import type { Disk } from "../platform/disk.ts";
+
+const oncePerMs = 24 * 3_600_000;
+
+/** The name that `name` gets now. */
+export function brokenName(name: string, clock: Clock): string {
+  return `${name}.${new Date(clock.now()).toISOString().replace(/[-:]|\.\d+/g, "")}.broken`;
+}
+
+/** @returns what was set aside within a day, if there is something. */
+export function quarantinedToday(disk: Disk, directory: string, name: string, clock: Clock): string | undefined {
+  if (!disk.exists(directory)) return undefined;
+  return disk.list(directory).find((entry) => {
+    const [, date, time] = entry.startsWith(`${name}.`) ? (/\.(\d{8})T(\d{6})Z\.broken$/.exec(entry) ?? []) : [];
+    if (date === undefined) return false;
+    const at = Date.parse(`${date.replace(/(....)(..)(..)/, "$1-$2-$3")}T${time.replace(/(..)(..)(..)/, "$1:$2:$3")}Z`);
+    return clock.now() - at < oncePerMs;
+  });
+}

@@ -1,0 +1,90 @@
+/**
+ * Changes of the group, carried out on the members that the database holds, and told in etcd's words:
+ *
+ *     new entry                 ──► the database follows                          `added member`, ...
+ *     one read again at a start ──► the database has it already, and is repaired  `ignore already added member`, ...
+ *
+ * Source: etcd server/etcdserver/api/membership/cluster.go.
+ */
+import { formatId, type ClusterMember, memberToText, parseConfChangeContext } from "../../membership/member.ts";
+import type { LogFields, Logger } from "../../platform/logger.ts";
+import { type ConfChange, ConfChangeType } from "../../wire/raft/types.ts";
+import type { Bootstrapped } from "../contract/bootstrapped.ts";
+
+type Group = Pick<Bootstrapped, "membership" | "replayTable" | "clusterId" | "memberId">;
+
+export class ConfChangeApplier {
+  readonly #group: Group;
+  readonly #log: Logger;
+
+  constructor(group: Group, log: Logger) {
+    this.#group = group;
+    this.#log = log;
+  }
+
+  /** Carries out a valid change. @returns the member as it is now; undefined when it was removed. */
+  apply(change: ConfChange): ClusterMember | undefined {
+    const { membership } = this.#group;
+    const before = membership.member(change.nodeId);
+    const member = membership.apply(change);
+    if (isPromotion(change)) this.#log.info("promote member", this.#fields("promoted-member-id", change));
+    else if (change.type === ConfChangeType.UpdateNode)
+      this.#log.info("updated member", this.#remoteFields(change, member));
+    else if (member === undefined) this.#log.info("removed member", this.#remoteFields(change, before));
+    else this.#log.info("added member", this.#addedFields(change, member));
+    return member;
+  }
+
+  /** Follows a valid change that the database holds already. */
+  replay(change: ConfChange): void {
+    const { replayTable } = this.#group;
+    const before = replayTable.get(change.nodeId);
+    const member = replayTable.apply(change);
+    if (isPromotion(change)) this.#promoteAgain(change);
+    else if (change.type === ConfChangeType.UpdateNode) {
+      this.#log.info("ignored already updated member", this.#remoteFields(change, member));
+    } else if (member === undefined)
+      this.#log.info("ignore already removed member", this.#remoteFields(change, before));
+    else this.#log.info("ignore already added member", this.#addedFields(change, member));
+  }
+
+  /** etcd 3.5 could lose a promotion on the way to the database (etcd issue 19557), which left a learner among voters. */
+  #promoteAgain(change: ConfChange): void {
+    const { membership } = this.#group;
+    const member = membership.member(change.nodeId);
+    const fields = this.#fields("promoted-member-id", change);
+    if (member === undefined) this.#log.info("Skipped forcibly promoting non-existent member in v3store", fields);
+    else if (!member.isLearner) this.#log.info("ignore already promoted member in v3store", fields);
+    else {
+      const promoted = membership.promote(member.id);
+      this.#log.info("Forcibly apply member promotion request in v3store", { member: memberToText(promoted) });
+    }
+  }
+
+  #addedFields(change: ConfChange, member: ClusterMember): LogFields {
+    const learner = { "added-peer-is-learner": member.isLearner };
+    return { ...this.#fields("added-peer-id", change), "added-peer-peer-urls": member.peerUrls, ...learner };
+  }
+
+  #remoteFields(change: ConfChange, member: ClusterMember | undefined): LogFields {
+    const verb = change.type === ConfChangeType.RemoveNode ? "removed" : "updated";
+    return {
+      ...this.#fields(`${verb}-remote-peer-id`, change),
+      [`${verb}-remote-peer-urls`]: member?.peerUrls ?? [],
+      [`${verb}-remote-peer-is-learner`]: member?.isLearner ?? false,
+    };
+  }
+
+  #fields(idName: string, { nodeId }: ConfChange): LogFields {
+    const { clusterId, memberId } = this.#group;
+    return {
+      "cluster-id": formatId(clusterId),
+      "local-member-id": formatId(memberId),
+      [idName]: formatId(nodeId),
+    };
+  }
+}
+
+function isPromotion({ type, context }: ConfChange): boolean {
+  return type === ConfChangeType.AddNode && parseConfChangeContext(context).isPromote;
+}

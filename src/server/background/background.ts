@@ -1,0 +1,96 @@
+/** What a member does besides answering: each part on its own timer, all stopped together. */
+import { type Caller, rootUser } from "../../auth/caller.ts";
+import { failpointsOff } from "../../base/failpoints.ts";
+import type { Timer } from "../../platform/clock.ts";
+import { CompactionRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
+import type { MemberState } from "../apply/state.ts";
+import type { MemberContext } from "../consensus/member-context.ts";
+import { startAutoCompaction } from "./auto-compaction.ts";
+import { CompactionLoop } from "./compaction-loop.ts";
+import { LeaseExpiry } from "./lease-expiry.ts";
+import { Snapshotter } from "./snapshotter.ts";
+import { UsageMonitor } from "./usage-monitor.ts";
+
+export interface BackgroundParts {
+  readonly base: MemberContext;
+  readonly state: MemberState;
+  /** Snapshots on their way to others, whose receivers go on from the log. */
+  readonly snapshotSource: { readonly holdsLog: boolean };
+  /** Renewals at the leader, wherever it is. */
+  readonly leaseRequests: { renew(id: bigint, renewHere: () => Promise<number>): Promise<number> };
+}
+
+export class Background {
+  readonly snapshotter: Snapshotter;
+  readonly leases: LeaseExpiry;
+  readonly compactions: CompactionLoop;
+  readonly usage: UsageMonitor;
+  readonly #autoCompaction: Timer | undefined;
+
+  constructor(parts: BackgroundParts) {
+    const { config, platform, log, bootstrapped, applied, consensus, life } = parts.base;
+    const { state, snapshotSource, leaseRequests } = parts;
+    const { clock, disk, failpoints = failpointsOff } = platform;
+    const { dirs, wal, storage } = bootstrapped;
+    const { backend, membership, consistentIndex, lessor, store, auth } = state;
+    this.snapshotter = new Snapshotter({
+      config,
+      dirs,
+      disk,
+      clock,
+      log,
+      backend,
+      wal,
+      storage,
+      membership,
+      consistentIndex,
+      applied,
+      failpoints,
+      holdsLog: () => snapshotSource.holdsLog,
+      fatal: (error) => life.fail(error),
+    });
+    const root = (): Caller => ({ username: rootUser, revision: auth.revision });
+    this.leases = new LeaseExpiry({
+      clock,
+      log,
+      lessor,
+      failpoints,
+      checkpoints: config.leaseCheckpoint,
+      propose: (kind, request, callback) =>
+        consensus.propose(kind, request, callback, auth.isEnabled ? root() : undefined),
+      forward: (id, renewHere) => leaseRequests.renew(id, renewHere),
+      readIndex: (callback) => consensus.readIndex(callback),
+      confirmLeader: (callback) => consensus.confirmLeader(callback),
+      isSureToLead: () => consensus.isSureToLead(),
+      isFast: config.fastLeaseKeepAlive,
+      isCaughtUp: () => consensus.isCaughtUp,
+      whenApplied: () => consensus.whenApplied(),
+    });
+    this.compactions = new CompactionLoop({ store, clock, log, backend, pauseMs: config.compactionSleepIntervalMs });
+    this.usage = new UsageMonitor({ store, clock, backend, limitBytes: state.quota.limitBytes });
+    this.#autoCompaction = startAutoCompaction(config.autoCompaction, {
+      clock,
+      log,
+      isLeader: () => consensus.node.isLeader,
+      currentRevision: () => store.currentRevision,
+      compact: (revision, callback) => {
+        const request = CompactionRequest.encode({ revision: BigInt(revision), physical: false }).finish();
+        consensus.propose("compaction", request, callback);
+      },
+    });
+  }
+
+  /** No timer runs after this. */
+  stop(): void {
+    this.leases.stop();
+    this.compactions.stop();
+    this.usage.stop();
+    this.#autoCompaction?.cancel();
+    this.snapshotter.stop();
+  }
+
+  /** Resolves when a raft snapshot that is being saved is saved. */
+  settled(): Promise<void> {
+    return this.snapshotter.settled();
+  }
+}

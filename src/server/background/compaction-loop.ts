@@ -1,0 +1,154 @@
+/**
+ * Carries out the store's compactions in the background: a slice a turn of the loop, and a pause after each batch, so
+ * that requests and commits get their turn (`--compaction-sleep-interval`).
+ */
+import { slicerOf } from "../../platform/slicer.ts";
+import { formatDuration } from "../../base/duration.ts";
+import { humanSize } from "../../base/human-size.ts";
+import type { Store } from "../../mvcc/store.ts";
+import type { Clock, Timer } from "../../platform/clock.ts";
+import type { Logger } from "../../platform/logger.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
+import { CompactionMetrics } from "../contract/compaction-metrics.ts";
+
+/** How long a slice may hold the loop; the next one looks at fewer keys or rows when it was longer, at more when shorter. */
+const SLICE_MS = 1;
+const UNITS_PER_SLICE_MIN = 32;
+const UNITS_PER_SLICE_MAX = 2_000;
+/** When others had work for longer than that since the last slice, they get time for more before the next one. */
+const OTHERS_MS = 0.1;
+/** So many times as long as a slice has taken. */
+const REST_FACTOR = 2;
+/** A compaction that takes no longer is over before anybody asks what it has done. */
+const RESTLESS_MS = 5;
+
+export interface CompactionLoopOptions {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly backend: Pick<Backend, "size" | "sizeInUse">;
+  /** `--compaction-sleep-interval`. */
+  readonly pauseMs: number;
+}
+
+export class CompactionLoop {
+  readonly metrics = new CompactionMetrics();
+  readonly #store: Store;
+  readonly #clock: Clock;
+  readonly #pauseMs: number;
+  #unitsPerSlice = 256;
+  #isScheduled = false;
+  #isStopped = false;
+  #timer: Timer | undefined;
+  /** Of the last slice. */
+  #tookMs = 0;
+  /** Of all slices of this compaction. */
+  #workedMs = 0;
+  /** Monotonic time since which the next slice has waited for others. */
+  #waitsSinceMs = 0;
+  /** Left to others since the last pause between batches. */
+  #restedMs = 0;
+  /** Monotonic time of the first slice; undefined while there is nothing to do. */
+  #startedMs: number | undefined;
+  /** Rows that earlier compactions had removed. */
+  #rowsBefore = 0;
+
+  constructor({ store, clock, log: logger, backend, pauseMs }: CompactionLoopOptions) {
+    const log = logger.withCaller("server/background/compaction-loop.ts");
+    this.#store = store;
+    this.#clock = clock;
+    this.#pauseMs = pauseMs;
+    store.onWork = () => this.#schedule();
+    store.onCompacted = (revision) => {
+      store.counters.lastCompactionSeconds = clock.now() / 1000;
+      // Tools wait for this line.
+      const { size, sizeInUse } = backend;
+      const rows = store.counters.compactedRows - this.#rowsBefore;
+      this.#rowsBefore = store.counters.compactedRows;
+      const hash = store.compactionHashes.find((one) => one.revision === revision);
+      log.info("finished scheduled compaction", {
+        "compact-revision": revision,
+        took: formatDuration(clock.monotonic() - (this.#startedMs ?? clock.monotonic())),
+        "number-of-keys-compacted": rows,
+        ...(hash === undefined ? {} : { hash: hash.hash }),
+        "current-db-size-bytes": size,
+        "current-db-size": humanSize(size),
+        "current-db-size-in-use-bytes": sizeInUse,
+        "current-db-size-in-use": humanSize(sizeInUse),
+      });
+      if (hash === undefined) log.info("previous compaction was interrupted, skip storing compaction hash value");
+      else
+        log.info("storing new hash", {
+          hash: hash.hash,
+          revision,
+          "compact-revision": hash.compactRevision,
+        });
+    };
+    if (store.pendingCompactions > 0) {
+      log.info("resume scheduled compaction", { "scheduled-compact-revision": store.compactRevision });
+    }
+    this.#schedule();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#isStopped) return;
+    this.#isScheduled = true;
+    this.#waitsSinceMs = this.#clock.monotonic();
+    this.#clock.nextTurn(this.#resume);
+  }
+
+  readonly #resume = (): void => {
+    const othersMs = this.#clock.monotonic() - this.#waitsSinceMs;
+    if (othersMs < OTHERS_MS || this.#workedMs < RESTLESS_MS) this.#step();
+    else this.#rest(this.#tookMs * REST_FACTOR);
+  };
+
+  #rest(ms: number): void {
+    this.#restedMs += ms;
+    this.#timer = this.#clock.setTimer(this.#step, ms);
+  }
+
+  readonly #step = (): void => {
+    this.#isScheduled = false;
+    if (this.#isStopped) return;
+    const result = this.#measuredStep();
+    if (result === "idle") return;
+    if (result === "more" || this.#restedMs >= this.#pauseMs) this.#schedule();
+    else {
+      this.#isScheduled = true;
+      this.#rest(this.#pauseMs - this.#restedMs);
+    }
+    if (result === "pause") this.#restedMs = 0;
+  };
+
+  #measuredStep(): "idle" | "more" | "pause" {
+    const { isCompactingIndex, pendingCompactions } = this.#store;
+    const startedMs = this.#clock.monotonic();
+    if (pendingCompactions > 0) this.#startedMs ??= startedMs;
+    const result = this.#store.stepCompaction(this.#unitsPerSlice);
+    if (pendingCompactions === 0) return result;
+    const endedMs = this.#clock.monotonic();
+    this.#tookMs = endedMs - startedMs;
+    slicerOf(this.#clock).charge("compaction", this.#tookMs);
+    this.#workedMs += this.#tookMs;
+    this.#adapt(this.#tookMs);
+    (isCompactingIndex ? this.metrics.indexPauseMs : this.metrics.rowsPauseMs).observe(endedMs - startedMs);
+    if (this.#store.pendingCompactions === 0) {
+      this.metrics.totalMs.observe(endedMs - (this.#startedMs ?? startedMs));
+      this.#startedMs = undefined;
+      this.#workedMs = 0;
+    }
+    return result;
+  }
+
+  /** Rows are of any size, and what is not in the cache is read. */
+  #adapt(tookMs: number): void {
+    if (tookMs > SLICE_MS) this.#unitsPerSlice = Math.max(this.#unitsPerSlice >>> 1, UNITS_PER_SLICE_MIN);
+    else if (tookMs < SLICE_MS / 2) this.#unitsPerSlice = Math.min(this.#unitsPerSlice * 2, UNITS_PER_SLICE_MAX);
+  }
+}

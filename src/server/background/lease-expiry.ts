@@ -1,0 +1,229 @@
+/**
+ * The primary's side of leases: revokes those that have run out, checkpoints long ones, renews what clients keep alive.
+ * Expiry is decided here and takes effect through the log; renewals stay local and cost no entry.
+ *
+ * A leader that was paused must not confirm a renewal of a lease that its successor revokes. It asks its peers only when its
+ * leader lease (leader-lease.ts) has lapsed, as there may be hundreds of thousands of renewals a second.
+ * Source: etcd server/lease/lessor.go and `revokeExpiredLeases`, `LeaseRenew` in server/etcdserver.
+ */
+import { promised } from "../../base/promised.ts";
+import type { FailpointSlots } from "../../base/failpoints.ts";
+import type { Lease } from "../../lease/lessor.ts";
+import type { Timer } from "../../platform/clock.ts";
+import { slicerOf } from "../../platform/slicer.ts";
+import { EtcdError } from "../../wire/errors.ts";
+import { LeaseCheckpointRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
+import type { ProposalCallback, ReadCallback, RenewCallback } from "../contract/member.ts";
+import { LeaseRevoker, type LeaseRevokerParts } from "./lease-revoker.ts";
+
+const CHECK_INTERVAL_MS = 500;
+const CHECKPOINTS_PER_ENTRY = 1_000;
+
+interface Renewal {
+  readonly id: bigint;
+  readonly callback: RenewCallback;
+  /** Another member is the primary, or has become it. */
+  readonly elsewhere: () => void;
+}
+
+export interface LeaseExpiryParts extends LeaseRevokerParts {
+  readonly checkpoints: boolean;
+  readonly failpoints: FailpointSlots;
+  /** Renews at the primary, wherever it is. @param renewHere - once it is here. */
+  readonly forward: (id: bigint, renewHere: () => Promise<number>) => Promise<number>;
+  /** Whether this member leads, whatever is applied here. */
+  readonly confirmLeader: (callback: ReadCallback) => void;
+  /** What that would find out; false when the others must be asked. */
+  readonly isSureToLead: () => boolean;
+  /** Feature gate `FastLeaseKeepAlive`. Without it each renewal waits until all that is committed is applied. */
+  readonly isFast: boolean;
+  readonly isCaughtUp: () => boolean;
+  /** Rejects after a second. */
+  readonly whenApplied: () => Promise<void>;
+}
+
+export class LeaseExpiry {
+  readonly #parts: LeaseExpiryParts;
+  readonly #timer: Timer;
+  readonly #revoker: LeaseRevoker;
+  #isScheduling = false;
+  #isCheckpointing = false;
+  #isStopped = false;
+  /** Renewals of leases that are over and not revoked yet. */
+  readonly #waitingForRevoke = new Map<bigint, (() => void)[]>();
+
+  constructor(parts: LeaseExpiryParts) {
+    this.#parts = parts;
+    this.#revoker = new LeaseRevoker(parts);
+    this.#timer = parts.clock.setTicker(() => this.#check(), CHECK_INTERVAL_MS);
+    parts.lessor.onRevoked = (id) => this.#wake(id);
+  }
+
+  /** Leases revoked because they expired. */
+  get expired(): number {
+    return this.#revoker.revoked;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer.cancel();
+    this.demoted();
+  }
+
+  /** This member is no longer the primary: who waits for a revocation looks for another one. */
+  demoted(): void {
+    this.#revoker.dropBatch();
+    for (const id of this.#waitingForRevoke.keys()) this.#wake(id);
+  }
+
+  /** The fast way: no object, no callback, no turn of the loop. @see Member.renewLeaseAtOnce */
+  renewAtOnce(id: bigint): number | undefined {
+    const { lessor, clock, checkpoints, isSureToLead } = this.#parts;
+    if (this.#isStopped || !lessor.isPrimary || !isSureToLead()) return undefined;
+    const lease = lessor.lookup(id);
+    if (this.#mustCatchUp(lease)) return undefined;
+    if (lease === undefined) return 0;
+    if (this.#parts.failpoints.beforeCheckpointInLeaseRenew !== undefined) return undefined;
+    if (lease.remainingTtlSeconds > 0 && checkpoints) return undefined;
+    return lessor.renew(id, clock.monotonic()) === "expired" ? undefined : lease.ttlSeconds;
+  }
+
+  /** @see Member.renewLease */
+  renew(id: bigint, callback: RenewCallback): void {
+    this.#renew({ id, callback, elsewhere: () => void this.#forward(id, callback) });
+  }
+
+  /** For another member, which takes this one for the primary. Also `notPrimaryLessor`: it looks for the right one. */
+  renewForOther(id: bigint, callback: RenewCallback): void {
+    this.#renew({ id, callback, elsewhere: () => callback(new EtcdError("notPrimaryLessor"), 0) });
+  }
+
+  #renew(renewal: Renewal): void {
+    const { lessor, confirmLeader } = this.#parts;
+    const { callback, elsewhere } = renewal;
+    if (this.#isStopped) return callback(new EtcdError("stopped"), 0);
+    if (!lessor.isPrimary) return elsewhere();
+    if (this.#parts.isSureToLead()) return this.#renewAsLeader(renewal);
+    // A primary that was cut off or stopped does not know yet that another one counts the time of its leases.
+    confirmLeader((error) => {
+      if (this.#isStopped) return callback(new EtcdError("stopped"), 0);
+      if (!lessor.isPrimary) return elsewhere();
+      if (error !== undefined) return callback(new EtcdError("notPrimaryLessor", { cause: error }), 0);
+      this.#renewAsLeader(renewal);
+    });
+  }
+
+  #renewAsLeader(renewal: Renewal): void {
+    if (this.#mustCatchUp(this.#parts.lessor.lookup(renewal.id))) void this.#renewWhenApplied(renewal);
+    else this.#renewCaughtUp(renewal);
+  }
+
+  async #renewWhenApplied(renewal: Renewal): Promise<void> {
+    try {
+      await this.#parts.whenApplied();
+    } catch (error) {
+      if (!(error instanceof EtcdError)) throw error;
+      return renewal.callback(error, 0);
+    }
+    if (this.#parts.lessor.isPrimary) this.#renewCaughtUp(renewal);
+    else renewal.elsewhere();
+  }
+
+  /** A lease that is not known may be among the entries that are committed and wait to be applied. */
+  #mustCatchUp(lease: Lease | undefined): boolean {
+    const { isFast, isCaughtUp } = this.#parts;
+    return (lease === undefined || !isFast) && !isCaughtUp();
+  }
+
+  #renewCaughtUp(renewal: Renewal): void {
+    const { id, callback, elsewhere } = renewal;
+    const { lessor } = this.#parts;
+    const known = lessor.lookup(id);
+    if (known === undefined) return callback(new EtcdError("leaseNotFound"), 0);
+    const held = this.#parts.failpoints.beforeCheckpointInLeaseRenew?.hold();
+    if (held === undefined) this.#renewKnown(known, renewal);
+    else void held.then(() => (lessor.isPrimary ? this.#renewKnown(known, renewal) : elsewhere()));
+  }
+
+  #renewKnown(known: Lease, renewal: Renewal): void {
+    const { id, callback, elsewhere } = renewal;
+    if (known.remainingTtlSeconds === 0 || !this.#parts.checkpoints) return this.#renewInMemory(renewal);
+    // A renewal gives what was left at the last checkpoint. To give the whole time, here and under the next leader, the
+    // checkpoint is taken back first.
+    this.#proposeCheckpoints([{ ID: id, remainingTTL: 0n }], (error) => {
+      if (error !== undefined) return callback(error, 0);
+      if (!this.#parts.lessor.isPrimary) return elsewhere();
+      this.#renewInMemory(renewal);
+    });
+  }
+
+  #renewInMemory(renewal: Renewal): void {
+    const { lessor, clock } = this.#parts;
+    const { id, callback } = renewal;
+    if (lessor.lookup(id) === undefined) return callback(new EtcdError("leaseNotFound"), 0);
+    const renewed = lessor.renew(id, clock.monotonic());
+    if (renewed !== "expired") return callback(undefined, renewed.ttlSeconds);
+    const waiting = this.#waitingForRevoke.get(id) ?? [];
+    waiting.push(() => this.#renew(renewal));
+    this.#waitingForRevoke.set(id, waiting);
+  }
+
+  async #forward(id: bigint, callback: RenewCallback): Promise<void> {
+    const renewHere = (): Promise<number> => promised<number>((done) => this.renew(id, done));
+    let ttlSeconds = 0;
+    let failure: EtcdError | undefined;
+    try {
+      ttlSeconds = await this.#parts.forward(id, renewHere);
+    } catch (error) {
+      if (!(error instanceof EtcdError)) throw error;
+      failure = error;
+    }
+    callback(failure, ttlSeconds);
+  }
+
+  #wake(id: bigint): void {
+    const waiting = this.#waitingForRevoke.get(id);
+    if (waiting === undefined) return;
+    this.#waitingForRevoke.delete(id);
+    // Not at once: this runs while an entry is applied, or on the way down.
+    this.#parts.clock.nextTurn(() => {
+      for (const retry of waiting) retry();
+    });
+  }
+
+  #check(): void {
+    const { lessor, clock } = this.#parts;
+    if (!lessor.isPrimary) return;
+    if (lessor.hasUnscheduled && !this.#isScheduling) {
+      this.#isScheduling = true;
+      slicerOf(clock).start("lease promotion", lessor.scheduleRemaining(), () => (this.#isScheduling = false));
+    }
+    this.#revoker.poll();
+    if (this.#parts.checkpoints) this.#checkpoint();
+  }
+
+  /** Proposes one entry at a time until no checkpoint is due. */
+  #checkpoint(): void {
+    const { lessor, clock, readIndex, log } = this.#parts;
+    if (this.#isStopped || this.#isCheckpointing || !lessor.hasDueCheckpoint(clock.monotonic())) return;
+    this.#isCheckpointing = true;
+    const ended = (error: EtcdError | undefined): void => {
+      this.#isCheckpointing = false;
+      if (error === undefined) clock.nextTurn(() => this.#checkpoint());
+      else log.debug("failed to checkpoint leases", { error });
+    };
+    readIndex((error) => {
+      const due = error === undefined ? lessor.takeCheckpoints(clock.monotonic(), CHECKPOINTS_PER_ENTRY) : [];
+      if (due.length === 0) return ended(error);
+      const checkpoints = due.map(({ id, remainingTtlSeconds }) => ({
+        ID: id,
+        remainingTTL: BigInt(remainingTtlSeconds),
+      }));
+      this.#proposeCheckpoints(checkpoints, ended);
+    });
+  }
+
+  #proposeCheckpoints(checkpoints: LeaseCheckpointRequest["checkpoints"], callback: ProposalCallback): void {
+    this.#parts.propose("leaseCheckpoint", LeaseCheckpointRequest.encode({ checkpoints }).finish(), callback);
+  }
+}

@@ -1,0 +1,66 @@
+/** Looks every few seconds at what fills the database, so that growth is known when somebody asks. */
+import { type UsageSummary, whatFills } from "../../mvcc/usage/summary.ts";
+import { Growth } from "../../mvcc/usage/growth.ts";
+import type { UsageReport } from "../../mvcc/usage/usage.ts";
+import type { Store } from "../../mvcc/store.ts";
+import type { Clock, Timer } from "../../platform/clock.ts";
+import { slicerOf } from "../../platform/slicer.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
+import type { SpaceUse } from "../contract/member.ts";
+
+const lookIntervalMs = 10_000;
+/** Who asks all the time does not push the older figures out. */
+const noteIntervalMinMs = lookIntervalMs / 2;
+
+export interface UsageMonitorParts {
+  readonly store: Pick<Store, "largestPrefixes">;
+  readonly clock: Clock;
+  readonly backend: Pick<Backend, "sizeInUse">;
+  readonly limitBytes: number;
+}
+
+export class UsageMonitor implements SpaceUse {
+  readonly growth = new Growth();
+  latest: UsageReport | undefined = undefined;
+  readonly #parts: UsageMonitorParts;
+  readonly #ticker: Timer;
+  #looking: Promise<UsageReport> | undefined;
+  #notedMs = -Infinity;
+
+  constructor(parts: UsageMonitorParts) {
+    this.#parts = parts;
+    this.#ticker = parts.clock.setTicker(() => void this.look(), lookIntervalMs);
+    parts.clock.nextTurn(() => void this.look());
+  }
+
+  stop(): void {
+    this.#ticker.cancel();
+  }
+
+  look(): Promise<UsageReport> {
+    this.#looking ??= this.#look();
+    return this.#looking;
+  }
+
+  whatFills(): UsageSummary | undefined {
+    const { backend, limitBytes } = this.#parts;
+    if (this.latest === undefined) return undefined;
+    return whatFills(this.latest, this.growth, { usedBytes: backend.sizeInUse, limitBytes });
+  }
+
+  async #look(): Promise<UsageReport> {
+    const { store, clock } = this.#parts;
+    try {
+      const report = await slicerOf(clock).run("usage report", store.largestPrefixes());
+      this.latest = report;
+      const nowMs = clock.monotonic();
+      if (nowMs - this.#notedMs >= noteIntervalMinMs) {
+        this.#notedMs = nowMs;
+        this.growth.note(nowMs, report);
+      }
+      return report;
+    } finally {
+      this.#looking = undefined;
+    }
+  }
+}

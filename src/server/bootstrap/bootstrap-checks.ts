@@ -1,0 +1,148 @@
+/**
+ * What a data directory must fulfil before a member may run on it. Each check refuses with what was found, where, and
+ * what a person can do.
+ */
+import { join } from "node:path";
+import { hex16 } from "../../base/hex.ts";
+import { CorruptionError } from "../../base/corruption.ts";
+import { MemberTable } from "../../membership/member-table.ts";
+import { formatId } from "../../membership/member.ts";
+import type { Membership } from "../../membership/membership.ts";
+import { decodeV2Store, type V2Store } from "../../membership/v2store.ts";
+import { formatVersion, isOlderMinor, newestVersion, parseVersion, type Version } from "../../membership/version.ts";
+import type { Logger } from "../../platform/logger.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
+import { readConsistentIndex } from "../../storage/backend/schema.ts";
+import { decodeConfChange } from "../../wire/raft/conf-change-codec.ts";
+import { type Entry, EntryType, type HardState, type Snapshot } from "../../wire/raft/types.ts";
+import { refuseNewerCluster } from "../apply/membership-applier.ts";
+import type { DataDir } from "../contract/bootstrapped.ts";
+import { MismatchedDataError, StartError } from "../contract/start-error.ts";
+import { storageVersion } from "../cluster/version-monitor.ts";
+
+/** Members as of a snapshot; none without one. @throws {CorruptionError} when its payload is not an old store. */
+export function membersAt(snapshot: Snapshot | undefined, snapDir: string): MemberTable {
+  return snapshot === undefined ? new MemberTable() : oldStoreOf(snapshot, snapDir).table;
+}
+
+/**
+ * Keys that were written with the API of version 2 exist nowhere else, and are gone with the next snapshot.
+ *
+ * @param options.skips - `--v2-deprecation=write-only-skip-check`: they may go.
+ * @throws {StartError} when there are such keys.
+ */
+export function checkOldKeys(
+  snapshot: Snapshot,
+  { snapDir, log, skips }: { readonly snapDir: string; readonly log: Logger; readonly skips: boolean },
+): void {
+  const [first] = oldStoreOf(snapshot, snapDir).foreignPaths;
+  if (first === undefined) return;
+  if (skips) {
+    log.warn(
+      "WARNING: --v2-deprecation=write-only-skip-check is enabled; v2 content detected, but validation check is being bypassed",
+      { "first-key": first },
+    );
+    return;
+  }
+  const text = "detected disallowed custom content in v2store for stage --v2-deprecation=write-only";
+  log.error("illegal v2store content", { error: text });
+  throw new StartError(
+    `${text}: ${snapshotPath(snapshot, snapDir)} holds ${first}; remove the v2 keys with the version that wrote them, or ` +
+      "lose them with --v2-deprecation=write-only-skip-check",
+  );
+}
+
+function oldStoreOf(snapshot: Snapshot, snapDir: string): V2Store {
+  try {
+    return decodeV2Store(snapshot.data);
+  } catch (cause) {
+    const path = snapshotPath(snapshot, snapDir);
+    throw new CorruptionError({ path }, "the payload is not a membership", "restore the member from a backup", {
+      cause,
+    });
+  }
+}
+
+function snapshotPath({ metadata: { index, term } }: Snapshot, snapDir: string): string {
+  return join(snapDir, `${hex16(term)}-${hex16(index)}.snap`);
+}
+
+/** @throws {StartError} when this program cannot serve what the database holds. */
+export function checkBackend(
+  backend: Backend,
+  { membership, askedVersion, path }: { membership: Membership; askedVersion: Version; path: string },
+): void {
+  const version = storageVersion(backend);
+  if (version !== undefined && isOlderMinor(newestVersion, version)) {
+    throw new StartError(
+      `${path}: version ${JSON.stringify(formatVersion(version))} is not supported; start a newer etcd`,
+    );
+  }
+  if (membership.clusterVersion !== undefined) refuseNewerCluster(membership.clusterVersion);
+  refuseForeignDowngrade(membership, askedVersion);
+}
+
+/** A downgrade that leads below the version before this one: this program is not what the cluster waits for. */
+function refuseForeignDowngrade({ downgrade }: Membership, askedVersion: Version): void {
+  const target = downgrade.enabled ? parseVersion(downgrade.targetVersion) : undefined;
+  if (target === undefined || target.minor >= askedVersion.minor - 1) return;
+  throw new StartError(
+    "invalid downgrade; server version is not allowed to join when downgrade is enabled: the server is " +
+      `${formatVersion(askedVersion)}, the target ${downgrade.targetVersion}; start the target version, or cancel the downgrade`,
+  );
+}
+
+export interface LogToCheck {
+  readonly snapshot: Snapshot | undefined;
+  readonly entries: readonly Entry[];
+  readonly hardState: HardState;
+  readonly memberId: bigint;
+  readonly backend: Backend;
+  readonly dirs: DataDir;
+  readonly maxLearners: number;
+}
+
+/** @throws {StartError} when the log and the database do not fit, or when this program cannot carry the log on. */
+export function checkLog(log: LogToCheck): void {
+  const { snapshot, entries, hardState, backend, dirs } = log;
+  const consistentIndex = readConsistentIndex(backend);
+  const lastIndex = entries.at(-1)?.index ?? snapshot?.metadata.index ?? 0;
+  if (consistentIndex > lastIndex) {
+    throw new MismatchedDataError(
+      `${dirs.backendPath} holds the effects of entries up to ${consistentIndex}, but the log in ${dirs.walDir} ends at ` +
+        `${lastIndex}: one of them is from another time; restore both from one backup, or, where nothing else is left of ` +
+        "the cluster, start once with --force-new-cluster",
+    );
+  }
+  if (hardState.commit > lastIndex) {
+    throw new MismatchedDataError(
+      `the log in ${dirs.walDir} says that entries up to ${hardState.commit} are committed, but ends at ${lastIndex}: ` +
+        "a part of it is missing; restore the member from a backup, or remove it from its cluster and add it again",
+    );
+  }
+  const committed = Math.max(hardState.commit, consistentIndex);
+  const table = membersAt(snapshot, dirs.snapDir);
+  applyChanges(
+    table,
+    entries.filter(({ index }) => index <= committed),
+    log.maxLearners,
+  );
+  refuseRemoved(table, log.memberId);
+}
+
+/** Carries out the changes of members among the entries. */
+export function applyChanges(table: MemberTable, entries: readonly Entry[], maxLearners: number): void {
+  for (const entry of entries) {
+    if (entry.type !== EntryType.ConfChange) continue;
+    const change = decodeConfChange(entry.data);
+    if (table.validate(change, maxLearners) === undefined) table.apply(change);
+  }
+}
+
+/** What is not committed may never be, so only a removal that is committed is final. */
+function refuseRemoved(table: MemberTable, memberId: bigint): void {
+  if (!table.isRemoved(memberId)) return;
+  throw new StartError(
+    `the member has been permanently removed from the cluster (${formatId(memberId)}); remove its data directory`,
+  );
+}

@@ -1,0 +1,390 @@
+/**
+ * From a data directory to everything the member runs on. A new directory gets a log that founds the cluster; an
+ * existing one is read back:
+ *
+ *     WAL snapshot records ──► newest .snap they know ──► WAL from there: ids, hard state, entries
+ *                                     │                          │
+ *     database: consistent index  ────┴── must fit together ─────┘
+ *
+ * From then on both are the same: raft starts with the snapshot's configuration, hands out every committed entry behind
+ * it, and those beyond the consistent index are applied. Source: etcd server/etcdserver/bootstrap.go.
+ */
+import { join } from "node:path";
+import { formatDuration } from "../../base/duration.ts";
+import { promised } from "../../base/promised.ts";
+import { messageOf } from "../../base/errors.ts";
+import { failpointsOff } from "../../base/failpoints.ts";
+import { humanSize } from "../../base/human-size.ts";
+import { formatId, type ClusterMember, memberToText } from "../../membership/member.ts";
+import { Membership } from "../../membership/membership.ts";
+import type { Logger } from "../../platform/logger.ts";
+import type { Platform } from "../../platform/platform.ts";
+import { MemoryStorage } from "../../raft/memory-storage.ts";
+import { Backend } from "../../storage/backend/backend.ts";
+import { readStorageVersion, readConsistentIndex } from "../../storage/backend/schema.ts";
+import { loadNewestSnapshot, newestSnapshotName, snapshotDatabaseName } from "../../storage/snap/snap-files.ts";
+import { type ReadWal, readValidSnapshots, tryReadWal } from "../../storage/wal/wal-reader.ts";
+import type { WalSnapshot } from "../../storage/wal/wal-snapshot.ts";
+import { type OpenedWal, Wal, type WalOptions } from "../../storage/wal/wal.ts";
+import { Metadata } from "../../wire/gen/etcdserverpb/etcdserver.ts";
+import type { Entry, HardState, Snapshot } from "../../wire/raft/types.ts";
+import type { Bootstrapped, DataDir } from "../contract/bootstrapped.ts";
+import type { MemberConfig } from "../contract/config.ts";
+import { checkBackend, checkLog, checkOldKeys, membersAt } from "./bootstrap-checks.ts";
+import { openDataDir, refuseWithoutWal } from "./data-dir.ts";
+import { type FoundHistory, type History, historyBehind, saveForced, SurvivingLog } from "./force-new-cluster.ts";
+import {
+  checkAdvertised,
+  type InitialCluster,
+  initialCluster,
+  ownMember,
+  refuseDuplicates,
+} from "./initial-cluster.ts";
+import { joinCluster, refuseBootstrapped } from "./join-cluster.ts";
+import { repairOverwrittenWal } from "./repair-overwritten-wal.ts";
+import { logRecoveredMembership } from "./recovered-membership.ts";
+import { LostDatabaseError, StartError } from "../contract/start-error.ts";
+import { WalMetrics } from "../contract/wal-metrics.ts";
+import { checkV2Entries } from "./v2-wal-check.ts";
+
+/** Larger requests make elections and heartbeats late; etcd warns above this. */
+const REQUEST_BYTES_RECOMMENDED_MAX = 10 * 1024 * 1024;
+
+interface Context {
+  readonly config: MemberConfig;
+  readonly platform: Platform;
+  readonly log: Logger;
+  readonly dirs: DataDir;
+  readonly onFatal: (error: Error) => void;
+  readonly walMetrics: WalMetrics;
+}
+
+/**
+ * @param onFatal - the backend cannot write any more.
+ * @throws {StartError} or {CorruptionError}: the member must not start; what was opened is closed again.
+ */
+export async function bootstrap(
+  config: MemberConfig,
+  platform: Platform,
+  onFatal: (error: Error) => void,
+): Promise<Bootstrapped> {
+  const log = platform.log.withCaller("server/bootstrap/bootstrap.ts");
+  if (config.maxRequestBytes > REQUEST_BYTES_RECOMMENDED_MAX) {
+    log.warn("exceeded recommended request limit", {
+      "max-request-bytes": config.maxRequestBytes,
+      "max-request-size": humanSize(config.maxRequestBytes),
+      "recommended-request-bytes": REQUEST_BYTES_RECOMMENDED_MAX,
+      "recommended-request-size": humanSize(REQUEST_BYTES_RECOMMENDED_MAX),
+    });
+  }
+  const dirs = await openDataDir(platform.disk, log, config);
+  const context = { config, platform, log, dirs, onFatal, walMetrics: new WalMetrics() };
+  if (!dirs.hasWal) return found(context);
+  await repairOverwrittenWal(context);
+  return restart(context);
+}
+
+/** Starts a member that has never run. */
+async function found(context: Context): Promise<Bootstrapped> {
+  const { config, platform, log, dirs } = context;
+  const cluster = await theCluster(context);
+  const backend = await openBackend(context);
+  try {
+    if (readConsistentIndex(backend) > 0) refuseWithoutWal(dirs.backendPath, dirs.walDir);
+    const { memberId, clusterId, hardState, entries } = cluster;
+    const metadata = Metadata.encode({ NodeID: memberId, ClusterID: clusterId }).finish();
+    const wal = await Wal.create(platform.disk, dirs.walDir, metadata, walOptions(context));
+    if (entries.length > 0) await save(wal, hardState, entries);
+    log.info("starting local member", idFields(cluster));
+    return {
+      dirs,
+      memberId,
+      clusterId,
+      backend,
+      wal,
+      hardState,
+      walMetrics: context.walMetrics,
+      membership: Membership.open(backend, config.maxLearners),
+      storage: memoryStorage(undefined, hardState, entries),
+      replayTable: membersAt(undefined, dirs.snapDir),
+      remotes: cluster.remotes,
+    };
+  } catch (error) {
+    await backend.close();
+    throw error;
+  }
+}
+
+interface ClusterToEnter extends InitialCluster {
+  readonly remotes: readonly ClusterMember[];
+}
+
+/** A cluster to found, or one that runs already and waits for this member. */
+async function theCluster({ config, platform, log }: Context): Promise<ClusterToEnter> {
+  const found = await lookUpMembers(config);
+  if (found.initialClusterState === "existing") return joinCluster(found, platform);
+  ownMember(found);
+  await checkAdvertised(found, { resolver: platform.resolver, clock: platform.clock, log });
+  await refuseBootstrapped(found, platform, initialCluster(found).memberId);
+  return { ...initialCluster(await register(found, log)), remotes: [] };
+}
+
+/** @throws {StartError} by rejection, when the other members cannot be found. */
+async function lookUpMembers(config: MemberConfig): Promise<MemberConfig> {
+  const { discovery } = config;
+  if (discovery?.kind !== "lookup") return config;
+  try {
+    return { ...config, initialCluster: await discovery.members() };
+  } catch (cause) {
+    const reason = messageOf(cause);
+    throw new StartError(`error setting up initial cluster: ${reason}`, { cause });
+  }
+}
+
+/** Makes this member known, and waits until the others are. */
+async function register(config: MemberConfig, log: Logger): Promise<MemberConfig> {
+  const { discovery } = config;
+  if (discovery?.kind !== "registry") return config;
+  if (discovery.version === 2) log.warn("V2 discovery is deprecated!");
+  else log.info("Bootstrapping cluster using v3 discovery.");
+  const { memberId } = initialCluster(config);
+  const founders = await discovery.join(memberId, ownMember(config));
+  refuseDuplicates(founders, "discovery");
+  const found = { ...config, initialCluster: founders };
+  // Members of one name would be taken for one with the URLs of both.
+  if (initialCluster(found).memberId === memberId) return found;
+  throw new StartError(`another member registered as ${JSON.stringify(config.name)}; give each a --name of its own`);
+}
+
+/** Starts a member from what it has left on disk. */
+async function restart(context: Context): Promise<Bootstrapped> {
+  const { config, platform, log, dirs } = context;
+  if (config.discovery?.kind === "registry") {
+    log.warn("discovery token is ignored since cluster already initialized; valid logs are found", {
+      "wal-dir": dirs.walDir,
+    });
+  }
+  const { snapshot: newest, read, recorded } = newestSnapshot(context);
+  if (newest === undefined) log.info("No snapshot found. Recovering WAL from scratch!");
+  const promoted = membersAt(newest, dirs.snapDir);
+  if (newest !== undefined) checkOldKeys(newest, { snapDir: dirs.snapDir, log, skips: config.skipsOldKeysCheck });
+  const backend = await openBackendFor(context, newest);
+  let wal: Wal | undefined;
+  try {
+    const membership = Membership.open(backend, config.maxLearners);
+    checkBackend(backend, { membership, askedVersion: config.askedVersion, path: dirs.backendPath });
+    // A forced new cluster needs no file of a snapshot whose state is in the database.
+    const isEnough = config.forceNewCluster && recorded !== undefined && recorded.index <= readConsistentIndex(backend);
+    const from = newest?.metadata ?? (isEnough ? recorded : { index: 0, term: 0 });
+    const opened = await Wal.open(platform.disk, dirs.walDir, from, walOptions(context), read);
+    wal = opened.wal;
+    const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(opened.metadata);
+    const ids = { memberId, clusterId };
+    const found = await completeFounding(context, opened, { snapshot: newest, backend, memberId });
+    const forced = config.forceNewCluster
+      ? force(context, wal, { ...found, from }, { ...ids, backend, membership })
+      : undefined;
+    const { snapshot, hardState, entries } = forced?.history ?? found;
+    checkLog({ snapshot, hardState, entries, memberId, backend, dirs, maxLearners: config.maxLearners });
+    // Only etcd 3.5 and older serve the v2 API, and they store no storage version.
+    if (readStorageVersion(backend) === undefined) checkV2Entries(entries, { log, skips: config.skipsOldKeysCheck });
+    for (const member of membership.promoteAsIn(promoted)) {
+      log.warn("Syncing member in v3store", { member: memberToText(member) });
+    }
+    logRecoveredMembership(log, { membership, askedVersion: config.askedVersion, ...ids });
+    if (forced === undefined) {
+      log.info("restarting local member", { ...idFields(ids), "commit-index": hardState.commit });
+    }
+    const replayTable = snapshot === newest ? promoted : membersAt(snapshot, dirs.snapDir);
+    const storage = memoryStorage(snapshot, hardState, entries);
+    const { walMetrics } = context;
+    const remotes: ClusterMember[] = [];
+    return {
+      saveForced: forced?.save,
+      dirs,
+      memberId,
+      clusterId,
+      backend,
+      membership,
+      wal,
+      walMetrics,
+      storage,
+      hardState,
+      replayTable,
+      remotes,
+    };
+  } catch (error) {
+    await wal?.close();
+    await backend.close();
+    throw error;
+  }
+}
+
+/**
+ * The snapshot to start from, and the log behind it if it was read on the way. As a rule that is the newest file, and the
+ * segments behind it are all that has to be read, once; only when that does not fit together is the whole log searched.
+ */
+export function newestSnapshot({
+  platform,
+  log,
+  dirs,
+}: Pick<Context, "platform" | "log"> & { readonly dirs: Pick<DataDir, "snapDir" | "walDir"> }): {
+  readonly snapshot: Snapshot | undefined;
+  readonly read: ReadWal | undefined;
+  /** The newest that the log knows of, when there is no file of any. */
+  readonly recorded?: WalSnapshot | undefined;
+} {
+  const { disk } = platform;
+  const newest = newestSnapshotName(disk, dirs.snapDir);
+  const read = newest === undefined ? undefined : tryReadWal(disk, dirs.walDir, newest);
+  if (newest !== undefined && read !== undefined) {
+    const snapshot = loadNewestSnapshot(disk, log, dirs.snapDir, [newest]);
+    if (snapshot !== undefined || newest.index === 0) return { snapshot, read };
+  }
+  const valid = readValidSnapshots(disk, dirs.walDir, log);
+  return { snapshot: loadNewestSnapshot(disk, log, dirs.snapDir, valid), read: undefined, recorded: valid.at(-1) };
+}
+
+/**
+ * A first start may end between the creation of the log and the entries that found the cluster; they are written again,
+ * as nobody can have seen them. etcd stays without a leader on such a directory.
+ */
+async function completeFounding(
+  { config, log }: Context,
+  { wal, hardState, entries }: OpenedWal,
+  found: { readonly snapshot: Snapshot | undefined; readonly backend: Backend; readonly memberId: bigint },
+): Promise<History> {
+  const { snapshot } = found;
+  const isFounded = snapshot !== undefined || hardState.commit > 0 || readConsistentIndex(found.backend) > 0;
+  // One that joined a cluster waits for its log.
+  if (isFounded || config.initialClusterState === "existing") return { snapshot, hardState, entries };
+  const cluster = initialCluster(await register(await lookUpMembers(config), log));
+  if (cluster.memberId !== found.memberId || entries.length > cluster.entries.length) {
+    throw new StartError(
+      `the log in this directory belongs to member ${formatId(found.memberId)} and is empty, but the flags describe ` +
+        `member ${formatId(cluster.memberId)}; remove the directory, or start with the flags of the first start`,
+    );
+  }
+  log.warn("the first start of this member was interrupted; founding the cluster again");
+  await save(wal, cluster.hardState, cluster.entries);
+  return { snapshot, hardState: cluster.hardState, entries: cluster.entries };
+}
+
+interface ForcedMember {
+  readonly memberId: bigint;
+  readonly clusterId: bigint;
+  readonly backend: Backend;
+  readonly membership: Membership;
+}
+
+/** Makes the history of a cluster of one; nothing of it is written before `save`. */
+function force(
+  { platform: { disk }, log, dirs: { snapDir } }: Context,
+  wal: Wal,
+  found: FoundHistory,
+  member: ForcedMember,
+): { readonly history: History; readonly save: () => Promise<void> } {
+  const { memberId, backend } = member;
+  const consistentIndex = readConsistentIndex(backend);
+  const history = new SurvivingLog({ ...historyBehind(found, member), memberId, consistentIndex }).force();
+  const save = async (): Promise<void> => {
+    await saveForced({ disk, snapDir, wal }, found, history);
+    const commits = { "wal-commit-index": found.hardState.commit, "commit-index": history.hardState.commit };
+    log.info("forcing restart member", { ...idFields(member), ...commits });
+  };
+  return { history, save };
+}
+
+function save(wal: Wal, hardState: HardState, entries: readonly Entry[]): Promise<void> {
+  return promised((done) => wal.save(hardState, entries, true, done));
+}
+
+function memoryStorage(snapshot: Snapshot | undefined, hardState: HardState, entries: readonly Entry[]): MemoryStorage {
+  const storage = new MemoryStorage();
+  if (snapshot !== undefined) storage.applySnapshot(snapshot);
+  storage.setHardState(hardState);
+  storage.append(entries);
+  return storage;
+}
+
+async function openBackend({ config, platform, dirs, onFatal }: Context): Promise<Backend> {
+  const log = platform.log.withCaller("storage/backend/backend.ts");
+  const startedMs = platform.clock.monotonic();
+  const backend = await Backend.open(platform.disk, platform.clock, log, dirs.backendPath, {
+    batchIntervalMs: config.backendBatchIntervalMs,
+    batchLimit: config.backendBatchLimit,
+    pageCacheBytes: config.memory.pageCacheBytes,
+    bufferBytesMax: config.memory.writeBufferBytes,
+    noSync: config.unsafeNoFsync,
+    failpoints: platform.failpoints ?? failpointsOff,
+    onFatal,
+  });
+  const took = formatDuration(platform.clock.monotonic() - startedMs);
+  log.info("opened backend db", { path: dirs.backendPath, took });
+  return backend;
+}
+
+/** Opens the database, or the newer one that a leader sent and that was not yet taken into use. */
+async function openBackendFor(context: Context, snapshot: Snapshot | undefined): Promise<Backend> {
+  const { dirs, platform, config, log } = context;
+  const index = snapshot?.metadata.index ?? 0;
+  const received = join(dirs.snapDir, snapshotDatabaseName(index));
+  const hasReceived = index > 0 && platform.disk.exists(received);
+  if (!dirs.hasBackend && index > 0 && !hasReceived) {
+    throw new LostDatabaseError(
+      `database file (${dirs.backendPath}) of the backend is missing, and the log begins behind the snapshot at index ` +
+        `${index}; restore the member from a backup, or remove it from its cluster and add it again`,
+    );
+  }
+  let backend = await openBackend(context);
+  const found = readConsistentIndex(backend);
+  const indexes = { "consistent-index": found, "snapshot-index": index };
+  if (found >= index) {
+    if (index > 0) log.info("Skipping snapshot backend", indexes);
+  } else {
+    log.info("Recovering from snapshot backend", indexes);
+    await backend.close();
+    if (!hasReceived) {
+      const error = "failed to find database snapshot file (snap: snapshot file doesn't exist)";
+      log.error("failed to recover v3 backend from snapshot", { error });
+      throw new LostDatabaseError(
+        `database file (${dirs.backendPath} index ${found}) does not match with snapshot (index ${index}): it is older, ` +
+          "and the entries between them are gone; restore the member from a backup",
+      );
+    }
+    platform.disk.rename(received, dirs.backendPath);
+    await platform.disk.syncDirectory(dirs.snapDir);
+    backend = await openBackend(context);
+  }
+  const { size, sizeInUse } = backend;
+  log.info("recovered v3 backend", {
+    "backend-size-bytes": size,
+    "backend-size": humanSize(size),
+    "backend-size-in-use-bytes": sizeInUse,
+    "backend-size-in-use": humanSize(sizeInUse),
+  });
+  await defragmentIfWorthIt(backend, config.bootstrapDefragThresholdMegabytes, log);
+  return backend;
+}
+
+async function defragmentIfWorthIt(backend: Backend, thresholdMegabytes: number, log: Logger): Promise<void> {
+  if (thresholdMegabytes === 0) return;
+  const { size, sizeInUse } = backend;
+  const thresholdBytes = thresholdMegabytes * 1024 * 1024;
+  if (size - sizeInUse >= thresholdBytes) return backend.defragment();
+  log.info("Skipping defragmentation", {
+    "current-db-size-bytes": size,
+    "current-db-size-in-use-bytes": sizeInUse,
+    "experimental-bootstrap-defrag-threshold-bytes": thresholdBytes,
+  });
+}
+
+function walOptions({ config, platform, walMetrics }: Context): WalOptions {
+  const log = platform.log.withCaller("storage/wal/wal.ts");
+  const { clock, failpoints = failpointsOff } = platform;
+  return { clock, log, noSync: config.unsafeNoFsync, observer: walMetrics, failpoints };
+}
+
+function idFields(ids: { readonly memberId: bigint; readonly clusterId: bigint }): Record<string, string> {
+  return { "local-member-id": formatId(ids.memberId), "cluster-id": formatId(ids.clusterId) };
+}

@@ -1,0 +1,202 @@
+/**
+ * What a member has because it is not alone: ways to the others, requests to the leader, changes of the group, snapshots on
+ * their way out, and versions that all agree on.
+ */
+import { failpointsOff } from "../../base/failpoints.ts";
+import { PeerClient } from "../../peer/client.ts";
+import { registerHandlers } from "../../peer/handlers.ts";
+import type { PeerServer } from "../../peer/server.ts";
+import type { MemberState } from "../apply/state.ts";
+import type { MemberContext } from "../consensus/member-context.ts";
+import { requestTimeoutMs } from "../contract/config.ts";
+import type { LeaseExpiry } from "../background/lease-expiry.ts";
+import { CorruptionCheck } from "./corruption-check.ts";
+import { MemberIntegrity } from "./data-integrity.ts";
+import { membersOfLog } from "./initial-members.ts";
+import { LeaderRequests } from "./leader-requests.ts";
+import { LeaderTransfer } from "./leader-transfer.ts";
+import { LeaseRequests } from "./lease-requests.ts";
+import { Reconfiguration } from "./reconfiguration.ts";
+import { peerDial } from "./peer-dial.ts";
+import { peerServices } from "./peer-services.ts";
+import { OwnVersion } from "./own-version.ts";
+import { Peers, peerDialTimeoutMs } from "./peers.ts";
+import { serverVersionsOf } from "./server-versions.ts";
+import { SnapshotSource } from "./snapshot-source.ts";
+import { SnapshotVerifier } from "./snapshot-verifier.ts";
+import { storageVersion, VersionMonitor } from "./version-monitor.ts";
+
+export interface ClusterComponentsParts {
+  readonly base: MemberContext;
+  readonly state: MemberState;
+}
+
+export class ClusterComponents {
+  readonly peers: Peers;
+  readonly snapshots: SnapshotSource;
+  readonly changes: Reconfiguration;
+  readonly corruption: CorruptionCheck;
+  readonly integrity: MemberIntegrity;
+  readonly transfer: LeaderTransfer;
+  readonly leaseRequests: LeaseRequests;
+  readonly ownVersion: OwnVersion;
+  readonly versions: VersionMonitor;
+  readonly #parts: ClusterComponentsParts;
+  readonly #verifier: SnapshotVerifier;
+  readonly #client: PeerClient;
+
+  constructor(parts: ClusterComponentsParts) {
+    const { config, platform, log, bootstrapped, consensus, life } = parts.base;
+    const { state } = parts;
+    const { clock, failpoints = failpointsOff } = platform;
+    const { memberId, clusterId } = bootstrapped;
+    const { membership, backend, lessor, store } = state;
+    const { node } = consensus;
+    const timeoutMs = requestTimeoutMs(config);
+    this.#parts = parts;
+    const dialTimeoutMs = peerDialTimeoutMs(config);
+    const client = new PeerClient({ platform, dialTimeoutMs, dial: peerDial(config, platform) });
+    this.#client = client;
+    this.#verifier = new SnapshotVerifier({ ...parts, client });
+    this.snapshots = new SnapshotSource({ backend, clock, log, memberId });
+    const peers = new Peers({
+      config,
+      platform,
+      memberId,
+      clusterId,
+      membership,
+      snapshotDirectory: bootstrapped.dirs.snapDir,
+      checkDatabase: (path, index, senderId) => this.#verifier.verifyReceived(path, index, senderId),
+      ownVersion: () => this.ownVersion.current,
+      snapshots: this.snapshots,
+      handlers: {
+        receive: (message) => consensus.receive(message),
+        isRemoved: (id) => membership.isRemoved(id),
+        reportUnreachable: (id) => consensus.report(() => node.reportUnreachable(id)),
+        reportSnapshot: (id, ok) => consensus.report(() => node.reportSnapshot(id, ok)),
+        removedFromCluster: () => life.removed(0),
+      },
+    });
+    this.peers = peers;
+    this.ownVersion = new OwnVersion({
+      asked: config.askedVersion,
+      storage: storageVersion(backend),
+      membership,
+      foreignVersion: (id) => peers.foreignVersion(id),
+    });
+    const leaderRequests = new LeaderRequests({
+      membership,
+      clock,
+      electionTimeoutMs: config.electionTimeoutMs,
+      timeoutMs,
+      leaderId: () => node.lead,
+      isStopping: () => life.isStopping,
+    });
+    this.leaseRequests = new LeaseRequests({ lessor, consensus, leaderRequests, client, clock, timeoutMs, failpoints });
+    this.transfer = new LeaderTransfer({
+      node,
+      membership,
+      peers,
+      clock,
+      log,
+      heartbeatIntervalMs: config.heartbeatIntervalMs,
+      schedule: () => consensus.turns.ask(),
+      isStopping: () => life.isStopping,
+    });
+    const isVerified = (): boolean => this.#verifier.isVerified;
+    const checkParts = {
+      memberId,
+      clusterId,
+      membership,
+      store,
+      client,
+      clock,
+      log,
+      requestTimeoutMs: timeoutMs,
+      isVerified,
+    };
+    this.corruption = new CorruptionCheck(checkParts);
+    this.integrity = new MemberIntegrity({
+      ...checkParts,
+      backend,
+      proposeAlarm: (request) => consensus.propose("alarm", request, () => undefined),
+    });
+    this.changes = new Reconfiguration({
+      memberId,
+      clusterId,
+      strict: config.strictReconfigCheck,
+      node,
+      membership,
+      peers,
+      client,
+      leaderRequests,
+      clock,
+      log,
+      requestTimeoutMs: timeoutMs,
+      waitApplied: () => consensus.whenApplied(),
+      propose: (change, callback) => consensus.proposeConfChange(change, callback),
+    });
+    this.versions = new VersionMonitor({
+      memberId,
+      membership,
+      backend,
+      clock,
+      log,
+      own: this.ownVersion,
+      downgradeCheckTimeMs: config.downgradeCheckTimeMs,
+      isLeader: () => node.isLeader,
+      serverVersions: () => serverVersionsOf({ membership, memberId, client, log, timeoutMs }),
+      propose: (kind, request, callback) => consensus.propose(kind, request, callback),
+    });
+  }
+
+  /** Dials the members, and those of the cluster that is being joined; begins to compare data with them. */
+  start(): void {
+    const { config, bootstrapped, consensus } = this.#parts.base;
+    const { state } = this.#parts;
+    const isFounder = state.membership.members().length === 0;
+    this.peers.start(isFounder ? membersOfLog(bootstrapped.storage, bootstrapped.memberId) : undefined);
+    this.peers.addRemotes(bootstrapped.remotes);
+    this.#verifier.start();
+    this.corruption.watch({
+      intervalMs: config.corruptCheckTimeMs,
+      compactionIntervalMs: config.compactHashCheckTimeMs,
+      isLeader: () => consensus.node.isLeader,
+      readIndex: () => consensus.confirmRead(),
+      proposeAlarm: (request) => consensus.propose("alarm", request, () => undefined),
+    });
+  }
+
+  /** Serves the peer port. */
+  register(server: PeerServer, leases: LeaseExpiry): void {
+    const { bootstrapped, log, platform, consensus, config } = this.#parts.base;
+    const { state } = this.#parts;
+    const { changes, ownVersion, integrity } = this;
+    const leaseParts = { leases, leaseRequests: this.leaseRequests };
+    const { promotesOnRequest } = config;
+    const { clusterId } = bootstrapped;
+    const { clock } = platform;
+    this.peers.register(server);
+    registerHandlers(
+      server,
+      peerServices({
+        clusterId,
+        log,
+        clock,
+        promotesOnRequest,
+        state,
+        ownVersion,
+        consensus,
+        changes,
+        integrity,
+        ...leaseParts,
+      }),
+    );
+  }
+
+  async stop(): Promise<void> {
+    this.corruption.stop();
+    this.#client.close();
+    await this.peers.stop();
+  }
+}

@@ -1,0 +1,18 @@
+/** What all parts of a member stand on: each is given it as one, and beside it by name the parts that it works with. */
+import type { Logger } from "../../platform/logger.ts";
+import type { Platform } from "../../platform/platform.ts";
+import type { Bootstrapped } from "../contract/bootstrapped.ts";
+import type { MemberConfig } from "../contract/config.ts";
+import type { MemberLifecycle } from "../contract/lifecycle.ts";
+import type { Applied } from "./applied.ts";
+import type { Consensus } from "./consensus.ts";
+
+export interface MemberContext {
+  readonly config: MemberConfig;
+  readonly platform: Platform;
+  readonly log: Logger;
+  readonly bootstrapped: Bootstrapped;
+  readonly life: MemberLifecycle;
+  readonly applied: Applied;
+  readonly consensus: Consensus;
+}

@@ -1,0 +1,125 @@
+/** Who may still write when the quota, or the volume, is nearly full. */
+import { expect, test } from "vitest";
+import { ManualClock } from "../../../test/support/manual-clock.ts";
+import { encodeKeyValue } from "../../wire/hot/key-value.ts";
+import type { PutRequest, TxnRequest } from "../../wire/hot/types.ts";
+import { reserveOf } from "../apply/quota.ts";
+import { type MeasuredBackend, Headroom } from "./headroom.ts";
+import { QuotaAdmission } from "./quota-admission.ts";
+
+const mebibyte = 1 << 20;
+const limitBytes = 1_000 * mebibyte;
+
+function gateOf(
+  backend: Partial<MeasuredBackend>,
+  volumeRoom = Infinity,
+  reserveBytes = 16 * mebibyte,
+): QuotaAdmission {
+  const { size = 0 } = backend;
+  const row = (bytes: number) =>
+    encodeKeyValue({ ...put("key", bytes), createRevision: 2, modRevision: 2, version: 1 });
+  const stored = new Map([
+    ["compact_rev_key", row(10)],
+    ["large", row(mebibyte)],
+  ]);
+  return new QuotaAdmission({
+    room: new Headroom({
+      backend: { size, sizeInUse: size, sizeNeeded: size, openReaders: 0, bufferedBytes: 0, ...backend },
+      quota: { limitBytes, reserveBytes },
+      volume: { roomBytes: volumeRoom, freeBytes: 100 * mebibyte },
+      inFlightBytes: () => 0,
+    }),
+    store: { currentRevision: 9, keyValueAt: (key) => stored.get(Buffer.from(key).toString()) },
+    clock: new ManualClock(),
+    timeoutMs: 7_000,
+    compactor: { canHelp: false, start: () => undefined },
+    monitor: { current: () => undefined, noteRejection: () => undefined },
+    raiseAlarm: (callback) => callback(),
+  });
+}
+
+function put(key: string, valueBytes: number, lease = 0n): PutRequest {
+  const value = new Uint8Array(valueBytes);
+  return { key: Buffer.from(key), value, lease, prevKv: false, ignoreValue: false, ignoreLease: false };
+}
+
+const txn = (...puts: PutRequest[]): TxnRequest => ({
+  compare: [],
+  success: puts.map((one) => ({ kind: "put", put: one })),
+  failure: [],
+});
+
+test("in the reserve only what makes room, or keeps a lock, may write", () => {
+  const gate = gateOf({ size: 990 * mebibyte });
+  expect(gate.refusalOfPut(put("new", 10))?.kind).toBe("full");
+  expect(gate.refusalOfPut(put("compact_rev_key", 10))).toBeUndefined();
+  expect(gate.refusalOfPut(put("compact_rev_key", 5_000))?.kind, "it grows").toBe("full");
+  expect(gate.refusalOfPut(put("lock", 10, 7n))).toBeUndefined();
+  expect(gate.refusalOfLease()).toBeUndefined();
+  expect(gate.refusalOfTxn(txn(put("compact_rev_key", 10)))).toBeUndefined();
+  expect(gate.refusalOfTxn(txn(put("compact_rev_key", 10), put("new", 10)))?.kind).toBe("full");
+  expect(gate.refusalOfTxn(txn())).toBeUndefined();
+});
+
+test("free pages take new data, unless a reader holds them", () => {
+  const backend = { size: 990 * mebibyte, sizeNeeded: 500 * mebibyte };
+  expect(gateOf(backend).refusalOfPut(put("new", 10))).toBeUndefined();
+  expect(gateOf({ ...backend, openReaders: 1 }).refusalOfPut(put("new", 10))?.kind).toBe("full");
+});
+
+test("free pages are no credit once the data has reached the reserve", () => {
+  expect(gateOf({ size: 990 * mebibyte, sizeNeeded: 985 * mebibyte }).refusalOfPut(put("new", 10))?.kind).toBe("full");
+});
+
+test("a large value can be marked for deletion in the reserve and on a full volume, but not just rewritten", () => {
+  for (const gate of [gateOf({ size: 990 * mebibyte }), gateOf({}, 5)]) {
+    expect(gate.refusalOfPut(put("large", mebibyte + 20))).toBeUndefined();
+    expect(gate.refusalOfPut(put("large", mebibyte))?.kind).toBe("full");
+  }
+});
+
+test("a compare-and-swap of a value that this member has not applied yet waits instead of being rejected", () => {
+  const gate = gateOf({ size: 990 * mebibyte });
+  const { key, value } = put("new", 0);
+  const equal = {
+    result: 0,
+    target: 2,
+    operand: 6,
+    key,
+    rangeEnd: value,
+    value,
+    version: 0,
+    createRevision: 0,
+    lease: 0n,
+  } as const;
+  const kindAt = (modRevision: number) =>
+    gate.refusalOfTxn({ ...txn(put("new", 10)), compare: [{ ...equal, modRevision }] })?.kind;
+  expect([kindAt(9), kindAt(10)]).toEqual(["full", "deferred"]);
+});
+
+test("the alarm is for a quota that is used up, and comes at once where there is no reserve", () => {
+  expect(gateOf({ size: limitBytes }).refusalOfLease()?.kind).toBe("exhausted");
+  expect(
+    gateOf({ size: limitBytes, sizeNeeded: mebibyte }).refusalOfPut(put("new", 10))?.kind,
+    "pages will be given back",
+  ).toBe("full");
+  expect(gateOf({ size: limitBytes, sizeNeeded: mebibyte }).refusalOfLease()).toBeUndefined();
+  expect(gateOf({ size: limitBytes }, Infinity, 0).refusalOfPut(put("new", 10))?.kind).toBe("exhausted");
+  expect(gateOf({ size: limitBytes - 2_000 }, Infinity, 0).refusalOfPut(put("new", 10))).toBeUndefined();
+});
+
+test("a full volume refuses new data without an alarm", () => {
+  expect(gateOf({}, 5).refusalOfPut(put("new", 10))?.kind).toBe("full");
+  expect(gateOf({}, 5).refusalOfPut(put("compact_rev_key", 10))).toBeUndefined();
+  expect(gateOf({}, 5, 0).refusalOfPut(put("new", 10))?.kind).toBe("full");
+  expect(gateOf({}, 5, 0).refusalOfLease()).toBeUndefined();
+});
+
+test("the reserve is 1 %, at least 16 MiB, for a small quota a twentieth or six requests, and for a tiny one nothing", () => {
+  const ofMebibytes = (quota: number, configured = 0): number =>
+    reserveOf(quota * mebibyte, configured, 1.5 * mebibyte) / mebibyte;
+  expect([8_000, 1_000, 200, 100, 63].map((quota) => ofMebibytes(quota))).toEqual([80, 16, 10, 9, 0]);
+  expect(ofMebibytes(1_000, -1)).toBe(0);
+  expect(ofMebibytes(1_000, 3 * mebibyte)).toBe(3);
+  expect(reserveOf(Infinity, 0, mebibyte)).toBe(0);
+});

@@ -1,0 +1,128 @@
+/**
+ * Admits, defers or rejects a write before it is proposed. Near the quota that depends on its class (write-class.ts) and on
+ * the limit of that class (headroom.ts). Deletes, compactions and lease renewals store nothing and are never checked.
+ */
+import type { Store } from "../../mvcc/store.ts";
+import type { Clock } from "../../platform/clock.ts";
+import { EtcdError } from "../../wire/errors.ts";
+import { decodeKeyValue } from "../../wire/hot/key-value.ts";
+import { CompareResult, type PutRequest, type TxnRequest } from "../../wire/hot/types.ts";
+import { LEASE_GRANT_COST_BYTES, putCost, txnCost } from "../apply/quota.ts";
+import type {
+  RefusedWrite,
+  SpaceDemand,
+  SpaceGate,
+  SpaceRefusal,
+  SpaceShortage,
+  WriteClass,
+} from "../contract/space.ts";
+import { DeferredWrites } from "./deferred-writes.ts";
+import type { ReserveCompactor } from "./reserve-compactor.ts";
+import { reserveShares, type Headroom } from "./headroom.ts";
+import type { ShortageMonitor } from "./shortage-monitor.ts";
+import { classifyPut } from "./write-class.ts";
+
+/** Classifying a put reads the key's value, so a transaction with more puts than this counts as ordinary. */
+const CLASSIFIED_PUTS_MAX = 16;
+
+export interface QuotaAdmissionParts {
+  readonly room: Headroom;
+  readonly store: Pick<Store, "keyValueAt" | "currentRevision">;
+  readonly clock: Clock;
+  readonly timeoutMs: number;
+  readonly compactor: Pick<ReserveCompactor, "canHelp" | "start">;
+  readonly monitor: Pick<ShortageMonitor, "current" | "noteRejection">;
+  readonly raiseAlarm: (callback: () => void) => void;
+}
+
+export class QuotaAdmission implements SpaceGate {
+  readonly #parts: QuotaAdmissionParts;
+  readonly #deferred: DeferredWrites;
+
+  constructor(parts: QuotaAdmissionParts) {
+    this.#parts = parts;
+    const mustWait = (demand: SpaceDemand): boolean =>
+      (demand.revision ?? 0) > parts.store.currentRevision || this.#refusalOf(demand)?.kind === "deferred";
+    this.#deferred = new DeferredWrites(parts.clock, parts.timeoutMs, mustWait);
+  }
+
+  refusalOfPut(request: PutRequest): SpaceRefusal | undefined {
+    const costBytes = putCost(request);
+    if (this.#parts.room.holds(costBytes)) return undefined;
+    return this.#refusalOf({ costBytes, writeClass: this.#classOfPut(request) });
+  }
+
+  refusalOfTxn(request: TxnRequest): SpaceRefusal | undefined {
+    const costBytes = txnCost(request);
+    if (costBytes === 0 || this.#parts.room.holds(costBytes)) return undefined;
+    const writeClass = this.#classOfTxn(request);
+    const refusal = this.#refusalOf({ costBytes, writeClass });
+    const revision = comparedRevision(request);
+    if (refusal?.kind !== "full" || revision <= this.#parts.store.currentRevision) return refusal;
+    // The client has seen a newer value than this member, so the class may be wrong.
+    return { kind: "deferred", demand: { costBytes, writeClass, revision } };
+  }
+
+  refusalOfLease(): SpaceRefusal | undefined {
+    if (this.#parts.room.holds(LEASE_GRANT_COST_BYTES)) return undefined;
+    return this.#refusalOf({ costBytes: LEASE_GRANT_COST_BYTES, writeClass: "acquisition" });
+  }
+
+  refuse({ kind, demand }: SpaceRefusal, write: RefusedWrite): void {
+    if (kind === "deferred") return this.#deferred.add(demand, write);
+    this.#parts.monitor.noteRejection(demand.costBytes);
+    const fail = (): void => write.fail(new EtcdError("noSpace"));
+    if (kind === "exhausted") this.#parts.raiseAlarm(fail);
+    else fail();
+  }
+
+  shortage(): SpaceShortage | undefined {
+    return this.#parts.monitor.current();
+  }
+
+  stop(): void {
+    this.#deferred.stop();
+  }
+
+  #refusalOf(demand: SpaceDemand): SpaceRefusal | undefined {
+    const { room, compactor } = this.#parts;
+    const { costBytes, writeClass } = demand;
+    const isEssential = reserveShares[writeClass] > reserveShares.update;
+    const compacts = isEssential && room.isReserveLow(costBytes) && compactor.canHelp;
+    if (compacts) compactor.start();
+    const obstacle = room.obstacleTo(demand);
+    if (obstacle === undefined) return room.isContended(demand) ? { kind: "deferred", demand } : undefined;
+    if (obstacle === "data" && compacts) return { kind: "deferred", demand };
+    return { kind: room.isExhausted(costBytes) && !compactor.canHelp ? "exhausted" : "full", demand };
+  }
+
+  /** The lowest class among its puts. */
+  #classOfTxn(request: TxnRequest): WriteClass {
+    let lowest: WriteClass = "election";
+    let count = 0;
+    for (const put of putsOf(request)) {
+      if (++count > CLASSIFIED_PUTS_MAX) return "ordinary";
+      const writeClass = this.#classOfPut(put);
+      if (reserveShares[writeClass] < reserveShares[lowest]) lowest = writeClass;
+    }
+    return lowest;
+  }
+
+  #classOfPut(put: PutRequest): WriteClass {
+    const { store } = this.#parts;
+    const row = store.keyValueAt(put.key, store.currentRevision);
+    return classifyPut(put, row === undefined ? undefined : decodeKeyValue(row).value.length);
+  }
+}
+
+/** The revision at which the client of a compare-and-swap read the key; 0 for any other transaction. */
+function comparedRevision({ compare }: TxnRequest): number {
+  return compare.length === 1 && compare[0].result === CompareResult.Equal ? compare[0].modRevision : 0;
+}
+
+function* putsOf({ success, failure }: TxnRequest): Generator<PutRequest> {
+  for (const operation of [...success, ...failure]) {
+    if (operation.kind === "put") yield operation.put;
+    else if (operation.kind === "txn") yield* putsOf(operation.txn);
+  }
+}

@@ -1,0 +1,186 @@
+/**
+ * Looks after the space of the cluster. Every member knows its own; one of them, normally the leader, asks the others, and
+ * does one thing after the other until there is room again:
+ *
+ *     a member's data nears its limit, or the alarm is raised ► compact old revisions
+ *     files have free pages                                   ► give them back, one member at a time, the leader last
+ *     all files are well below their limits for a while       ► disarm
+ *
+ * What to do is decided by the pure files beside this one.
+ */
+import { type AlarmStore, AlarmType } from "../../alarm/alarm-store.ts";
+import { humanSize } from "../../base/human-size.ts";
+import { formatId } from "../../membership/member.ts";
+import type { Store } from "../../mvcc/store.ts";
+import type { SpaceReport } from "../../peer/space-handler.ts";
+import type { Clock } from "../../platform/clock.ts";
+import type { Logger } from "../../platform/logger.ts";
+import {
+  AlarmRequest,
+  AlarmRequest_AlarmAction as AlarmAction,
+  CompactionRequest,
+} from "../../wire/gen/etcdserverpb/rpc.ts";
+import type { Consensus } from "../consensus/consensus.ts";
+import type { MemberConfig } from "../contract/config.ts";
+import type { SpaceUse } from "../contract/member.ts";
+import type { EtcdError } from "../../wire/errors.ts";
+import { revisionToCompact } from "./compaction-rule.ts";
+import { DisarmRule } from "./disarm-rule.ts";
+import { fileShare, keeperOf, type KnownMember, shares, usedShare } from "./member-space.ts";
+import type { PeerUsage } from "./peer-usage.ts";
+import { nextToReclaim } from "./reclaim-rule.ts";
+import type { Reclaimer } from "./reclaimer.ts";
+import type { RevisionHistory } from "./revision-history.ts";
+
+/** How often the others are asked while nothing is wrong. */
+const CALM_ROUND_MS = 10_000;
+/** How often a raised alarm that cannot end is explained. */
+const EXPLAIN_MS = 300_000;
+
+export interface QuotaControllerParts {
+  readonly memberId: bigint;
+  readonly config: MemberConfig;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly alarms: AlarmStore;
+  readonly store: Store;
+  readonly consensus: Pick<Consensus, "propose" | "node">;
+  readonly history: RevisionHistory;
+  readonly others: Pick<PeerUsage, "isGo" | "look" | "reclaim">;
+  readonly reclaimer: Pick<Reclaimer, "run">;
+  /** This member's own. */
+  readonly report: () => SpaceReport;
+  /** This member rejects writes that a compaction would let in. */
+  readonly isFullOfHistory: () => boolean;
+  readonly use: Pick<SpaceUse, "whatFills">;
+  readonly describe: () => Record<string, unknown>;
+}
+
+export class QuotaController {
+  compactions = 0;
+  disarmed = 0;
+  readonly #parts: QuotaControllerParts;
+  readonly #disarmRule = new DisarmRule();
+  #roundMs = -Infinity;
+  #explainedMs = -Infinity;
+  #isBusy = false;
+
+  constructor(parts: QuotaControllerParts) {
+    this.#parts = parts;
+  }
+
+  /** Call it every second. Does nothing while the last round goes on. */
+  async tick(): Promise<void> {
+    const { clock, report, consensus } = this.#parts;
+    const nowMs = clock.monotonic();
+    const isTense = this.#isArmed || fileShare(report()) >= shares.reclaim;
+    if (this.#isBusy || consensus.node.lead === 0n || (!isTense && nowMs - this.#roundMs < CALM_ROUND_MS)) return;
+    this.#isBusy = true;
+    this.#roundMs = nowMs;
+    try {
+      await this.#round();
+    } finally {
+      this.#isBusy = false;
+    }
+  }
+
+  get #isArmed(): boolean {
+    return this.#parts.alarms.isRaised(AlarmType.NoSpace);
+  }
+
+  async #round(): Promise<void> {
+    const { consensus, others, memberId, report } = this.#parts;
+    const { node } = consensus;
+    if (!node.isLeader && !(await others.isGo(node.lead))) return;
+    const known = await others.look(this.#isArmed);
+    const members: KnownMember[] = [...known, { id: memberId, kind: "ours", space: report(), silentMs: 0 }];
+    if (node.lead === 0n || keeperOf(members, node.lead) !== memberId) return;
+    // What a compaction frees is known a moment later; a file that is copied before would have to be copied again.
+    if (await this.#compactIfNeeded(members)) return;
+    await this.#reclaimNext(members);
+    await this.#disarmIfOver(members);
+  }
+
+  /** @returns whether it did. */
+  async #compactIfNeeded(members: readonly KnownMember[]): Promise<boolean> {
+    const { config, store, history, clock, log, use, describe } = this.#parts;
+    if (!config.space.compacts || store.pendingCompactions > 0) return false;
+    const spaces = members.flatMap(({ space }) => space ?? []);
+    const revision = revisionToCompact({
+      isArmed: this.#isArmed || this.#parts.isFullOfHistory(),
+      usedShare: Math.max(...spaces.map(usedShare)),
+      minutesLeft: use.whatFills()?.minutesLeft,
+      isOverdue: history.isCompactionOverdue(clock.monotonic()),
+      compactRevision: store.compactRevision,
+      currentRevision: store.currentRevision,
+      oldRevision: Math.max(...spaces.map(({ oldRevision }) => oldRevision)),
+      autoCompaction: config.autoCompaction,
+    });
+    if (revision === undefined) return false;
+    const from = store.compactRevision;
+    const fields = { revision, "compact-revision": from, ...this.#fullest(members), ...describe() };
+    log.warn("compacting old revisions to make room", fields);
+    const error = await this.compact(revision);
+    if (error === undefined) this.compactions++;
+    else if (error.reason !== "compacted") log.warn("failed to compact old revisions", { revision, error });
+    return error === undefined;
+  }
+
+  /** As a client's request would. @returns what it failed with. */
+  compact(revision: number): Promise<EtcdError | undefined> {
+    const request = CompactionRequest.encode({ revision: BigInt(revision), physical: false }).finish();
+    return outcome((done) => this.#parts.consensus.propose("compaction", request, done));
+  }
+
+  async #reclaimNext(members: readonly KnownMember[]): Promise<void> {
+    const { memberId, consensus, reclaimer, others } = this.#parts;
+    const next = nextToReclaim(members, consensus.node.lead);
+    if (next?.id === memberId) void reclaimer.run(this.#isArmed);
+    else if (next !== undefined) await others.reclaim(next.id);
+  }
+
+  async #disarmIfOver(members: readonly KnownMember[]): Promise<void> {
+    const { config, clock, log, alarms, consensus } = this.#parts;
+    if (!this.#disarmRule.isOver(clock.monotonic(), this.#isArmed, members)) return this.#explain(members);
+    if (!config.space.disarms) return;
+    for (const { memberId } of alarms.list(AlarmType.NoSpace)) {
+      const request = { action: AlarmAction.DEACTIVATE, memberID: memberId, alarm: AlarmType.NoSpace };
+      const bytes = AlarmRequest.encode(request).finish();
+      const error = await outcome((done) => consensus.propose("alarm", bytes, done));
+      if (error !== undefined) return log.warn("failed to disarm the space alarm", { error });
+      log.info("disarmed the space alarm: all members have room again", { "alarmed-member-id": formatId(memberId) });
+    }
+    this.disarmed++;
+    this.#disarmRule.disarmed(clock.monotonic());
+  }
+
+  /** Another member that has less room than this one; the rest of a line speaks of this one. */
+  #fullest(members: readonly KnownMember[]): Record<string, unknown> {
+    const shareOf = ({ space }: KnownMember): number => (space === undefined ? 0 : fileShare(space));
+    const fullest = members.reduce((one, other) => (shareOf(other) > shareOf(one) ? other : one));
+    const { id, space } = fullest;
+    if (id === this.#parts.memberId || space?.limit === undefined) return {};
+    const size = `${humanSize(space.size)} of ${humanSize(space.limit)}`;
+    return { "fullest-member-id": formatId(id), "fullest-member-size": size };
+  }
+
+  /** Why an alarm stays. */
+  #explain(members: readonly KnownMember[]): void {
+    const { clock, log, describe } = this.#parts;
+    const nowMs = clock.monotonic();
+    if (!this.#isArmed || nowMs - this.#explainedMs < EXPLAIN_MS) return;
+    this.#explainedMs = nowMs;
+    const silent = members.filter(({ space }) => space === undefined).map(({ id }) => formatId(id));
+    log.warn("the space alarm is raised, and nobody can write until there is room", {
+      ...this.#fullest(members),
+      ...describe(),
+      ...(silent.length === 0 ? {} : { "members-without-answer": silent }),
+      ...(this.#disarmRule.relapses === 0 ? {} : { "filled-up-again": this.#disarmRule.relapses }),
+    });
+  }
+}
+
+/** @returns the error, or undefined when it was done. */
+function outcome(propose: (done: (error: EtcdError | undefined) => void) => void): Promise<EtcdError | undefined> {
+  return new Promise((resolve) => propose(resolve));
+}

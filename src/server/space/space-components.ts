@@ -1,0 +1,210 @@
+/** What a member has to look after its space: puts the parts of this folder together, and runs them every second. */
+import { humanSize } from "../../base/human-size.ts";
+import { addressOf, HttpDialer } from "../../http1/client.ts";
+import { registerSpaceHandler, type SpaceReport } from "../../peer/space-handler.ts";
+import type { PeerServer } from "../../peer/server.ts";
+import { AlarmType } from "../../alarm/alarm-store.ts";
+import { describeUsage, type UsageSummary } from "../../mvcc/usage/summary.ts";
+import type { MemberState } from "../apply/state.ts";
+import { peerDial } from "../cluster/peer-dial.ts";
+import { peerDialTimeoutMs } from "../cluster/peers.ts";
+import type { MemberContext } from "../consensus/member-context.ts";
+import { requestTimeoutMs } from "../contract/config.ts";
+import type { SpaceUse } from "../contract/member.ts";
+import type { SpaceCounters, SpaceGate } from "../contract/space.ts";
+import { historyToKeepMs } from "./compaction-rule.ts";
+import { PeerUsage } from "./peer-usage.ts";
+import { Reclaimer } from "./reclaimer.ts";
+import { ReserveCompactor } from "./reserve-compactor.ts";
+import { RevisionHistory } from "./revision-history.ts";
+import { Headroom } from "./headroom.ts";
+import { ShortageMonitor } from "./shortage-monitor.ts";
+import { QuotaAdmission } from "./quota-admission.ts";
+import { QuotaController } from "./quota-controller.ts";
+import { VolumeMonitor } from "./volume-monitor.ts";
+
+const TICK_MS = 1_000;
+/** The volume fills more slowly than a database of a small quota. */
+const VOLUME_MS = 5_000;
+
+const nothingKnown: UsageSummary = { prefix: undefined, share: 0, bytesPerMinute: undefined, minutesLeft: undefined };
+
+export interface SpaceComponentsParts {
+  readonly base: MemberContext;
+  readonly state: MemberState;
+  readonly spaceAlarm: { raise(callback: () => void): void };
+  readonly use: Pick<SpaceUse, "whatFills">;
+}
+
+export class SpaceComponents {
+  readonly #parts: SpaceComponentsParts;
+  readonly #volume: VolumeMonitor;
+  readonly #room: Headroom;
+  readonly #gate: QuotaAdmission;
+  readonly #monitor: ShortageMonitor;
+  readonly #compactor: ReserveCompactor;
+  readonly #history: RevisionHistory;
+  readonly #reclaimer: Reclaimer;
+  readonly #keeper: QuotaController;
+  readonly #dialer: HttpDialer;
+
+  constructor(parts: SpaceComponentsParts) {
+    const { config, platform, log: memberLog, bootstrapped, consensus, applied } = parts.base;
+    const { backend, quota, store, alarms, membership } = parts.state;
+    const { clock, disk } = platform;
+    const { memberId, clusterId, dirs } = bootstrapped;
+    const { space } = config;
+    const log = memberLog.withCaller("server/space/space-components.ts");
+    const dial = peerDial(config, platform);
+    const describe = (): Record<string, unknown> => this.#describe();
+    this.#parts = parts;
+    this.#dialer = new HttpDialer({ platform, dialTimeoutMs: peerDialTimeoutMs(config), dial });
+    this.#volume = new VolumeMonitor(disk, dirs.snapDir, log, space.volumeReserveBytes);
+    // The proposals of the peers are unknown here; they are assumed to be as large as this member's.
+    const inFlightBytes = (): number => consensus.proposals.pendingBytes * applied.confState.voters.length;
+    const room = new Headroom({ backend, quota, volume: this.#volume, inFlightBytes });
+    this.#room = room;
+    this.#history = new RevisionHistory(historyToKeepMs(space.historyMs, config.autoCompaction));
+    const monitor = new ShortageMonitor({
+      config,
+      state: parts.state,
+      room,
+      history: this.#history,
+      clock,
+      log,
+      describe,
+    });
+    this.#monitor = monitor;
+    this.#compactor = new ReserveCompactor({
+      config,
+      reserveBytes: quota.reserveBytes,
+      store,
+      log,
+      isAlarmRaised: () => alarms.isRaised(AlarmType.NoSpace),
+      compact: (revision) => this.#keeper.compact(revision),
+    });
+    this.#gate = new QuotaAdmission({
+      room,
+      store,
+      clock,
+      timeoutMs: requestTimeoutMs(config),
+      compactor: this.#compactor,
+      monitor,
+      raiseAlarm: (callback) => parts.spaceAlarm.raise(callback),
+    });
+    this.#reclaimer = new Reclaimer({
+      backend,
+      clock,
+      log,
+      volume: this.#volume,
+      limitBytes: quota.limitBytes - quota.reserveBytes,
+      isEnabled: space.reclaims,
+      isBlocking: () => quota.reserveBytes > 0 && monitor.current()?.cause === "free-pages",
+    });
+    this.#keeper = new QuotaController({
+      memberId,
+      config,
+      clock,
+      log,
+      alarms,
+      store,
+      consensus,
+      history: this.#history,
+      others: new PeerUsage({
+        memberId,
+        clusterId,
+        membership,
+        dialer: this.#dialer,
+        goMembers: { dial: (url, timeoutMs) => dial(url, addressOf(url), timeoutMs), clock },
+        reclaims: space.reclaims,
+        own: { backend, store },
+        clock,
+        log,
+      }),
+      reclaimer: this.#reclaimer,
+      report: () => this.#report(),
+      isFullOfHistory: () => monitor.current()?.cause === "history",
+      use: parts.use,
+      describe,
+    });
+  }
+
+  get gate(): SpaceGate {
+    return this.#gate;
+  }
+
+  get counters(): SpaceCounters {
+    const { reclaimedBytes } = this.#reclaimer;
+    const { disarmed } = this.#keeper;
+    const compactions = this.#keeper.compactions + this.#compactor.compactions;
+    const refused = this.#monitor.rejected;
+    return { refused, reclaimedBytes, compactions, disarmed, volumeFreeBytes: this.#volume.freeBytes };
+  }
+
+  start(): void {
+    const { life } = this.#parts.base;
+    const look = (): void => void this.#volume.look();
+    look();
+    life.every(VOLUME_MS, look);
+    life.every(TICK_MS, () => this.#tick());
+  }
+
+  register(server: PeerServer): void {
+    const { clusterId } = this.#parts.base.bootstrapped;
+    const { alarms } = this.#parts.state;
+    registerSpaceHandler(server, {
+      clusterId,
+      report: () => this.#report(),
+      reclaim: () => {
+        if (this.#report().reclaim === "wanted") void this.#reclaimer.run(alarms.isRaised(AlarmType.NoSpace));
+      },
+    });
+  }
+
+  stop(): void {
+    this.#gate.stop();
+    this.#reclaimer.stop();
+    this.#dialer.close();
+  }
+
+  #tick(): void {
+    const { base, state } = this.#parts;
+    const { currentRevision, compactRevision, usage } = state.store;
+    this.#history.observe(base.platform.clock.monotonic(), currentRevision, compactRevision, usage.historyBytes);
+    if (this.#room.isReserveLow(0)) this.#compactor.observe();
+    this.#monitor.tick();
+    void this.#keeper.tick();
+  }
+
+  #report(): SpaceReport {
+    const { base, state } = this.#parts;
+    const { backend, store, alarms } = state;
+    const { openLimit } = this.#room;
+    const isArmed = alarms.isRaised(AlarmType.NoSpace);
+    return {
+      size: backend.size,
+      inUse: backend.sizeNeeded,
+      limit: openLimit === Infinity ? undefined : Math.floor(openLimit),
+      // What a compaction still frees is worth waiting for.
+      reclaim: store.pendingCompactions > 0 ? "none" : this.#reclaimer.state(openLimit, isArmed),
+      oldRevision: this.#history.oldRevision(base.platform.clock.monotonic()),
+    };
+  }
+
+  #describe(): Record<string, unknown> {
+    const { backend, quota, store } = this.#parts.state;
+    const { size, sizeNeeded } = backend;
+    const { freeBytes } = this.#volume;
+    const filling = describeUsage(this.#parts.use.whatFills() ?? nothingKnown);
+    const shortage = this.#monitor.current();
+    return {
+      "quota-size": quota.limitBytes === Infinity ? "none" : humanSize(quota.limitBytes),
+      "current-db-size": humanSize(size),
+      "current-db-size-in-use": humanSize(sizeNeeded),
+      ...(freeBytes === undefined ? {} : { "volume-free": humanSize(freeBytes) }),
+      history: humanSize(store.usage.historyBytes),
+      ...(filling === "" ? {} : { "what-fills-it": filling }),
+      ...(shortage && { reason: shortage.reason, until: shortage.until, "to-end-it-now": shortage.command }),
+    };
+  }
+}

@@ -1,0 +1,54 @@
+/** How much room the file system of the data has, as of a few seconds ago. */
+import { type Disk, DiskError, type VolumeSpace } from "../../platform/disk.ts";
+import type { Logger } from "../../platform/logger.ts";
+
+/** Two segments of the log: the next one is made in advance. */
+const RESERVE_BYTES = 128 << 20;
+/** Of a small volume. */
+const RESERVE_SHARE = 0.05;
+
+export class VolumeMonitor {
+  readonly #disk: Disk;
+  readonly #path: string;
+  readonly #log: Logger;
+  readonly #configuredBytes: number;
+  #space: VolumeSpace | undefined;
+  #hasFailed = false;
+  #isLooking = false;
+
+  /** @param configuredBytes - `--quorate-space-volume-reserve-bytes`: 0 is the usual reserve, negative none. */
+  constructor(disk: Disk, path: string, log: Logger, configuredBytes: number) {
+    this.#disk = disk;
+    this.#path = path;
+    this.#log = log;
+    this.#configuredBytes = configuredBytes;
+  }
+
+  /** Undefined when the system does not say. */
+  get freeBytes(): number | undefined {
+    return this.#space?.freeBytes;
+  }
+
+  /** What ordinary writes may still take; Infinity when there is no limit, or none is known. */
+  get roomBytes(): number {
+    if (this.#space === undefined || this.#configuredBytes < 0) return Infinity;
+    const { freeBytes, totalBytes } = this.#space;
+    return freeBytes - (this.#configuredBytes || Math.min(RESERVE_BYTES, totalBytes * RESERVE_SHARE));
+  }
+
+  async look(): Promise<void> {
+    // On a hung disk, calls must not pile up.
+    if (this.#isLooking) return;
+    this.#isLooking = true;
+    try {
+      this.#space = await this.#disk.volume(this.#path);
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      this.#space = undefined;
+      if (!this.#hasFailed) this.#log.warn("cannot tell how much room the volume has", { path: this.#path, error });
+      this.#hasFailed = true;
+    } finally {
+      this.#isLooking = false;
+    }
+  }
+}

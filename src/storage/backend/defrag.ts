@@ -1,0 +1,59 @@
+/** Defragmentation: everything is copied into a new, dense file, which then takes the place of the old one and its lock. */
+import { dirname } from "node:path";
+import type { Failpoint, FailpointSlots } from "../../base/failpoints.ts";
+import type { Clock } from "../../platform/clock.ts";
+import { type Disk, DiskError } from "../../platform/disk.ts";
+import type { Logger } from "../../platform/logger.ts";
+import { tryRemove } from "../../platform/try-remove.ts";
+import { BoltDb, type BoltOptions } from "../bbolt/db.ts";
+import { copyDatabase } from "./copy.ts";
+import { slicerOf } from "../../platform/slicer.ts";
+
+export interface DefragParts {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly path: string;
+  readonly options: BoltOptions;
+  readonly failpoints: FailpointSlots;
+  /** The old file has no name any more, and the new one's may be forgotten: nothing more can be stored safely. */
+  readonly failed: (error: unknown) => void;
+}
+
+/** @returns the copy, in use under `path`. */
+export async function defragmentOnline(db: BoltDb, parts: DefragParts): Promise<BoltDb> {
+  const { disk, clock, log, path, options, failed } = parts;
+  const { defragOpenFileError, defragBeforeCopy, defragdbFail, defragBeforeRename } = parts.failpoints;
+  const temporary = temporaryPath(disk, path);
+  await failAt(defragOpenFileError, temporary);
+  // Nothing needs to be durable before the copy is whole.
+  const copy = BoltDb.open(disk, temporary, { ...options, noSync: true });
+  try {
+    await failAt(defragBeforeCopy, temporary);
+    await failAt(defragdbFail, temporary);
+    await copyDatabase(db, copy, slicerOf(clock).pace("defragmentation"), options.noSync !== true);
+    if (options.noSync !== true) await copy.startSyncing();
+    await failAt(defragBeforeRename, temporary);
+    disk.rename(temporary, path);
+  } catch (error) {
+    copy.close();
+    tryRemove(disk, temporary, log);
+    throw error;
+  }
+  await disk.syncDirectory(dirname(path)).catch(failed);
+  return copy;
+}
+
+/** `db.tmp.N`; what an interrupted defragmentation left is removed at boot. */
+function temporaryPath(disk: Disk, path: string): string {
+  for (let number = 0; ; number++) {
+    const temporary = `${path}.tmp.${number}`;
+    if (!disk.exists(temporary)) return temporary;
+  }
+}
+
+/** An injected failure of a step, which the text names. */
+async function failAt(point: Failpoint | undefined, path: string): Promise<void> {
+  const text = await point?.pass();
+  if (text !== undefined) throw new DiskError("EIO", path, text);
+}

@@ -1,0 +1,79 @@
+/**
+ * What was written and is not in the tree yet. A stage collects the writes of one batch; when it is closed nobody changes
+ * it again, and it stays readable until its contents are durable in the tree.
+ *
+ * Rows of the `key` bucket are append-only; a row that is out of order starts a new stage. The other buckets are maps.
+ */
+import { emptyBytes } from "../../base/bytes.ts";
+import { allBuckets, type Bucket } from "./bucket.ts";
+import { rowKeySize } from "./row-key.ts";
+import { BufferedRows } from "./buffered-rows.ts";
+
+/** Counted for a write beside its bytes: the objects that hold it. */
+const writeOverheadBytes = 64;
+
+/** A written pair of another bucket; `value` undefined = deleted. */
+export interface BufferedPair {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array | undefined;
+}
+
+export class WriteBuffer {
+  /** Rows that were put, mostly the newest revisions. */
+  readonly puts = new BufferedRows();
+  /** Rows that were deleted here and not put before: what a compaction removes. Invariant: no row is in both. */
+  readonly deletes = new BufferedRows();
+  /** By position of the bucket. */
+  readonly #pairs: (Map<string, BufferedPair> | undefined)[] = allBuckets.map(() => undefined);
+  operations = 0;
+  bytes = 0;
+  /** A pinned view reads this stage: only rows that come last may still be added. */
+  pinned = false;
+
+  /** True when adding the row is an append, which pinned views do not see. */
+  appends(main: number, sub: number, tombstone: boolean): boolean {
+    return this.puts.isAfterLast(main, sub, tombstone) && this.deletes.isAfterLast(main, sub, tombstone);
+  }
+
+  appendRow(main: number, sub: number, tombstone: boolean, value: Uint8Array): void {
+    this.puts.append(main, sub, tombstone, value);
+    this.#count(rowKeySize + value.length);
+  }
+
+  acceptsDelete(main: number, sub: number, tombstone: boolean): boolean {
+    return this.deletes.isAfterLast(main, sub, tombstone) && this.puts.find(main, sub, tombstone, this.puts.length) < 0;
+  }
+
+  deleteRow(main: number, sub: number, tombstone: boolean): void {
+    this.deletes.append(main, sub, tombstone, emptyBytes);
+    this.#count(rowKeySize);
+  }
+
+  setPair(bucket: Bucket, key: Uint8Array, value: Uint8Array | undefined): void {
+    let pairs = this.#pairs[bucket.index];
+    if (pairs === undefined) {
+      pairs = new Map();
+      this.#pairs[bucket.index] = pairs;
+    }
+    pairs.set(nameOf(key), { key, value });
+    this.#count(key.length + (value?.length ?? 0));
+  }
+
+  pair(bucket: Bucket, name: string): BufferedPair | undefined {
+    return this.#pairs[bucket.index]?.get(name);
+  }
+
+  pairs(bucket: Bucket): ReadonlyMap<string, BufferedPair> | undefined {
+    return this.#pairs[bucket.index];
+  }
+
+  #count(bytes: number): void {
+    this.operations++;
+    this.bytes += bytes + writeOverheadBytes;
+  }
+}
+
+/** The text under which a key stands in a map. */
+export function nameOf(key: Uint8Array): string {
+  return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString("latin1");
+}

@@ -1,0 +1,235 @@
+/**
+ * What is left of a log that may be damaged or incomplete. A member refuses such a log; whoever saves a lost cluster wants every
+ * entry that can still be read:
+ *
+ *     segments   [ 0 ][ 1 ][ 2 #### ][ 3 ]      (segment 4 is missing)      [ 5 ]
+ *     stretches  1 ───────────── 250          301 ─── 400                 501 ── 580
+ *
+ * Damage costs the rest of its segment: the next one begins with a checksum of its own. Nothing is changed, no lock is taken.
+ */
+import { join } from "node:path";
+import { copyBytes } from "../../base/bytes.ts";
+import { CorruptionError } from "../../base/corruption.ts";
+import type { Disk } from "../../platform/disk.ts";
+import { decodeEntry, decodeHardState } from "../../wire/raft/entry-codec.ts";
+import { RaftDecodeError } from "../../wire/raft/reader.ts";
+import { type Entry, EntryType } from "../../wire/raft/types.ts";
+import { RecordReader } from "./record-reader.ts";
+import { RecordType } from "./record.ts";
+import { overwrittenSegments, readOverwrittenWal, type OverwrittenWal } from "./overwritten-wal-reader.ts";
+import { listSegments, type SegmentName } from "./segment.ts";
+import { decodeWalSnapshot } from "./wal-snapshot.ts";
+
+/** A place in the replicated log. Two logs that have the same one are equal up to there. */
+export interface WalPosition {
+  readonly term: number;
+  readonly index: number;
+}
+
+/** Entries that follow one another. */
+export interface SalvagedRun {
+  /** The first position that is known, which may be the one before the first entry (a snapshot, or the beginning: 0). */
+  readonly first: number;
+  /** Index of the last entry. */
+  readonly last: number;
+  /** Where each term begins; the first one at `first`. */
+  readonly terms: readonly WalPosition[];
+}
+
+export interface WalSalvage {
+  /** Of the last segment that can be read; undefined when none can. */
+  readonly metadata: Uint8Array | undefined;
+  readonly stretches: readonly SalvagedRun[];
+  /** What is wrong, in words; empty when the log is whole. A write that a crash cut short is no damage. */
+  readonly damage: readonly string[];
+}
+
+/** Undefined when the stretch does not tell. */
+export function termAt({ first, last, terms }: SalvagedRun, index: number): number | undefined {
+  if (index < first || index > last) return undefined;
+  return terms.findLast((start) => start.index <= index)?.term;
+}
+
+/**
+ * @param applied - how far the member's database goes: what an earlier version has written over can be read from there on.
+ * @throws {DiskError} `ENOENT` when there is no log.
+ */
+export function salvageWal(disk: Disk, directory: string, applied?: WalPosition): WalSalvage {
+  const stretches = new Stretches();
+  const scattered = applied === undefined ? undefined : tryScattered(disk, directory, applied.index);
+  if (applied !== undefined && scattered !== undefined) {
+    stretches.addSnapshot(applied);
+    for (const entry of scattered.entries) stretches.add(entry);
+    return { metadata: scattered.metadata, stretches: stretches.finish(), damage: [] };
+  }
+  let metadata: Uint8Array | undefined;
+  const damage = readRecords(disk, directory, {
+    record(reader) {
+      const { type } = reader.record;
+      if (type === RecordType.Metadata) metadata = copyBytes(reader.data);
+      else if (type === RecordType.Entry) stretches.add(decodeEntry(reader.data));
+      else if (type === RecordType.Snapshot) stretches.addSnapshot(decodeWalSnapshot(reader.data));
+      // Only to find out whether it can be read.
+      else if (type === RecordType.HardState) decodeHardState(reader.data);
+    },
+    gap: () => stretches.end(),
+  });
+  return { metadata, stretches: stretches.finish(), damage };
+}
+
+/**
+ * The entries `(after, to]` of a stretch that {@link salvageWal} found in this log. Owned.
+ *
+ * Index and term say which entry it is: others with the same index were overruled.
+ */
+export function readEntries(
+  disk: Disk,
+  directory: string,
+  stretch: SalvagedRun,
+  { after, to }: { readonly after: number; readonly to: number },
+): Entry[] {
+  const scattered = tryScattered(disk, directory, stretch.first);
+  if (scattered !== undefined) return scattered.entries.filter(({ index }) => index > after && index <= to);
+  const entries = new Map<number, Entry>();
+  const record = (reader: RecordReader): void => {
+    if (reader.record.type !== RecordType.Entry) return;
+    const entry = decodeEntry(reader.data);
+    const { index, term } = entry;
+    if (index <= after || index > to || termAt(stretch, index) !== term) return;
+    entries.set(index, { ...entry, data: copyBytes(entry.data) });
+  };
+  readRecords(disk, directory, { record, gap: () => undefined }, after);
+  return [...entries.values()].sort((a, b) => a.index - b.index);
+}
+
+/** Every readable ConfChange entry, committed or not, in WAL order. Owned. */
+export function readConfChanges(disk: Disk, directory: string): Entry[] {
+  const entries: Entry[] = [];
+  const record = (reader: RecordReader): void => {
+    if (reader.record.type !== RecordType.Entry) return;
+    const entry = decodeEntry(reader.data);
+    if (entry.type === EntryType.ConfChange) entries.push({ ...entry, data: copyBytes(entry.data) });
+  };
+  readRecords(disk, directory, { record, gap: () => undefined });
+  return entries;
+}
+
+/** Undefined when the log was not written over, or not all of it is there. */
+function tryScattered(disk: Disk, directory: string, index: number): OverwrittenWal | undefined {
+  return overwrittenSegments(disk, directory).length === 0 ? undefined : readOverwrittenWal(disk, directory, index);
+}
+
+interface RecordVisitor {
+  record(reader: RecordReader): void;
+  /** What follows need not continue what was before. */
+  gap(): void;
+}
+
+/**
+ * Visits all records that can be read, or those of segments that can hold entries behind `after`.
+ *
+ * @returns what is wrong with the others.
+ */
+function readRecords(disk: Disk, directory: string, visitor: RecordVisitor, after = -1): string[] {
+  const all = listSegments(disk, directory);
+  const segments = all.slice(
+    Math.max(
+      0,
+      all.findLastIndex(({ firstIndex }) => firstIndex <= after + 1),
+    ),
+  );
+  const damage: string[] = [];
+  for (let start = 0; start < segments.length;) {
+    const end = endOfRun(segments, start);
+    const paths = segments.slice(start, end).map(({ name }) => join(directory, name));
+    const { fault, readTo } = readRun(disk, paths, visitor, end === segments.length);
+    start = fault === undefined ? end : start + readTo + 1;
+    if (fault !== undefined) damage.push(fault);
+    else if (end < segments.length)
+      damage.push(`${directory}: no segment between ${segments[end - 1].name} and ${segments[end].name}`);
+    if (start < segments.length) visitor.gap();
+  }
+  return damage;
+}
+
+/** Position behind the last segment that follows `start` without one missing in between. */
+function endOfRun(segments: readonly SegmentName[], start: number): number {
+  let end = start + 1;
+  while (end < segments.length && segments[end].sequence === segments[end - 1].sequence + 1) end++;
+  return end;
+}
+
+/** @returns the number of the file in which reading ended, and why if that was too early. */
+function readRun(
+  disk: Disk,
+  paths: readonly string[],
+  visitor: RecordVisitor,
+  isLast: boolean,
+): { readonly fault?: string; readonly readTo: number } {
+  const reader = new RecordReader(disk, paths);
+  const at = (): number => paths.indexOf(reader.path);
+  try {
+    while (reader.next()) visitor.record(reader);
+    const isWhole = reader.ending === "end" || (isLast && at() === paths.length - 1);
+    return isWhole ? { readTo: at() } : { fault: reader.corruption("unexpected EOF").message, readTo: at() };
+  } catch (error) {
+    if (error instanceof CorruptionError) return { fault: error.message, readTo: at() };
+    if (!(error instanceof RaftDecodeError)) throw error;
+    return { fault: reader.corruption(`undecodable record: ${error.message}`).message, readTo: at() };
+  } finally {
+    reader.close();
+  }
+}
+
+/** Puts entries together as they are read. */
+class Stretches {
+  readonly #done: SalvagedRun[] = [];
+  #first = 0;
+  #last = -1;
+  #terms: WalPosition[] = [];
+  #isOpen = false;
+  #hasRequests = false;
+
+  add({ index, term, type }: Entry): void {
+    if (type === EntryType.Normal) this.#hasRequests = true;
+    if (!this.#isOpen && index === 1) this.#begin({ index: 0, term: 0 });
+    else if (!this.#isOpen || index > this.#last + 1 || index <= this.#first) {
+      this.end();
+      this.#begin({ index, term });
+      return;
+    }
+    while (this.#terms.length > 1 && this.#terms[this.#terms.length - 1].index >= index) this.#terms.pop();
+    if (this.#terms[this.#terms.length - 1].term !== term) this.#terms.push({ index, term });
+    this.#last = index;
+  }
+
+  /**
+   * A state that came from elsewhere: what follows continues it. So does a restored member's, whose log begins with its members
+   * alone: its database held more than they say, and nobody may begin with an empty one.
+   */
+  addSnapshot({ index, term }: WalPosition): void {
+    if (index === 0 || (index <= this.#last && this.#hasRequests)) return;
+    if (index <= this.#last) this.#isOpen = false;
+    this.end();
+    this.#begin({ index, term });
+  }
+
+  end(): void {
+    // A lone position without entries tells where the next ones would follow, and nothing else.
+    if (this.#isOpen) this.#done.push({ first: this.#first, last: this.#last, terms: this.#terms });
+    this.#isOpen = false;
+    this.#last = -1;
+  }
+
+  finish(): readonly SalvagedRun[] {
+    this.end();
+    return this.#done;
+  }
+
+  #begin(position: WalPosition): void {
+    this.#isOpen = true;
+    this.#first = position.index;
+    this.#last = position.index;
+    this.#terms = [position];
+  }
+}
