@@ -1,22 +1,73 @@
-// Imports point downward only. Reads every source file and fails on an upward import, an import cycle
-// between files, and on clocks, chance or I/O outside the platform layer.
-import { readFileSync, readdirSync } from "node:fs";
-import { dirname, join, relative, resolve } from "node:path";
+// node scripts/check-layers.mjs [PROJECT]: enforces the rules of ARCHITECTURE.md on PROJECT/src. Fails on an upward import, an
+// import cycle, direct use of clocks, randomness or I/O outside the host files, and asynchronous code in a core.
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { builtinModules, isBuiltin } from "node:module";
+import { tmpdir } from "node:os";
+import { join, posix, resolve } from "node:path";
+import { parseSync, Visitor } from "oxc-parser";
 import { root } from "./setup.mjs";
 
-const cores = [
-  "base",
-  "x509",
-  "wire",
-  "http2",
-  "grpc",
-  "raft",
-  "storage",
-  "mvcc",
-  "lease",
-  "auth",
-  "alarm",
-  "membership",
+/**
+ * Folders and files below src/ that may use Node.js, src/platform/node and any package directly. All other code gets clock,
+ * randomness, disk and network from the interfaces in src/platform, so that the simulator can replace them.
+ */
+const host = [
+  "platform/node/",
+  "cli/",
+  "embed/",
+  "testing/",
+  // Starts child processes and reads key files and free space.
+  "backup/backup-scheduler.ts",
+  "backup/backup-tool.ts",
+  "backup/encrypt.ts",
+  "backup/prepare-backups.ts",
+  "backup/take-backup.ts",
+  // Runs SSH and changes file owners.
+  "recovery/copy-remote.ts",
+  "recovery/file-owner.ts",
+  "recovery/subprocess.ts",
+  // Reports on the process itself.
+  "http/debug-vars.ts",
+  "http/metrics/member-metrics.ts",
+  "http/metrics/runtime-metrics.ts",
+  "http/pprof/",
+  // Uses the HTTP/1 parser of node:http on connections that the platform accepted.
+  "http/server.ts",
+  // Hashes passwords on a worker thread.
+  "server/auth/passwords.ts",
+  // Seeds a hash table; the result does not depend on the seed.
+  "inspect/live-rows.ts",
+  // Loads node:crypto on demand, for SHA-256 only.
+  "client/snapshot-download.ts",
+  // Waits for pending promises between simulated events.
+  "platform/virtual/scheduler.ts",
+  // Finds WebAssembly on globalThis.
+  "base/crc32c-kernel.ts",
+];
+
+/** Layers that are also synchronous: no `async`, `await`, promises or microtasks. */
+const cores = ["base", "x509", "wire", "raft", "mvcc", "lease", "auth", "alarm", "membership"];
+/** Promise helpers for the layers above the cores. */
+const asynchronousCoreFiles = ["base/failpoint-path.ts", "base/failpoints.ts", "base/promised.ts"];
+
+/** Packages, and built-in modules or some of their exports, that only compute. */
+const purePackages = ["@bufbuild/protobuf/wire", "yaml"];
+const pureModules = ["buffer", "events", "stream", "stream/promises", "string_decoder", "path", "util", "zlib"];
+const pureExports = {
+  crypto: [
+    ...["constants", "createHash", "createHmac", "timingSafeEqual", "sign", "verify"],
+    ...["KeyObject", "createPrivateKey", "createPublicKey", "createSecretKey"],
+  ],
+  net: ["isIP", "isIPv4", "isIPv6"],
+};
+
+const hostGlobals = [
+  ...["setTimeout", "setInterval", "setImmediate", "performance", "Temporal", "crypto"],
+  ...["process", "console", "navigator", "fetch", "WebSocket", "EventSource", "Worker", "Atomics"],
+  ...["MessageChannel", "BroadcastChannel", "WeakRef", "FinalizationRegistry"],
+  // Each of these reaches all the others.
+  ...["globalThis", "global", "require", "eval", "Function"],
 ];
 
 const protocols = ["base", "platform", "wire", "http2", "grpc"];
@@ -48,7 +99,7 @@ const allowed = {
   alarm: ["base", "wire", "storage/backend"],
   membership: ["base", "wire", "storage/backend"],
   peer: [...protocols, "http1", "raft", "storage/snap", "membership"],
-  // The rooms of a member, from the bottom up; "server" is what puts them together.
+  // The modules of a member, from the bottom up; "server" assembles them.
   "server/contract": member,
   "server/auth": [...member, "server/contract"],
   "server/consensus": [...member, "server/contract"],
@@ -74,10 +125,10 @@ const allowed = {
   testing: ["base", "platform", "wire", "client", "embed"],
 };
 
-const source = join(root, "src");
+const source = join(resolve(process.argv[2] ?? root), "src");
 const files = readdirSync(source, { recursive: true })
   .map((name) => name.split("\\").join("/"))
-  .filter((name) => name.endsWith(".ts"));
+  .filter((name) => /\.[cm]?[jt]sx?$/.test(name));
 const problems = [];
 
 function layerOf(file) {
@@ -87,64 +138,123 @@ function layerOf(file) {
   return parts[0];
 }
 
-const imports = new Map();
-for (const file of files) {
-  const isTest = /\.(test|bench)\.ts$/.test(file);
+const isTest = (file) => /\.(test|bench)\.tsx?$/.test(file);
+const isHost = (file) => host.some((path) => (path.endsWith("/") ? file.startsWith(path) : file === path));
+const isCore = (file) => cores.includes(layerOf(file)) && !asynchronousCoreFiles.includes(file);
+
+/** Returns the modules that a file imports, and reports the syntax for which the linter has no rule. */
+function scan(file) {
   const text = readFileSync(join(source, file), "utf8");
+  const { program, errors } = parseSync(file, text);
+  if (errors.length > 0) problems.push(`${file}: ${errors[0].message}`);
+  const report = (node, message) =>
+    problems.push(`${file}:${text.slice(0, node.start).split("\n").length}: ${message}`);
+  const names = [];
+  const addImport = (node) => {
+    if (typeof node.source?.value === "string") names.push(node.source.value);
+    else if (node.source) report(node, "the module name of an import must be a string literal");
+  };
+  const checkDate = (node) => {
+    if (isHost(file) || node.callee.name !== "Date") return;
+    if (node.type === "CallExpression" || node.arguments.length === 0) report(node, "Date reads the host's clock");
+  };
+  const checkAwait = (node) => isCore(file) && node.await !== false && report(node, "await in a core");
+  new Visitor({
+    ImportDeclaration: addImport,
+    ImportExpression: addImport,
+    ExportAllDeclaration: addImport,
+    ExportNamedDeclaration: addImport,
+    TSImportType: addImport,
+    CallExpression: checkDate,
+    NewExpression: checkDate,
+    AwaitExpression: checkAwait,
+    ForOfStatement: checkAwait,
+  }).visit(program);
+  return names;
+}
+
+/** Returns the source files that a file imports. */
+function checkImports(file) {
   const layer = layerOf(file);
-  if (!(layer in allowed)) problems.push(`${file}: no layer is declared for ${layer}`);
   const targets = [];
-  for (const match of text.matchAll(
-    /^\s*(?:import|export)\s[^;]*?from\s+"([^"]+)"|^\s*import\s+"([^"]+)"|\bimport\("([^"]+)"\)/gm,
-  )) {
-    const name = match[1] ?? match[2] ?? match[3];
-    if (name.startsWith(".")) {
-      const target = relative(source, resolve(source, dirname(file), name))
-        .split("\\")
-        .join("/");
-      const targetLayer = layerOf(target);
-      targets.push(target);
-      if (isTest || targetLayer === layer) continue;
-      if (!(allowed[layer] ?? []).includes(targetLayer))
-        problems.push(`${file}: ${layer} may not import ${targetLayer} (${name})`);
-    } else if (name.startsWith("node:") && !isTest) {
-      const pure = ["node:buffer", "node:util", "node:path"];
-      const floor = layer.split("/")[0];
-      const edge = [
-        "platform",
-        "http",
-        "backup",
-        "inspect",
-        "restore",
-        "recovery",
-        "embed",
-        "cli",
-        "client",
-        "server",
-      ].includes(floor);
-      if (!edge && !pure.includes(name)) problems.push(`${file}: ${layer} may not import ${name}`);
-      if (
-        ["server", "client", "http"].includes(floor) &&
-        ["node:fs", "node:net", "node:dns", "node:timers"].includes(name)
-      ) {
-        problems.push(`${file}: ${name} belongs behind platform`);
-      }
+  for (const name of scan(file)) {
+    if (!name.startsWith(".")) {
+      if (!isHost(file) && !isBuiltin(name) && !purePackages.includes(name))
+        problems.push(`${file}: only host files may import the package ${name}`);
+      continue;
     }
+    const target = posix.join(posix.dirname(file), name);
+    const targetLayer = layerOf(target);
+    targets.push(target);
+    if (isTest(target)) problems.push(`${file}: imports a test (${name})`);
+    else if (targetLayer !== layer && !(allowed[layer] ?? []).includes(targetLayer))
+      problems.push(`${file}: ${layer} may not import ${targetLayer} (${name})`);
+    else if (target.startsWith("platform/node/") && !isHost(file))
+      problems.push(`${file}: only host files may import platform/node (${name})`);
   }
-  if (!isTest) imports.set(file, targets);
-  if (!isTest && [...cores, "server", "peer", "proxy"].includes(file.split("/")[0])) {
-    for (const match of text.matchAll(
-      /\b(Date\.now|new Date\(\)|Math\.random|setTimeout|setInterval|setImmediate|performance\.now|process\.hrtime)\s*\(/g,
-    )) {
-      const line = text.slice(0, match.index).split("\n").length;
-      const before = text.slice(text.lastIndexOf("\n", match.index) + 1, match.index);
-      if (/^\s*(\*|\/\/)/.test(before) || /[\w.]$/.test(before) || before.trimEnd().endsWith(".")) continue;
-      problems.push(`${file}:${line}: ${match[1]} outside platform`);
-    }
+  return targets;
+}
+
+/** The linter's rules for files that are not host files. */
+function restrictions({ core }) {
+  const modules = [...new Set([...builtinModules.map((name) => name.replace("node:", "")), "sea", "sqlite", "test"])];
+  const paths = modules
+    .filter((name) => !pureModules.includes(name))
+    .flatMap((name) =>
+      [name, `node:${name}`].map((spelling) => ({
+        name: spelling,
+        allowTypeImports: true,
+        allowImportNames: pureExports[name],
+      })),
+    );
+  return {
+    "no-restricted-imports": ["error", { paths }],
+    "no-restricted-globals": ["error", ...hostGlobals, ...(core ? ["Promise", "queueMicrotask"] : [])],
+    "no-restricted-properties": [
+      "error",
+      { object: "Date", allowProperties: ["parse", "UTC"] },
+      { object: "Math", property: "random" },
+      { object: "AbortSignal", property: "timeout" },
+    ],
+    "typescript/no-require-imports": "error",
+    "oxc/no-async-await": core ? "error" : "off",
+  };
+}
+
+function lint(paths, rules) {
+  if (paths.length === 0) return;
+  const folder = mkdtempSync(join(tmpdir(), "quorate-layers-"));
+  try {
+    const config = join(folder, "oxlintrc.json");
+    writeFileSync(
+      config,
+      JSON.stringify({ plugins: ["typescript", "oxc"], categories: { correctness: "off" }, rules }),
+    );
+    const oxlint = join(root, "node_modules", "oxlint", "bin", "oxlint");
+    const args = [oxlint, "--config", config, "--format", "json", "--no-ignore", ...paths];
+    const result = spawnSync(process.execPath, args, { cwd: source, encoding: "utf8", maxBuffer: 2 ** 28 });
+    if (!result.stdout?.startsWith("{"))
+      throw new Error(`oxlint failed: ${result.error ?? result.stdout + result.stderr}`);
+    const { diagnostics, number_of_files: linted } = JSON.parse(result.stdout);
+    if (linted !== paths.length) problems.push(`oxlint read ${linted} of ${paths.length} files`);
+    for (const { filename, labels, message } of diagnostics)
+      problems.push(`${filename}:${labels[0]?.span.line}: ${message} (see "host" and "cores" in check-layers.mjs)`);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
   }
 }
 
-/** Objects that know each other, written as one thing in several files: circles among the files of one line are meant. */
+const imports = new Map();
+for (const file of files) {
+  if (!(layerOf(file) in allowed)) problems.push(`${file}: no layer is declared for ${layerOf(file)}`);
+  if (!isTest(file)) imports.set(file, checkImports(file));
+}
+for (const core of [true, false]) {
+  const restricted = [...imports.keys()].filter((file) => !isHost(file) && isCore(file) === core);
+  lint(restricted, restrictions({ core }));
+}
+
+/** Groups of files that implement one component. Import cycles within a group are allowed. */
 const together = [
   ["platform/virtual/network.ts", "platform/virtual/connection.ts"],
   ["storage/bbolt/bucket.ts", "storage/bbolt/append.ts", "storage/bbolt/tx.ts"],
@@ -168,14 +278,14 @@ const together = [
   ],
 ];
 
-// Circles between files. Imports of types count, too: whoever reads one of the files needs the others.
+// Type imports count towards a cycle too: a reader of one file needs the others.
 const state = new Map();
 function visit(file, path) {
   if (state.get(file) === "done" || !imports.has(file)) return;
   if (state.get(file) === "open") {
-    const circle = path.slice(path.indexOf(file));
-    if (together.some((group) => circle.every((each) => group.includes(each)))) return;
-    problems.push(`import cycle: ${[...circle, file].join(" -> ")}`);
+    const cycle = path.slice(path.indexOf(file));
+    if (together.some((group) => cycle.every((each) => group.includes(each)))) return;
+    problems.push(`import cycle: ${[...cycle, file].join(" -> ")}`);
     return;
   }
   state.set(file, "open");
