@@ -56,18 +56,45 @@ const purePackages = ["@bufbuild/protobuf/wire", "yaml"];
 const pureModules = ["buffer", "events", "stream", "stream/promises", "string_decoder", "path", "util", "zlib"];
 const pureExports = {
   crypto: [
-    ...["constants", "createHash", "createHmac", "timingSafeEqual", "sign", "verify"],
-    ...["KeyObject", "createPrivateKey", "createPublicKey", "createSecretKey"],
+    "constants",
+    "createHash",
+    "createHmac",
+    "timingSafeEqual",
+    "sign",
+    "verify",
+    "KeyObject",
+    "createPrivateKey",
+    "createPublicKey",
+    "createSecretKey",
   ],
   net: ["isIP", "isIPv4", "isIPv6"],
 };
 
 const hostGlobals = [
-  ...["setTimeout", "setInterval", "setImmediate", "performance", "Temporal", "crypto"],
-  ...["process", "console", "navigator", "fetch", "WebSocket", "EventSource", "Worker", "Atomics"],
-  ...["MessageChannel", "BroadcastChannel", "WeakRef", "FinalizationRegistry"],
+  "setTimeout",
+  "setInterval",
+  "setImmediate",
+  "performance",
+  "Temporal",
+  "crypto",
+  "process",
+  "console",
+  "navigator",
+  "fetch",
+  "WebSocket",
+  "EventSource",
+  "Worker",
+  "Atomics",
+  "MessageChannel",
+  "BroadcastChannel",
+  "WeakRef",
+  "FinalizationRegistry",
   // Each of these reaches all the others.
-  ...["globalThis", "global", "require", "eval", "Function"],
+  "globalThis",
+  "global",
+  "require",
+  "eval",
+  "Function",
 ];
 
 const protocols = ["base", "platform", "wire", "http2", "grpc"];

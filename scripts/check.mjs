@@ -1,4 +1,4 @@
-// npm run check: formatter, linter with type-aware rules, types, layers, unused code, package shape.
+// npm run check: formatter, linter with type-aware rules, types, layers, documentation, unused code, package shape.
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { build, install, root } from "./setup.mjs";
@@ -11,6 +11,7 @@ const checks = [
   ["lint", bin("oxlint"), ["--type-aware", "--deny-warnings"]],
   ["types", bin("tsc"), ["--noEmit"]],
   ["layers", process.execPath, [join(root, "scripts", "check-layers.mjs")]],
+  ["documentation", process.execPath, [join(root, "scripts", "run-ts.mjs"), "scripts/docs/main.ts", "--check"]],
   ["unused code", bin("knip"), []],
   ["package", bin("publint"), ["--strict"]],
 ];

@@ -62,7 +62,7 @@ export class MetricsHandler {
 
   readonly page: Handler = (request, response) => {
     this.#inFlight++;
-    const text = this.#text();
+    const text = this.registry().text();
     this.#inFlight--;
     this.#requests++;
     const headers = { "Content-Type": contentType };
@@ -82,9 +82,9 @@ export class MetricsHandler {
     });
   };
 
-  #text(): string {
+  registry(): MetricsRegistry {
     this.#registry ??= this.#registered();
-    return this.#registry.text();
+    return this.#registry;
   }
 
   #registered(): MetricsRegistry {

@@ -27,8 +27,15 @@ export interface Summary {
   readonly count: number;
 }
 
-interface Metric {
+/** A metric as it was registered. */
+export interface MetricDefinition {
   readonly name: string;
+  readonly type: "counter" | "gauge" | "histogram" | "summary";
+  readonly help: string;
+  readonly read: () => unknown;
+}
+
+interface Metric extends MetricDefinition {
   /** HELP and TYPE. */
   readonly head: string;
   /** The lines below; empty when there is nothing to show. */
@@ -42,15 +49,15 @@ export class MetricsRegistry {
   #isSorted = true;
 
   counter(name: string, help: string, read: () => number | readonly Sample[]): void {
-    this.#add(name, help, "counter", () => samples(name, read()));
+    this.#add({ name, type: "counter", help, read }, () => samples(name, read()));
   }
 
   gauge(name: string, help: string, read: () => number | readonly Sample[]): void {
-    this.#add(name, help, "gauge", () => samples(name, read()));
+    this.#add({ name, type: "gauge", help, read }, () => samples(name, read()));
   }
 
   histogram(name: string, help: string, read: () => Histogram | readonly Distribution[]): void {
-    this.#add(name, help, "histogram", () => {
+    this.#add({ name, type: "histogram", help, read }, () => {
       const found = read();
       if ("observe" in found) return distribution(name, { histogram: found });
       return found.map((one) => distribution(name, one)).join("");
@@ -58,7 +65,7 @@ export class MetricsRegistry {
   }
 
   summary(name: string, help: string, read: () => Summary): void {
-    this.#add(name, help, "summary", () => {
+    this.#add({ name, type: "summary", help, read }, () => {
       const { quantiles, sum, count } = read();
       const lines = [...quantiles].map(([quantile, value]) => line(name, `quantile="${quantile}"`, value));
       return `${lines.join("")}${line(`${name}_sum`, "", sum)}${line(`${name}_count`, "", count)}`;
@@ -77,10 +84,16 @@ export class MetricsRegistry {
     return text;
   }
 
-  #add(name: string, help: string, type: string, lines: () => string): void {
+  /** Every registered metric, including those without samples. */
+  definitions(): readonly MetricDefinition[] {
+    return this.#metrics;
+  }
+
+  #add(definition: MetricDefinition, lines: () => string): void {
+    const { name, type, help } = definition;
     assert(!this.#metrics.some((metric) => metric.name === name), "a metric is registered once");
     const escaped = help.replaceAll("\\", String.raw`\\`).replaceAll("\n", String.raw`\n`);
-    this.#metrics.push({ name, head: `# HELP ${name} ${escaped}\n# TYPE ${name} ${type}\n`, lines });
+    this.#metrics.push({ ...definition, head: `# HELP ${name} ${escaped}\n# TYPE ${name} ${type}\n`, lines });
     this.#isSorted = false;
   }
 }
