@@ -1,4 +1,4 @@
-/** How far this member has applied the log, and who waits until it is further. */
+/** The applied index of this member, and the callers that wait for it to advance. */
 import { assert } from "../../base/assert.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
 import { EtcdError, type ReasonName } from "../../wire/errors.ts";
@@ -6,7 +6,7 @@ import type { ConfState } from "../../wire/raft/types.ts";
 
 const WAIT_MS_MAX = 1_000;
 
-/** A place in the log, and the raft group there. */
+/** A position in the Raft log and the configuration at that position. */
 export interface AppliedPosition {
   readonly index: number;
   readonly term: number;
@@ -38,17 +38,17 @@ export class Applied {
     return this.#index;
   }
 
-  /** Of the entry at {@link index}. */
+  /** Term of the entry at {@link index}. */
   get term(): number {
     return this.#term;
   }
 
-  /** The raft group as of {@link index}. */
+  /** The Raft configuration as of {@link index}. */
   get confState(): ConfState {
     return this.#confState;
   }
 
-  /** The next entry is applied. */
+  /** Records that the next entry has been applied. */
   moveTo(index: number, term: number): void {
     this.#index = index;
     this.#term = term;
@@ -58,15 +58,15 @@ export class Applied {
     this.#confState = confState;
   }
 
-  /** The state machine was replaced by that of a snapshot. */
+  /** Resets the position after a snapshot has replaced the state machine. */
   restart({ index, term, confState }: AppliedPosition): void {
-    assert(index > this.#index, "a snapshot leads forward");
+    assert(index > this.#index, "a snapshot advances the applied index");
     this.#index = index;
     this.#term = term;
     this.#confState = confState;
   }
 
-  /** How many wait. */
+  /** Number of waiters. */
   get waiting(): number {
     return this.#waiters.size;
   }
@@ -87,7 +87,7 @@ export class Applied {
     });
   }
 
-  /** Tells those whose entry is applied. Call it when the core knows that, too. */
+  /** Resolves the waiters whose entry is applied. Call it after the Raft core has been notified of the apply. */
   release(): void {
     for (const waiter of this.#waiters) {
       if (waiter.index > this.#index) continue;

@@ -1,9 +1,12 @@
-/** How far applying may be behind before proposals are refused. @see etcd server/etcdserver/util.go, `exceedsRequestLimit` */
+/**
+ * Rejects proposals when the applied index lags too far behind the commit index. @see etcd server/etcdserver/util.go,
+ * `exceedsRequestLimit`
+ */
 import type { RequestKind } from "../../wire/hot/raft-request.ts";
 
-/** Committed entries that wait to be applied. */
+/** Maximum number of committed entries that are not yet applied. */
 const gapMax = 5_000;
-/** Under the feature gate `PriorityRequest`, for what makes the load smaller. */
+/** The higher limit for requests that reduce load, with the `PriorityRequest` feature gate. */
 const priorityGapMax = 10_000;
 
 /** @param waiting - entries that are committed and not applied. */

@@ -11,15 +11,15 @@ import type { Backend } from "../../storage/backend/backend.ts";
 import { type Entry, EntryType, type Message } from "../../wire/raft/types.ts";
 import type { ReadyScheduler } from "./ready-scheduler.ts";
 
-/** Longest time that entries are applied in one turn of the loop; the rest waits for the next turn. */
+/** Maximum time spent applying entries in one event loop iteration. */
 const APPLY_SLICE_MS = 5;
 
-/** The state machine, as far as the loop drives it. */
+/** The state machine interface that the Raft loop uses. */
 export interface CommittedEntries {
   apply(entry: Entry): Steps<void>;
-  /** After each entry, with the time it took. */
+  /** Called after each entry with its apply duration. */
   applied(tookMs: number): void;
-  /** Answers the proposers of changes of the group: the core knows now that these are applied. */
+  /** Responds to the proposers of ConfChange entries. Called after the Raft core has been notified of the apply. */
   answerConfChanges(): void;
 }
 
@@ -29,22 +29,22 @@ export interface ApplyQueueParts {
   readonly clock: Clock;
   readonly failpoints: FailpointSlots;
   readonly turns: ReadyScheduler;
-  /** All entries of a message are applied. */
+  /** Called when all entries of a message are applied. */
   readonly done: (message: Message) => void;
 }
 
-/** Entries being applied, in order. */
+/** A MsgStorageApply and the position of its next entry. */
 interface Applying {
   readonly message: Message;
   next: number;
 }
 
 export class ApplyQueue {
-  /** Entries up to here are part of an installed snapshot. */
+  /** Entries up to this index are covered by an installed snapshot and are skipped. */
   installedIndex = 0;
   readonly #parts: ApplyQueueParts;
   readonly #applying: Applying[] = [];
-  /** A failpoint holds applying before the entry of this index. */
+  /** A failpoint has paused the queue before the entry at `#heldIndex`. */
   #isHeld = false;
   #heldIndex = 0;
   readonly #slicer: Slicer;
@@ -63,7 +63,7 @@ export class ApplyQueue {
     this.#applying.push({ message, next: 0 });
   }
 
-  /** Whether one message with no more than `entriesMax` entries is all there is. */
+  /** Whether the queue holds exactly one message, with at most `entriesMax` entries. */
   isShort(entriesMax: number): boolean {
     return this.#applying.length === 1 && this.#applying[0].message.entries.length <= entriesMax;
   }
@@ -134,7 +134,7 @@ export class ApplyQueue {
     });
   }
 
-  /** Failpoints are passed once before each entry, and may hold it and all behind it. */
+  /** Evaluates the failpoints once before each entry. They may pause this entry and all later ones. */
   #isHeldBefore({ type, index }: Entry): boolean {
     if (this.#parts.failpoints === failpointsOff || index === this.#heldIndex) return false;
     this.#heldIndex = index;
@@ -152,7 +152,7 @@ export class ApplyQueue {
     const { beforeApplyOneEntryNormal, beforeApplyOneConfChange, beforeWritebackBuf, afterWritebackBuf } =
       this.#parts.failpoints;
     const before = type === EntryType.Normal ? beforeApplyOneEntryNormal : beforeApplyOneConfChange;
-    // The latter two are within the writes of the entry, where nothing can wait.
+    // The last two belong inside the entry's writes, which cannot wait, so they are evaluated in advance.
     const all = [before?.hold(), beforeWritebackBuf?.ahead(), afterWritebackBuf?.ahead()];
     return all.filter((held) => held !== undefined);
   }

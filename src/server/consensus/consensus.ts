@@ -1,6 +1,6 @@
 /**
- * The door to the log and past it: what is proposed, read or received goes in here, and the raft loop (raft-loop.ts) takes it
- * up in its next turn.
+ * The entry point to Raft. Proposals, linearizable reads and peer messages are queued here, and the Raft loop
+ * (raft-loop.ts) processes them in its next turn. A turn is one run of that loop within an event loop iteration.
  *
  *     propose, proposeConfChange ──► proposals ─┐
  *     readIndex ───────────────────► reads ─────┼─ beginTurn ──► raft core ──► raft loop
@@ -39,11 +39,11 @@ import { createRaftNode } from "./raft-node.ts";
 import { ReadIndex } from "./read-index.ts";
 import { SoleVoter } from "./sole-voter.ts";
 
-/** So many bytes of proposals that raft has no room for slow clients down. */
+/** Backpressure is applied to clients once this many bytes of proposals are queued. */
 const CONGESTED_BYTES = 8 << 20;
-/** Proposals that wait for others to be applied are looked at again after so long. */
-const ROOM_RETRY_MS = 2;
-/** How long a stop waits for proposals that are in the log already. */
+/** Retry interval for queued proposals that wait for earlier proposals to be applied. */
+const FLUSH_RETRY_MS = 2;
+/** Maximum time that shutdown waits for pending proposals. */
 const DRAIN_MS_MAX = 5_000;
 
 export interface ConsensusParts {
@@ -86,7 +86,7 @@ export class Consensus {
       requestBytesMax: config.maxRequestBytes,
       queuedBytesMax: Math.max(config.memory.proposalBytes, 2 * config.maxRequestBytes),
       room: () => backend.room,
-      onceRoom: () => this.#flushOnceRoom(),
+      onceRoom: () => this.#scheduleFlushRetry(),
     });
     const { node } = this;
     const { heartbeatIntervalMs, electionTimeoutMs } = config;
@@ -118,7 +118,7 @@ export class Consensus {
     this.submit(kind, request, callback, caller, decoded);
   }
 
-  /** As {@link propose}, whatever waits already. */
+  /** Like {@link propose}, but without the checks for shutdown and apply lag. */
   submit(
     kind: RequestKind,
     request: Uint8Array,
@@ -153,29 +153,29 @@ export class Consensus {
     this.turns.ask();
   }
 
-  /** As {@link readIndex}, without waiting until anything is applied here. */
+  /** Like {@link readIndex}, but does not wait for the read index to be applied locally. */
   confirmLeader(callback: ReadCallback): void {
     if (this.#parts.life.isStopping) return callback(new EtcdError("stopped"));
     this.reads.addCheck(callback);
     this.turns.ask();
   }
 
-  /** Resolves when a leader is confirmed and everything it had committed is applied here. @see readIndex */
+  /** Resolves when the leader is confirmed and its commit index is applied locally. @see readIndex */
   confirmRead(): Promise<void> {
     return promised((done) => this.readIndex(done));
   }
 
-  /** Everything that is committed is applied here. */
+  /** Whether all entries known to be committed are applied locally. */
   get isCaughtUp(): boolean {
     return this.#parts.applied.index >= this.node.committed;
   }
 
-  /** Resolves when everything that is committed now is applied here. */
+  /** Resolves when the current commit index is applied locally. */
   whenApplied(): Promise<void> {
     return this.#parts.applied.until(this.node.committed);
   }
 
-  /** A message from a peer. @returns false when it was dropped. */
+  /** Steps a message from a peer. @returns false if it was dropped. */
   receive(message: Message): boolean {
     const { life } = this.#parts;
     if (this.turns.isOver) return false;
@@ -183,8 +183,7 @@ export class Consensus {
     try {
       this.node.step(message);
     } catch (error) {
-      // A proposal that cannot be taken now, an answer of somebody who does not belong to the group (any more), or what no
-      // member sends to another: ignored.
+      // Ignore a dropped proposal, a response from a node outside the configuration, or a local-only message type.
       if (error instanceof RaftError) return message.type !== MessageType.Prop;
       this.turns.end();
       life.fail(asError(error));
@@ -194,19 +193,19 @@ export class Consensus {
     return true;
   }
 
-  /** Tells the core of something that happened around it. */
-  report(tell: (node: RawNode) => void): void {
+  /** Notifies the Raft core of an external event and schedules a turn. */
+  report(notify: (node: RawNode) => void): void {
     if (this.#parts.life.isStopping) return;
-    tell(this.node);
+    notify(this.node);
     this.turns.ask();
   }
 
-  /** Steps what has been waiting for a turn of the loop. */
+  /** Passes queued proposals and reads to the Raft core. */
   beginTurn(nowMs: number): void {
     if (this.#heldProposals.count > 0 && this.#takesProposals) this.#releaseHeldProposals();
     this.campaignIfAlone();
     this.proposals.flush();
-    this.#tellCongestion();
+    this.#reportCongestion();
     this.reads.start(nowMs);
   }
 
@@ -221,17 +220,17 @@ export class Consensus {
     return this.node.applyConfChange(change);
   }
 
-  /** Messages are about to leave. */
+  /** Call before the messages are sent to peers. */
   sending(messages: readonly Message[]): void {
     this.#leaderLease.sending(messages);
   }
 
-  /** Nobody else leads now: what {@link confirmLeader} would find out. */
+  /** Whether the leader lease proves, without {@link confirmLeader}, that no other member is the leader. */
   isSureToLead(): boolean {
     return this.#leaderLease.isSure();
   }
 
-  /** Waits until everything that was accepted is answered, but not for ever. */
+  /** Waits until all pending proposals have settled, for at most {@link DRAIN_MS_MAX}. */
   async drain(): Promise<void> {
     if (this.proposals.count === 0 || this.node.lead === NONE) return;
     await new Promise<void>((resolve) => {
@@ -257,28 +256,30 @@ export class Consensus {
       try {
         this.node.step(message);
       } catch (error) {
-        // There is no room for it: the client of the member that sent it runs out of time.
+        // Raft dropped the proposal, so the request times out on the member that forwarded it.
         if (!(error instanceof RaftError)) throw error;
       }
     }
   }
 
-  #tellCongestion(): void {
+  #reportCongestion(): void {
     const isCongested = this.proposals.queuedBytes > (this.#isCongested ? 0 : CONGESTED_BYTES);
     if (isCongested === this.#isCongested) return;
     this.#isCongested = isCongested;
     this.#parts.life.onCongested?.(isCongested);
   }
 
-  /** Looks again when the database has caught up, or, when raft alone had no room, in a while. */
-  #flushOnceRoom(): void {
+  /**
+   * Retries the flush when the backend's write buffer has drained or, if it already has capacity, after a short delay.
+   */
+  #scheduleFlushRetry(): void {
     const { backend, platform } = this.#parts;
     const again = (): void => {
       this.proposals.roomMayBeThere();
       this.turns.ask();
     };
-    if (backend.room > 0) platform.clock.setTimer(again, ROOM_RETRY_MS);
-    // A backend that fails ends the member.
+    if (backend.room > 0) platform.clock.setTimer(again, FLUSH_RETRY_MS);
+    // A backend failure stops the member, so the error needs no handling here.
     else backend.drained().then(again, again);
   }
 }

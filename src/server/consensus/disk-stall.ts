@@ -1,19 +1,19 @@
 /**
- * A log whose writes have stopped. Heartbeats and linearizable reads do not wait for the disk here, so nobody would notice
- * a leader that cannot write any more: it would keep its place and hold up the cluster for as long as the disk does. So:
+ * Handles a stalled WAL. Heartbeats and linearizable reads do not wait for the disk, so followers cannot detect a
+ * leader that has stopped writing. That leader would block the cluster for as long as its disk stalls. Therefore:
  *
- *     no write of the log has ended for an election timeout, and some are waiting
- *       ├─ this member begins no campaign until one ends
- *       └─ it leads, and the others are a majority without it
- *            ├─ hand over to the one with the most of the log; an election timeout later to the next
- *            └─ nobody is left to try: resign, and let the others elect
+ *     WAL writes are pending and none has completed for an election timeout
+ *       ├─ this member does not campaign until a write completes
+ *       └─ it is the leader, and its connected peers form a quorum without it
+ *            ├─ transfer leadership to the most up-to-date peer; try the next after each election timeout
+ *            └─ all peers have been tried: step down, so that they elect a leader
  *
- * Where the others are no majority without it, it goes on leading: nothing could be written under another leader, and
- * reads at least are served here. Nothing of this touches safety: what is not durable here has never counted as ours.
+ * If the peers cannot form a quorum, the member remains the leader: no other leader could commit, and this one still
+ * serves reads. Safety is unaffected, because the leader counts itself toward a quorum only for durable entries.
  *
- * Time is counted in ticks, not milliseconds: a process that was suspended finds its writes done before the next few
- * ticks and was not let down by its disk. etcd's leader stops sending heartbeats while it waits for the disk, and is
- * replaced for that. See docs/decisions/0008-stalled-disk.md.
+ * Time is counted in ticks, so that a suspended process, whose writes complete within a few ticks of resuming, is not
+ * mistaken for a stalled disk. etcd's leader stops sending heartbeats while it waits for the disk, and is replaced for
+ * that reason. See docs/decisions/0008-stalled-disk.md.
  */
 import { formatId, type ClusterMember } from "../../membership/member.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -23,12 +23,12 @@ import type { DiskStallCounters } from "../contract/member.ts";
 export interface DiskStallParts {
   readonly node: Pick<RawNode, "id" | "isLeader" | "status" | "transferLeader" | "resign" | "holdCampaigns">;
   readonly log: Logger;
-  /** Ticks of an election timeout. */
+  /** The election timeout, in ticks. */
   readonly electionTicks: number;
-  /** Writes of the log. */
+  /** Counters of WAL saves. */
   readonly saves: { readonly savesInFlight: number; readonly savesFinished: number };
   readonly voters: () => readonly ClusterMember[];
-  /** Whether the member can be reached now. */
+  /** Whether the peer is currently connected. */
   readonly isConnected: (id: bigint) => boolean;
 }
 
@@ -36,9 +36,9 @@ export class DiskStall {
   readonly #parts: DiskStallParts;
   readonly #counters = { stalls: 0, handovers: 0, resignations: 0 };
   #finished = 0;
-  /** Ticks since a write ended, while some wait. */
+  /** Ticks with pending writes since the last write completed. */
   #ticks = 0;
-  /** Whom this stall was answered by handing over to. */
+  /** Transferees already tried during this stall. */
   readonly #tried = new Set<bigint>();
 
   constructor(parts: DiskStallParts) {
@@ -53,7 +53,7 @@ export class DiskStall {
     return this.#ticks >= this.#parts.electionTicks;
   }
 
-  /** Call once a tick, before the core's own. */
+  /** Call once per tick, before the Raft core's tick. */
   tick(): void {
     const { saves, electionTicks } = this.#parts;
     if (saves.savesInFlight === 0 || saves.savesFinished !== this.#finished) return this.#wrote();
@@ -110,7 +110,7 @@ export class DiskStall {
     node.transferLeader(target);
   }
 
-  /** The one that has the most of the log, of those not tried yet. */
+  /** The untried peer with the highest match index. */
   #mostCaughtUp(members: readonly ClusterMember[]): bigint | undefined {
     const { progress } = this.#parts.node.status();
     let best: bigint | undefined;

@@ -1,6 +1,7 @@
 /**
- * Brings the first election of a member near, once it can reach others, instead of letting a whole election timeout pass:
- * if there is a leader it will have been heard from by then. Source: etcd server/etcdserver/server.go, `adjustTicks`.
+ * Advances the election timer at startup once peers are connected, so that the first election does not wait a full
+ * election timeout. An existing leader still has time to send a heartbeat. Source: etcd server/etcdserver/server.go,
+ * `adjustTicks`.
  */
 import type { Clock } from "../../platform/clock.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
@@ -9,9 +10,9 @@ import { electionTicksOf, type MemberConfig } from "../contract/config.ts";
 import type { MemberLifecycle } from "../contract/lifecycle.ts";
 
 const CHECK_INTERVAL_MS = 50;
-/** After this long an election has begun by itself. */
+/** After this many checks the regular election timeout has normally expired. */
 const CHECKS_MAX = 100;
-/** Ticks left for the first heartbeat of a leader that is there. */
+/** Ticks left on the timer, in which an existing leader can send a heartbeat. */
 const TICKS_LEFT = 2;
 
 export interface FirstElectionParts {

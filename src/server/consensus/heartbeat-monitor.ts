@@ -1,23 +1,23 @@
 /**
- * Notices that this leader sends heartbeats late: its event loop was blocked, or the machine did not let it run.
- * Source: etcd server/etcdserver/raft.go (`processMessages`), pkg/contention.
+ * Detects late heartbeats from this leader, caused by a blocked event loop or CPU starvation. Source: etcd
+ * server/etcdserver/raft.go (`processMessages`), pkg/contention.
  */
 import { formatDuration } from "../../base/duration.ts";
 import { formatId } from "../../membership/member.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { type Message, MessageType } from "../../wire/raft/types.ts";
 
-/** A heartbeat is late after so many intervals. */
+/** A heartbeat is late after this many intervals. */
 const LATE_INTERVALS = 2;
 
 export class HeartbeatMonitor {
-  /** Heartbeats that were sent late; only grows. */
+  /** Counter of late heartbeats. */
   late = 0;
-  /** Longest time between two heartbeats to one member since this one leads; 0 before there were two. */
+  /** Longest gap between two heartbeats to one follower since the last leader change; 0 until two have been sent. */
   longestGapMs = 0;
   readonly #intervalMs: number;
   readonly #log: Logger;
-  /** Member → when the last heartbeat went to it. */
+  /** Member ID → time of the last heartbeat sent to that member. */
   readonly #sentMs = new Map<bigint, number>();
 
   constructor(intervalMs: number, log: Logger) {
@@ -25,13 +25,13 @@ export class HeartbeatMonitor {
     this.#log = log;
   }
 
-  /** Leadership changed: there is nothing to be late for. */
+  /** Call when the leader changes. */
   reset(): void {
     this.#sentMs.clear();
     this.longestGapMs = 0;
   }
 
-  /** Messages are about to leave. */
+  /** Call before the messages are sent to peers. */
   sending(messages: readonly Message[], nowMs: number): void {
     for (let index = 0; index < messages.length; index++) {
       if (messages[index].type === MessageType.Heartbeat) this.#observe(messages[index].to, nowMs);

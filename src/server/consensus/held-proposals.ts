@@ -1,13 +1,13 @@
 /**
- * Proposals that another member passed on to us while we know of no leader, or hand leadership over. It took us for the
- * leader, and we may soon be it again or know who is: dropped here, its client would wait in vain for the whole of its time
- * limit. etcd keeps the former too, since its raft node takes no proposals without a leader; the latter it loses.
+ * Buffers proposals forwarded by a peer while this member has no leader or is transferring leadership. A leader is
+ * likely to be known soon, and dropping the proposal would make the client wait for its full timeout. etcd also buffers
+ * in the first case, because its Raft node takes no proposals without a leader, but drops proposals during a transfer.
  */
 import type { Message } from "../../wire/raft/types.ts";
 
-/** As many as etcd's transport keeps from one peer. */
+/** The size of the per-peer proposal buffer in etcd's transport. */
 const heldMax = 4_096;
-/** Of entry data; a proposal may be of 1.5 MiB and more. */
+/** Limit on buffered entry data. One proposal can exceed 1.5 MiB. */
 const heldBytesMax = 64 << 20;
 
 export class HeldProposals {
@@ -18,7 +18,7 @@ export class HeldProposals {
     return this.#messages.length;
   }
 
-  /** @returns false when there is no room, and it is dropped. */
+  /** @returns false if the buffer is full and the proposal is dropped. */
   hold(message: Message): boolean {
     const bytes = bytesOf(message);
     if (this.#messages.length >= heldMax || this.#bytes + bytes > heldBytesMax) return false;
@@ -27,7 +27,7 @@ export class HeldProposals {
     return true;
   }
 
-  /** Gives them up, in the order they came. */
+  /** Removes and returns all proposals in arrival order. */
   take(): Message[] {
     const messages = this.#messages;
     this.#messages = [];

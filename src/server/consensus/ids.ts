@@ -1,9 +1,9 @@
 /**
- * Ids that etcd derives or makes: of members and clusters at bootstrap, and of requests at run time.
+ * Member and cluster IDs, derived at bootstrap, and request IDs, generated at run time.
  *
- * Member: the first 8 bytes of SHA-1 over the sorted peer URLs, one after the other, and the cluster token.
- * Cluster: the first 8 bytes of SHA-1 over the sorted member ids, 8 bytes big endian each.
- * Request: unique over members and restarts, so that a waiter is never answered by somebody else's entry:
+ * Member: the first 8 bytes of SHA-1 over the concatenated sorted peer URLs and the cluster token. Cluster: the first 8
+ * bytes of SHA-1 over the sorted member ids, 8 bytes big endian each. Request: unique across members and restarts, so
+ * that a waiter never receives the result of another request:
  *
  *     | 16 bits: low end of the member id | 40 bits: milliseconds since 1970 | 8 bits: 0 |  + 1 for each further id
  *
@@ -12,7 +12,7 @@
 import { createHash } from "node:crypto";
 import { highOf, lowOf, toUint64 } from "../../wire/hot/words.ts";
 
-/** @param peerUrls - as Go prints them; the order does not matter. */
+/** @param peerUrls - formatted as by Go's `url.URL.String`; the order does not matter. */
 export function deriveMemberId(peerUrls: readonly string[], token: string): bigint {
   return firstBytes(Buffer.from([...peerUrls].sort().join("") + token, "utf8"));
 }
@@ -32,8 +32,8 @@ const WORD = 0x1_0000_0000;
 const SEQUENCES = 0x1_0000_0000_0000;
 
 /**
- * Makes request ids. The lower 48 bits are a `number`, the *sequence* of the request, which is how a pending request is
- * known inside the member; the upper 16 bits tell the members apart.
+ * Generates request IDs. Inside the member, a pending request is identified by its *sequence*, a `number` derived from
+ * the lower 48 bits. The upper 16 bits identify the member.
  */
 export class RequestIds {
   readonly #memberBits: number;
@@ -47,7 +47,7 @@ export class RequestIds {
     this.#next = this.#first;
   }
 
-  /** The next id's position counted from the first one made by this object: dense, from 0. */
+  /** Allocates the next sequence. Sequences are consecutive and start at 0. */
   next(): number {
     return this.#next++ - this.#first;
   }
@@ -71,7 +71,7 @@ export class RequestIds {
     return this.sequenceOf(highOf(id), lowOf(id));
   }
 
-  /** The sequence of an id, or -1 when this object did not make it. */
+  /** The sequence of an ID, or -1 if this instance did not generate it. */
   sequenceOf(high: number, low: number): number {
     if (high >>> 16 !== this.#memberBits) return -1;
     // The 48 bits wrap around once in 34 years.

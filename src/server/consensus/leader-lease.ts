@@ -1,40 +1,40 @@
 /**
- * How long a leader may be sure that it still leads without asking the others: for what costs nothing else, the renewal of
- * a lease.
+ * The leader lease: the period in which a leader may assume that it is still the leader without contacting a quorum. It
+ * is used only for lease renewals, which need no other round trip.
  *
- * Each linearizable read that raft confirms here proves that a quorum of voters, asked after the read had begun, still took
- * this member for the leader of its term. Until an election timeout has passed since the read began, none of them votes for
- * anybody else; and whoever leads after it gives every lease its whole time again and an election timeout more, so that what
- * was renewed within that time cannot run out early, however the next leader came about. Of this time only a part is used:
+ * A confirmed ReadIndex round proves that a quorum of voters accepted this member as the leader of its term after the
+ * round began. None of them votes for another candidate until an election timeout after that start. Any later leader
+ * also resets every lease to its full TTL plus an election timeout, so a lease renewed in this period cannot expire
+ * early, however the next leader is elected. Only part of the period is used:
  *
- *     read begins          confirmed        looked after again   no longer sure       others may vote
+ *     round begins         confirmed        refresh              leader lease ends    peers may vote
  *     │────────────────────│────────────────│────────────────────│····················│
- *     0                                     a third              three heartbeats, at most half an election timeout
+ *     0                                     one third            three heartbeats, at most half an election timeout
  *
- * Whoever asks while a third is over has a new read begun, so while there are renewals one read every few of them keeps
- * the leader sure. Not sure is always allowed: the caller then asks the others itself. It is the answer
+ * A check after the first third starts a new round, so continuous renewals keep the leader lease valid. Reporting it as
+ * invalid is always safe, because the caller then contacts a quorum. It is invalid:
  *
- * - in any other term than that of the read, and to who does not lead;
- * - when the configuration has changed since the read began, until a later one is confirmed;
- * - for the rest of a term in which MsgTimeoutNow was sent: that election disregards what voters have heard;
- * - when either clock says that the time is over: the monotonic one does not count time in which the machine slept.
+ * - on a non-leader, and in any term other than the round's;
+ * - after a configuration change, until a later round is confirmed;
+ * - for the rest of a term in which MsgTimeoutNow was sent, because voters grant that election immediately;
+ * - once it has expired by either clock, because the monotonic clock stops while the machine is suspended.
  *
- * See docs/decisions/0010-leader-lease.md. Source: Raft thesis 6.4.1; etcd's `ensureLeadership` (server/etcdserver) has its place,
- * and looks at the leader's own ticks only.
+ * See docs/decisions/0010-leader-lease.md. Source: Raft thesis 6.4.1. etcd's equivalent, `ensureLeadership` in
+ * server/etcdserver, checks only the leader's own ticks.
  */
 import type { Clock } from "../../platform/clock.ts";
 import { type Message, MessageType } from "../../wire/raft/types.ts";
 
-/** As long as etcd relies on its ticks. A busy loop or a short pause does not make the leader unsure. */
+/** Duration in heartbeat intervals, as in etcd. Long enough to outlast a busy event loop or a short pause. */
 const HEARTBEATS = 3;
-/** What remains is for clocks that run differently, ticks that come early, and other flags on other members. */
+/** The rest is a margin for clock drift, early ticks and different flags on other members. */
 const ELECTION_TIMEOUT_SHARE = 1 / 2;
-/** After this share of the time a new read begins. */
+/** A new round starts after this fraction of the duration. */
 const REFRESH_SHARE = 1 / 3;
 
-/** A linearizable read, as it began. */
+/** The state at the start of a ReadIndex round. */
 export interface LeadershipRound {
-  /** The term that this member led; 0 when it did not. */
+  /** The term in which this member was the leader; 0 if it was not. */
   readonly term: number;
   readonly monotonicMs: number;
   readonly wallMs: number;
@@ -45,7 +45,7 @@ export interface LeaderLeaseParts {
   readonly clock: Pick<Clock, "monotonic" | "now">;
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
-  /** Has raft asked; the callback comes when that is over, whatever came of it. */
+  /** Starts a ReadIndex round and calls back when it succeeds or fails. */
   readonly confirm: (callback: () => void) => void;
 }
 
@@ -55,10 +55,10 @@ export class LeaderLease {
   readonly #parts: LeaderLeaseParts;
   readonly #lastsMs: number;
   #confirmed = never;
-  /** Rounds that began up to here do not count. */
+  /** Rounds that began at or before this time are ignored. */
   #changedMs = -Infinity;
-  /** Leadership of this term was handed over, or may yet be. */
-  #handedOverTerm = 0;
+  /** The last term in which MsgTimeoutNow was sent. */
+  #transferTerm = 0;
   #isRefreshing = false;
 
   constructor(parts: LeaderLeaseParts) {
@@ -67,38 +67,38 @@ export class LeaderLease {
     this.#lastsMs = Math.min(HEARTBEATS * heartbeatIntervalMs, ELECTION_TIMEOUT_SHARE * electionTimeoutMs);
   }
 
-  /** Call before raft is asked. */
+  /** Call before sending MsgReadIndex. */
   beginRound(): LeadershipRound {
     const { node, clock } = this.#parts;
     return { term: node.isLeader ? node.term : 0, monotonicMs: clock.monotonic(), wallMs: clock.now() };
   }
 
-  /** Raft has confirmed a read. */
+  /** Call when Raft has confirmed the round. */
   confirmed(round: LeadershipRound): void {
     const { node } = this.#parts;
-    // Leading in one term twice is leading all the time between.
+    // A member that is the leader at two moments of one term was the leader in between.
     if (!node.isLeader || round.term !== node.term || round.monotonicMs <= this.#changedMs) return;
     if (round.monotonicMs > this.#confirmed.monotonicMs) this.#confirmed = round;
   }
 
-  /** Other voters than those that were asked may decide now. */
+  /** Invalidates the leader lease, because the quorum that confirmed it may no longer be one. */
   configurationChanged(): void {
     this.#changedMs = this.#parts.clock.monotonic();
     this.#confirmed = never;
   }
 
-  /** Messages are about to leave. */
+  /** Call before the messages are sent to peers. */
   sending(messages: readonly Message[]): void {
     for (let index = 0; index < messages.length; index++) {
-      if (messages[index].type === MessageType.TimeoutNow) this.#handedOverTerm = messages[index].term;
+      if (messages[index].type === MessageType.TimeoutNow) this.#transferTerm = messages[index].term;
     }
   }
 
-  /** Whether nobody else leads at this moment. */
+  /** Whether the leader lease is valid, so that no other member can be the leader. */
   isSure(): boolean {
     const { node, clock } = this.#parts;
     const { term, monotonicMs, wallMs } = this.#confirmed;
-    if (!node.isLeader || term !== node.term || term === this.#handedOverTerm) return false;
+    if (!node.isLeader || term !== node.term || term === this.#transferTerm) return false;
     const ageMs = Math.max(clock.monotonic() - monotonicMs, clock.now() - wallMs);
     if (ageMs >= this.#lastsMs) return false;
     if (ageMs >= REFRESH_SHARE * this.#lastsMs) this.#refresh();

@@ -1,4 +1,6 @@
-/** What all parts of a member stand on: each is given it as one, and beside it by name the parts that it works with. */
+/**
+ * Dependencies shared by all components of a member. Each component receives this object plus its direct collaborators.
+ */
 import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Bootstrapped } from "../contract/bootstrapped.ts";

@@ -1,16 +1,17 @@
 /**
- * Proposals on their way: encoded and queued, handed to raft once a turn of the loop, waiting until their entry is applied
- * here, or given up.
+ * Pending proposals. Each is encoded, queued, passed to Raft in the next turn, and settled when its entry is applied
+ * locally or it times out.
  *
- *     propose() ──► queued ──flush(), with a leader──► in raft's hands ──settle()──► answered
- *                      └──────────────── expire(), failAll() ───────────────────────►
+ *     propose() ──► queued ──flush(), with a leader──► in Raft ──settle()──► settled
+ *                      └──────────── expire(), failAll() ──────────────────►
  *
- * What is in raft's hands ends in the backend's buffer, which a slow disk empties slowly: raft gets no more than there is
- * room for, and the rest stays queued. Nothing is refused for that before the queue itself is at its limit.
+ * Proposals in Raft end up in the backend's write buffer, which drains slowly on a slow disk. Raft therefore receives
+ * only as many bytes as the buffer has capacity for, and the rest stay queued. Proposals are rejected only when the
+ * queue is full.
  *
- * One that ran out of time is given up, not undone: its entry may still be applied, then without an answer. Only one that
- * raft never had is certainly not done, and taken out of the queue. All have the same time limit, so the oldest one in the
- * table is the next to run out.
+ * A timeout does not cancel a proposal: its entry may still be applied, without a response. Only a proposal that is
+ * still queued is removed and certain to have no effect. All proposals have the same timeout, so the oldest expires
+ * first.
  */
 import { type Caller, nobody } from "../../auth/caller.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
@@ -32,20 +33,20 @@ import type { ProposalCallback } from "../contract/member.ts";
 import { RequestDurations } from "../contract/request-durations.ts";
 import { SequenceTable } from "./sequence-table.ts";
 
-/** Most proposals kept while there is no leader to take them. */
+/** Maximum number of proposals queued while there is no leader. */
 const QUEUED_WITHOUT_LEADER_MAX = 5_000;
-/** As QUEUED_WITHOUT_LEADER_MAX, for changes of the group. */
+/** The same limit for configuration changes. */
 const QUEUED_CHANGES_MAX = 100;
 
 interface Pending {
-  /** Undefined for a change of the group. */
+  /** Undefined for a configuration change. */
   readonly kind: RequestKind | undefined;
   readonly callback: ProposalCallback;
-  /** Monotonic. */
+  /** Monotonic time. */
   readonly startedMs: number;
-  /** Of the entry; 0 for a change of the group. */
+  /** Size of the entry; 0 for a configuration change. */
   readonly bytes: number;
-  /** What decoding the entry would give. */
+  /** The decoded request, if the proposer supplied it. */
   readonly request: RaftRequest | undefined;
 }
 
@@ -55,37 +56,37 @@ export interface ProposalsOptions {
   /** Monotonic time. */
   readonly now: () => number;
   readonly timeoutMs: number;
-  /** Largest entry. */
+  /** Maximum size of an entry. */
   readonly requestBytesMax: number;
   /** Limit on the entries that wait for a leader or for the write buffer. Backpressure begins much earlier. */
   readonly queuedBytesMax: number;
-  /** How many bytes of entries raft may have in its hands now; 0 or less: wait for {@link onceRoom}. */
+  /** Maximum bytes of unapplied entries that Raft may hold now. If 0 or less, wait for {@link onceRoom}. */
   readonly room: () => number;
-  /** Sees to a {@link Proposals.flush} when there may be room again. Called at most once until then. */
+  /** Schedules a {@link Proposals.flush} for when capacity may be available. Not called again until then. */
   readonly onceRoom: () => void;
 }
 
 export class Proposals {
   readonly #options: ProposalsOptions;
-  /** By sequence (see RequestIds), which grows with time. */
+  /** Keyed by sequence (see RequestIds), which increases with time. */
   readonly #pending = new SequenceTable<Pending>();
   #queued: Uint8Array[] = [];
-  /** Of those in `#queued`, in the same order. */
+  /** Sequences of the entries in `#queued`, in the same order. */
   #queuedSequences: number[] = [];
   #queuedChanges: ConfChange[] = [];
-  /** Of `#queued`. */
+  /** Total size of `#queued`. */
   #queuedBytes = 0;
-  /** Of all that wait for their answer. */
+  /** Total size of all unsettled proposals. */
   #pendingBytes = 0;
-  /** Something is queued that raft had no room for. */
+  /** Queued proposals are waiting for capacity. */
   #isHeldBack = false;
-  /** When the first answer of this turn was given; the others are taken for as old. */
-  #answeredMs: number | undefined;
-  /** From the proposal to the answer. */
+  /** Time of the first response in this turn, reused for the later ones. */
+  #respondedMs: number | undefined;
+  /** Latency from proposal to response. */
   readonly durations = new RequestDurations();
-  /** Given up without an answer from the log; only grows. */
+  /** Counter of proposals that failed before their entry was applied. */
   failed = 0;
-  /** Called when the last one was settled. */
+  /** Called when the last pending proposal settles. */
   onIdle: (() => void) | undefined = undefined;
 
   constructor(options: ProposalsOptions) {
@@ -101,16 +102,16 @@ export class Proposals {
     return this.#pendingBytes;
   }
 
-  /** Bytes of entries that raft does not have yet. */
+  /** Bytes of entries not yet passed to Raft. */
   get queuedBytes(): number {
     return this.#queuedBytes;
   }
 
   /**
-   * Encodes and queues a request; the caller sees to it that {@link flush} runs in this turn of the loop.
+   * Encodes and queues a request; the caller must ensure that {@link flush} runs in this turn of the loop.
    *
    * @param request - borrowed until the call returns.
-   * @param decoded - the same, for who has it: the entry is not decoded again when it is applied.
+   * @param decoded - the decoded request, if available, so that the entry is not decoded again when it is applied.
    * @throws {EtcdError} `requestTooLarge`, `noLeader`, `tooManyRequests`: not queued, the callback is not called.
    */
   propose(
@@ -146,7 +147,7 @@ export class Proposals {
   }
 
   /**
-   * Queues a change of the group; its id is chosen here. As {@link propose}.
+   * Queues a configuration change and assigns its ID. Otherwise like {@link propose}.
    *
    * @throws {EtcdError} `noLeader`
    */
@@ -158,10 +159,10 @@ export class Proposals {
     this.#queuedChanges.push({ ...change, id: ids.toBigInt(sequence) });
   }
 
-  /** Begins a turn of the loop: hands what is queued to raft, if there is a leader. */
+  /** Passes queued proposals to Raft if there is a leader. Call at the start of a turn. */
   flush(): void {
     const { node } = this.#options;
-    this.#answeredMs = undefined;
+    this.#respondedMs = undefined;
     if (node.lead === NONE) return;
     if (this.#queuedChanges.length > 0) this.#flushChanges();
     if (this.#queued.length === 0) return;
@@ -170,7 +171,7 @@ export class Proposals {
       if (this.#queuedBytes <= room) this.#flushAll();
       else this.#flushSome(room);
     } catch (error) {
-      // Kept: raft takes them when leadership has settled, or they run out of time.
+      // The proposals stay queued until leadership is stable or they time out.
       if (!(error instanceof RaftError)) throw error;
     }
   }
@@ -182,7 +183,7 @@ export class Proposals {
     this.#queuedBytes = 0;
   }
 
-  /** As many as there is room for, and one that is larger than what is left. */
+  /** Flushes proposals until the capacity is used up. The last one may exceed it. */
   #flushSome(room: number): void {
     let [count, bytes] = [0, 0];
     while (bytes < room) bytes += this.#queued[count++].length;
@@ -197,7 +198,7 @@ export class Proposals {
     this.#options.onceRoom();
   }
 
-  /** The time that `onceRoom` asked for has come. */
+  /** Call when the wait started by `onceRoom` ends. */
   roomMayBeThere(): void {
     this.#isHeldBack = false;
   }
@@ -213,56 +214,56 @@ export class Proposals {
     }
   }
 
-  /** The request in an entry, when it was proposed here and came decoded. */
+  /** The decoded request of an entry, if it was proposed locally with one. */
   requestIn(entry: Uint8Array): RaftRequest | undefined {
     const reader = new WireReader(entry);
     if (!readTxnId(reader)) return undefined;
     return this.#pending.get(this.#options.ids.sequenceOf(reader.high, reader.low))?.request;
   }
 
-  /** Whether somebody here waits for the entry. */
+  /** Whether a local caller is waiting for this entry. */
   has(sequence: number): boolean {
     return this.#pending.has(sequence);
   }
 
-  /** Answers the waiter of an applied entry, if there is one. */
+  /** Delivers the result to the waiter of an applied entry, if there is one. */
   settle(sequence: number, error: EtcdError | undefined, result: ApplyResult | undefined): void {
     this.#settle(sequence, error, result, true);
   }
 
-  /** @param isAnswered - by the log, be it with an error. */
-  #settle(sequence: number, error: EtcdError | undefined, result: ApplyResult | undefined, isAnswered: boolean): void {
+  /** @param isApplied - the entry was applied, possibly with an error. */
+  #settle(sequence: number, error: EtcdError | undefined, result: ApplyResult | undefined, isApplied: boolean): void {
     const pending = this.#pending.take(sequence);
     if (pending === undefined) return;
     const { kind, startedMs } = pending;
-    if (kind !== undefined) this.durations.observe(kind, this.#nowMs(isAnswered) - startedMs, isAnswered);
+    if (kind !== undefined) this.durations.observe(kind, this.#nowMs(isApplied) - startedMs, isApplied);
     this.#pendingBytes -= pending.bytes;
     pending.callback(error, result);
     if (this.#pending.size === 0) this.onIdle?.();
   }
 
-  /** To look at the clock for each answer costs a hundredth of a put. */
-  #nowMs(isAnswered: boolean): number {
-    return isAnswered ? (this.#answeredMs ??= this.#options.now()) : this.#options.now();
+  /** Caches the time per turn, because reading the clock for each response costs 1% of a put. */
+  #nowMs(isApplied: boolean): number {
+    return isApplied ? (this.#respondedMs ??= this.#options.now()) : this.#options.now();
   }
 
   /**
-   * Gives up what has waited too long.
+   * Fails the proposals that have timed out.
    *
-   * @param reasonFor - why, as far as one can tell, for a proposal that raft took and that was made at that time.
+   * @param reasonFor - the likely cause of the timeout of a proposal that started at the given time.
    */
   expire(nowMs: number, reasonFor: (startedMs: number) => ReasonName): void {
     for (let sequence = this.#pending.oldest(); sequence >= 0; sequence = this.#pending.oldest()) {
       const startedMs = this.#pending.get(sequence)?.startedMs ?? nowMs;
       if (nowMs - startedMs < this.#options.timeoutMs) return;
       const wasQueued = this.#unqueue(sequence);
-      // What waited for a leader in vain ends with etcd's bare deadline.
+      // As in etcd, a proposal that timed out waiting for a leader fails with a plain deadline error.
       const waitedForLeader = wasQueued && this.#options.node.lead === NONE;
       this.#fail(sequence, waitedForLeader ? "contextDeadlineExceeded" : reasonFor(startedMs));
     }
   }
 
-  /** Gives everything up: the member stops. */
+  /** Fails all pending proposals at shutdown. */
   failAll(reason: ReasonName): void {
     this.#queued = [];
     this.#queuedSequences = [];
@@ -273,7 +274,7 @@ export class Proposals {
     }
   }
 
-  /** @returns whether raft never had it. */
+  /** @returns true if the proposal was still queued. */
   #unqueue(sequence: number): boolean {
     const place = this.#queuedSequences.indexOf(sequence);
     if (place >= 0) {

@@ -1,26 +1,27 @@
 /**
- * Drives the raft core: the one place where it meets the log on disk, the state machine and time.
+ * The Raft loop: connects the Raft core to the WAL, the state machine, the peers and the clock.
  *
  *     propose, readIndex, tick, messages ──► core ──► Ready ─┬─ StorageAppend ──► WAL (fdatasync) ──► responses ──► core
  *                                                            ├─ StorageApply ───► entries, in slices ► responses ──► core
  *                                                            ├─ read states ────► ReadIndex
  *                                                            └─ messages ───────► peers
  *
- * Everything that arrives in one turn of the event loop is one Ready, so one WAL write; while a sync is under way the
- * WAL collects what comes and syncs it next. Nothing here waits: a read or a heartbeat goes out while a sync hangs, and
- * applying yields after a few milliseconds. Messages to peers leave before anything is applied, but for two kinds:
- * appends behind entries that are being synced wait for that (append-hold.ts), and a commit index alone for the answers.
+ * All input from one event loop iteration forms one Ready and therefore one WAL write. Saves that arrive during an
+ * fsync are batched into the next. The loop never blocks: reads and heartbeats continue during a slow fsync, and
+ * applying yields after a few milliseconds. Messages to peers are sent before entries are applied, with two exceptions.
+ * Appends wait for the fsync of earlier entries (append-hold.ts), and messages that carry only a commit index wait for
+ * client responses.
  *
- * A snapshot replaces log and state machine; what comes behind it waits until both are replaced:
+ * A snapshot replaces the Raft log and the state machine. Later storage work waits until both are replaced:
  *
- *     .snap file ──► WAL snapshot record ──► hard state, synced ──► database in use ──► responses ──► core
+ *     .snap file ──► WAL snapshot record ──► HardState, fsynced ──► database installed ──► responses ──► core
  *
- * The database comes last, because a start after a crash believes a snapshot only when the hard state reaches it.
+ * The database is last because crash recovery accepts a snapshot only if the HardState's commit index has reached it.
  *
- * Storage work is asynchronous as etcd-io/raft's `AsyncStorageWrites` describes it; own acknowledgements count only
- * after the sync, and only what is in our own WAL is applied. In one thing this is stricter: a candidate asks for votes
- * only when its own term and vote are durable. The core would let it win by the votes of others alone, and after a crash
- * it could win the same term again, with other entries.
+ * Storage writes are asynchronous, as with `AsyncStorageWrites` in etcd-io/raft. The member's own acknowledgement
+ * counts only after the fsync, and only entries in the local WAL are applied. One rule is stricter: a candidate
+ * requests votes only after its own term and vote are durable. Otherwise it could win with its peers' votes alone,
+ * crash, and win the same term again with different entries.
  */
 import { promised } from "../../base/promised.ts";
 import { asError } from "../../base/errors.ts";
@@ -52,25 +53,25 @@ import { DiskStall } from "./disk-stall.ts";
 import type { MemberContext } from "./member-context.ts";
 import { HeartbeatMonitor } from "./heartbeat-monitor.ts";
 
-/** The way to the other members. */
+/** The transport to the peers. */
 export interface PeerLinks {
-  /** In order: all of one turn, or of a part of it. */
+  /** Sends the messages in order. A turn may call this more than once. */
   send(messages: readonly Message[]): void;
-  /** Monotonic time since which the member can be reached; undefined while it cannot. */
+  /** Monotonic time since which the peer has been connected; undefined if it is disconnected. */
   activeSince(id: bigint): number | undefined;
 }
 
 export interface ReceivedSnapshots {
-  /** Makes a received snapshot durable: its file, and its record in the WAL. */
+  /** Persists a received snapshot: its file and its WAL record. */
   save(snapshot: Snapshot): Promise<void>;
-  /** Takes the database of a snapshot into use. Nothing is applied meanwhile. */
+  /** Replaces the database with the snapshot's. No entries are applied meanwhile. */
   install(snapshot: Snapshot): Promise<void>;
 }
 
-/** What follows from who leads. */
-export interface LeadershipWatch {
+/** Receives leader changes. */
+export interface LeadershipListener {
   changed(leaderId: bigint): void;
-  /** Why a proposal that was made at that time has got no answer. */
+  /** The likely cause of the timeout of a proposal that started at the given time. */
   timeoutReason(startedMs: number): ReasonName;
 }
 
@@ -79,17 +80,17 @@ export interface RaftLoopParts {
   readonly entries: CommittedEntries;
   readonly peers: PeerLinks;
   readonly snapshots: ReceivedSnapshots;
-  readonly leadership: LeadershipWatch;
+  readonly leadership: LeadershipListener;
   readonly snapshotter: { afterApply(): void };
 }
 
-/** With so few entries to apply, clients hear of a commit before the followers. */
-const ANSWERED_FIRST_MAX = 8;
+/** Up to this many entries to apply, clients get their responses before followers get the commit index. */
+const RESPOND_FIRST_MAX = 8;
 /**
- * So few that became durable are applied and answered before the loop looks for other work: a client alone waits for nothing
- * else. With more, what comes meanwhile had better be in the same turn.
+ * A WAL batch of up to this many entries is applied immediately, without yielding to the event loop, which minimizes
+ * latency for a single client. Larger batches share a turn with newly arrived input.
  */
-const FINISHED_AT_ONCE_MAX = 32;
+const APPLY_IMMEDIATELY_MAX = 32;
 
 const none: Message[] = [];
 
@@ -104,24 +105,24 @@ export class RaftLoop {
   readonly #wal: Wal;
   readonly #clock: Clock;
   /**
-   * What etcd's raft loop does in one goroutine, for failpoints to hold: neither time nor work reaches the core meanwhile, and
-   * what it gave out before is applied. Undefined in a process without failpoints.
+   * Emulates etcd's single Raft goroutine so that failpoints can pause it. While paused, the core gets no ticks and no
+   * Ready is handled, but entries that were already emitted are applied. Undefined if failpoints are disabled.
    */
   readonly #path: FailpointPath | undefined;
   readonly #applying: ApplyQueue;
-  /** Storage work that came behind a snapshot which is being installed; undefined while there is none. */
-  #behindSnapshot: { message: Message; ready: Ready }[] | undefined;
+  /** Storage work that arrived after the snapshot being installed; undefined if no snapshot is being installed. */
+  #afterSnapshot: { message: Message; ready: Ready }[] | undefined;
   #outbox: Message[] = [];
   readonly #hold = new AppendHold();
   #leaderId = NONE;
   #isStopped = false;
   #isInTurn = false;
-  /** Writes of the log that were begun and are not durable yet. */
+  /** WAL saves that have started and are not yet durable. */
   savesInFlight = 0;
-  /** Writes of the log that became durable; only grows. */
+  /** Counter of completed WAL saves. */
   savesFinished = 0;
-  /** Something became durable that a turn has not seen for sure. */
-  #hasNews = false;
+  /** A save has completed and no turn is known to have processed it. */
+  #hasCompletedSave = false;
   #installsInFlight = 0;
   #whenSaved: (() => void) | undefined;
 
@@ -161,7 +162,7 @@ export class RaftLoop {
     turns.run = () => this.#turn();
   }
 
-  /** A heartbeat interval has passed. */
+  /** Call once per heartbeat interval. */
   tick(): void {
     if (this.#isStopped) return;
     const { leadership } = this.#parts;
@@ -176,7 +177,7 @@ export class RaftLoop {
     consensus.turns.ask();
   }
 
-  /** Handles nothing more; resolves when the WAL has finished what it was given. */
+  /** Stops the loop. Resolves when all in-flight WAL saves and snapshot installations have completed. */
   stop(): Promise<void> {
     this.#end();
     return new Promise((resolve) => {
@@ -211,8 +212,8 @@ export class RaftLoop {
     do {
       while (this.#hasReady()) this.#handleReady(this.#node.ready());
       this.#hold.releaseTo(this.#outbox);
-      // Answers leave in microtasks of this turn, which come before this one.
-      if (!this.#answersFirst()) this.#sendOutbox();
+      // Client responses are sent in microtasks that are queued before `#sendLater`.
+      if (!this.#respondsFirst()) this.#sendOutbox();
       const isApplied = this.#applySlice();
       if (this.#outbox.length > 0) queueMicrotask(this.#sendLater);
       if (!isApplied) return consensus.turns.ask();
@@ -266,11 +267,11 @@ export class RaftLoop {
   }
 
   /**
-   * A commit index without entries holds up nobody but those who follow: a client alone gets its answer before the leader
-   * spends two writes on that.
+   * Messages that carry only a commit index delay only followers, so the leader responds to a single client before it
+   * writes them to the peer sockets.
    */
-  #answersFirst(): boolean {
-    if (!this.#applying.isShort(ANSWERED_FIRST_MAX)) return false;
+  #respondsFirst(): boolean {
+    if (!this.#applying.isShort(RESPOND_FIRST_MAX)) return false;
     for (const { type, entries } of this.#outbox) if (type !== MessageType.App || entries.length > 0) return false;
     return this.#outbox.length > 0;
   }
@@ -294,7 +295,7 @@ export class RaftLoop {
   }
 
   #append(message: Message, ready: Ready): void {
-    if (this.#behindSnapshot !== undefined) this.#behindSnapshot.push({ message, ready });
+    if (this.#afterSnapshot !== undefined) this.#afterSnapshot.push({ message, ready });
     else if (ready.snapshot !== undefined) this.#appendSnapshot(message, ready, ready.snapshot);
     else if (this.#path === undefined) this.#save(message, ready);
     else this.#path.pass("raftBeforeSave", () => this.#save(message, ready));
@@ -323,38 +324,40 @@ export class RaftLoop {
     });
   }
 
-  /** What is in the log now. */
+  /** Copies the entries and HardState, which are now in the WAL, to the in-memory storage. */
   #keep({ entries, hardState }: Ready): void {
     this.#storage.append(entries);
     if (hardState !== undefined) this.#storage.setHardState(hardState);
   }
 
-  /** @param together - see {@link Wal.together}: a turn at once is for all saves of a write, when the last of them is told. */
+  /**
+   * @param together - see {@link Wal.together}. The last callback of a WAL batch runs one turn for all of its saves.
+   */
   #advance(responses: readonly Message[], hasHeld: boolean, together: number): void {
     for (const response of responses) this.#deliver(response);
-    this.#hasNews ||= responses.length > 0 || hasHeld;
-    if (!this.#hasNews) return;
+    this.#hasCompletedSave ||= responses.length > 0 || hasHeld;
+    if (!this.#hasCompletedSave) return;
     const { turns } = this.#consensus;
-    // The last one may be somebody else's, so a turn is asked for in any case.
+    // The batch's last callback may belong to another caller, so always schedule a turn.
     if (together === 0) return turns.ask();
-    this.#hasNews = false;
-    if (together <= FINISHED_AT_ONCE_MAX) turns.now();
+    this.#hasCompletedSave = false;
+    if (together <= APPLY_IMMEDIATELY_MAX) turns.now();
     else turns.ask();
   }
 
   #appendSnapshot(message: Message, ready: Ready, snapshot: Snapshot): void {
     assert(this.#installsInFlight === 0, "one snapshot is installed at a time");
     assert(snapshot.metadata.index > this.#applied.index, "a snapshot is newer than the applied state");
-    this.#behindSnapshot = [];
+    this.#afterSnapshot = [];
     this.#installsInFlight++;
     this.#replaceBySnapshot(ready, snapshot).then(
       () => {
         this.#installsInFlight--;
-        const behind = this.#behindSnapshot ?? [];
-        this.#behindSnapshot = undefined;
+        const deferred = this.#afterSnapshot ?? [];
+        this.#afterSnapshot = undefined;
         if (this.#isStopped) return this.#checkSaved();
         for (const response of message.responses) this.#deliver(response);
-        for (const work of behind) this.#append(work.message, work.ready);
+        for (const work of deferred) this.#append(work.message, work.ready);
         this.#consensus.turns.ask();
       },
       (error: unknown) => {
@@ -382,14 +385,14 @@ export class RaftLoop {
     return path && new Promise((resolve) => path.pass(point, resolve));
   }
 
-  /** @returns false when something is left. */
+  /** @returns false if entries remain to be applied. */
   #applySlice(): boolean {
-    return this.#behindSnapshot !== undefined || this.#applying.applySlice();
+    return this.#afterSnapshot !== undefined || this.#applying.applySlice();
   }
 
   #onApplied({ responses }: Message): void {
     for (const response of responses) this.#deliver(response);
-    // The core knows of it from here on.
+    // The Raft core's applied index is now up to date.
     const { entries, snapshotter } = this.#parts;
     const consensus = this.#consensus;
     this.#applied.release();
@@ -399,7 +402,7 @@ export class RaftLoop {
     consensus.campaignIfAlone();
   }
 
-  /** Answers of the storage threads go to our own core, or to the peer that waits for the write. */
+  /** Routes a storage response to the local Raft core or to the peer that is waiting for the write. */
   #deliver(response: Message): void {
     if (response.to !== this.#node.id) {
       this.#outbox.push(response);
@@ -408,7 +411,7 @@ export class RaftLoop {
     try {
       this.#node.step(response);
     } catch (error) {
-      // An acknowledgement of our own after this member was removed from the group.
+      // Ignore this member's own acknowledgement after its removal from the configuration.
       if (!(error instanceof RaftError)) throw error;
     }
   }
@@ -429,7 +432,7 @@ export class RaftLoop {
   }
 }
 
-/** A storage message that is followed by `more` once it is carried out. */
+/** Returns the storage message with `more` added to the responses that are sent when it completes. */
 function withResponses(message: Message, more: readonly Message[]): Message {
   return more.length === 0 ? message : { ...message, responses: [...more, ...message.responses] };
 }

@@ -1,4 +1,4 @@
-/** The raft core as this member sets it up, with its log lines under etcd's logger name, and a live view of its state. */
+/** Configures the Raft core, adapts its logging to etcd's logger name, and exposes a live view of its state. */
 import { formatId } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -11,9 +11,9 @@ import { electionTicksOf, type MemberConfig } from "../contract/config.ts";
 import type { RaftState } from "../contract/member.ts";
 import type { Applied } from "./applied.ts";
 
-/** Most bytes of entries in one message to a peer, and of those being applied at a time. */
+/** Maximum bytes of entries in one message to a peer, and in flight to the state machine. */
 const MESSAGE_BYTES_MAX = 1024 * 1024;
-/** Most appends on their way to one follower. */
+/** Maximum number of in-flight appends per follower. */
 const INFLIGHT_MESSAGES_MAX = 512;
 
 export interface RaftNodeParts {
@@ -40,7 +40,7 @@ export function createRaftNode({ config, memberId, storage, random, log }: RaftN
   });
 }
 
-/** Normal with asynchronous storage, where several answers may attest the same entry; etcd has it at level info. */
+/** Demoted from info to debug: with asynchronous storage, several responses routinely acknowledge the same entry. */
 const CHATTER = "missing from unstable log; ignoring";
 
 const loggerFields = { logger: "raft" };
@@ -55,7 +55,7 @@ function raftLogger(log: Logger): RaftLogger {
   };
 }
 
-/** Who leads from now on, in the words of etcd-io/raft. */
+/** Logs a leader change with the messages of etcd-io/raft. */
 export function logLeaderChange(log: Logger, { id, term, lead }: RawNode, before: bigint): void {
   const [own, old, now] = [id, before, lead].map(formatId);
   let change = `changed leader from ${old} to ${now}`;
@@ -64,7 +64,7 @@ export function logLeaderChange(log: Logger, { id, term, lead }: RawNode, before
   log.withCaller("raft").info(`raft.node: ${own} ${change} at term ${term}`, loggerFields);
 }
 
-/** Reads raft's state where it is. */
+/** A live, read-only view of the Raft state. */
 export class RaftView implements RaftState {
   readonly #node: RawNode;
   readonly #applied: Applied;

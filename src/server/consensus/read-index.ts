@@ -1,12 +1,12 @@
 /**
- * Linearizable reads without the log: raft names the commit index of a moment at which this member's leader was still
- * the leader; once that much is applied here, the store may be read.
+ * Linearizable reads with ReadIndex. Raft returns the commit index from a moment at which the leader confirmed its
+ * leadership. Once that index is applied locally, the store may be read.
  *
  *     waiting ──start()──► attempt ──confirmed by raft──► confirmed at index i ──applied >= i──► called back
  *
- * One attempt at a time serves everything that waited when it started; what arrives meanwhile takes the next one. An
- * attempt that stays without answer is asked again under a new id, as raft drops what it cannot serve. No step waits
- * for the disk. Source: etcd server/etcdserver/v3_server.go, `linearizableReadLoop` and `requestCurrentIndex`.
+ * One attempt runs at a time and serves all reads that were waiting when it started; later reads join the next attempt.
+ * An attempt without a response is retried with a new ID, because Raft drops requests that it cannot serve. No step
+ * waits for the disk. Source: etcd server/etcdserver/v3_server.go, `linearizableReadLoop` and `requestCurrentIndex`.
  */
 import { formatDuration } from "../../base/duration.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -19,9 +19,9 @@ const RETRY_MS = 500;
 
 interface Attempt {
   readonly callbacks: ReadCallback[];
-  /** Of those who only want to know whether the leader leads. */
+  /** Callers that need only confirmation of the leader. */
   checks: ReadCallback[];
-  /** Sequences under which raft was asked; an answer to any of them counts. */
+  /** Sequences of all requests sent for this attempt. A response to any of them completes it. */
   readonly sequences: Set<number>;
   readonly startedMs: number;
   round: LeadershipRound;
@@ -39,7 +39,7 @@ export interface ReadIndexOptions {
   readonly timeoutMs: number;
   /** Steps MsgReadIndex; `context` is 8 bytes. */
   readonly ask: (context: Uint8Array) => void;
-  /** What a confirmation proves about leadership depends on when, and by whom, it was asked for. */
+  /** Hooks for the leader lease, which depends on the term and time at which a round began. */
   readonly beginRound: () => LeadershipRound;
   readonly roundConfirmed: (round: LeadershipRound) => void;
 }
@@ -51,26 +51,26 @@ export class ReadIndex {
   #attempt: Attempt | undefined;
   /** Ascending by index. */
   #confirmed: Confirmed[] = [];
-  /** Attempts that had to be asked again or timed out; only grows. */
+  /** Counter of stale responses and timed-out attempts. */
   slow = 0;
-  /** Attempts given up; only grows. */
+  /** Counter of failed attempts. */
   failed = 0;
 
   constructor(options: ReadIndexOptions) {
     this.#options = options;
   }
 
-  /** The caller then sees to it that {@link start} runs in this turn of the loop. */
+  /** Queues a read. The caller must ensure that {@link start} runs in this turn. */
   add(callback: ReadCallback): void {
     this.#waiting.push(callback);
   }
 
-  /** As {@link add}, for who needs no state: called back when raft has confirmed the leader, whatever is applied here. */
+  /** Like {@link add}, but calls back as soon as Raft confirms the leader, regardless of the applied index. */
   addCheck(callback: ReadCallback): void {
     this.#waitingChecks.push(callback);
   }
 
-  /** Starts an attempt for all that wait, unless one is under way. */
+  /** Starts an attempt for all waiting reads, unless one is in flight. */
   start(nowMs: number): void {
     const [callbacks, checks] = [this.#waiting, this.#waitingChecks];
     if (this.#attempt !== undefined || callbacks.length + checks.length === 0) return;
@@ -81,7 +81,7 @@ export class ReadIndex {
     this.#ask(this.#attempt, nowMs);
   }
 
-  /** Raft has an answer. */
+  /** Handles a ReadState from Raft. */
   confirm(context: Uint8Array, index: number): void {
     const attempt = this.#attempt;
     const view = new DataView(context.buffer, context.byteOffset, context.byteLength);
@@ -100,7 +100,7 @@ export class ReadIndex {
     for (const callback of attempt.checks) callback(undefined);
   }
 
-  /** Answers the reads that the state applied so far satisfies. */
+  /** Completes the reads whose read index has been applied. */
   release(appliedIndex: number): void {
     while (this.#confirmed.length > 0 && this.#confirmed[0].index <= appliedIndex) {
       const { callbacks } = this.#confirmed.shift()!;
@@ -109,8 +109,9 @@ export class ReadIndex {
   }
 
   /**
-   * An answer of the old leader means nothing any more: the new one is asked. (etcd fails the reads. That ends the watches of its
-   * Go client, which reads at a member before it resumes them there.) Who asked for the old leader hears that it is gone.
+   * Discards responses from the old leader and retries with the new one. Leadership checks fail with `leaderChanged`.
+   * etcd also fails the reads, which ends its Go client's watches, because the client reads from a member before
+   * resuming them there.
    */
   leaderChanged(nowMs: number): void {
     const attempt = this.#attempt;
@@ -123,7 +124,7 @@ export class ReadIndex {
     for (const callback of checks) callback(new EtcdError("leaderChanged"));
   }
 
-  /** The new leader could not answer before its first entry was committed: ask it again. */
+  /** Retries, because a new leader cannot serve ReadIndex until it has committed an entry in its term. */
   firstCommitInTerm(nowMs: number): void {
     if (this.#attempt !== undefined) this.#ask(this.#attempt, nowMs);
   }
@@ -145,7 +146,7 @@ export class ReadIndex {
     }
   }
 
-  /** The member stops: nobody gets an answer any more. */
+  /** Fails all pending reads at shutdown. */
   failAll(reason: ReasonName): void {
     this.#failAttempt(reason);
     const confirmed = this.#confirmed.flatMap((one) => one.callbacks);

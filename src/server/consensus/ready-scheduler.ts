@@ -1,8 +1,8 @@
-/** One turn of the raft loop for all who asked for it since the last one, after the I/O that is ready now. */
+/** Coalesces requests for a turn of the Raft loop into one run, after the I/O of the current event loop iteration. */
 import type { Clock } from "../../platform/clock.ts";
 
 export class ReadyScheduler {
-  /** Set by the loop. */
+  /** Set by the Raft loop. */
   run: () => void = () => undefined;
   readonly #clock: Clock;
   #isAsked = false;
@@ -22,12 +22,12 @@ export class ReadyScheduler {
     this.#clock.nextTurn(this.#turn);
   }
 
-  /** One at once, for something that would only wait for the I/O. Not from within a turn. */
+  /** Runs a turn immediately. Must not be called from within a turn. */
   now(): void {
     if (!this.#isOver) this.run();
   }
 
-  /** There is no other turn. */
+  /** Prevents all further turns. */
   end(): void {
     this.#isOver = true;
   }

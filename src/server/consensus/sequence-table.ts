@@ -1,36 +1,38 @@
 /**
- * Values by sequence: what waits, found by the dense and growing number it was given (see RequestIds), taken out in about
- * the order it came.
+ * A map keyed by consecutive, increasing sequence numbers (see RequestIds), from which values are removed in roughly
+ * insertion order.
  *
- * An open hash table with linear probing in two plain arrays. Sequences that follow each other lie next to each other, so
- * a probe rarely takes a second step. While all lie where they want to be, which is nearly always, taking one out touches
- * nothing else: a search for those that would have to move up walks over everything that waits (a tenth of the CPU time of
- * a put, with a thousand clients). The table is here in place of a `Map` for the garbage collector's sake: a `Map` that is
- * filled and emptied is copied into a new table every few hundred entries, and each old table keeps the next one alive
- * with what it held at that time. Once the first is promoted to the old generation, so is a third of everything that
- * waits, with the call and the request behind it: 240 bytes a put, until the next full collection.
+ * It is an open-addressing hash table with linear probing in two plain arrays. Consecutive sequences occupy adjacent
+ * slots, so probes rarely take a second step. While no entry is displaced from its home slot, which is almost always,
+ * removal skips the backward-shift scan. That scan visits every pending entry and cost 10% of a put's CPU time with
+ * 1,000 clients.
+ *
+ * A `Map` would burden the garbage collector. When repeatedly filled and emptied, it is rehashed every few hundred
+ * entries, and each old table keeps the next one and its contents alive. Once the first is promoted to the old
+ * generation, so are a third of all pending proposals with their calls and requests: 240 bytes per put until the next
+ * full collection.
  */
 
-/** Places at first; a power of two. */
-const PLACES_FIRST = 256;
+/** Initial number of slots; a power of two. */
+const INITIAL_SLOTS = 256;
 
 export class SequenceTable<Value> {
-  /** Below it there is nothing. */
+  /** No entry has a lower sequence. */
   #oldest = 0;
-  /** Above every sequence so far. */
+  /** One more than the highest sequence added. */
   #end = 0;
   #count = 0;
-  /** Of them, those that found their place taken by another. */
+  /** Number of entries that are not in their home slot. */
   #displaced = 0;
-  /** Invariant: twice the entries have room, so that every probe ends. */
-  #sequences = new Float64Array(PLACES_FIRST);
-  #values: (Value | undefined)[] = Array.from({ length: PLACES_FIRST }, () => undefined);
+  /** Invariant: the table is at most half full, so every probe terminates. */
+  #sequences = new Float64Array(INITIAL_SLOTS);
+  #values: (Value | undefined)[] = Array.from({ length: INITIAL_SLOTS }, () => undefined);
 
   get size(): number {
     return this.#count;
   }
 
-  /** @param sequence - above all that were added before. */
+  /** @param sequence - greater than every sequence added before. */
   add(sequence: number, value: Value): void {
     if (this.#count * 2 >= this.#values.length) this.#grow();
     if (this.#count === 0) this.#oldest = sequence;
@@ -40,21 +42,21 @@ export class SequenceTable<Value> {
   }
 
   has(sequence: number): boolean {
-    return this.#placeOf(sequence) >= 0;
+    return this.#slotOf(sequence) >= 0;
   }
 
-  /** Takes a value out; undefined when there is none. */
+  /** Removes and returns a value, or returns undefined. */
   take(sequence: number): Value | undefined {
-    const place = this.#placeOf(sequence);
-    if (place < 0) return undefined;
-    const value = this.#values[place];
+    const slot = this.#slotOf(sequence);
+    if (slot < 0) return undefined;
+    const value = this.#values[slot];
     this.#count--;
-    if (this.#displaced === 0) this.#values[place] = undefined;
-    else this.#close(place);
+    if (this.#displaced === 0) this.#values[slot] = undefined;
+    else this.#close(slot);
     return value;
   }
 
-  /** The oldest sequence that has a value, or -1. What lies before it is passed once, not each time. */
+  /** The lowest sequence in the table, or -1. Amortized O(1). */
   oldest(): number {
     if (this.#count === 0) return -1;
     while (this.#oldest < this.#end && !this.has(this.#oldest)) this.#oldest++;
@@ -62,37 +64,37 @@ export class SequenceTable<Value> {
   }
 
   get(sequence: number): Value | undefined {
-    const place = this.#placeOf(sequence);
-    return place < 0 ? undefined : this.#values[place];
+    const slot = this.#slotOf(sequence);
+    return slot < 0 ? undefined : this.#values[slot];
   }
 
-  #placeOf(sequence: number): number {
+  #slotOf(sequence: number): number {
     const mask = this.#values.length - 1;
-    for (let place = sequence & mask; this.#values[place] !== undefined; place = (place + 1) & mask) {
-      if (this.#sequences[place] === sequence) return place;
+    for (let slot = sequence & mask; this.#values[slot] !== undefined; slot = (slot + 1) & mask) {
+      if (this.#sequences[slot] === sequence) return slot;
     }
     return -1;
   }
 
   #put(sequence: number, value: Value): void {
     const mask = this.#values.length - 1;
-    let place = sequence & mask;
-    while (this.#values[place] !== undefined) place = (place + 1) & mask;
-    if (place !== (sequence & mask)) this.#displaced++;
-    this.#sequences[place] = sequence;
-    this.#values[place] = value;
+    let slot = sequence & mask;
+    while (this.#values[slot] !== undefined) slot = (slot + 1) & mask;
+    if (slot !== (sequence & mask)) this.#displaced++;
+    this.#sequences[slot] = sequence;
+    this.#values[slot] = value;
   }
 
-  /** Empties a place; entries behind it that were pushed on from at or before it move up, so that probes find them. */
-  #close(place: number): void {
+  /** Empties a slot and shifts later displaced entries back, so that probes still find them. */
+  #close(slot: number): void {
     const mask = this.#values.length - 1;
-    let hole = place;
-    if ((this.#sequences[place] & mask) !== place) this.#displaced--;
+    let hole = slot;
+    if ((this.#sequences[slot] & mask) !== slot) this.#displaced--;
     for (let at = (hole + 1) & mask; this.#values[at] !== undefined; at = (at + 1) & mask) {
-      const wanted = this.#sequences[at] & mask;
-      // How far the entry is from where it wants to be, against how far the hole is.
-      if (((at - wanted) & mask) < ((at - hole) & mask)) continue;
-      if (wanted === hole) this.#displaced--;
+      const home = this.#sequences[at] & mask;
+      // Skip an entry whose home slot is after the hole.
+      if (((at - home) & mask) < ((at - hole) & mask)) continue;
+      if (home === hole) this.#displaced--;
       this.#sequences[hole] = this.#sequences[at];
       this.#values[hole] = this.#values[at];
       hole = at;
@@ -106,6 +108,6 @@ export class SequenceTable<Value> {
     this.#displaced = 0;
     this.#sequences = new Float64Array(values.length * 2);
     this.#values = Array.from({ length: values.length * 2 }, () => undefined);
-    for (const [place, value] of values.entries()) if (value !== undefined) this.#put(sequences[place], value);
+    for (const [slot, value] of values.entries()) if (value !== undefined) this.#put(sequences[slot], value);
   }
 }
