@@ -15,8 +15,6 @@ import type { Platform } from "../platform/platform.ts";
 import type { Member } from "../server/contract/member.ts";
 import { RequestLog } from "../server/services/request-log.ts";
 import { registerServices } from "../server/services/register.ts";
-import { verifyPersistedState } from "../server/bootstrap/persisted-state.ts";
-import type { BackupScheduler } from "../backup/backup-scheduler.ts";
 import { prepareBackups } from "../backup/prepare-backups.ts";
 import { promoteWhenReady } from "../repair/auto-promotion.ts";
 import { startOrRepair, tellWhenOutvoted } from "./start-or-repair.ts";
@@ -29,14 +27,13 @@ import { HttpRoutes } from "./listeners/http-routes.ts";
 import { joinSettings } from "./settings/join-settings.ts";
 import type { Settings } from "./settings/settings.ts";
 import { memberTls } from "./settings/tls-settings.ts";
+import { shutDown } from "./shutdown.ts";
 import type { StallMonitor } from "./stall-monitor.ts";
 import { Tracer } from "./tracing/tracer.ts";
 
 /** gRPC's own share on top of the largest request, as etcd. */
 const grpcOverheadBytes = 512 * 1024;
 const statusChanged = "grpc service status changed";
-/** How long running calls may take to end on a graceful stop before their connections are closed. */
-const drainTimeoutMs = 5_000;
 
 export interface RunOptions {
   readonly settings: Settings;
@@ -53,7 +50,7 @@ export interface RunOptions {
   readonly onRemoved: () => void;
   /** The member takes part in its cluster, and is not ready yet. */
   readonly onStarted?: (member: Member) => void;
-  /** How long running calls may take to end on a stop; {@link drainTimeoutMs} when left out. */
+  /** How long running calls may take to end on a stop; 5 s when left out. */
   readonly drainTimeoutMs?: number;
 }
 
@@ -131,7 +128,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     doors.openClients(pages, grpc, log);
     return {
       member,
-      stop: once(() => stop({ ...options, doors, grpc, health, member, backups, tracer, log })),
+      stop: once(() => shutDown({ ...options, doors, grpc, health, member, backups, tracer, log })),
       abandon() {
         void backups?.stop();
         void doors.close();
@@ -195,43 +192,6 @@ function tellServing(log: Logger): void {
 function startPprof({ clock }: Platform, log: Logger): Promise<Handler> {
   log.info("pprof is enabled", { path: pprofPrefix.slice(0, -1) });
   return pprofHandler(clock);
-}
-
-interface StopContext {
-  readonly doors: Servers;
-  readonly grpc: GrpcServer;
-  readonly health: HealthService;
-  readonly member: Member;
-  readonly backups: BackupScheduler | undefined;
-  readonly tracer: Tracer | undefined;
-  readonly platform: Platform;
-  readonly log: Logger;
-  readonly drainTimeoutMs?: number;
-}
-
-async function stop(context: StopContext): Promise<void> {
-  const { doors, grpc, health, member, backups, tracer, platform, log } = context;
-  const { name, dataDir, advertiseClientUrls, initialAdvertisePeerUrls } = member.config;
-  const fields = {
-    name,
-    "data-dir": dataDir,
-    "advertise-peer-urls": initialAdvertisePeerUrls,
-    "advertise-client-urls": advertiseClientUrls,
-  };
-  log.info("closing etcd server", fields);
-  health.shutdown();
-  // First, while everybody is served: clients that are sent away find a leader at the others.
-  await member.handOver();
-  await backups?.stop();
-  await doors.close();
-  // Streams (watches) have no end of their own: what has not ended by then is closed.
-  const timer = platform.clock.setTimer(() => grpc.close(), context.drainTimeoutMs ?? drainTimeoutMs);
-  await grpc.drain();
-  timer.cancel();
-  await Promise.all([member.stop(), tracer?.stop()]);
-  doors.destroy();
-  log.info("closed etcd server", fields);
-  verifyPersistedState({ disk: platform.disk, log, dataDir, walDir: member.config.walDir });
 }
 
 function announceDataDirectory({ values }: Settings, { disk }: Platform, log: Logger): void {

@@ -1,0 +1,53 @@
+/**
+ * Graceful shutdown of a member, in etcd's order: transfer leadership, close the listeners, drain gRPC calls, then stop
+ * Raft and close the WAL and the backend (`EtcdMember.stop`).
+ */
+import type { BackupScheduler } from "../backup/backup-scheduler.ts";
+import type { HealthService } from "../grpc/health.ts";
+import type { GrpcServer } from "../grpc/server.ts";
+import type { Logger } from "../platform/logger.ts";
+import type { Platform } from "../platform/platform.ts";
+import { verifyPersistedState } from "../server/bootstrap/persisted-state.ts";
+import type { Member } from "../server/contract/member.ts";
+import type { Servers } from "./listeners/servers.ts";
+import type { Tracer } from "./tracing/tracer.ts";
+
+/** How long running calls may take to end on a graceful stop before their connections are closed. */
+const drainTimeoutMs = 5_000;
+
+interface ShutdownContext {
+  readonly doors: Servers;
+  readonly grpc: GrpcServer;
+  readonly health: HealthService;
+  readonly member: Member;
+  readonly backups: BackupScheduler | undefined;
+  readonly tracer: Tracer | undefined;
+  readonly platform: Platform;
+  readonly log: Logger;
+  readonly drainTimeoutMs?: number;
+}
+
+export async function shutDown(context: ShutdownContext): Promise<void> {
+  const { doors, grpc, health, member, backups, tracer, platform, log } = context;
+  const { name, dataDir, advertiseClientUrls, initialAdvertisePeerUrls } = member.config;
+  const fields = {
+    name,
+    "data-dir": dataDir,
+    "advertise-peer-urls": initialAdvertisePeerUrls,
+    "advertise-client-urls": advertiseClientUrls,
+  };
+  log.info("closing etcd server", fields);
+  health.shutdown();
+  // First, while everybody is served: clients that are sent away find a leader at the others.
+  await member.handOver();
+  await backups?.stop();
+  await doors.close();
+  // Streams (watches) have no end of their own: what has not ended by then is closed.
+  const timer = platform.clock.setTimer(() => grpc.close(), context.drainTimeoutMs ?? drainTimeoutMs);
+  await grpc.drain();
+  timer.cancel();
+  await Promise.all([member.stop(), tracer?.stop()]);
+  doors.destroy();
+  log.info("closed etcd server", fields);
+  verifyPersistedState({ disk: platform.disk, log, dataDir, walDir: member.config.walDir });
+}
