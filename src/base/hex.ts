@@ -1,4 +1,4 @@
-/** As the names of files and ids of leases have it: 16 digits, of a negative number its two's complement. */
+/** Formats like Go's `%016x`, which etcd uses for file names and lease IDs. A minus sign counts toward the width. */
 export function hex16(value: number | bigint): string {
-  return BigInt.asUintN(64, BigInt(value)).toString(16).padStart(16, "0");
+  return value < 0 ? `-${(-value).toString(16).padStart(15, "0")}` : value.toString(16).padStart(16, "0");
 }

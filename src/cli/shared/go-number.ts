@@ -50,11 +50,6 @@ function rangeError(name: string, text: string): Error {
   return new Error(`strconv.${name}: parsing ${JSON.stringify(text)}: value out of range`);
 }
 
-/** An int64's bits as the unsigned number Go's `%x` prints for a uint64, 16 digits with zeros in front (`%016x`). */
-export function hex16(id: bigint): string {
-  return hex(id).padStart(16, "0");
-}
-
 /** `%x` of an unsigned 64-bit id. Go prints a negative int64 with a minus sign. */
 export function hex(id: bigint): string {
   return id.toString(16);

@@ -1,10 +1,11 @@
 /** `etcdctl lease`. */
+import { hex16 } from "../../../base/hex.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { keepAliveOnce, LeaseKeeper } from "../../../client/lease-keeper.ts";
 import { methods } from "../../../client/methods.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { badArguments, ExitCode } from "../../shared/failure.ts";
-import { hex16, parseInt64 } from "../../shared/go-number.ts";
+import { parseInt64 } from "../../shared/go-number.ts";
 import { openContext, request } from "../connect.ts";
 
 export const leaseCommand: Command = {

@@ -1,8 +1,9 @@
 /** `"Name" : value` lines; strings are quoted as Go quotes them, so that any bytes can be read back. */
+import { hex16 } from "../../../base/hex.ts";
 import type { ResponseHeader, ResponseOp } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { Event_EventType, type KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
 import { Permission_Type } from "../../../wire/gen/authpb/auth.ts";
-import { hex, hex16 } from "../../shared/go-number.ts";
+import { hex } from "../../shared/go-number.ts";
 import { quote, quoteBytes } from "../../../base/quote.ts";
 import type { ResponseKind, Responses } from "../responses.ts";
 import type { Page } from "./page.ts";

@@ -1,9 +1,10 @@
 /** The default form: what a person or a shell script wants to see, one thing a line. */
+import { hex16 } from "../../../base/hex.ts";
 import { AlarmType, type ResponseOp } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { Event_EventType, type KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
 import { Permission_Type, type Permission } from "../../../wire/gen/authpb/auth.ts";
 import { equalBytes, prefixEnd } from "../../../base/bytes.ts";
-import { hex, hex16 } from "../../shared/go-number.ts";
+import { hex } from "../../shared/go-number.ts";
 import type { ResponseKind, Responses } from "../responses.ts";
 import { hashRows, memberRows, statusRows, type Rows } from "./rows.ts";
 import type { Page } from "./page.ts";
