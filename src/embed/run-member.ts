@@ -75,7 +75,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
   const settings = await joinSettings(options.settings, platform, log);
   const { values } = settings;
   warnOfReadableTokenKey(values, platform.disk, log);
-  const doors = new Servers(platform, values, log);
+  const servers = new Servers(platform, values, log);
   const tracer = Tracer.start(values, platform);
   const requestLog = requestLogOf(settings, platform);
   const onHandled: HandledListener = (call, code, tookMs, message) => {
@@ -86,10 +86,10 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
   const grpc = grpcServerOf(settings, platform, onHandled);
   try {
     const tls = await memberTls(values, platform, log);
-    await doors.bind(settings, tls, log);
+    await servers.bind(settings, tls, log);
     const pprof = values["enable-pprof"] ? await startPprof(platform, log) : undefined;
-    const pages = new HttpRoutes(settings, platform, pprof);
-    doors.openPages(pages, grpc, log);
+    const routes = new HttpRoutes(settings, platform, pprof);
+    servers.openPages(routes, grpc, log);
     const peerLocalAddress = settings.gates.SetMemberLocalAddr ? peerLocalAddressOf(values, log) : undefined;
     const startBackups = await prepareBackups(settings.backup);
     log.info("starting an etcd server", effectiveConfiguration(settings, peerLocalAddress, platform.disk));
@@ -106,8 +106,8 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
       requestLog,
       streamTracer: tracer,
     });
-    pages.showMember(member, services, grpc);
-    doors.openPeers(member, log);
+    routes.showMember(member, services, grpc);
+    servers.openPeers(member, log);
     log.info("now serving peer/client/metrics", {
       "local-member-id": formatId(member.memberId),
       "initial-advertise-peer-urls": settings.member.initialAdvertisePeerUrls,
@@ -123,24 +123,24 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     if (values["quorate-auto-promote"] || values["quorate-repair"]) promoteWhenReady(member);
     if (values["quorate-repair"]) tellWhenOutvoted(member, options.onOutvoted ?? onFatal);
     const backups = startBackups?.(member);
-    pages.complete({ member, services, grpc, backups });
-    tellServing(log);
-    doors.openClients(pages, grpc, log);
+    routes.complete({ member, services, grpc, backups });
+    logServing(log);
+    servers.openClients(routes, grpc, log);
     return {
       member,
-      stop: once(() => shutDown({ ...options, doors, grpc, health, member, backups, tracer, log })),
+      stop: once(() => shutDown({ ...options, servers, grpc, health, member, backups, tracer, log })),
       abandon() {
         void backups?.stop();
-        void doors.close();
+        void servers.close();
         grpc.close();
-        doors.destroy();
+        servers.destroy();
         void member.passwords.close();
       },
     };
   } catch (error) {
-    await doors.close();
+    await servers.close();
     grpc.close();
-    doors.destroy();
+    servers.destroy();
     throw error;
   }
 }
@@ -180,12 +180,12 @@ function onDefragment({ gates: { StopGRPCServiceOnDefrag } }: Settings, health: 
     if (!StopGRPCServiceOnDefrag) return;
     health.setStatus("", isActive ? ServingStatus.notServing : ServingStatus.serving);
     if (isActive) log.warn(statusChanged, { service: "", status: "NOT_SERVING", reason: "defrag is active" });
-    else tellServing(log);
+    else logServing(log);
   };
 }
 
 /** The health service says SERVING from the start; test libraries wait for this line. */
-function tellServing(log: Logger): void {
+function logServing(log: Logger): void {
   log.info(statusChanged, { service: "", status: "SERVING" });
 }
 

@@ -16,7 +16,7 @@ import type { Tracer } from "./tracing/tracer.ts";
 const drainTimeoutMs = 5_000;
 
 interface ShutdownContext {
-  readonly doors: Servers;
+  readonly servers: Servers;
   readonly grpc: GrpcServer;
   readonly health: HealthService;
   readonly member: Member;
@@ -28,7 +28,7 @@ interface ShutdownContext {
 }
 
 export async function shutDown(context: ShutdownContext): Promise<void> {
-  const { doors, grpc, health, member, backups, tracer, platform, log } = context;
+  const { servers, grpc, health, member, backups, tracer, platform, log } = context;
   const { name, dataDir, advertiseClientUrls, initialAdvertisePeerUrls } = member.config;
   const fields = {
     name,
@@ -41,13 +41,13 @@ export async function shutDown(context: ShutdownContext): Promise<void> {
   // First, while everybody is served: clients that are sent away find a leader at the others.
   await member.handOver();
   await backups?.stop();
-  await doors.close();
+  await servers.close();
   // Streams (watches) have no end of their own: what has not ended by then is closed.
   const timer = platform.clock.setTimer(() => grpc.close(), context.drainTimeoutMs ?? drainTimeoutMs);
   await grpc.drain();
   timer.cancel();
   await Promise.all([member.stop(), tracer?.stop()]);
-  doors.destroy();
+  servers.destroy();
   log.info("closed etcd server", fields);
   verifyPersistedState({ disk: platform.disk, log, dataDir, walDir: member.config.walDir });
 }

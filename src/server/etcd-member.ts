@@ -116,10 +116,10 @@ export class EtcdMember implements Member {
     this.requestTimeoutMs = requestTimeoutMs(config);
     this.walMetrics = bootstrapped.walMetrics;
 
-    const life = new MemberLifecycle(clock, log);
+    const lifecycle = new MemberLifecycle(clock, log);
     const applied = new Applied(clock, storage.snapshot().metadata);
-    const consensus = new Consensus({ config, platform, log, memberId, storage, backend, applied, life });
-    const base = { config, platform, log, bootstrapped, life, applied, consensus };
+    const consensus = new Consensus({ config, platform, log, memberId, storage, backend, applied, lifecycle });
+    const base = { config, platform, log, bootstrapped, lifecycle, applied, consensus };
     const cluster = new ClusterComponents({ base, state });
     const { peers, ownVersion, versions, leaseRequests, snapshots: snapshotSource } = cluster;
     const background = new Background({ base, state, leaseRequests, snapshotSource });
@@ -141,12 +141,12 @@ export class EtcdMember implements Member {
       clusterId: this.clusterId,
       membership,
       consensus,
-      life,
+      lifecycle,
       log,
     });
     const install = new SnapshotInstall({ base, state, snapshotter, peers, publication });
     this.#loop = new RaftLoop({ base, entries, peers, leadership, snapshotter, snapshots: install });
-    this.life = life;
+    this.life = lifecycle;
     this.integrity = cluster.integrity;
     this.raft = new RaftView(consensus.node, applied, membership);
     this.#base = base;
@@ -158,19 +158,19 @@ export class EtcdMember implements Member {
     this.#entries = entries;
     this.#install = install;
     this.#publication = publication;
-    life.onEnd = () => this.#endWaiting();
+    lifecycle.onEnd = () => this.#endWaiting();
     versions.isLogReady = () => !snapshotter.isDue;
     snapshotter.onSaved = () => versions.check();
     membership.onVersionChange = () => {
       lessor.persistCheckpoints = persistsCheckpoints(config, membership);
       ownVersion.noteDowngrade();
-      life.nextTurn(() => versions.check());
+      lifecycle.nextTurn(() => versions.check());
     };
   }
 
   /** Starts time and the raft loop. */
   run(): void {
-    const { config, life } = this;
+    const { config, lifecycle } = this.#base;
     const { clock, failpoints } = this.platform;
     const { clusterVersion } = this.membership;
     this.#base.log.info("starting etcd server", {
@@ -179,20 +179,20 @@ export class EtcdMember implements Member {
       "cluster-id": formatId(this.clusterId),
       "cluster-version": clusterVersion === undefined ? "to_be_decided" : formatMinor(clusterVersion),
     });
-    life.every(config.heartbeatIntervalMs, () => this.#loop.tick());
+    lifecycle.every(config.heartbeatIntervalMs, () => this.#loop.tick());
     this.#cluster.start();
     this.#space.start();
     const { peers } = this.#cluster;
     new ProgressMonitor({ base: this.#base, peers, install: this.#install, diskStall: this.#loop.diskStall }).start();
-    advanceFirstElection({ config, clock, node: this.#consensus.node, peers, life });
+    advanceFirstElection({ config, clock, node: this.#consensus.node, peers, lifecycle });
     const publish = (): void =>
       this.#publication.begin(() => {
-        life.becomeReady();
+        lifecycle.becomeReady();
         this.#leadership.tell();
       });
     const before = failpoints?.beforePublishing?.pass();
     if (before === undefined) publish();
-    else void before.then(() => life.unlessStopping(publish));
+    else void before.then(() => lifecycle.unlessStopping(publish));
     this.#consensus.turns.ask();
   }
 
@@ -374,13 +374,13 @@ export class EtcdMember implements Member {
   }
 
   async #stop(): Promise<void> {
-    const { life } = this;
-    if (!life.hasFailed) {
+    const { lifecycle } = this.#base;
+    if (!lifecycle.hasFailed) {
       // It may have been elected again while its clients were sent away.
       if (this.#handedOver === undefined || this.raft.isLeader) await this.handOver();
-      life.beginStop();
+      lifecycle.beginStop();
       await this.#consensus.drain();
-      life.end();
+      lifecycle.end();
     }
     await this.passwords.close();
     await this.#background.settled();

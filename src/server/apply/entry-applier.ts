@@ -166,6 +166,6 @@ export class EntryApplier {
     const member = this.#groupChanges.apply(change);
     this.#answers.push(() => proposals.settle(sequence, undefined, { kind: "confChange" }));
     this.#parts.peers.changed(change, member);
-    if (member === undefined && change.nodeId === bootstrapped.memberId) base.life.removed();
+    if (member === undefined && change.nodeId === bootstrapped.memberId) base.lifecycle.removed();
   }
 }

@@ -28,7 +28,7 @@ export class Background {
   readonly #autoCompaction: Timer | undefined;
 
   constructor(parts: BackgroundParts) {
-    const { config, platform, log, bootstrapped, applied, consensus, life } = parts.base;
+    const { config, platform, log, bootstrapped, applied, consensus, lifecycle } = parts.base;
     const { state, snapshotSource, leaseRequests } = parts;
     const { clock, disk, failpoints = failpointsOff } = platform;
     const { dirs, wal, storage } = bootstrapped;
@@ -47,7 +47,7 @@ export class Background {
       applied,
       failpoints,
       holdsLog: () => snapshotSource.holdsLog,
-      fatal: (error) => life.fail(error),
+      fatal: (error) => lifecycle.fail(error),
     });
     const root = (): Caller => ({ username: rootUser, revision: auth.revision });
     this.leases = new LeaseExpiry({

@@ -46,7 +46,7 @@ export class ClusterComponents {
   readonly #client: PeerClient;
 
   constructor(parts: ClusterComponentsParts) {
-    const { config, platform, log, bootstrapped, consensus, life } = parts.base;
+    const { config, platform, log, bootstrapped, consensus, lifecycle } = parts.base;
     const { state } = parts;
     const { clock, failpoints = failpointsOff } = platform;
     const { memberId, clusterId } = bootstrapped;
@@ -74,7 +74,7 @@ export class ClusterComponents {
         isRemoved: (id) => membership.isRemoved(id),
         reportUnreachable: (id) => consensus.report(() => node.reportUnreachable(id)),
         reportSnapshot: (id, ok) => consensus.report(() => node.reportSnapshot(id, ok)),
-        removedFromCluster: () => life.removed(0),
+        removedFromCluster: () => lifecycle.removed(0),
       },
     });
     this.peers = peers;
@@ -90,7 +90,7 @@ export class ClusterComponents {
       electionTimeoutMs: config.electionTimeoutMs,
       timeoutMs,
       leaderId: () => node.lead,
-      isStopping: () => life.isStopping,
+      isStopping: () => lifecycle.isStopping,
     });
     this.leaseRequests = new LeaseRequests({ lessor, consensus, leaderRequests, client, clock, timeoutMs, failpoints });
     this.transfer = new LeaderTransfer({
@@ -101,7 +101,7 @@ export class ClusterComponents {
       log,
       heartbeatIntervalMs: config.heartbeatIntervalMs,
       schedule: () => consensus.turns.ask(),
-      isStopping: () => life.isStopping,
+      isStopping: () => lifecycle.isStopping,
     });
     const isVerified = (): boolean => this.#verifier.isVerified;
     const checkParts = {

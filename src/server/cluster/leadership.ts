@@ -62,12 +62,12 @@ export class Leadership {
   /** The first entry of a term is applied here. */
   termStarted(): void {
     const { lessor, versions, base } = this.#parts;
-    const { config, platform, consensus, life } = base;
+    const { config, platform, consensus, lifecycle } = base;
     const nowMs = platform.clock.monotonic();
     consensus.reads.firstCommitInTerm(nowMs);
     if (!consensus.node.isLeader) return;
     lessor.promote(config.electionTimeoutMs, nowMs);
-    life.nextTurn(() => versions.check());
+    lifecycle.nextTurn(() => versions.check());
   }
 
   /** A proposal made shortly before the present leader was elected was probably lost with the one before. */

@@ -47,8 +47,8 @@ export class ProgressMonitor {
   }
 
   start(): void {
-    const { life, consensus } = this.#parts.base;
-    life.every(this.#intervalMs, () => {
+    const { lifecycle, consensus } = this.#parts.base;
+    lifecycle.every(this.#intervalMs, () => {
       const status = consensus.node.status();
       for (const id of this.#stalls.keys()) if (id !== status.id && !status.progress.has(id)) this.#stalls.delete(id);
       this.#checkLocal(status);
@@ -64,7 +64,7 @@ export class ProgressMonitor {
     const link = peers.link(lead);
     const isBehind = index < Math.max(status.lastIndex, peers.reportedCommit);
     // Heartbeats do not tell a follower that it lags, so a missing connection from the leader counts as well.
-    const isWaiting = isBehind || lead === NONE || !base.life.isReady || link?.hasInbound === false;
+    const isWaiting = isBehind || lead === NONE || !base.lifecycle.isReady || link?.hasInbound === false;
     const stalledFor = this.#observe(status.id, index, isWaiting);
     if (stalledFor === undefined) return;
     this.#log.warn("local member is making no progress", {

@@ -22,7 +22,7 @@ function begin(name: string) {
     clusterId: 1n,
     membership: { member: (id) => table.get(id) },
     consensus: { submit: (_kind, _request, callback) => void proposals.push(callback) },
-    life: new MemberLifecycle(clock, log),
+    lifecycle: new MemberLifecycle(clock, log),
     log,
   });
   let count = 0;

@@ -14,7 +14,7 @@ export interface PublicationParts {
   readonly clusterId: bigint;
   readonly membership: Pick<Membership, "member">;
   readonly consensus: Pick<Consensus, "submit">;
-  readonly life: MemberLifecycle;
+  readonly lifecycle: MemberLifecycle;
   readonly log: Logger;
 }
 
@@ -52,18 +52,18 @@ export class Publication {
   }
 
   #propose(): void {
-    const { config, memberId, consensus, life, log } = this.#parts;
+    const { config, memberId, consensus, lifecycle, log } = this.#parts;
     const { name, advertiseClientUrls } = config;
     const memberAttributes = { name, clientUrls: [...advertiseClientUrls] };
     const request = ClusterMemberAttrSetRequest.encode({ memberID: memberId, memberAttributes }).finish();
     const attempt = ++this.#attempts;
     consensus.submit("clusterMemberAttrSet", request, (error) => {
-      if (life.isStopping || this.#onPublished === undefined) return;
+      if (lifecycle.isStopping || this.#onPublished === undefined) return;
       if (error === undefined) return this.#end();
       if (attempt < this.#attempts) return;
       log.warn("failed to publish local member to cluster through raft", { ...this.#fields(), error });
       // Never at once: the refusal may have come within the call, and would come again.
-      life.after(config.heartbeatIntervalMs, () => this.#onPublished !== undefined && this.#propose());
+      lifecycle.after(config.heartbeatIntervalMs, () => this.#onPublished !== undefined && this.#propose());
     });
   }
 

@@ -118,14 +118,14 @@ export class SnapshotInstall {
   /** In the turn in which the state has become that of the snapshot. @param revisionBefore - of the store until then. */
   #tell(index: number, revisionBefore: number): void {
     const { snapshotter, peers, publication, state, base } = this.#parts;
-    const { life, consensus, applied, bootstrapped } = base;
+    const { lifecycle, consensus, applied, bootstrapped } = base;
     snapshotter.installed(index);
     peers.reset();
-    life.onReloaded?.(revisionBefore);
+    lifecycle.onReloaded?.(revisionBefore);
     consensus.reads.release(index);
     applied.release();
     publication.snapshotInstalled();
-    if (state.membership.isRemoved(bootstrapped.memberId)) life.removed();
+    if (state.membership.isRemoved(bootstrapped.memberId)) lifecycle.removed();
   }
 
   /** Reads leases and keys of the new database, in steps, while the old state answers reads and peers are served. */

@@ -63,7 +63,7 @@ export class SnapshotVerifier {
     const {
       platform: { disk, clock },
       log,
-      life,
+      lifecycle,
     } = this.#parts.base;
     const copy = await Backend.open(disk, clock, log, path, { readOnly: true, pageCacheBytes: PAGE_CACHE_BYTES });
     let verdict: Verdict;
@@ -75,7 +75,7 @@ export class SnapshotVerifier {
     } finally {
       await copy.close();
     }
-    if (life.isStopping) throw new EtcdError("stopped");
+    if (lifecycle.isStopping) throw new EtcdError("stopped");
     if (verdict === "unknown") await this.#mark({ index, senderId });
     if (verdict !== "disputed") return;
     await new Promise<void>((resolve) => void clock.setTimer(resolve, REJECTION_DELAY_MS));
@@ -135,16 +135,16 @@ export class SnapshotVerifier {
   }
 
   #scheduleRetry(delayMs: number): void {
-    this.#parts.base.life.after(delayMs, () => void this.#retry());
+    this.#parts.base.lifecycle.after(delayMs, () => void this.#retry());
   }
 
   async #retry(): Promise<void> {
-    const { platform, bootstrapped, log, life } = this.#parts.base;
+    const { platform, bootstrapped, log, lifecycle } = this.#parts.base;
     const markers = this.#markers;
     const verdict = await this.#judgeInstalled(markers[markers.length - 1]).catch((error: unknown) => {
       log.warn("failed to verify the installed snapshot", { error });
     });
-    if (life.isStopping) return;
+    if (lifecycle.isStopping) return;
     if (verdict !== "confirmed" || markers !== this.#markers) return this.#scheduleRetry(this.#retryMs);
     this.#markers = [];
     log.info("verified the installed snapshot");
@@ -155,14 +155,14 @@ export class SnapshotVerifier {
 
   async #judgeInstalled({ index, senderId }: UnverifiedMarker): Promise<Verdict> {
     const {
-      base: { applied, log, life },
+      base: { applied, log, lifecycle },
       state,
     } = this.#parts;
     if (applied.index < index) return "unknown";
     const witnesses = this.#witnesses(state.membership.members(), senderId);
     if (witnesses.length === 0) return "confirmed";
     const reachable = await this.#reachable(witnesses);
-    if (reachable.length === 0 || life.isStopping) return "unknown";
+    if (reachable.length === 0 || lifecycle.isStopping) return "unknown";
     // Probes are cheap; only hashing backs off.
     this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX);
     const hash = await this.#localHash();

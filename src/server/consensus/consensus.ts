@@ -54,7 +54,7 @@ export interface ConsensusParts {
   readonly storage: Storage;
   readonly backend: Pick<Backend, "room" | "drained">;
   readonly applied: Applied;
-  readonly life: MemberLifecycle;
+  readonly lifecycle: MemberLifecycle;
 }
 
 export class Consensus {
@@ -110,8 +110,8 @@ export class Consensus {
     caller?: Caller,
     decoded?: DecodedRequest,
   ): void {
-    const { life, applied, config } = this.#parts;
-    if (life.isStopping) return callback(new EtcdError("stopped"), undefined);
+    const { lifecycle, applied, config } = this.#parts;
+    if (lifecycle.isStopping) return callback(new EtcdError("stopped"), undefined);
     if (isTooFarBehind(this.node.committed - applied.index, kind, config.priorityRequest)) {
       return callback(new EtcdError("tooManyRequests"), undefined);
     }
@@ -136,7 +136,7 @@ export class Consensus {
   }
 
   proposeConfChange(change: Omit<ConfChange, "id">, callback: ProposalCallback): void {
-    if (this.#parts.life.isStopping) return callback(new EtcdError("stopped"), undefined);
+    if (this.#parts.lifecycle.isStopping) return callback(new EtcdError("stopped"), undefined);
     try {
       this.proposals.proposeConfChange(change, callback, this.#parts.platform.clock.monotonic());
     } catch (error) {
@@ -148,14 +148,14 @@ export class Consensus {
 
   /** @see Member.readIndex */
   readIndex(callback: ReadCallback): void {
-    if (this.#parts.life.isStopping) return callback(new EtcdError("stopped"));
+    if (this.#parts.lifecycle.isStopping) return callback(new EtcdError("stopped"));
     this.reads.add(callback);
     this.turns.ask();
   }
 
   /** Like {@link readIndex}, but does not wait for the read index to be applied locally. */
   confirmLeader(callback: ReadCallback): void {
-    if (this.#parts.life.isStopping) return callback(new EtcdError("stopped"));
+    if (this.#parts.lifecycle.isStopping) return callback(new EtcdError("stopped"));
     this.reads.addCheck(callback);
     this.turns.ask();
   }
@@ -177,7 +177,7 @@ export class Consensus {
 
   /** Steps a message from a peer. @returns false if it was dropped. */
   receive(message: Message): boolean {
-    const { life } = this.#parts;
+    const { lifecycle } = this.#parts;
     if (this.turns.isOver) return false;
     if (message.type === MessageType.Prop && !this.#takesProposals) return this.#heldProposals.hold(message);
     try {
@@ -186,7 +186,7 @@ export class Consensus {
       // Ignore a dropped proposal, a response from a node outside the configuration, or a local-only message type.
       if (error instanceof RaftError) return message.type !== MessageType.Prop;
       this.turns.end();
-      life.fail(asError(error));
+      lifecycle.fail(asError(error));
       return false;
     }
     this.turns.ask();
@@ -195,7 +195,7 @@ export class Consensus {
 
   /** Notifies the Raft core of an external event and schedules a turn. */
   report(notify: (node: RawNode) => void): void {
-    if (this.#parts.life.isStopping) return;
+    if (this.#parts.lifecycle.isStopping) return;
     notify(this.node);
     this.turns.ask();
   }
@@ -266,7 +266,7 @@ export class Consensus {
     const isCongested = this.proposals.queuedBytes > (this.#isCongested ? 0 : CONGESTED_BYTES);
     if (isCongested === this.#isCongested) return;
     this.#isCongested = isCongested;
-    this.#parts.life.onCongested?.(isCongested);
+    this.#parts.lifecycle.onCongested?.(isCongested);
   }
 
   /**

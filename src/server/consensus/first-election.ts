@@ -20,15 +20,15 @@ export interface FirstElectionParts {
   readonly clock: Clock;
   readonly node: RawNode;
   readonly peers: { readonly activeCount: number };
-  readonly life: MemberLifecycle;
+  readonly lifecycle: MemberLifecycle;
 }
 
 export function advanceFirstElection(parts: FirstElectionParts): void {
-  const { config, clock, node, peers, life } = parts;
+  const { config, clock, node, peers, lifecycle } = parts;
   if (!config.initialElectionTickAdvance) return;
   let checks = 0;
   const check = (): void => {
-    if (life.isStopping || node.lead !== NONE || ++checks > CHECKS_MAX) return;
+    if (lifecycle.isStopping || node.lead !== NONE || ++checks > CHECKS_MAX) return;
     if (peers.activeCount <= 1) {
       clock.setTimer(check, CHECK_INTERVAL_MS);
       return;

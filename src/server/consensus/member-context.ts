@@ -14,7 +14,7 @@ export interface MemberContext {
   readonly platform: Platform;
   readonly log: Logger;
   readonly bootstrapped: Bootstrapped;
-  readonly life: MemberLifecycle;
+  readonly lifecycle: MemberLifecycle;
   readonly applied: Applied;
   readonly consensus: Consensus;
 }

@@ -423,7 +423,7 @@ export class RaftLoop {
   #fail(error: unknown): void {
     if (this.#isStopped) return;
     this.#end();
-    this.#parts.base.life.fail(asError(error));
+    this.#parts.base.lifecycle.fail(asError(error));
   }
 
   #end(): void {

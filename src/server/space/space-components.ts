@@ -142,11 +142,11 @@ export class SpaceComponents {
   }
 
   start(): void {
-    const { life } = this.#parts.base;
+    const { lifecycle } = this.#parts.base;
     const look = (): void => void this.#volume.look();
     look();
-    life.every(VOLUME_MS, look);
-    life.every(TICK_MS, () => this.#tick());
+    lifecycle.every(VOLUME_MS, look);
+    lifecycle.every(TICK_MS, () => this.#tick());
   }
 
   register(server: PeerServer): void {
