@@ -19,7 +19,7 @@ const suites = [
     ...common,
     name: "unit",
     include: ["{src,test,sim,bench}/**/*.test.ts"],
-    exclude: ["test/{interop,kubernetes,installation}/**", "**/*.long.test.ts"],
+    exclude: ["test/{interop,kubernetes,control-plane,installation}/**", "**/*.long.test.ts"],
     // Reloading the modules for each file takes longer than running most files.
     isolate: false,
     testTimeout: 120_000,
@@ -40,6 +40,16 @@ const suites = [
     include: ["test/installation/*.test.ts"],
     testTimeout: 900_000,
     hookTimeout: 900_000,
+  },
+  {
+    ...sequential,
+    name: "control-plane",
+    include: ["test/control-plane/*.test.ts"],
+    globalSetup: ["test/control-plane/install-programs.ts"],
+    // Most of the time is spent waiting for Kubernetes' controllers.
+    fileParallelism: true,
+    maxWorkers: 2,
+    env: { QUORATE_KUBERNETES: join(import.meta.dirname, "node_modules/.cache/tools/kubernetes-server/bin") },
   },
   { ...sequential, name: "kubernetes", include: ["test/kubernetes/**/*.test.ts"] },
 ];

@@ -9,5 +9,11 @@ import { root } from "./setup.mjs";
 const dist = join(root, "dist");
 rmSync(dist, { recursive: true, force: true });
 const metafiles = [...(await bundleTools()), await bundleTesting()];
-writeFileSync(join(dist, "THIRD-PARTY-LICENSES.txt"), licenceTexts(metafiles).join(`\n${"-".repeat(80)}\n\n`));
+const schemaLicence = `k8s.io/api and k8s.io/apimachinery (Apache-2.0)
+
+The table of Kubernetes' message types is derived from these Go modules. Copyright The Kubernetes Authors.
+They are licensed under the Apache License, Version 2.0, whose text is in this package's LICENSE file.
+`;
+const licences = [...licenceTexts(metafiles), schemaLicence];
+writeFileSync(join(dist, "THIRD-PARTY-LICENSES.txt"), licences.join(`\n${"-".repeat(80)}\n\n`));
 writeFileSync(join(dist, ".built"), "");

@@ -52,7 +52,7 @@ const cores = ["base", "x509", "wire", "raft", "mvcc", "lease", "auth", "alarm",
 const asynchronousCoreFiles = ["base/failpoint-path.ts", "base/failpoints.ts", "base/promised.ts"];
 
 /** Packages, and built-in modules or some of their exports, that only compute. */
-const purePackages = ["@bufbuild/protobuf/wire", "yaml"];
+const purePackages = ["@bufbuild/protobuf/wire", "cborg", "diff", "yaml"];
 const pureModules = ["buffer", "events", "stream", "stream/promises", "string_decoder", "path", "util", "zlib"];
 const pureExports = {
   crypto: [
@@ -144,11 +144,14 @@ const allowed = {
   backup: [...protocols, ...formats, ...replicated, "server", ...rooms],
   repair: [...member, "client", "server", ...rooms],
   inspect: ["base", "wire", ...formats, "mvcc"],
+  kubernetes: ["base", "wire"],
+  history: [...member, "client", "inspect", "backup", "restore", "kubernetes"],
+  undelete: ["base", "platform", "wire", "client", "kubernetes", "history"],
   migrate: [...member, ...rooms],
   restore: [...member, ...rooms, "inspect"],
   recovery: [...member, ...rooms, "backup", "repair", "inspect", "restore"],
   embed: around,
-  cli: [...around, "proxy", "embed", "inspect", "migrate", "restore", "recovery"],
+  cli: [...around, "proxy", "embed", "inspect", "migrate", "restore", "recovery", "kubernetes", "history", "undelete"],
   testing: ["base", "platform", "wire", "client", "embed"],
 };
 

@@ -65,7 +65,12 @@ export class ApiServer {
   static async start(folder: string, members: Members, flags: readonly string[] = []): Promise<ApiServer> {
     const [port] = await freePorts(1);
     const server = new ApiServer(folder, port, members);
-    await server.restart(flags);
+    try {
+      await server.restart(flags);
+    } catch (error) {
+      await server.close();
+      throw error;
+    }
     return server;
   }
 
