@@ -1,4 +1,4 @@
-/** Elections: starting one, and voting in somebody else's. Mirrors `hup`, `campaign` and the vote part of `Step`. */
+/** Elections: campaigning and handling vote requests. Mirrors `hup`, `campaign` and the vote part of `Step`. */
 import { assert } from "../base/assert.ts";
 import { createMessage, MessageType, NONE } from "../wire/raft/types.ts";
 import type { Message } from "../wire/raft/types.ts";
@@ -6,13 +6,15 @@ import { isConfChangeEntry } from "./confchange/conf-change.ts";
 import { describeMessageType, hex } from "./describe.ts";
 import type { Raft } from "./raft.ts";
 
-/** Why a campaign starts. A transfer comes from the leader itself, so nobody needs to be asked beforehand. */
+/** Why a campaign starts. A transfer is requested by the leader, so it skips the pre-vote phase. */
 export type CampaignKind = "preElection" | "election" | "transfer";
 
-/** Marks the votes of a leadership transfer, which are cast although a leader is alive. A text, as on the wire. */
+/** The context of vote requests in a leadership transfer. Voters grant them even though a leader is active. */
 export const campaignTransfer: Uint8Array = new TextEncoder().encode("CampaignTransfer");
 
-/** Campaigns, unless this node leads, may not lead, or does not know yet who belongs to the group. */
+/**
+ * Campaigns, unless this node is the leader, is not promotable, holds campaigns or has unapplied ConfChange entries.
+ */
 export function startCampaign(raft: Raft, kind: CampaignKind): void {
   const id = hex(raft.id);
   if (raft.role === "leader") {
@@ -37,13 +39,13 @@ function hasUnappliedConfChange(raft: Raft): boolean {
   return log.some(log.applied + 1, log.committed + 1, log.applyingBytesMax, isConfChangeEntry);
 }
 
-/** Changes role and asks every voter. Our own vote counts when it is durable, like anybody's. */
+/** Changes role and requests a vote from every voter. This node's own vote counts only once it is durable. */
 export function campaign(raft: Raft, kind: CampaignKind): void {
-  assert(raft.promotable, "only who may lead campaigns");
+  assert(raft.promotable, "only a promotable node campaigns");
   if (kind === "preElection") raft.becomePreCandidate();
   else raft.becomeCandidate();
   const type = kind === "preElection" ? MessageType.PreVote : MessageType.Vote;
-  // A pre-vote is about the term that the real campaign would have.
+  // A pre-vote carries the term that the real election would use.
   const term = kind === "preElection" ? raft.term + 1 : raft.term;
   const last = raft.log.lastEntryId();
 
@@ -68,10 +70,12 @@ export function campaign(raft: Raft, kind: CampaignKind): void {
 }
 
 /**
- * Casts or refuses a vote. It may be cast for a candidate we voted for already, or if there was no vote and no leader in
- * this term, or as a pre-vote for a later term; and only if the candidate's log has all that ours could have committed.
+ * Grants or rejects a vote. The candidate's log must be at least as up to date as the local log. In addition, this node
+ * must have voted for the same candidate, or have no vote and no leader in this term, or the request must be a pre-vote
+ * for a later term.
  *
- * Learners vote too when asked: one that was promoted may not know it yet, and its vote may be the one that counts.
+ * Learners also vote: a promoted learner may not have applied its promotion yet, and its vote may be needed for a
+ * quorum.
  */
 export function handleVoteRequest(raft: Raft, message: Message): void {
   const preVote = message.type === MessageType.PreVote;
@@ -90,7 +94,7 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
     `${describeVoter(raft)} cast ${type} for ${hex(message.from)} ` +
       `[logterm: ${message.logTerm}, index: ${message.index}] at term ${raft.term}`,
   );
-  // The candidate's term, not ours: a pre-candidate asks for a later one and would ignore an answer from an earlier.
+  // Use the request's term: a pre-candidate asks about a later term and would ignore a response with an earlier one.
   response.term = message.term;
   raft.send(response);
   if (!preVote) {

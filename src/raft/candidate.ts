@@ -1,4 +1,4 @@
-/** What a candidate or pre-candidate does with a message of its own term. Mirrors `stepCandidate`. */
+/** Handles messages of the current term on a candidate or pre-candidate. Mirrors `stepCandidate`. */
 import { MessageType, NONE } from "../wire/raft/types.ts";
 import type { Message } from "../wire/raft/types.ts";
 import { campaign } from "./campaign.ts";
@@ -13,7 +13,7 @@ export function stepCandidate(raft: Raft, message: Message): boolean {
     case MessageType.Prop:
       raft.logger.info(`${hex(raft.id)} no leader at term ${raft.term}; dropping proposal`);
       return false;
-    // Somebody else leads in this term.
+    // Another node is the leader in this term.
     case MessageType.App:
       raft.becomeFollower(message.term, message.from);
       handleAppend(raft, message);
@@ -27,7 +27,7 @@ export function stepCandidate(raft: Raft, message: Message): boolean {
       handleSnapshot(raft, message);
       break;
     case MessageType.PreVoteResp:
-      // A candidate may still get answers from the time when it was pre-candidate.
+      // A candidate may still receive responses from its pre-vote phase.
       if (raft.role === "preCandidate") countVote(raft, message);
       break;
     case MessageType.VoteResp:
@@ -53,7 +53,7 @@ function countVote(raft: Raft, message: Message): void {
   const { granted, rejected, result } = raft.tracker.tallyVotes();
   raft.logger.info(`${hex(raft.id)} has received ${granted} ${type} votes and ${rejected} vote rejections`);
   if (result === "lost") {
-    // Our own term: that of a pre-vote answer lies ahead.
+    // Use the local term, because a pre-vote response may carry a future term.
     raft.becomeFollower(raft.term, NONE);
   } else if (result === "won") {
     if (raft.role === "preCandidate") {

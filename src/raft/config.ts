@@ -1,65 +1,69 @@
-/** How a core is set up. Mirrors `Config` in etcd-io/raft raft.go. */
+/** Configuration of the Raft core. Mirrors `Config` in etcd-io/raft raft.go. */
 import { isLocalThread, NONE } from "../wire/raft/types.ts";
 import type { RaftLogger } from "./logger.ts";
 import type { Storage } from "./storage.ts";
 
 /**
- * How a leader makes sure that it still leads before it answers a read.
- * - `safe`: a quorum answers a heartbeat sent after the request came.
- * - `leaseBased`: it trusts that a quorum which answered within the election timeout has not elected another one; wrong
- *   if clocks run at very different speeds. Needs `checkQuorum`.
+ * How a leader confirms its leadership before it serves a read.
+ * - `safe`: a quorum responds to a heartbeat sent after the request arrived.
+ * - `leaseBased`: it assumes that a quorum that responded within the election timeout has not elected another leader.
+ *   Unsafe under large clock drift. Requires `checkQuorum`.
  */
 export type ReadOnlyOption = "safe" | "leaseBased";
 
 export interface RaftConfig {
-  /** This node. Not {@link NONE} and not one of the storage threads. */
+  /** This node's ID. Must not be {@link NONE} or the ID of a storage thread. */
   id: bigint;
-  /** Ticks without a leader after which a follower campaigns; drawn anew each time from [n, 2n). > `heartbeatTicks`. */
+  /** The election timeout in ticks, randomized in [n, 2n) for each term and role. Must exceed `heartbeatTicks`. */
   electionTicks: number;
   /** Ticks between a leader's heartbeats. At least 1. */
   heartbeatTicks: number;
   storage: Storage;
-  /** Uniform integer in [0, limit). The only chance in the core. */
+  /** Uniform integer in [0, limit). The only source of randomness in the core. */
   random: (limit: number) => number;
   logger: RaftLogger;
-  /** Highest applied index, at restart; entries up to it are not handed out again. Default 0: unknown. */
+  /** The applied index at restart; entries up to it are not emitted again. Default 0: unknown. */
   appliedIndex?: number;
   /**
-   * Storage work is handed out as messages (`StorageAppend`, `StorageApply`) whose responses are stepped when it is
-   * done, so that it can be pipelined; otherwise each Ready is finished by `advance`. Default false.
+   * Emit storage work as messages (`StorageAppend`, `StorageApply`) whose responses are stepped on completion, so that
+   * it can be pipelined. Otherwise `advance` completes each Ready. Default false.
    */
   asyncStorageWrites?: boolean;
-  /** Most encoded bytes of entries in one append; one entry always goes. `Infinity`: no limit; 0: one entry each. */
+  /**
+   * Maximum encoded bytes of entries per append; at least one entry is sent. `Infinity`: no limit; 0: one entry each.
+   */
   messageBytesMax: number;
-  /** Most encoded bytes of entries being applied at a time; one entry always goes. Default `messageBytesMax`. */
+  /** Maximum encoded bytes of entries being applied; at least one entry is emitted. Default `messageBytesMax`. */
   applyingBytesMax?: number;
-  /** Most payload bytes in a leader's log that are not committed; further proposals are dropped. Default: no limit. */
+  /** Maximum uncommitted payload bytes in a leader's log; further proposals are dropped. Default: no limit. */
   uncommittedBytesMax?: number;
-  /** Most appends in flight to one follower. At least 1. */
+  /** Maximum number of appends in flight to one follower. At least 1. */
   inflightCountMax: number;
-  /** Most payload bytes in flight to one follower, at least `messageBytesMax`. Default: no limit. */
+  /** Maximum payload bytes in flight to one follower, at least `messageBytesMax`. Default: no limit. */
   inflightBytesMax?: number;
   /** A leader that does not hear from a quorum within the election timeout steps down. Default false. */
   checkQuorum?: boolean;
-  /** Ask before campaigning, so that a node that was cut off does not disturb the group. Default false. */
+  /**
+   * Run a pre-vote phase before campaigning, so that a partitioned node does not disrupt the cluster. Default false.
+   */
   preVote?: boolean;
   /** Default `safe`. */
   readOnly?: ReadOnlyOption;
-  /** A follower drops proposals instead of passing them on to the leader. Default false. */
+  /** A follower drops proposals instead of forwarding them to the leader. Default false. */
   disableProposalForwarding?: boolean;
   /**
-   * Conf changes are proposed without a look at the active configuration, because the application has its own order.
-   * An impossible one that gets applied is a broken invariant. Default false.
+   * Do not validate proposed ConfChanges against the active configuration; the application does so. Applying an invalid
+   * change violates an invariant. Default false.
    */
   disableConfChangeValidation?: boolean;
-  /** A leader that is removed or made a learner steps down when it applies that. Default false. */
+  /** A leader steps down when it applies its own removal or demotion. Default false. */
   stepDownOnRemoval?: boolean;
 }
 
 /** A configuration with every default filled in. Absent limits are `Infinity`. */
 export type CompleteConfig = Readonly<Required<RaftConfig>>;
 
-/** A configuration that makes no sense. The message says which setting. */
+/** An invalid configuration. The message names the setting. */
 export class RaftConfigError extends Error {
   override readonly name = "RaftConfigError";
 }

@@ -1,4 +1,4 @@
-/** Sets up a core from what its storage remembers. Mirrors `newRaft`. */
+/** Creates a Raft core from its persisted state. Mirrors `newRaft`. */
 import { InvariantError } from "../base/assert.ts";
 import { NONE } from "../wire/raft/types.ts";
 import type { HardState } from "../wire/raft/types.ts";

@@ -1,6 +1,6 @@
 /**
- * Text forms of what the core deals with, the same as etcd-io/raft prints (util.go, tracker): for its log. Ids are
- * hexadecimal where the core logs them, decimal in configurations and states, as there.
+ * Formats Raft state for log messages, exactly as etcd-io/raft does (util.go, tracker). As upstream, IDs are
+ * hexadecimal in log messages and decimal in configurations and states.
  */
 import { ConfChangeTransition, ConfChangeType, MessageType } from "../wire/raft/types.ts";
 import type { ConfChange, ConfChangeV2, ConfState } from "../wire/raft/types.ts";
@@ -36,7 +36,7 @@ export function hex(id: bigint): string {
   return id.toString(16);
 }
 
-/** `MsgApp` and the like; the bare number of a type that is not known here. */
+/** A name such as `MsgApp`, or the number of an unknown type. */
 export function describeMessageType(type: MessageType): string {
   return messageNames[type] ?? String(type);
 }
@@ -54,7 +54,7 @@ export function describeConfState(state: ConfState): string {
   );
 }
 
-/** `StateReplicate match=4 next=5` and what else holds. */
+/** `StateReplicate match=4 next=5` followed by any flags that are set. */
 export function describeProgress(progress: Progress): string {
   let text = `${progressNames[progress.state]} match=${progress.match} next=${progress.next}`;
   if (progress.isLearner) text += " learner";

@@ -1,4 +1,6 @@
-/** Sizes of runs of entries, and cutting a run at a size. Two sizes are told apart: encoded (what travels) and payload. */
+/**
+ * Size calculations for entry slices. The encoded size is the size on the wire; the payload size counts only `data`.
+ */
 import { sizeOfEntry } from "../wire/raft/entry-codec.ts";
 import type { Entry } from "../wire/raft/types.ts";
 
@@ -9,7 +11,7 @@ export function encodedSize(entries: readonly Entry[]): number {
   return size;
 }
 
-/** Bytes of all entries' data. Entries without data, which the core itself appends, count nothing. */
+/** Total bytes of the entries' data. The empty entries that the core appends count as 0. */
 export function payloadSize(entries: readonly Entry[]): number {
   let size = 0;
   for (const entry of entries) size += entry.data.length;
@@ -17,8 +19,8 @@ export function payloadSize(entries: readonly Entry[]): number {
 }
 
 /**
- * End of the longest run `[start, end)` whose encoded size is at most `bytesMax`, at most `limit`; it has one entry at
- * least, if there is one, whatever its size.
+ * The largest `end <= limit` such that `[start, end)` encodes to at most `bytesMax`. A non-empty range always yields at
+ * least one entry, whatever its size.
  */
 export function endOfRun(entries: readonly Entry[], start: number, limit: number, bytesMax: number): number {
   if (bytesMax === Infinity || start >= limit) return limit;

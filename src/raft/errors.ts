@@ -1,16 +1,18 @@
 /** The expected errors of the raft core, by reason. The texts are etcd-io/raft's; clients and logs show them. */
 const raftReasons = {
-  /** The proposal is not and will not be in the log, as far as this node knows: no leader, handover, size limit. */
+  /**
+   * This node did not accept the proposal: there is no leader, a transfer is in progress, or a size limit is reached.
+   */
   proposalDropped: "raft proposal dropped",
-  /** A message type that only the node itself may step came from somebody else. */
+  /** A local-only message type came from a peer. */
   stepLocalMessage: "raft: cannot step raft local message",
-  /** An answer from a node that is not in the configuration. */
+  /** A response from a node that is not in the configuration. */
   stepPeerNotFound: "raft: cannot step as peer not found",
 } as const;
 
 export type RaftReason = keyof typeof raftReasons;
 
-/** Nothing changed in the core. Branch on `reason`. */
+/** The core's state is unchanged. Branch on `reason`. */
 export class RaftError extends Error {
   override readonly name = "RaftError";
   readonly reason: RaftReason;
@@ -22,8 +24,8 @@ export class RaftError extends Error {
 }
 
 /**
- * The leader speaks of entries that this member must have confirmed, and has not, or has otherwise: its log is an older copy, or
- * that of another cluster. It may have forgotten votes too, so it must not go on. The texts are etcd-io/raft's.
+ * The local log lacks or contradicts entries that this member must have acknowledged: it is an older copy or belongs to
+ * another cluster. Votes may have been lost too, so the member must stop. The texts are etcd-io/raft's.
  */
 export class LogMismatchError extends Error {
   override readonly name = "LogMismatchError";

@@ -1,4 +1,4 @@
-/** What a follower does with a message of its own term. Mirrors `stepFollower` and the handlers it shares. */
+/** Handles messages of the current term on a follower. Mirrors `stepFollower` and the handlers it shares. */
 import { createMessage, MessageType, NONE } from "../wire/raft/types.ts";
 import type { Message } from "../wire/raft/types.ts";
 import { startCampaign } from "./campaign.ts";
@@ -37,7 +37,7 @@ export function stepFollower(raft: Raft, message: Message): boolean {
         `${hex(raft.id)} [term ${raft.term}] received MsgTimeoutNow from ${hex(message.from)} ` +
           "and starts an election to get leadership.",
       );
-      // No pre-vote: the leader itself asked, so this is no return from a partition.
+      // Skip the pre-vote: the leader requested this election, so the node is not rejoining after a partition.
       startCampaign(raft, "transfer");
       break;
     case MessageType.ReadIndexResp:
@@ -78,7 +78,7 @@ function forward(raft: Raft, message: Message, what: string): void {
 
 function forgetLeader(raft: Raft): void {
   if (raft.config.readOnly === "leaseBased") {
-    // A leader's lease rests on followers not voting for others while they hear from it.
+    // Lease-based reads depend on followers not voting for another candidate while the leader is active.
     raft.logger.error("ignoring MsgForgetLeader due to ReadOnlyLeaseBased");
   } else if (raft.lead !== NONE) {
     raft.logger.info(`${hex(raft.id)} forgetting leader ${hex(raft.lead)} at term ${raft.term}`);
@@ -97,7 +97,7 @@ function receiveReadIndex(raft: Raft, message: Message): void {
   raft.readStates.push({ index: message.index, context: message.entries[0].data });
 }
 
-/** Appends what fits, and says up to where our log now equals the leader's, or where it might. */
+/** Appends the entries if they match the local log. Responds with the match index, or with a rejection hint. */
 export function handleAppend(raft: Raft, message: Message): void {
   const { log } = raft;
   const { index, logTerm, from } = message;
@@ -117,8 +117,8 @@ export function handleAppend(raft: Raft, message: Message): void {
     `${hex(raft.id)} [logterm: ${log.term(index) ?? 0}, index: ${index}] ` +
       `rejected MsgApp [logterm: ${logTerm}, index: ${index}] from ${hex(from)}`,
   );
-  // The leader's log has no term above `logTerm` up to here, so ours can only match where its term is not above either.
-  // The hint skips a tail of ours from higher terms in one step instead of entry by entry.
+  // The leader's terms up to `index` are at most `logTerm`, so only local entries with a term <= `logTerm` can match.
+  // The hint skips a local tail with higher terms in one step instead of entry by entry.
   const hint = log.findConflictByTerm(Math.min(index, log.lastIndex()), logTerm);
   response.index = index;
   response.reject = true;

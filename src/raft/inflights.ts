@@ -10,11 +10,9 @@
 import { assert } from "../base/assert.ts";
 
 export class Inflights {
-  /** Most messages in the window. */
+  /** Maximum number of messages in the window. */
   readonly countMax: number;
-  /**
-   * The window is full from this many bytes on; one message may cross the line. `Infinity`: no limit.
-   */
+  /** The window is full at this many bytes; the last message may exceed the limit. `Infinity`: no limit. */
   readonly bytesMax: number;
 
   #indexes: number[] = [];
@@ -54,7 +52,7 @@ export class Inflights {
     this.#bytes += bytes;
   }
 
-  /** Forgets the messages that end at or before `index`. */
+  /** Frees the messages that end at or before `index`. */
   freeTo(index: number): void {
     while (this.#count > 0 && this.#indexes[this.#start] <= index) {
       this.#bytes -= this.#sizes[this.#start];

@@ -1,11 +1,11 @@
-/** Handing leadership over (Raft thesis 3.10): bring the other node up to date, then tell it to campaign at once. */
+/** Leadership transfer (Raft thesis 3.10): bring the transferee's log up to date, then send it MsgTimeoutNow. */
 import { NONE } from "../wire/raft/types.ts";
 import { hex } from "./describe.ts";
 import type { Progress } from "./progress.ts";
 import type { Raft } from "./raft.ts";
 import { sendAppend, sendTimeoutNow } from "./replication.ts";
 
-/** Starts a handover to `member`, in place of one that is under way to somebody else. It has one election timeout. */
+/** Starts a transfer to `member`, aborting any transfer to another member. It expires after one election timeout. */
 export function startLeaderTransfer(raft: Raft, member: Progress): void {
   const id = hex(raft.id);
   const to = hex(member.id);

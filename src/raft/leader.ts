@@ -1,4 +1,4 @@
-/** What a leader does with a message of its own term. Mirrors `stepLeader` of etcd-io/raft raft.go. */
+/** Handles messages of the current term on a leader. Mirrors `stepLeader` of etcd-io/raft raft.go. */
 import { assert } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";
 import { createMessage, EntryType, MessageType, NONE } from "../wire/raft/types.ts";
@@ -40,7 +40,7 @@ export function stepLeader(raft: Raft, message: Message): boolean {
   }
 }
 
-/** The messages about one member. */
+/** Handles the messages that concern one member's progress. */
 function stepFrom(raft: Raft, message: Message): void {
   const member = raft.tracker.get(message.from);
   if (member === undefined) {
@@ -60,7 +60,7 @@ function stepFrom(raft: Raft, message: Message): void {
       handleSnapshotStatus(raft, member, message.reject);
       break;
     case MessageType.Unreachable:
-      // What was sent ahead is probably lost.
+      // The pipelined appends are probably lost.
       if (member.state === "replicate") member.becomeProbe();
       raft.logger.debug(
         `${hex(raft.id)} failed to send message to ${hex(member.id)} because it is unreachable ` +
@@ -86,9 +86,9 @@ function checkQuorum(raft: Raft): void {
 // -------------------------------------------------------------------------------------------------------- proposals
 
 function propose(raft: Raft, entries: readonly Entry[]): boolean {
-  // From a confused peer: there is nothing to append.
+  // A malformed proposal from a peer has nothing to append.
   if (entries.length === 0) return false;
-  // Removed while leading: nothing new in the name of a group that this node is not in.
+  // A leader that was removed from the configuration accepts no proposals.
   if (raft.tracker.get(raft.id) === undefined) return false;
   if (raft.leadTransferee !== NONE) {
     raft.logger.debug(
@@ -103,7 +103,10 @@ function propose(raft: Raft, entries: readonly Entry[]): boolean {
   return true;
 }
 
-/** Replaces conf changes that may not be proposed now by empty entries, so that each proposal keeps its place. */
+/**
+ * Replaces ConfChange entries that are not allowed now with empty entries, so that the other proposals keep their
+ * indexes.
+ */
 function checkConfChanges(raft: Raft, entries: readonly Entry[]): Entry[] {
   return entries.map((entry, position) => {
     if (!isConfChangeEntry(entry)) return entry;
@@ -154,7 +157,7 @@ function readIndex(raft: Raft, message: Message): void {
 
 function confirmRead(raft: Raft, message: Message): void {
   if (raft.config.readOnly === "leaseBased" || raft.tracker.isSoleVoter(raft.id)) {
-    answerRead(raft, message, raft.log.committed);
+    respondToRead(raft, message, raft.log.committed);
     return;
   }
   const context = contextOf(message);
@@ -170,7 +173,7 @@ function warnReadDropped(raft: Raft, message: Message): void {
   raft.logger.warn(`${hex(raft.id)} too many reads are waiting; dropping index reading msg from ${hex(message.from)}`);
 }
 
-/** The first entry of the term is committed: what is committed is known now, so reads can be confirmed. */
+/** Resumes postponed reads once an entry of this term is committed, which makes the commit index current. */
 function releasePostponedReads(raft: Raft): void {
   if (raft.postponedReads.length === 0) return;
   assert(raft.committedInTerm(), "a leader commits only by entries of its own term");
@@ -179,8 +182,8 @@ function releasePostponedReads(raft: Raft): void {
   for (const message of reads) confirmRead(raft, message);
 }
 
-/** A read of our own comes out of the next Ready; that of another node is answered by message. */
-function answerRead(raft: Raft, request: Message, index: number): void {
+/** A local read is reported in the next Ready; a peer's read gets a MsgReadIndexResp. */
+function respondToRead(raft: Raft, request: Message, index: number): void {
   if (request.from === NONE || request.from === raft.id) {
     raft.readStates.push({ index, context: contextOf(request) });
     return;
@@ -191,11 +194,11 @@ function answerRead(raft: Raft, request: Message, index: number): void {
   raft.send(response);
 }
 
-// ---------------------------------------------------------------------------------------------------------- answers
+// -------------------------------------------------------------------------------------------------------- responses
 
 /**
- * The follower does not have the entry that our append follows. It hints at the last one where its log might match; as
- * terms never fall along a log, entries of ours with a higher term than the hint's cannot match and are passed over:
+ * The follower lacks the entry that precedes the append, and hints at the last index where its log might match. Terms
+ * never decrease along a log, so the leader skips its entries with a term above the hint's:
  *
  * ```text
  *   index        1 2 3 4 5 6 7 8 9
@@ -217,10 +220,11 @@ function handleRejection(raft: Raft, member: Progress, message: Message): void {
   sendAppend(raft, member);
 }
 
-/** The member, which may be this node, has the log through `index`. */
+/** The member, which may be this node, has acknowledged the log through `index`. */
 function handleAcknowledgement(raft: Raft, member: Progress, index: number): void {
   const advanced = member.maybeUpdate(index);
-  // An answer without news still ends probing (the follower had been reported unreachable, say).
+  // A response that does not advance `match` still ends probing, for example after the follower was reported
+  // unreachable.
   if (!advanced && !(member.match === index && member.state === "probe")) return;
   resumeReplication(raft, member, index);
 
@@ -229,11 +233,11 @@ function handleAcknowledgement(raft: Raft, member: Progress, index: number): voi
     releasePostponedReads(raft);
     broadcastAppend(raft);
   } else if (!isSelf && member.canBumpCommit(raft.log.committed)) {
-    // It may lack only the commit index; this arrives before the next heartbeat.
+    // The follower may lack only the commit index. Send it without waiting for the next heartbeat.
     sendAppend(raft, member);
   }
   if (isSelf) return;
-  // The answer may have made room for several appends.
+  // The response may have freed several slots in the in-flight window.
   while (maybeSendAppend(raft, member, false));
   if (member.id === raft.leadTransferee && member.match === raft.log.lastIndex()) {
     raft.logger.info(`${hex(raft.id)} sent MsgTimeoutNow to ${hex(member.id)} after received MsgAppResp`);
@@ -250,7 +254,7 @@ function resumeReplication(raft: Raft, member: Progress, index: number): void {
       member.inflights.freeTo(index);
       break;
     case "snapshot":
-      // Any snapshot will do that joins our log, not only the one we sent.
+      // Any snapshot that connects to the leader's log is sufficient, not only the one that was sent.
       if (member.match + 1 < raft.log.firstIndex()) break;
       raft.logger.debug(
         `${hex(raft.id)} recovered from needing snapshot, resumed sending replication messages to ` +
@@ -265,24 +269,24 @@ function resumeReplication(raft: Raft, member: Progress, index: number): void {
 function handleHeartbeatResponse(raft: Raft, member: Progress, message: Message): void {
   member.recentActive = true;
   member.appendsPaused = false;
-  // A probed follower gets an append even if it lacks nothing: the answer moves it back to replication.
+  // Send an append to a probed follower even if it is up to date: the response returns it to `replicate`.
   if (member.match < raft.log.lastIndex() || member.state === "probe") sendAppend(raft, member);
 
   if (raft.config.readOnly !== "safe" || message.context.length === 0) return;
   const acks = raft.readOnly.acknowledge(member.id, message.context);
   if (acks === undefined || raft.tracker.config.voters.voteResult(acks) !== "won") return;
-  for (const read of raft.readOnly.advance(message.context)) answerRead(raft, read.request, read.index);
+  for (const read of raft.readOnly.advance(message.context)) respondToRead(raft, read.request, read.index);
 }
 
 function handleSnapshotStatus(raft: Raft, member: Progress, failed: boolean): void {
   if (member.state !== "snapshot") return;
-  // What was not applied is no place to go on from.
+  // Do not resume from a snapshot that the follower has not applied.
   if (failed) member.pendingSnapshot = 0;
   member.becomeProbe();
   raft.logger.debug(
     `${hex(raft.id)} snapshot ${failed ? "failed" : "succeeded"}, resumed sending replication messages to ` +
       `${hex(member.id)} [${describeProgress(member)}]`,
   );
-  // Success: the follower's own answer comes first. Failure: try again after a heartbeat.
+  // On success, wait for the follower's MsgAppResp. On failure, retry after a heartbeat.
   member.appendsPaused = true;
 }

@@ -1,14 +1,13 @@
 /**
- * The tail of the log that is not known to be durable: new entries, and possibly a received snapshot, until storage has
- * them. It keeps what is being written, so that the log can be read as a whole meanwhile. Mirrors etcd-io/raft
- * log_unstable.go.
+ * The tail of the Raft log that is not known to be durable: new entries and possibly a received snapshot. Entries stay
+ * here while they are being written, so that the whole log remains readable. Mirrors etcd-io/raft log_unstable.go.
  *
  * ```text
- *     entries   [ in progress ............ | to be handed out ..... ]
+ *     entries   [ in progress ............ | not yet emitted ...... ]
  *     index       ^offset                    ^offsetInProgress        ^end
  * ```
  *
- * `offset` may lie below what storage holds: the next write then truncates storage.
+ * `offset` may be at or below the last index in storage; the next write then truncates storage.
  */
 import { assert, InvariantError, verify } from "../base/assert.ts";
 import type { Entry, Snapshot } from "../wire/raft/types.ts";
@@ -26,7 +25,7 @@ export class UnstableLog {
   #snapshotInProgress = false;
   readonly #logger: RaftLogger;
 
-  /** Starts empty, behind a storage that ends at `offset - 1`. */
+  /** Starts empty, after storage whose last index is `offset - 1`. */
   constructor(offset: number, logger: RaftLogger) {
     this.offset = offset;
     this.offsetInProgress = offset;
@@ -37,17 +36,17 @@ export class UnstableLog {
     return this.#entries.length;
   }
 
-  /** Index behind the last entry. */
+  /** The last entry's index plus 1. */
   get end(): number {
     return this.offset + this.#entries.length;
   }
 
-  /** Index behind the snapshot, which is where the whole log starts, or `undefined` without one. */
+  /** The snapshot's index plus 1, which is the first index of the whole log, or `undefined` without a snapshot. */
   firstIndex(): number | undefined {
     return this.snapshot === undefined ? undefined : this.snapshot.metadata.index + 1;
   }
 
-  /** Index of the last entry, or of the snapshot, or `undefined` if storage knows better. */
+  /** Index of the last entry, or of the snapshot, or `undefined` if there is neither. */
   lastIndex(): number | undefined {
     if (this.#entries.length > 0) return this.offset + this.#entries.length - 1;
     return this.snapshot?.metadata.index;
@@ -63,26 +62,26 @@ export class UnstableLog {
     return this.end > this.offsetInProgress;
   }
 
-  /** Entries that nobody writes yet. The list is the caller's. */
+  /** Entries that are not yet being written. The caller owns the array. */
   nextEntries(): Entry[] {
     const start = this.offsetInProgress - this.offset;
     return start === this.#entries.length ? [] : this.#entries.slice(start);
   }
 
-  /** The snapshot, if nobody writes it yet. */
+  /** The snapshot, if it is not yet being written. */
   nextSnapshot(): Snapshot | undefined {
     return this.#snapshotInProgress ? undefined : this.snapshot;
   }
 
-  /** Everything here was handed out for writing. */
+  /** Marks all entries and the snapshot as being written. */
   acceptInProgress(): void {
     this.offsetInProgress = this.end;
     if (this.snapshot !== undefined) this.#snapshotInProgress = true;
   }
 
   /**
-   * Storage has the entries through (`index`, `term`), and no write is under way that could change them. An answer that
-   * no longer fits what is here is ignored.
+   * Call when the entries through (`index`, `term`) are durable and no in-flight write can overwrite them. A stale
+   * acknowledgement is ignored.
    */
   stableTo(index: number, term: number): void {
     const ourTerm = this.term(index);
@@ -113,7 +112,7 @@ export class UnstableLog {
     this.#snapshotInProgress = false;
   }
 
-  /** Replaces everything by a snapshot. */
+  /** Replaces everything with a snapshot. */
   restore(snapshot: Snapshot): void {
     this.offset = snapshot.metadata.index + 1;
     this.offsetInProgress = this.offset;
@@ -123,15 +122,15 @@ export class UnstableLog {
   }
 
   /**
-   * Adds entries (at least one) from their first index on; whatever was there from that index is replaced. What is being
-   * written keeps that status only in front of it. The list is borrowed, the entries are kept.
+   * Appends one or more entries, replacing any from the first entry's index onward. Only entries before that index
+   * remain in progress. The array is borrowed; the entries are retained.
    */
   truncateAndAppend(entries: readonly Entry[]): void {
     assert(entries.length > 0, "there is something to append");
     const first = entries[0].index;
     if (first > this.end) throw new InvariantError(`unstable log ends at ${this.end}, append starts at ${first}`);
     if (first === this.end) {
-      // The common case: nothing to say.
+      // The common case: nothing to truncate.
     } else if (first <= this.offset) {
       this.#logger.info(`replace the unstable entries from index ${first}`);
       this.#entries = [];
@@ -146,7 +145,10 @@ export class UnstableLog {
     verify(this.#check);
   }
 
-  /** The list that holds all entries from `offset` on. Borrowed: valid until the next change, never written to. */
+  /**
+   * All entries from `offset` onward. The array is borrowed: it is valid until the next change and must not be
+   * modified.
+   */
   borrow(): readonly Entry[] {
     return this.#entries;
   }

@@ -1,11 +1,11 @@
 /**
- * The replicated log as the core sees it: durable entries in storage, the rest in {@link UnstableLog}, and three marks.
+ * The replicated log (the Raft log): durable entries in storage, the rest in {@link UnstableLog}, and three indexes.
  * Mirrors etcd-io/raft log.go.
  *
  * ```text
  *     first .......... applied ..... applying ..... committed ......... last
  *     |---------- storage ----------------------|------ unstable -----------|
- *                                               ^unstable.offset (may be anywhere behind first)
+ *                                               ^unstable.offset (may be anywhere from first on)
  * ```
  */
 import { assert, InvariantError, verify } from "../base/assert.ts";
@@ -17,7 +17,7 @@ import { UnstableLog } from "./log-unstable.ts";
 import type { RaftLogger } from "./logger.ts";
 import type { Storage } from "./storage.ts";
 
-/** Names one entry: there is only one leader in a term, and it writes an index once. */
+/** Identifies an entry: a term has at most one leader, which writes each index once. */
 export interface EntryId {
   readonly term: number;
   readonly index: number;
@@ -25,13 +25,13 @@ export interface EntryId {
 
 export class RaftLog {
   readonly unstable: UnstableLog;
-  /** A quorum holds the log up to here. Never falls. */
+  /** The commit index: a quorum has stored the log up to here. Never decreases. */
   committed: number;
-  /** The application was told to apply up to here. Invariant: applied <= applying <= committed. */
+  /** Entries up to this index have been emitted for applying. Invariant: applied <= applying <= committed. */
   applying: number;
   /** The application has applied up to here. */
   applied: number;
-  /** Encoded bytes that may be with the application, to be applied, at a time. */
+  /** Maximum encoded bytes of entries that are emitted and not yet applied. */
   readonly applyingBytesMax: number;
 
   readonly #storage: Storage;
@@ -74,7 +74,7 @@ export class RaftLog {
   term(index: number): number | undefined {
     const unstableTerm = this.unstable.term(index);
     if (unstableTerm !== undefined) return unstableTerm;
-    // The entry before the first one is gone, but its term is known, as appends behind it must match.
+    // The term at `firstIndex - 1` is retained, because an append that follows that entry must match it.
     if (index + 1 < this.firstIndex() || index > this.lastIndex()) return undefined;
     return this.#storage.term(index);
   }
@@ -83,7 +83,7 @@ export class RaftLog {
     return this.term(index) === term;
   }
 
-  /** Whether a log that ends in (`term`, `index`) has everything that ours could have committed. */
+  /** Whether a log that ends at (`term`, `index`) is at least as up to date as this log (Raft paper 5.4.1). */
   isUpToDate(term: number, index: number): boolean {
     const ourTerm = this.lastTerm();
     return term > ourTerm || (term === ourTerm && index >= this.lastIndex());
@@ -97,7 +97,7 @@ export class RaftLog {
 
   /**
    * A follower's append: `entries` follow (`prevTerm`, `prevIndex`) in the leader's log, which is committed up to
-   * `committed`. Returns the index of the last of them, or `undefined` if our log does not have the previous one.
+   * `committed`. Returns the index of the last of them, or `undefined` if this log lacks the preceding entry.
    */
   maybeAppend(prevTerm: number, prevIndex: number, entries: readonly Entry[], committed: number): number | undefined {
     if (!this.matchTerm(prevIndex, prevTerm)) return undefined;
@@ -125,7 +125,7 @@ export class RaftLog {
     return this.lastIndex();
   }
 
-  /** Index of the first entry that our log does not have, with that term; 0 if it has them all. */
+  /** Index of the first entry that is missing from this log or has a different term here; 0 if all match. */
   #findConflict(entries: readonly Entry[]): number {
     for (const { index, term } of entries) {
       const ourTerm = this.term(index);
@@ -141,8 +141,8 @@ export class RaftLog {
   }
 
   /**
-   * Guesses where this log agrees with another of which one entry (`term`, `index`) is known: the last of our entries,
-   * at or before `index`, whose term is not greater. An entry of unknown term is taken for a match, with term 0.
+   * Estimates where this log matches another that contains (`term`, `index`): the last local entry at or before `index`
+   * whose term is <= `term`. An entry with an unknown term counts as a match, with term 0.
    */
   findConflictByTerm(index: number, term: number): EntryId {
     for (; index > 0; index--) {
@@ -174,7 +174,9 @@ export class RaftLog {
     verify(this.#checkMarks);
   }
 
-  /** Commits up to `index` if it is of the leader's own `term`: only then can no later leader undo it. */
+  /**
+   * Commits up to `index` if that entry has the leader's current `term`. Only then can no later leader overwrite it.
+   */
   maybeCommit(term: number, index: number): boolean {
     if (index <= this.committed || term === 0 || !this.matchTerm(index, term)) return false;
     this.commitTo(index);
@@ -183,7 +185,7 @@ export class RaftLog {
 
   // ------------------------------------------------------------------------------------------------------- applying
 
-  /** Committed entries that the application has not been given yet. With `allowUnstable` they may not be durable here. */
+  /** Committed entries that have not been emitted yet. With `allowUnstable`, they need not be durable locally. */
   nextCommittedEntries(allowUnstable: boolean): Entry[] {
     if (!this.hasNextCommittedEntries(allowUnstable)) return [];
     const bytesMax = this.applyingBytesMax - this.#applyingBytes;
@@ -194,12 +196,12 @@ export class RaftLog {
   }
 
   hasNextCommittedEntries(allowUnstable: boolean): boolean {
-    // While a snapshot is on its way it comes first: what to apply next would not be clear.
+    // A pending snapshot must be applied before any further entries.
     if (this.#applyingPaused || this.unstable.snapshot !== undefined) return false;
     return this.applying < this.#maxAppliable(allowUnstable);
   }
 
-  /** The application was given the entries through `index`, of `bytes` encoded size. */
+  /** Records that the entries through `index`, with an encoded size of `bytes`, have been emitted for applying. */
   acceptApplying(index: number, bytes: number, allowUnstable: boolean): void {
     if (index > this.committed) {
       throw new InvariantError(
@@ -209,7 +211,7 @@ export class RaftLog {
     assert(index >= this.applying, "entries are handed out once");
     this.applying = index;
     this.#applyingBytes += bytes;
-    // Also paused if the run was cut short: the next entry would cross the limit.
+    // Also pause if the batch was truncated, because the next entry would exceed the limit.
     this.#applyingPaused = this.#applyingBytes >= this.applyingBytesMax || index < this.#maxAppliable(allowUnstable);
   }
 
@@ -241,7 +243,7 @@ export class RaftLog {
 
   /**
    * Entries `[low, high)`, up to `bytesMax` of encoded size, at least one; `undefined` if `low` is compacted away. The
-   * list is the caller's.
+   * caller owns the array.
    */
   slice(low: number, high: number, bytesMax: number): Entry[] | undefined {
     assert(low <= high, "a slice does not end before it starts");
@@ -256,7 +258,7 @@ export class RaftLog {
     const cut = Math.min(high, offset);
     const entries = this.#storage.entries(low, cut, bytesMax);
     if (entries === undefined) return undefined;
-    // A short answer has reached the limit.
+    // A short result means that the size limit was reached.
     if (high <= offset || entries.length < cut - low) return entries;
     return this.#extendFromUnstable(entries, high, bytesMax);
   }
@@ -279,18 +281,15 @@ export class RaftLog {
     return entries;
   }
 
-  /**
-   * Whether `test` holds for an entry in `[low, high)`. Reads page by page, so that a long range does not come into
-   * memory at once.
-   */
-  some(low: number, high: number, pageBytesMax: number, test: (entry: Entry) => boolean): boolean {
+  /** Whether `test` holds for an entry in `[low, high)`. Reads in batches to bound memory use. */
+  some(low: number, high: number, batchBytesMax: number, test: (entry: Entry) => boolean): boolean {
     while (low < high) {
-      const page = this.slice(low, high, pageBytesMax);
-      if (page === undefined || page.length === 0) {
+      const batch = this.slice(low, high, batchBytesMax);
+      if (batch === undefined || batch.length === 0) {
         throw new InvariantError(`error scanning unapplied entries [${low}, ${high})`);
       }
-      if (page.some(test)) return true;
-      low += page.length;
+      if (batch.some(test)) return true;
+      low += batch.length;
     }
     return false;
   }

@@ -1,4 +1,4 @@
-/** Where the core says what it does. The texts are etcd-io/raft's own, so operators and traces find them. */
+/** The Raft core's logger. The messages match etcd-io/raft's, so that operators and trace tests can search for them. */
 export interface RaftLogger {
   debug(message: string): void;
   info(message: string): void;

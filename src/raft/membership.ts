@@ -1,4 +1,4 @@
-/** Bringing a configuration into force: at start, by a conf change, by a snapshot. Mirrors the same part of raft.go. */
+/** Activates a configuration at startup, from a ConfChange or from a snapshot. Mirrors the same part of raft.go. */
 import { assert, InvariantError, unreachable } from "../base/assert.ts";
 import { NONE } from "../wire/raft/types.ts";
 import type { ConfChangeV2, ConfState, Snapshot } from "../wire/raft/types.ts";
@@ -13,8 +13,8 @@ import { broadcastAppend, maybeSendAppend } from "./replication.ts";
 import { Tracker } from "./tracker.ts";
 
 /**
- * Applies a committed conf change. All nodes apply the same one to the same configuration, so one that is impossible is
- * a broken invariant.
+ * Applies a committed ConfChange. Every node applies it to the same configuration, so an invalid change violates an
+ * invariant.
  */
 export function applyConfChange(raft: Raft, change: ConfChangeV2): ConfState {
   const { config, progress } = changed(raft, change);
@@ -42,7 +42,7 @@ function changed(raft: Raft, change: ConfChangeV2): RaftGroup {
   }
 }
 
-/** Takes over a saved configuration. The tracker must be empty. */
+/** Restores a saved configuration. The tracker must be empty. */
 export function restoreConfState(raft: Raft, confState: ConfState): void {
   restoreConfig(raft.tracker, confState, raft.log.lastIndex());
   const reached = enterConfig(raft);
@@ -53,7 +53,7 @@ export function restoreConfState(raft: Raft, confState: ConfState): void {
   }
 }
 
-/** As Go prints the struct, which is what this log line has always shown. */
+/** Formats the struct as Go's `%v` does, to match upstream's log message. */
 function goConfState(state: ConfState): string {
   const lists = [state.voters, state.learners, state.votersOutgoing, state.learnersNext];
   return `{${lists.map((ids) => `[${ids.join(" ")}]`).join(" ")} ${state.autoLeave}}`;
@@ -70,7 +70,7 @@ function canonical(state: ConfState): string {
   });
 }
 
-/** Draws the consequences of the configuration that the tracker now has. */
+/** Updates the node's state after the tracker's configuration has changed. */
 function enterConfig(raft: Raft): ConfState {
   const { tracker } = raft;
   raft.logger.info(`${hex(raft.id)} switched to configuration ${describeConfig(tracker.config)}`);
@@ -80,7 +80,7 @@ function enterConfig(raft: Raft): ConfState {
   if (raft.role !== "leader") return confState;
 
   if (self === undefined || self.isLearner) {
-    // Removed or demoted. By default it goes on leading, without a vote, until somebody else campaigns.
+    // Removed or demoted. By default it remains the leader, without a vote, until another node campaigns.
     if (raft.config.stepDownOnRemoval) raft.becomeFollower(raft.term, NONE);
     return confState;
   }
@@ -97,14 +97,17 @@ function enterConfig(raft: Raft): ConfState {
   return confState;
 }
 
-/** Replaces log and configuration by a snapshot. False if there is nothing to gain by it; then only commit may move. */
+/**
+ * Replaces the log and configuration with a snapshot. Returns false if it is ignored; the commit index may still
+ * advance.
+ */
 export function restoreSnapshot(raft: Raft, snapshot: Snapshot): boolean {
   const { index, term, confState } = snapshot.metadata;
   const { log } = raft;
   if (index <= log.committed) return false;
   assert(raft.role === "follower", "only a follower takes a snapshot");
   const id = hex(raft.id);
-  // Those in `learnersNext` are outgoing voters, so they need no look of their own.
+  // Members of `learnersNext` are also outgoing voters, so they need no separate check.
   const member =
     confState.voters.includes(raft.id) ||
     confState.learners.includes(raft.id) ||

@@ -1,6 +1,6 @@
 /**
- * A log in memory that follows what a member has made durable: the core's view of the WAL. Mirrors `MemoryStorage` in
- * etcd-io/raft storage.go.
+ * The in-memory copy of the entries that have been written to the WAL. Mirrors `MemoryStorage` in etcd-io/raft
+ * storage.go.
  *
  * ```text
  *    compacted |  entries[0] .. entries[n-1]
@@ -41,12 +41,14 @@ export class MemoryStorage implements Storage {
     return this.#offset + this.#entries.length;
   }
 
-  /** Data of all entries that were ever appended, in bytes. Only grows. */
+  /** Counter of the data bytes of all entries ever appended. */
   get appendedBytes(): number {
     return this.#appendedBytes;
   }
 
-  /** Lowest index from which on the entries hold at most `bytesMax`; `lastIndex + 1` when the last one alone holds more. */
+  /**
+   * The lowest index whose log suffix holds at most `bytesMax` of data; `lastIndex + 1` if the last entry exceeds it.
+   */
   firstWithin(bytesMax: number): number {
     let first = this.#entries.length;
     for (let bytes = 0; first > 0; first--) {
@@ -76,8 +78,8 @@ export class MemoryStorage implements Storage {
   }
 
   /**
-   * Replaces everything by a snapshot.
-   * @throws {StorageError} `snapshotOutOfDate` when there is a newer one already.
+   * Replaces everything with a snapshot.
+   * @throws {StorageError} `snapshotOutOfDate` if the current snapshot is at least as recent.
    */
   applySnapshot(snapshot: Snapshot): void {
     if (this.#snapshot.metadata.index >= snapshot.metadata.index) throw new StorageError("snapshotOutOfDate");
@@ -103,7 +105,7 @@ export class MemoryStorage implements Storage {
 
   /**
    * Drops the entries through `index`. The caller has applied them.
-   * @throws {StorageError} `compacted` when they are gone already.
+   * @throws {StorageError} `compacted` if they are already compacted.
    */
   compact(index: number): void {
     if (index <= this.#offset) throw new StorageError("compacted");
@@ -116,7 +118,7 @@ export class MemoryStorage implements Storage {
     this.#offsetTerm = term;
   }
 
-  /** Adds entries that follow the log, or replaces its tail from the first one on. The list is borrowed. */
+  /** Appends entries, replacing any from the first entry's index onward. The array is borrowed. */
   append(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
     const first = entries[0].index;

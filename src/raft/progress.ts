@@ -1,5 +1,5 @@
 /**
- * What a leader knows of one member's log, and how eagerly it may send to it. Mirrors etcd-io/raft tracker/progress.go.
+ * The leader's replication state for one member. Mirrors etcd-io/raft tracker/progress.go.
  *
  * ```text
  *             ack                        snapshot needed
@@ -9,8 +9,8 @@
  *           unreachable                a report of success or failure  ->  probe
  * ```
  *
- * - `probe`: the end of the follower's log is unknown; at most one append until it answers.
- * - `replicate`: appends are sent ahead of the answers, as far as the window ({@link Inflights}) allows.
+ * - `probe`: the end of the follower's log is unknown; at most one append is in flight.
+ * - `replicate`: appends are pipelined up to the limit of the in-flight window ({@link Inflights}).
  * - `snapshot`: the entries it needs are compacted away; nothing is sent until it has a snapshot.
  */
 import { assert, InvariantError } from "../base/assert.ts";
@@ -28,12 +28,12 @@ export class Progress {
   next: number;
   /** The snapshot index that a follower in state `snapshot` was sent; 0 otherwise. */
   pendingSnapshot = 0;
-  /** Heard of since the last quorum check. Always true for the leader itself. */
+  /** The member has responded since the last quorum check. Always true for the leader itself. */
   recentActive = false;
-  /** No appends until the follower answers or a heartbeat is answered. */
+  /** No appends are sent until the follower responds to an append or a heartbeat. */
   appendsPaused = false;
   inflights: Inflights;
-  /** Highest commit index sent and not known to be lost. It may fall back when probing starts anew. */
+  /** Highest commit index sent and not known to be lost. It may decrease when probing restarts. */
   #sentCommit = 0;
 
   constructor(id: bigint, options: { isLearner: boolean; next: number; inflights: Inflights }) {
@@ -54,7 +54,7 @@ export class Progress {
     return this.#copy(this.inflights.clone());
   }
 
-  /** Back to knowing nothing, at the start of a term. */
+  /** Resets the progress at the start of a term. */
   reset(match: number, next: number): void {
     this.match = match;
     this.next = next;
@@ -65,13 +65,13 @@ export class Progress {
     this.inflights = new Inflights(this.inflights.countMax, this.inflights.bytesMax);
   }
 
-  /** A follower may have more than it was sent, never less than it has. */
+  /** Asserts that `next` never falls to or below `match`. */
   #checkNext(): void {
     assert(this.match < this.next, "what a follower has is not sent again");
   }
 
   becomeProbe(): void {
-    // A snapshot that got through need not be probed for: go on right behind it.
+    // After a snapshot was delivered, resume at the index after it.
     const pendingSnapshot = this.state === "snapshot" ? this.pendingSnapshot : 0;
     this.#enter("probe");
     this.next = Math.max(this.match, pendingSnapshot) + 1;
@@ -100,7 +100,7 @@ export class Progress {
           this.next += count;
           this.inflights.add(this.next - 1, bytes);
         }
-        // The append that fills the window counts as a probe: the next one waits for an answer.
+        // The append that fills the window counts as a probe: the next one waits for a response.
         this.appendsPaused = this.inflights.full;
         return;
       case "probe":
@@ -115,12 +115,12 @@ export class Progress {
     this.#sentCommit = index;
   }
 
-  /** Whether telling the follower that `index` is committed could let it commit more than it has been told. */
+  /** Whether sending commit index `index` could advance the follower's commit index. */
   canBumpCommit(index: number): boolean {
     return index > this.#sentCommit && this.#sentCommit < this.next - 1;
   }
 
-  /** Handles an acknowledgement. False if it says nothing new. */
+  /** Handles an acknowledgement. Returns false if `match` does not advance. */
   maybeUpdate(index: number): boolean {
     if (index <= this.match) return false;
     this.match = index;
@@ -131,8 +131,8 @@ export class Progress {
   }
 
   /**
-   * Handles the rejection of an append that followed index `rejected`; the follower suggests `hint` instead.
-   * False, and nothing changes, if the rejection is stale.
+   * Handles the rejection of an append that followed index `rejected`; the follower suggests `hint` instead. Returns
+   * false and changes nothing if the rejection is stale.
    */
   maybeDecreaseTo(rejected: number, hint: number): boolean {
     if (this.state === "replicate") {

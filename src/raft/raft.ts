@@ -1,13 +1,13 @@
 /**
- * The state of one node of a raft group and its changes of role. Pure: no clock, no disk, no network, no chance but
- * the injected one. What happens on an input is in the step functions beside this file:
+ * The state of one Raft node and its role transitions. It uses no clock, disk or network, and its randomness is
+ * injected. The step functions in the other files handle the inputs:
  *
  * ```text
  *   tick.ts ---+
- *   input ---- step.ts: term check, votes, storage answers --+-- leader.ts ----- replication.ts (sending)
+ *   input ---- step.ts: term check, votes, storage replies --+-- leader.ts ----- replication.ts (sending)
  *                                                            +-- candidate.ts -- campaign.ts
  *                                                            +-- follower.ts
- *   membership.ts: conf changes and snapshots        raw-node.ts: the face of all this
+ *   membership.ts: conf changes and snapshots        raw-node.ts: the public API
  *
  *                 no leader heard                 quorum granted
  *   follower  ------------------> [preCandidate] ----> candidate ----> leader
@@ -15,8 +15,8 @@
  *       +---- higher term, or a leader in this term, or a lost vote ------+
  * ```
  *
- * Mirrors etcd-io/raft raft.go, release v3.6.0: the same messages in the same order. Fields are open to the files of
- * this folder and to nobody else.
+ * Mirrors etcd-io/raft raft.go, release v3.6.0: the same messages in the same order. Only files in this folder may
+ * access the fields.
  */
 import { assert, InvariantError } from "../base/assert.ts";
 import { createMessage, EntryType, MessageType, NONE } from "../wire/raft/types.ts";
@@ -46,33 +46,37 @@ export class Raft {
   lead: bigint = NONE;
   role: Role = "follower";
   isLearner = false;
-  /** No campaign begins meanwhile: see `RawNode.holdCampaigns`. */
+  /** While set, this node does not campaign. See `RawNode.holdCampaigns`. */
   holdsCampaigns = false;
 
-  /** To be sent at once. None is for this node. */
+  /** Messages that may be sent immediately. None is addressed to this node. */
   messages: Message[] = [];
   /**
-   * Answers that promise something (a vote, an append), to this node too: they leave when everything that is not yet
-   * durable now, handed out or not, has become so.
+   * Vote and append responses, including those to this node. They are sent only after all state that is currently
+   * unstable has become durable.
    */
   messagesAfterAppend: Message[] = [];
   readStates: ReadState[] = [];
 
-  /** Leader: whom leadership is being handed to. Aborted after an election timeout. */
+  /** Leader only: the target of the leadership transfer. The transfer is aborted after an election timeout. */
   leadTransferee: bigint = NONE;
   /**
-   * Leader: no conf change in the log lies behind this index. The next may be proposed when it is applied, so that at
-   * most one is under way.
+   * Leader only: an upper bound on the index of the latest ConfChange entry. Another may be proposed only once this
+   * index is applied, so at most one is pending.
    */
   pendingConfIndex = 0;
-  /** Leader: payload bytes in the log that are not committed. May be too small after an election, never too large. */
+  /**
+   * Leader only: uncommitted payload bytes in the log. It may underestimate after an election, but never overestimates.
+   */
   uncommittedBytes = 0;
   /** Leader: reads waiting for a quorum. */
   readOnly = new ReadOnly();
   /** Leader: reads that came before an entry of this term was committed. */
   postponedReads: Message[] = [];
 
-  /** Ticks since the leader was heard of (follower), or since the last round (candidate, leader). */
+  /**
+   * Ticks since the last message from the leader (follower), or since the last election timeout (candidate, leader).
+   */
   electionElapsed = 0;
   /** Leader: ticks since the last heartbeat. */
   heartbeatElapsed = 0;
@@ -105,7 +109,7 @@ export class Raft {
     this.logger.info(`${hex(this.id)} became follower at term ${this.term}`);
   }
 
-  /** Asks who would vote for us. Neither term nor vote change, so nobody is disturbed if the answer is no. */
+  /** Starts the pre-vote phase. The term and vote do not change, so losing does not disrupt the cluster. */
   becomePreCandidate(): void {
     assert(this.role !== "leader", "a leader does not campaign");
     this.tracker.resetVotes();
@@ -122,7 +126,9 @@ export class Raft {
     this.logger.info(`${hex(this.id)} became candidate at term ${this.term}`);
   }
 
-  /** Starts the term with an empty entry: only by committing one of its own may a leader commit older ones. */
+  /**
+   * Starts the term with an empty entry, because a leader commits older entries only by committing one of its own term.
+   */
   becomeLeader(): void {
     assert(this.role !== "follower", "a follower campaigns before it leads");
     this.#reset(this.term);
@@ -132,10 +138,10 @@ export class Raft {
     assert(self !== undefined, "a leader is a member");
     self.becomeReplicate();
     self.recentActive = true;
-    // The log may hold a conf change that is not applied. Looking for it could be expensive, so assume one at its end.
+    // The log may hold an unapplied ConfChange. Scanning could be expensive, so assume that it is the last entry.
     this.pendingConfIndex = this.log.lastIndex();
     const appended = this.appendEntries([{ type: EntryType.Normal, term: 0, index: 0, data: emptyBytes }]);
-    assert(appended, "an entry without data is never refused");
+    assert(appended, "an entry without data is never rejected");
     this.logger.info(`${hex(this.id)} became leader at term ${this.term}`);
   }
 
@@ -158,7 +164,7 @@ export class Raft {
     this.readOnly = new ReadOnly();
   }
 
-  /** Whether this node may become leader: it votes, and no snapshot is about to replace its log. */
+  /** Whether this node may become leader: it is a voter, and no snapshot is about to replace its log. */
   get promotable(): boolean {
     const self = this.tracker.get(this.id);
     return self !== undefined && !self.isLearner && this.log.unstable.snapshot === undefined;
@@ -166,7 +172,7 @@ export class Raft {
 
   // -------------------------------------------------------------------------------------------------------- sending
 
-  /** Queues a message that the core made, filling in sender and term. Promises wait for the disk (see the queues). */
+  /** Queues a message, filling in its sender and term. Vote and append responses go to `messagesAfterAppend`. */
   send(message: Message): void {
     const { type } = message;
     if (message.from === NONE) message.from = this.id;
@@ -176,7 +182,7 @@ export class Raft {
       type === MessageType.PreVote ||
       type === MessageType.PreVoteResp
     ) {
-      // The term of a vote is the one campaigned for, which with pre-votes is not ours.
+      // Vote messages carry the campaign's term, which for pre-votes differs from the local term.
       if (message.term === 0) throw new InvariantError(`term should be set when sending ${describeMessageType(type)}`);
     } else {
       if (message.term !== 0) {
@@ -184,13 +190,13 @@ export class Raft {
           `term should not be set when sending ${describeMessageType(type)} (was ${message.term})`,
         );
       }
-      // What is passed on to the leader stays without a term, like a local input.
+      // Messages forwarded to the leader carry no term, like local inputs.
       if (type !== MessageType.Prop && type !== MessageType.ReadIndex) message.term = this.term;
     }
     if (type === MessageType.AppResp || type === MessageType.VoteResp || type === MessageType.PreVoteResp) {
       this.messagesAfterAppend.push(message);
     } else {
-      assert(message.to !== this.id, "only promises are sent to oneself");
+      assert(message.to !== this.id, "only vote and append responses are self-addressed");
       this.messages.push(message);
     }
   }
@@ -198,8 +204,8 @@ export class Raft {
   // ------------------------------------------------------------------------------------------------------ appending
 
   /**
-   * Leader: puts `entries` at the end of the log, in this term. They are copied, as the message that brought them may
-   * be delivered twice. False, and nothing changes, if too much is uncommitted already.
+   * Leader only: appends `entries` with the current term. They are copied, because their message may be delivered
+   * twice. Returns false and changes nothing if the uncommitted size limit is reached.
    */
   appendEntries(entries: readonly Entry[]): boolean {
     if (!this.#reserveUncommitted(payloadSize(entries))) {
@@ -234,12 +240,12 @@ export class Raft {
     this.uncommittedBytes = Math.max(0, this.uncommittedBytes - bytes);
   }
 
-  /** Leader: commits what a quorum has. True if that is more than before. */
+  /** Leader only: advances the commit index to the quorum's match index. Returns true if it advanced. */
   maybeCommit(): boolean {
     return this.log.maybeCommit(this.term, this.tracker.committedIndex());
   }
 
-  /** Leader: whether an entry of its own term is committed; before that it does not know all that is committed. */
+  /** Leader only: whether an entry of the current term is committed. Until then, the commit index may be stale. */
   committedInTerm(): boolean {
     return this.log.term(this.log.committed) === this.term;
   }

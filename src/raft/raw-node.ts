@@ -1,5 +1,6 @@
 /**
- * The face of the raft core: inputs go in, a {@link Ready} says what is to be done. Mirrors etcd-io/raft rawnode.go.
+ * The public API of the Raft core: it takes inputs and returns the resulting work as a {@link Ready}. Mirrors
+ * etcd-io/raft rawnode.go.
  *
  * ```text
  *   tick, step, propose, ...   ->   RawNode   ->   ready(): messages, entries, committed entries
@@ -37,7 +38,7 @@ import type { RaftStatus } from "./status.ts";
 import { step } from "./step.ts";
 import { tick } from "./tick.ts";
 
-/** A member of a group that is being founded. */
+/** An initial member of a cluster being bootstrapped. */
 export interface Peer {
   readonly id: bigint;
   /** Goes into the conf change entry that adds it. */
@@ -47,10 +48,10 @@ export interface Peer {
 export class RawNode {
   readonly #raft: Raft;
   readonly #async: boolean;
-  /** What the last Ready said, to tell what changed. */
+  /** The state reported by the last Ready, used to detect changes. */
   #softState: SoftState;
   #hardState: HardState;
-  /** Without async storage writes: inputs that wait for `advance`; empty when no Ready is out. */
+  /** Without async storage writes: inputs that wait for `advance`; empty when no Ready is outstanding. */
   #stepsOnAdvance: Message[] = [];
 
   /** @throws {RaftConfigError} */
@@ -78,7 +79,7 @@ export class RawNode {
     return this.#raft.role === "leader";
   }
 
-  /** It leads, and takes no proposals until another one does or has failed to. */
+  /** Whether this leader is transferring leadership. It drops proposals until the transfer ends. */
   get isHandingOver(): boolean {
     return this.isLeader && this.#raft.leadTransferee !== NONE;
   }
@@ -87,7 +88,7 @@ export class RawNode {
     return this.#raft.log.committed;
   }
 
-  /** A copy of everything worth reporting. It allocates: the getters above are for the hot path. */
+  /** A copy of the node's status. It allocates, so use the getters above on the hot path. */
   status(): RaftStatus {
     return createStatus(this.#raft);
   }
@@ -126,8 +127,8 @@ export class RawNode {
   }
 
   /**
-   * Proposes several entries (at least one) at once: all of them or none. Much cheaper than one by one, as they share one
-   * acknowledgement and one round of appends.
+   * Proposes one or more entries atomically. Much cheaper than one by one, as they share one acknowledgement and one
+   * round of appends.
    * @throws {RaftError} `proposalDropped`
    */
   proposeBatch(batch: readonly Uint8Array[]): void {
@@ -137,7 +138,7 @@ export class RawNode {
   }
 
   /**
-   * Proposes a change of membership. One that may not be proposed now ends up as an empty entry in the log.
+   * Proposes a configuration change. If it is not allowed now, the leader appends an empty entry instead.
    * @throws {RaftError} `proposalDropped`
    */
   proposeConfChange(change: AnyConfChange): void {
@@ -147,44 +148,46 @@ export class RawNode {
   }
 
   /**
-   * A committed change is being applied. A change that the application refuses is given with node id 0, so that nothing
-   * happens here but all members still agree.
+   * Applies a committed change. If the application rejects the change, it passes node ID 0, which makes it a no-op on
+   * every member.
    */
   applyConfChange(change: AnyConfChange): ConfState {
     return applyConfChange(this.#raft, toV2(change));
   }
 
-  /** Asks for a read state with this context (unique among the requests of the group; kept). It may never come. */
+  /**
+   * Requests a ReadState. The context must be unique in the cluster and is retained. The request may be dropped
+   * silently.
+   */
   readIndex(context: Uint8Array): void {
     const message = createMessage(MessageType.ReadIndex, NONE);
     message.entries = [{ type: EntryType.Normal, term: 0, index: 0, data: context }];
     this.#stepLocal(message);
   }
 
-  /** Asks the leader to hand over to `id`. */
+  /** Asks the leader to transfer leadership to `id`. */
   transferLeader(id: bigint): void {
     this.#stepAbout(MessageType.TransferLeader, id, false);
   }
 
   /**
-   * A follower that has reason to think that its leader is gone forgets it, so that it votes for others before its
-   * election timeout.
+   * Makes a follower forget a leader that is believed to be down, so that it grants votes before its election timeout.
    */
   forgetLeader(): void {
     this.#stepLocal(createMessage(MessageType.ForgetLeader, NONE));
   }
 
   /**
-   * A leader becomes a follower of its own term that knows no leader, as after a failed quorum check: the others find a
-   * new one after their election timeout. Nothing happens on who does not lead. Not in etcd-io/raft.
+   * Makes a leader step down in its current term, as after a failed quorum check. The peers elect a new leader after
+   * their election timeout. A no-op on other roles. Not in etcd-io/raft.
    */
   resign(): void {
     if (this.isLeader) this.#raft.becomeFollower(this.#raft.term, NONE);
   }
 
   /**
-   * While held, this node begins no campaign: neither when time is up nor when a leader hands over to it. It still votes
-   * and follows. Not in etcd-io/raft.
+   * While held, this node does not campaign, even on an election timeout or MsgTimeoutNow. It still votes and
+   * replicates. Not in etcd-io/raft.
    */
   holdCampaigns(held: boolean): void {
     this.#raft.holdsCampaigns = held;
@@ -206,14 +209,14 @@ export class RawNode {
   }
 
   /**
-   * Founds a group: the log begins with one committed conf change per peer, in term 1. Storage must be empty.
-   * All founders give the same peers in the same order.
+   * Bootstraps a cluster: the log starts with one committed ConfChange per peer, in term 1. Storage must be empty. All
+   * initial members must pass the same peers in the same order.
    */
   bootstrap(peers: readonly Peer[]): void {
     const raft = this.#raft;
     assert(peers.length > 0, "a group has members");
-    assert(raft.log.lastIndex() === 0, "only an empty log can be the beginning of a group");
-    // Even what was there from the start is to be written.
+    assert(raft.log.lastIndex() === 0, "only an empty log can be bootstrapped");
+    // Reset the last HardState, so that the first Ready persists the initial state.
     this.#hardState = { term: 0, vote: NONE, commit: 0 };
     raft.becomeFollower(1, NONE);
     const changes = peers.map((peer) => ({
@@ -231,13 +234,13 @@ export class RawNode {
       })),
     );
     raft.log.commitTo(peers.length);
-    // In force at once, so that a node can campaign; the application will see the entries and apply them again.
+    // Apply immediately, so that the node can campaign. The application applies the entries again later.
     for (const change of changes) applyConfChange(raft, toV2({ ...change, context: emptyBytes }));
   }
 
   // -------------------------------------------------------------------------------------------------------- outputs
 
-  /** Whether {@link ready} would have anything to say. */
+  /** Whether {@link ready} would have any work. */
   hasReady(): boolean {
     const { log, lead, role, messages, messagesAfterAppend, readStates } = this.#raft;
     return (
@@ -254,8 +257,8 @@ export class RawNode {
   }
 
   /**
-   * Takes what there is to do; it must be done. Without async storage writes the next call comes after
-   * {@link advance}.
+   * Returns the pending work, which the caller must perform. Without async storage writes, call {@link advance} before
+   * the next call.
    */
   ready(): Ready {
     const raft = this.#raft;
@@ -283,12 +286,15 @@ export class RawNode {
     return ready;
   }
 
-  /** Everything in the last Ready is done. Not with async storage writes, where responses take its place. */
+  /**
+   * Reports that the last Ready is fully processed. With async storage writes, the storage responses replace this call.
+   */
   advance(): void {
     assert(!this.#async, "with async storage writes there is nothing to advance");
     const steps = this.#stepsOnAdvance;
     this.#stepsOnAdvance = [];
-    // Steps of our own answers; a conf change proposal among their effects may be dropped, and is proposed again later.
+    // Step the self-addressed responses. A ConfChange proposal that they trigger may be dropped; it is proposed again
+    // later.
     for (const message of steps) step(this.#raft, message);
   }
 
@@ -301,7 +307,7 @@ export class RawNode {
   #prepareAdvance(ready: Ready): void {
     const raft = this.#raft;
     assert(this.#stepsOnAdvance.length === 0, "a Ready is advanced before the next is taken");
-    // Messages are sent after the entries are durable by contract, so promises may go with them.
+    // By contract, messages are sent after the entries are durable, so vote and append responses may be included.
     for (const message of raft.messagesAfterAppend) {
       if (message.to === raft.id) this.#stepsOnAdvance.push(message);
       else raft.messages.push(message);
@@ -352,7 +358,7 @@ export class RawNode {
   }
 }
 
-/** Types that only this node may step; a peer that sends one is confused. */
+/** Local-only message types, which a peer must never send. */
 function isLocalMessage(type: MessageType): boolean {
   switch (type) {
     case MessageType.Hup:
@@ -370,7 +376,7 @@ function isLocalMessage(type: MessageType): boolean {
   }
 }
 
-/** Types that answer something this node sent; they make sense from members only. */
+/** Response types, which are accepted only from members of the configuration. */
 function isResponse(type: MessageType): boolean {
   switch (type) {
     case MessageType.AppResp:

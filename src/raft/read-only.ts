@@ -1,18 +1,18 @@
 /**
- * Reads waiting for proof that this leader still leads: each is confirmed by a quorum of heartbeat answers that carry
- * its context, and a confirmation covers all older ones. Mirrors etcd-io/raft read_only.go.
+ * ReadIndex requests that wait for confirmation of leadership. A quorum of heartbeat responses with a request's context
+ * confirms that request and all older ones. Mirrors etcd-io/raft read_only.go.
  */
 import { assert, verify } from "../base/assert.ts";
 import { asBuffer, emptyBytes } from "../base/bytes.ts";
 import type { Message } from "../wire/raft/types.ts";
 
-/** Reads waiting at a time; further requests are dropped, and their senders ask again. etcd sends one per member. */
+/** Maximum number of pending reads. Further requests are dropped and their senders retry. etcd sends one per member. */
 export const PENDING_READS_MAX = 4096;
 
-/** A confirmed read: once `index` is applied, the request `context` may be answered from the state machine. */
+/** A confirmed read: once `index` is applied, the request `context` may be served from the state machine. */
 export interface ReadState {
   readonly index: number;
-  /** What the application gave with its request; it tells requests apart. */
+  /** The unique context that the application passed with its request. */
   readonly context: Uint8Array;
 }
 
@@ -21,15 +21,15 @@ export interface PendingRead {
   readonly request: Message;
   /** The commit index when the request came. */
   readonly index: number;
-  /** Who confirmed. All values are true: the shape is that of votes. */
+  /** The members that have acknowledged. All values are true; the map has the shape of a vote tally. */
   readonly acks: Map<bigint, boolean>;
 }
 
 export class ReadOnly {
-  /** Ascending in time; the key is the context's bytes. */
+  /** In arrival order, keyed by the context's bytes. */
   readonly #pending = new Map<string, PendingRead>();
 
-  /** Adds a request, unless its context is waiting already. False if there is no room. */
+  /** Adds a request unless its context is already pending. Returns false if the queue is full. */
   add(index: number, request: Message): boolean {
     const key = keyOf(contextOf(request));
     if (this.#pending.has(key)) return true;
@@ -47,14 +47,16 @@ export class ReadOnly {
     }
   };
 
-  /** Records that `id` answered a heartbeat with this context. Returns who did so far, or `undefined` if unknown. */
+  /**
+   * Records a heartbeat response from `id`. Returns the acknowledgements so far, or `undefined` for an unknown context.
+   */
   acknowledge(id: bigint, context: Uint8Array): ReadonlyMap<bigint, boolean> | undefined {
     const acks = this.#pending.get(keyOf(context))?.acks;
     acks?.set(id, true);
     return acks;
   }
 
-  /** Takes out the request with this context and all older ones, oldest first. */
+  /** Removes and returns the request with this context and all older ones, oldest first. */
   advance(context: Uint8Array): PendingRead[] {
     const last = keyOf(context);
     if (!this.#pending.has(last)) return [];

@@ -1,18 +1,18 @@
-/** What a core wants done. Mirrors `Ready` in etcd-io/raft's node.go. */
+/** The work that the Raft core asks its caller to perform. Mirrors `Ready` in etcd-io/raft's node.go. */
 import type { Entry, HardState, Message, Snapshot } from "../wire/raft/types.ts";
 import type { SoftState } from "./soft-state.ts";
 import type { ReadState } from "./read-only.ts";
 
 /**
- * One round of work. The lists belong to the taker; entries and bytes are shared and never modified.
+ * One batch of work. The caller owns the arrays; entries and bytes are shared and never modified.
  *
  * Without async storage writes: make `hardState`, `entries` and `snapshot` durable, then send `messages`, apply
- * `committedEntries`, and call `advance`. With them: hand each message to its addressee; `LOCAL_APPEND_THREAD` and
+ * `committedEntries`, and call `advance`. With them: deliver each message to its recipient; `LOCAL_APPEND_THREAD` and
  * `LOCAL_APPLY_THREAD` do the storage work in order and then deliver the `responses` in their message; the fields
- * `hardState`, `entries`, `snapshot` and `committedEntries` are for information.
+ * `hardState`, `entries`, `snapshot` and `committedEntries` are informational.
  */
 export interface Ready {
-  /** Who leads and what we are, when that changed. Not to be stored. */
+  /** The leader and this node's role, if either changed. Not persisted. */
   readonly softState: SoftState | undefined;
   /** Term, vote and commit, when one of them changed. */
   readonly hardState: HardState | undefined;
@@ -24,6 +24,6 @@ export interface Ready {
   /** To be applied to the state machine. */
   readonly committedEntries: readonly Entry[];
   readonly messages: readonly Message[];
-  /** The write must be synced before anything that depends on it is sent. False if only `commit` moved. */
+  /** The write must be fsynced before dependent messages are sent. False if only `commit` changed. */
   readonly mustSync: boolean;
 }

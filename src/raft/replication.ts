@@ -1,4 +1,4 @@
-/** A leader's sending: appends, snapshots and heartbeats. Mirrors the send functions of etcd-io/raft raft.go. */
+/** Messages from the leader: appends, snapshots and heartbeats. Mirrors the send functions of etcd-io/raft raft.go. */
 import { assert } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";
 import { createMessage, isEmptySnapshot, MessageType } from "../wire/raft/types.ts";
@@ -8,7 +8,7 @@ import { payloadSize } from "./entries.ts";
 import type { Progress } from "./progress.ts";
 import type { Raft } from "./raft.ts";
 
-/** Sends everybody what they lack, and the commit index. */
+/** Sends every peer its missing entries and the commit index. */
 export function broadcastAppend(raft: Raft): void {
   for (const member of raft.tracker.ordered) {
     if (member.id !== raft.id) sendAppend(raft, member);
@@ -21,8 +21,8 @@ export function sendAppend(raft: Raft, member: Progress): void {
 }
 
 /**
- * Sends the next entries, or a snapshot if they are gone. Without entries to send it does so only `ifEmpty`. True if
- * something was sent.
+ * Sends the next entries, or a snapshot if they are compacted. An append without entries is sent only if `ifEmpty`.
+ * Returns true if a message was sent.
  */
 export function maybeSendAppend(raft: Raft, member: Progress, ifEmpty: boolean): boolean {
   if (member.paused) return false;
@@ -30,8 +30,8 @@ export function maybeSendAppend(raft: Raft, member: Progress, ifEmpty: boolean):
   const previousTerm = raft.log.term(previous);
   if (previousTerm === undefined) return maybeSendSnapshot(raft, member);
 
-  // With a full window an empty append still goes out now and then: should everything in flight be lost, its answer
-  // is what gets things moving again.
+  // With a full window, an empty append is still sent occasionally. If all in-flight appends are lost, its response
+  // restarts replication.
   let entries: Entry[] | undefined = [];
   if (member.state !== "replicate" || !member.inflights.full) {
     entries = raft.log.entries(member.next, raft.config.messageBytesMax);
@@ -76,7 +76,7 @@ function maybeSendSnapshot(raft: Raft, member: Progress): boolean {
   return true;
 }
 
-/** Heartbeats carry the newest waiting read, in case its own heartbeats were lost. */
+/** Heartbeats carry the context of the newest pending read, in case that read's heartbeats were lost. */
 export function broadcastHeartbeat(raft: Raft): void {
   broadcastHeartbeatFor(raft, raft.readOnly.lastContext());
 }
@@ -85,7 +85,7 @@ export function broadcastHeartbeatFor(raft: Raft, context: Uint8Array): void {
   for (const member of raft.tracker.ordered) {
     if (member.id === raft.id) continue;
     const message = createMessage(MessageType.Heartbeat, member.id);
-    // Never beyond what the follower is known to have: the rest of its log may not be ours.
+    // Never exceed the match index: later entries in the follower's log may differ from the leader's.
     message.commit = Math.min(member.match, raft.log.committed);
     message.context = context.length === 0 ? emptyBytes : context;
     raft.send(message);

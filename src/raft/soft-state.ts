@@ -1,8 +1,8 @@
-/** What a member is for the moment, and who leads. */
+/** A node's current role and leader. */
 
 export type Role = "follower" | "preCandidate" | "candidate" | "leader";
 
-/** What is true for the moment and need not be stored. */
+/** Volatile state, which is not persisted. */
 export interface SoftState {
   /** The leader, as far as known, or {@link NONE}. */
   readonly lead: bigint;

@@ -1,4 +1,4 @@
-/** What a core knows, copied out for reports. Mirrors etcd-io/raft status.go. */
+/** A copy of the Raft core's state for status reports. Mirrors etcd-io/raft status.go. */
 import type { HardState } from "../wire/raft/types.ts";
 import type { Progress } from "./progress.ts";
 import type { Raft } from "./raft.ts";
@@ -15,7 +15,7 @@ export interface RaftStatus {
   readonly leadTransferee: bigint;
   readonly isLearner: boolean;
   readonly config: GroupConfig;
-  /** Copies, in ascending order of id. Empty unless this node leads. */
+  /** Copies, in ascending order of id. Empty unless this node is the leader. */
   readonly progress: ProgressMap;
 }
 

@@ -1,4 +1,7 @@
-/** The entry of every input: compares terms, then votes, storage answers, or the role's own handler. Mirrors `Step`. */
+/**
+ * The entry point for every input. It compares terms, then dispatches to the vote, storage or role handler. Mirrors
+ * `Step`.
+ */
 import { unreachable } from "../base/assert.ts";
 import { equalBytes } from "../base/bytes.ts";
 import { createMessage, MessageType, NONE } from "../wire/raft/types.ts";
@@ -15,7 +18,7 @@ import type { Raft } from "./raft.ts";
 
 /** Handles one input to completion. @returns false if a proposal was dropped; nothing has changed then. */
 export function step(raft: Raft, message: Message): boolean {
-  // Term 0: a local input, or one that was passed on to the leader.
+  // Term 0: a local input, or one that was forwarded to the leader.
   if (message.term > raft.term && message.term !== 0) {
     if (!enterHigherTerm(raft, message)) return true;
   } else if (message.term < raft.term && message.term !== 0) {
@@ -56,11 +59,14 @@ function stepRole(raft: Raft, message: Message): boolean {
   }
 }
 
-/** The sender is ahead of us: follow it into its term, unless the message says nothing about that. False: ignore it. */
+/**
+ * Becomes a follower in the sender's higher term, unless the message is a pre-vote. Returns false to ignore the
+ * message.
+ */
 function enterHigherTerm(raft: Raft, message: Message): boolean {
   const { type } = message;
   if (type === MessageType.Vote || type === MessageType.PreVote) {
-    // Having heard from a leader lately, we do not help to replace it, unless it asked for that itself.
+    // Ignore vote requests within an election timeout of hearing from the leader, except in a leadership transfer.
     const inLease = raft.config.checkQuorum && raft.lead !== NONE && raft.electionElapsed < raft.config.electionTicks;
     if (inLease && !equalBytes(message.context, campaignTransfer)) {
       raft.logger.info(
@@ -70,7 +76,7 @@ function enterHigherTerm(raft: Raft, message: Message): boolean {
       return false;
     }
   }
-  // A pre-vote is about a term that nobody is in yet. A refusal of one does tell of a term that exists.
+  // A pre-vote and its grant carry a future term. A rejection carries the sender's actual term.
   if (type === MessageType.PreVote || (type === MessageType.PreVoteResp && !message.reject)) return true;
   raft.logger.info(
     `${hex(raft.id)} [term: ${raft.term}] received a ${describeMessageType(type)} message ` +
@@ -85,11 +91,11 @@ function handleLowerTerm(raft: Raft, message: Message): void {
   const { type } = message;
   const fromLeader = type === MessageType.Heartbeat || type === MessageType.App;
   if (fromLeader && (raft.config.checkQuorum || raft.config.preVote)) {
-    // We are ahead of a living leader, after a campaign that did not succeed, and our vote requests may be ignored for
-    // its sake. Let it know our term, so that it steps down and a common term is found.
+    // This node's term is above an active leader's after a failed campaign, and peers may ignore its vote requests.
+    // Respond with the higher term, so that the leader steps down and the terms converge.
     raft.send(createMessage(MessageType.AppResp, message.from));
   } else if (type === MessageType.PreVote) {
-    // Answered, or a candidate with an older log and a lower term could wait for ever.
+    // Reject explicitly; otherwise a pre-candidate with an older log and a lower term could wait forever.
     raft.logger.info(`${describeVoter(raft)} rejected ${describeRequest(message)} at term ${raft.term}`);
     const response = createMessage(MessageType.PreVoteResp, message.from);
     response.term = raft.term;
@@ -131,7 +137,9 @@ function appliedTo(raft: Raft, index: number, bytes: number): void {
   if (config.autoLeave && applied >= raft.pendingConfIndex && raft.role === "leader") leaveJointConfig(raft);
 }
 
-/** Dropped only while leadership is handed over; then the next applied entry, or the next leader, tries again. */
+/**
+ * The proposal is dropped only during a leadership transfer. The next applied entry or the next leader then retries.
+ */
 function leaveJointConfig(raft: Raft): void {
   const proposal = createMessage(MessageType.Prop, NONE);
   proposal.entries = [createLeaveJointEntry()];

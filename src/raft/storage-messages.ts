@@ -1,4 +1,4 @@
-/** The messages that ask storage threads for their work. Mirrors the storage messages of etcd-io/raft's rawnode.go. */
+/** Messages to and from the storage threads. Mirrors the storage messages of etcd-io/raft's rawnode.go. */
 import { createMessage, LOCAL_APPEND_THREAD, LOCAL_APPLY_THREAD, MessageType } from "../wire/raft/types.ts";
 import type { Entry, Message } from "../wire/raft/types.ts";
 import type { Raft } from "./raft.ts";
@@ -7,7 +7,7 @@ import type { Ready } from "./ready.ts";
 /** The part of a Ready that storage is concerned with. */
 export type StorageWork = Pick<Ready, "entries" | "hardState" | "snapshot">;
 
-/** Whether there is anything to write, or an answer that waits for earlier writes. */
+/** Whether there is anything to write, or a response that waits for earlier writes. */
 export function needsStorageAppend(raft: Raft, work: StorageWork): boolean {
   return (
     work.entries.length > 0 ||
@@ -18,9 +18,9 @@ export function needsStorageAppend(raft: Raft, work: StorageWork): boolean {
 }
 
 /**
- * Asks the append thread to write. `term`, `vote` and `commit` are set only if the hard state changed. The answers that
- * may leave only after the write come with it, and behind them our own acknowledgement: handling `AppResp` first finds
- * the new entries still in the unstable log, which is faster.
+ * Creates MsgStorageAppend. `term`, `vote` and `commit` are set only if the HardState changed. It carries the responses
+ * that must wait for the write, followed by MsgStorageAppendResp. In that order, the self-addressed `AppResp` still
+ * finds the new entries in the unstable log, which is faster.
  */
 export function createStorageAppend(raft: Raft, work: StorageWork): Message {
   const message = createMessage(MessageType.StorageAppend, LOCAL_APPEND_THREAD);
@@ -38,18 +38,21 @@ export function createStorageAppend(raft: Raft, work: StorageWork): Message {
   return message;
 }
 
-/** Whether the core wants to hear of the write. Not only of new entries: see {@link createStorageAppendResp}. */
+/**
+ * Whether the core needs a MsgStorageAppendResp. It does so even without new entries; see
+ * {@link createStorageAppendResp}.
+ */
 export function needsStorageAppendResp(raft: Raft, work: StorageWork): boolean {
   return raft.log.unstable.length > 0 || work.snapshot !== undefined;
 }
 
 /**
- * Tells the core that everything handed out so far is durable.
+ * Notifies the core that everything emitted so far is durable.
  *
- * It attests that the log ends in (`logTerm`, `index`) on disk. That is only safe to believe if nothing overwrites those
- * entries meanwhile: a write for an older term may still be on its way when the log was changed and changed back (ABA).
- * Hence it carries the term in which it was made and is ignored in any other; and as each new term writes a hard state,
- * whose answer again attests the whole unstable log, no entry stays unstable for ever.
+ * It attests that the log on disk ends at (`logTerm`, `index`). That holds only if no in-flight write overwrites those
+ * entries, which can happen if the log was changed and changed back (ABA). The message therefore carries its term and
+ * is ignored in any other term. Each new term writes a HardState whose response attests the whole unstable log again,
+ * so no entry stays unstable forever.
  */
 export function createStorageAppendResp(raft: Raft, work: StorageWork): Message {
   const message = createMessage(MessageType.StorageAppendResp, raft.id);
@@ -63,7 +66,7 @@ export function createStorageAppendResp(raft: Raft, work: StorageWork): Message 
   return message;
 }
 
-/** Asks the apply thread to apply. It belongs to no term: what is committed stays committed. */
+/** Creates MsgStorageApply. It has no term, because committed entries stay committed in every term. */
 export function createStorageApply(raft: Raft, entries: readonly Entry[]): Message {
   const message = createMessage(MessageType.StorageApply, LOCAL_APPLY_THREAD);
   message.from = raft.id;
@@ -72,7 +75,7 @@ export function createStorageApply(raft: Raft, entries: readonly Entry[]): Messa
   return message;
 }
 
-/** Tells the core that `entries` are applied. */
+/** Notifies the core that `entries` are applied. */
 export function createStorageApplyResp(raft: Raft, entries: readonly Entry[]): Message {
   const message = createMessage(MessageType.StorageApplyResp, raft.id);
   message.from = LOCAL_APPLY_THREAD;

@@ -1,8 +1,8 @@
 /**
- * What the raft core reads of its log: everything that is durable, since the last compaction. Mirrors the interface in
+ * The Raft core's read interface to the durable entries since the last compaction. Mirrors the interface in
  * etcd-io/raft storage.go; where that returns `ErrCompacted` or `ErrUnavailable`, this returns `undefined`.
  *
- * A method that cannot answer for another reason (the disk is broken) throws; nobody catches that.
+ * Any other failure, such as a disk error, throws and is fatal.
  */
 import type { ConfState, Entry, HardState, Snapshot } from "../wire/raft/types.ts";
 
@@ -16,11 +16,10 @@ export interface Storage {
   /** Term of the entry at `index`, known for `[firstIndex - 1, lastIndex]`; `undefined` outside. */
   term(index: number): number | undefined;
   /**
-   * Entries `[low, high)`, cut off before their encoded size exceeds `bytesMax`, but at least one. The list is the
-   * caller's; the entries are shared and never modified. `undefined` if `low` is compacted.
-   * `high <= lastIndex() + 1`.
+   * Entries `[low, high)`, cut off before their encoded size exceeds `bytesMax`, but at least one. The caller owns the
+   * array; the entries are shared and never modified. `undefined` if `low` is compacted. `high <= lastIndex() + 1`.
    */
   entries(low: number, high: number, bytesMax: number): Entry[] | undefined;
-  /** The latest snapshot, or `undefined` while one is still being made: the core will ask again. */
+  /** The latest snapshot, or `undefined` while one is being created; the core retries. */
   snapshot(): Snapshot | undefined;
 }

@@ -22,10 +22,10 @@ function tickLeader(raft: Raft): void {
   if (raft.electionElapsed >= raft.config.electionTicks) {
     raft.electionElapsed = 0;
     if (raft.config.checkQuorum) stepLocal(raft, MessageType.CheckQuorum);
-    // A handover has one election timeout; after that this leader takes proposals again.
+    // A leadership transfer expires after one election timeout; the leader then accepts proposals again.
     if (raft.role === "leader") raft.leadTransferee = NONE;
   }
-  // The quorum check may have ended it.
+  // The quorum check may have made the leader step down.
   if (raft.role !== "leader") return;
   if (raft.heartbeatElapsed >= raft.config.heartbeatTicks) {
     raft.heartbeatElapsed = 0;

@@ -1,6 +1,6 @@
 /**
- * The active configuration, the progress of everybody in it, and the votes of the running election. Mirrors etcd-io/raft
- * tracker/tracker.go.
+ * The active configuration, the progress of each of its members, and the votes of the current election. Mirrors
+ * etcd-io/raft tracker/tracker.go.
  */
 import { assert, verify } from "../base/assert.ts";
 import type { ConfState } from "../wire/raft/types.ts";
@@ -10,12 +10,12 @@ import { JointConfig } from "./quorum/joint.ts";
 import { compareIds, majorityIndex, MajorityConfig } from "./quorum/majority.ts";
 import type { VoteResult } from "./quorum/vote-result.ts";
 
-/** Who votes and who only listens. Immutable. */
+/** The voters and learners. Immutable. */
 export interface GroupConfig {
   readonly voters: JointConfig;
   /** The joint configuration is left automatically once it is applied. */
   readonly autoLeave: boolean;
-  /** Invariant: nobody is learner and voter (of either half) at once. */
+  /** Invariant: no member is both a learner and a voter in either half. */
   readonly learners: MajorityConfig;
   /**
    * Demoted voters that still vote in the outgoing half; they become learners when it is dropped. Keeping them apart
@@ -35,9 +35,9 @@ export const emptyConfig: GroupConfig = {
 export type ProgressMap = ReadonlyMap<bigint, Progress>;
 
 export interface WindowLimits {
-  /** Most appends in flight to one follower. */
+  /** Maximum number of appends in flight to one follower. */
   readonly inflightCountMax: number;
-  /** Most bytes in flight to one follower; `Infinity` for no limit. */
+  /** Maximum bytes in flight to one follower; `Infinity` for no limit. */
   readonly inflightBytesMax: number;
 }
 
@@ -71,8 +71,8 @@ export class Tracker {
   }
 
   get(id: bigint): Progress | undefined {
-    // Groups are small: comparing a few ids is several times faster than hashing a bigint, and this is asked for each
-    // proposal and each answer.
+    // Clusters are small, so a linear scan is several times faster than hashing a bigint. This runs for every proposal
+    // and response.
     for (const member of this.#ordered) if (member.id === id) return member;
     return undefined;
   }
@@ -90,13 +90,13 @@ export class Tracker {
   readonly #checkMembers = (): void => {
     const { voters, learners, learnersNext } = this.#config;
     assert(this.#incoming.length === voters.incoming.size, "each voter has its progress");
-    assert(this.#outgoing.length === voters.outgoing.size, "so has each voter that leaves");
+    assert(this.#outgoing.length === voters.outgoing.size, "each outgoing voter has a progress");
     for (const { id, isLearner } of this.#ordered) {
       const votes = voters.incoming.has(id) || voters.outgoing.has(id);
-      assert(votes || learners.has(id), "who has a progress is a member");
-      assert(!(votes && learners.has(id)), "nobody votes and learns at once");
-      assert(isLearner === learners.has(id), "a progress says what the member is");
-      assert(!learnersNext.has(id) || voters.outgoing.has(id), "who is to learn still votes in the old half");
+      assert(votes || learners.has(id), "each progress belongs to a member");
+      assert(!(votes && learners.has(id)), "no member is both a voter and a learner");
+      assert(isLearner === learners.has(id), "isLearner matches the configuration");
+      assert(!learnersNext.has(id) || voters.outgoing.has(id), "learnersNext is a subset of the outgoing voters");
     }
   };
 
@@ -114,7 +114,9 @@ export class Tracker {
     };
   }
 
-  /** Whether `id` is a quorum by itself. The one voter need not be the leader, which may have been removed or demoted. */
+  /**
+   * Whether `id` is a quorum on its own. The one voter need not be the leader, which may have been removed or demoted.
+   */
   isSoleVoter(id: bigint): boolean {
     const { incoming, joint } = this.#config.voters;
     return incoming.size === 1 && !joint && incoming.has(id);
@@ -125,7 +127,7 @@ export class Tracker {
     return Math.min(this.#quorumMatch(this.#incoming), this.#quorumMatch(this.#outgoing));
   }
 
-  /** Whether a quorum was heard of since the last check. */
+  /** Whether a quorum has been active since the last check. */
   quorumActive(): boolean {
     const votes = new Map<bigint, boolean>();
     for (const member of this.#ordered) if (!member.isLearner) votes.set(member.id, member.recentActive);
@@ -136,7 +138,7 @@ export class Tracker {
     if (this.#votes.size > 0) this.#votes = new Map();
   }
 
-  /** The first answer of a voter counts. */
+  /** Only a voter's first response counts. */
   recordVote(id: bigint, granted: boolean): void {
     if (!this.#votes.has(id)) this.#votes.set(id, granted);
   }

@@ -1,6 +1,6 @@
 /**
- * Membership arithmetic: from a configuration and some changes to the next configuration, checked. Nothing is modified;
- * the caller installs what it gets. Mirrors etcd-io/raft confchange/confchange.go.
+ * Computes and validates the configuration that results from a set of changes. It modifies nothing; the caller installs
+ * the result. Mirrors etcd-io/raft confchange/confchange.go.
  *
  * ```text
  *   simple       (1 2 3)            + v4      ->  (1 2 3 4)              one voter at most
@@ -16,7 +16,7 @@ import { JointConfig } from "../quorum/joint.ts";
 import { MajorityConfig } from "../quorum/majority.ts";
 import type { GroupConfig, ProgressMap, Tracker } from "../tracker.ts";
 
-/** A change that the rules forbid. The configuration stays as it was. */
+/** An invalid change. The configuration is unchanged. */
 export class ConfChangeError extends Error {
   override readonly name = "ConfChangeError";
 }
@@ -27,7 +27,7 @@ export interface RaftGroup {
   readonly progress: ProgressMap;
 }
 
-/** Carries out changes on a copy of what `tracker` holds. New members are probed from `lastIndex` on. */
+/** Applies changes to a copy of the tracker's state. New members are probed starting at `lastIndex`. */
 export class Changer {
   readonly #tracker: Tracker;
   readonly #lastIndex: number;
@@ -38,7 +38,7 @@ export class Changer {
   }
 
   /**
-   * Changes that move at most one voter, outside a joint configuration.
+   * Applies changes that alter at most one voter, outside a joint configuration.
    * @throws {ConfChangeError}
    */
   simple(changes: readonly ConfChangeSingle[]): RaftGroup {
@@ -52,13 +52,13 @@ export class Changer {
   }
 
   /**
-   * Keeps the present voters as the outgoing half and changes the incoming one.
+   * Keeps the current voters as the outgoing half and changes the incoming one.
    * @throws {ConfChangeError}
    */
   enterJoint(autoLeave: boolean, changes: readonly ConfChangeSingle[]): RaftGroup {
     const draft = this.#draft();
     if (draft.outgoing.size > 0) throw new ConfChangeError("config is already joint");
-    // A group without voters is being set up: members may be added to it one by one, but there is nothing to leave.
+    // An empty configuration is being bootstrapped. Voters can be added one at a time, but there is no outgoing half.
     if (draft.incoming.size === 0) throw new ConfChangeError("can't make a zero-voter config joint");
     draft.outgoing = draft.incoming;
     this.#apply(draft, changes);
@@ -67,7 +67,7 @@ export class Changer {
   }
 
   /**
-   * Drops the outgoing half; voters demoted on the way become learners now.
+   * Drops the outgoing half; demoted voters become learners.
    * @throws {ConfChangeError}
    */
   leaveJoint(): RaftGroup {
@@ -104,7 +104,7 @@ export class Changer {
 
   #apply(draft: Draft, changes: readonly ConfChangeSingle[]): void {
     for (const { type, nodeId } of changes) {
-      // etcd sets the id to zero when it refuses a committed change; every member must then agree that nothing happens.
+      // etcd sets the ID to zero when it rejects a committed change, which makes the change a no-op on every member.
       if (nodeId === NONE) continue;
       switch (type) {
         case ConfChangeType.AddNode:
@@ -159,13 +159,13 @@ export class Changer {
       next: Math.max(this.#lastIndex, 1),
       inflights: this.#tracker.createInflights(),
     });
-    // Counted as active at first: a quorum check may come before the new member had a chance to say anything.
+    // Start as active, because CheckQuorum may run before the new member has sent a message.
     progress.recentActive = true;
     draft.progress.set(id, progress);
   }
 }
 
-/** A configuration being worked on; its sets are immutable and replaced. */
+/** A configuration under construction. Its sets are immutable and are replaced on change. */
 interface Draft {
   incoming: MajorityConfig;
   outgoing: MajorityConfig;
@@ -175,7 +175,7 @@ interface Draft {
   progress: Map<bigint, Progress>;
 }
 
-/** Takes a member out of the incoming half; as long as it votes in the outgoing one its progress stays. */
+/** Removes a member from the incoming half. Its progress is retained while it is a voter in the outgoing half. */
 function remove(draft: Draft, id: bigint): void {
   draft.incoming = draft.incoming.without(id);
   draft.learners = draft.learners.without(id);
@@ -220,7 +220,7 @@ function member(draft: Draft, id: bigint): Progress {
   return progress;
 }
 
-/** How many ids are in one set but not in the other. */
+/** Size of the symmetric difference. */
 function difference(a: MajorityConfig, b: MajorityConfig): number {
   return a.ids.filter((id) => !b.has(id)).length + b.ids.filter((id) => !a.has(id)).length;
 }

@@ -1,5 +1,5 @@
 /**
- * Views of a proposed configuration change: both message kinds as one, how it is to be carried out, and as a log entry.
+ * Helpers for configuration changes: conversion to ConfChangeV2, the transition mode, and encoding as a log entry.
  * Mirrors etcd-io/raft raftpb/confchange.go.
  */
 import { assert } from "../../base/assert.ts";
@@ -13,10 +13,10 @@ import {
 import { ConfChangeTransition, EntryType } from "../../wire/raft/types.ts";
 import type { ConfChange, ConfChangeV2, Entry } from "../../wire/raft/types.ts";
 
-/** Either kind. The old one is told by its `nodeId`. */
+/** ConfChange or ConfChangeV2. Only the former has a `nodeId`. */
 export type AnyConfChange = ConfChange | ConfChangeV2;
 
-/** How a change is carried out. */
+/** How a change is applied. */
 export type ConfChangeMode = { kind: "simple" } | { kind: "enterJoint"; autoLeave: boolean } | { kind: "leaveJoint" };
 
 /** The same change as a `ConfChangeV2`. */
@@ -29,7 +29,7 @@ export function toV2(change: AnyConfChange): ConfChangeV2 {
   };
 }
 
-/** Several changes, or an explicit wish, go through a joint configuration; none at all leaves one. */
+/** Multiple changes or an explicit transition enter a joint configuration; an empty change leaves it. */
 export function confChangeMode(change: ConfChangeV2): ConfChangeMode {
   if (change.transition !== ConfChangeTransition.Auto || change.changes.length > 1) {
     return { kind: "enterJoint", autoLeave: change.transition !== ConfChangeTransition.JointExplicit };
@@ -42,8 +42,8 @@ export function isConfChangeEntry(entry: Entry): boolean {
 }
 
 /**
- * The change in a conf change entry.
- * @throws {RaftDecodeError} when its data is no conf change.
+ * Decodes a ConfChange or ConfChangeV2 entry.
+ * @throws {RaftDecodeError} if its data is malformed.
  */
 export function decodeConfChangeEntry(entry: Entry): AnyConfChange {
   assert(isConfChangeEntry(entry), "the entry holds a conf change");
@@ -57,7 +57,7 @@ export function encodeConfChangeEntry(change: AnyConfChange): Entry {
     : { type: EntryType.ConfChangeV2, term: 0, index: 0, data: encodeConfChangeV2(change) };
 }
 
-/** An entry that leaves a joint configuration. Its data is empty, so that no size limit can refuse it. */
+/** An entry that leaves a joint configuration. Its data is empty, so that no size limit can reject it. */
 export function createLeaveJointEntry(): Entry {
   return { type: EntryType.ConfChangeV2, term: 0, index: 0, data: emptyBytes };
 }

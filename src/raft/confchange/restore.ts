@@ -1,6 +1,6 @@
 /**
- * Rebuilds a configuration from its saved form. A joint one is reached as it was in life: first its outgoing half is
- * built member by member, then the joint state is entered. Mirrors etcd-io/raft confchange/restore.go.
+ * Rebuilds a configuration from a ConfState. For a joint configuration, it adds the outgoing voters one at a time and
+ * then enters the joint state. Mirrors etcd-io/raft confchange/restore.go.
  */
 import { ConfChangeType } from "../../wire/raft/types.ts";
 import type { ConfChangeSingle, ConfState } from "../../wire/raft/types.ts";
@@ -10,7 +10,7 @@ import type { RaftGroup } from "./changer.ts";
 
 /**
  * Brings `tracker`, which must be empty, to the configuration in `confState`.
- * @throws {ConfChangeError} when no sequence of changes leads there.
+ * @throws {ConfChangeError} if no sequence of changes produces it.
  */
 export function restoreConfig(tracker: Tracker, confState: ConfState, lastIndex: number): void {
   const step = (change: (changer: Changer) => RaftGroup): void => {
@@ -28,7 +28,7 @@ export function restoreConfig(tracker: Tracker, confState: ConfState, lastIndex:
   step((changer) => changer.enterJoint(confState.autoLeave, incoming));
 }
 
-/** What turns the outgoing half into the incoming one: all of the old out, then everybody in. */
+/** The changes from the outgoing to the incoming half: remove all outgoing voters, then add all current members. */
 function incomingChanges(confState: ConfState): ConfChangeSingle[] {
   const as =
     (type: ConfChangeType) =>

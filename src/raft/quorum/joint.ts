@@ -17,7 +17,7 @@ export class JointConfig {
     this.outgoing = outgoing;
   }
 
-  /** True while two halves are in force. */
+  /** Whether this is a joint configuration. */
   get joint(): boolean {
     return this.outgoing.size > 0;
   }

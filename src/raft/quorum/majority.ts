@@ -4,7 +4,7 @@
  */
 import type { VoteResult } from "./vote-result.ts";
 
-/** What is known of a voter: the highest index it acknowledged, or `undefined` when it was never heard of. */
+/** The highest index that a voter has acknowledged, or `undefined` if it has not responded. */
 export type AckedIndex = (id: bigint) => number | undefined;
 
 /**
@@ -60,7 +60,7 @@ export class MajorityConfig {
     return majorityIndex(this.ids.map((id) => acked(id) ?? 0));
   }
 
-  /** `votes` maps voters to yes or no; who is missing has not answered. The empty set has won. */
+  /** `votes` maps voters to granted or rejected; a missing voter has not responded. An empty set always wins. */
   voteResult(votes: ReadonlyMap<bigint, boolean>): VoteResult {
     if (this.ids.length === 0) return "won";
     let granted = 0;
@@ -81,8 +81,8 @@ export class MajorityConfig {
   }
 
   /**
-   * A picture of who acknowledged what, for people: a line per voter whose bar is as long as there are voters behind
-   * it; voters level with the one sorted just before them have no bar.
+   * A bar chart of acknowledged indexes, one line per voter. A bar's length is the number of voters with a lower index;
+   * a voter tied with its predecessor in sort order has no bar.
    */
   describe(acked: AckedIndex): string {
     const count = this.ids.length;

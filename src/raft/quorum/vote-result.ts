@@ -1,2 +1,2 @@
-/** Outcome of a vote so far. `pending`: neither a quorum of yes nor enough of no. */
+/** The outcome of a vote. It is `pending` until a quorum has granted it or can no longer do so. */
 export type VoteResult = "pending" | "lost" | "won";
