@@ -1,5 +1,5 @@
 /**
- * One change of one key, as watchers see it: what a write transaction did (see `Store.onCommit`) or what history shows
+ * One change of one key, as watchers see it: from a write transaction (`Store.onCommit`) or from history
  * (`Store.holdHistory`). `sub` orders the changes of one main revision.
  */
 
@@ -7,17 +7,20 @@ export type ChangeKind = "put" | "delete";
 
 export interface Change {
   readonly kind: ChangeKind;
-  /** View of bytes nobody writes to; may be kept for a while, but pins a larger buffer. */
+  /** A view of immutable bytes. It may be retained, but pins a larger buffer. */
   readonly key: Uint8Array;
   /** Encoded `KeyValue` of the event, ready to embed: for a put the stored bytes, for a delete key and mod_revision only. */
   readonly kv: Uint8Array;
   readonly main: number;
   readonly sub: number;
-  /** True for a put that made the key in this transaction: its event has no prev_kv, even when one was deleted just before. */
+  /**
+   * True for a put that created the key in this transaction: its event has no prev_kv, even when one was deleted just
+   * before.
+   */
   readonly isCreate: boolean;
 }
 
-/** A place in history; ordered by `main`, then `sub`. */
+/** A position in history; ordered by `main`, then `sub`. */
 export interface Revision {
   readonly main: number;
   readonly sub: number;

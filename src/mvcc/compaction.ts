@@ -1,10 +1,11 @@
 /**
- * Compactions, one after the other, in slices.
+ * Runs compactions sequentially, in slices.
  *
- * Ordering one makes old revisions unreadable at once and writes `scheduledCompactRev` durably; the rest may be cut by a
- * crash anywhere and is repeated at the next start. A job first compacts the index slot by slot, then walks the rows up
- * to its revision in batches, deletes those the index does not keep (hashing all on the way, see hash.ts), and with the
- * last batch writes `finishedCompactRev`. Source: etcd server/storage/mvcc/{kvstore,kvstore_compaction}.go.
+ * Scheduling a compaction makes old revisions unreadable immediately and writes `scheduledCompactRev` durably; the
+ * remaining work may be interrupted by a crash at any point and is repeated at the next startup. A job first compacts
+ * the index slot by slot, then walks the rows up to its revision in batches, deletes those the index does not keep
+ * (hashing them as it goes, see hash.ts), and with the last batch writes `finishedCompactRev`. Source: etcd
+ * server/storage/mvcc/{kvstore,kvstore_compaction}.go.
  */
 import { assert, isVerified, unreachable } from "../base/assert.ts";
 import type { FailpointName } from "../base/failpoints.ts";
@@ -22,9 +23,9 @@ import { PairReader } from "./stored-pair.ts";
 
 /** What to do after a step of background work. */
 export type StepResult =
-  /** Nothing to do, or an open reader must go first, or a failpoint sleeps: wait for `onWork`. */
+  /** There is no work, or the job waits for an open reader or a failpoint. Wait for `onWork`. */
   | "idle"
-  /** A slice is done: call again in a later turn of the loop. */
+  /** A slice is done: call again in a later event loop iteration. */
   | "more"
   /** A batch is done and its commit requested: call again after the pause between batches (`--compaction-sleep-interval`). */
   | "pause";
@@ -32,20 +33,20 @@ export type StepResult =
 interface Job {
   readonly revision: number;
   readonly previousRevision: number;
-  /** Only then does the hash cover everything since the compaction before. */
+  /** The hash covers everything since the previous compaction only if that one finished. */
   readonly previousWasFinished: boolean;
-  /** Called when it is done and that is durable. */
+  /** Called when the compaction is complete and durable. */
   readonly callbacks: (() => void)[];
 }
 
-/** Moving one slab of keys costs as much as looking at this many slots. */
+/** Moving one slab of keys costs as much as checking this many slots. */
 const unitsPerSlab = 512;
 
-/** Rows of so many bytes end a slice: they are read and hashed, which takes half a millisecond. */
+/** A slice ends after this many bytes of rows; reading and hashing them takes half a millisecond. */
 const sliceBytesMax = 256 << 10;
 /**
- * Slices in which rows were dropped end a batch when they keep so many bytes: what is left of their pages is written anew, and
- * clients' writes wait for the disk meanwhile.
+ * A batch ends once the slices that deleted rows have retained this many bytes. Their pages must be rewritten, and
+ * client writes wait for the disk meanwhile.
  */
 const batchBytesMax = 2 << 20;
 
@@ -58,7 +59,7 @@ export class Compaction {
   readonly #queue: Job[] = [];
   readonly #pair = new PairReader();
   #phase: "waiting" | "index" | "slabs" | "rows" | "finishing" | "finished" = "waiting";
-  /** Failpoints that sleep. */
+  /** Number of failpoints that are pausing the job. */
   #holds = 0;
   #nextSlot = 0;
   #slabsLeft = 0;
@@ -78,12 +79,12 @@ export class Compaction {
     return this.#queue.length;
   }
 
-  /** True while the next slice looks at keys in memory, false when it looks at rows. */
+  /** True if the next slice processes the in-memory index, false if it processes rows. */
   get isInIndex(): boolean {
     return this.#phase === "waiting" || this.#phase === "index" || this.#phase === "slabs";
   }
 
-  /** The database was replaced: nobody shall wait for what does not go on here. */
+  /** Releases all waiters after the database has been replaced. */
   abandon(): void {
     for (const { callbacks } of this.#queue.splice(0)) callAll(callbacks);
   }
@@ -117,7 +118,7 @@ export class Compaction {
     switch (this.#phase) {
       case "waiting":
         if (this.#core.indexReaders.some((revision) => revision < job.revision)) return "idle";
-        if (this.#sendAway(job)) this.#start();
+        if (this.#detachSlowReaders(job)) this.#start();
         return "more";
       case "index":
         this.#stepIndex(job, maxUnits);
@@ -136,10 +137,10 @@ export class Compaction {
     }
   }
 
-  /** Lets slow readers take along what they need of the index. @returns true when none is left. */
-  #sendAway(job: Job): boolean {
+  /** Lets slow readers copy what they need from the index. @returns true when none remains. */
+  #detachSlowReaders(job: Job): boolean {
     for (const reader of this.#core.slowReaders) {
-      if (reader.readRevision < job.revision) return reader.leaveIndex() && this.#sendAway(job);
+      if (reader.readRevision < job.revision) return reader.leaveIndex() && this.#detachSlowReaders(job);
     }
     return true;
   }
@@ -153,7 +154,7 @@ export class Compaction {
     this.#hasher = new RowHasher();
   }
 
-  /** By slot and not in key order: slots do not move when keys are added meanwhile, and new ones need no look. */
+  /** Iterates by slot, not in key order: slots do not move when keys are added, and new slots need no compaction. */
   #stepIndex(job: Job, maxUnits: number): void {
     const { index } = this.#core;
     const end = Math.min(this.#nextSlot + maxUnits, index.slotCount);
@@ -216,7 +217,7 @@ export class Compaction {
     return "pause";
   }
 
-  /** The index is compacted: what it keeps of a key at or below the revision is the oldest it has. */
+  /** After index compaction, a key's retained row at or below the revision is its oldest. */
   #isKept(main: number, sub: number, value: Uint8Array): boolean {
     const { index } = this.#core;
     const slot = index.find(this.#pair.read(value).key);
@@ -248,7 +249,10 @@ export class Compaction {
     return this.#queue.length > 0 ? "more" : "idle";
   }
 
-  /** Of each key one row is left at most up to the revision. Looks at the first rows: there may be millions. */
+  /**
+   * Asserts that each key has at most one row left up to the revision. Checks only the first rows, as there may be
+   * millions.
+   */
   #checkCompacted(revision: number): void {
     const seen = new Set<string>();
     let left = rowsCheckedMax;
@@ -264,7 +268,7 @@ export class Compaction {
     );
   }
 
-  /** @returns false when the point sleeps: compactions go on after that. */
+  /** @returns false if the failpoint sleeps; compaction resumes afterward. */
   #pass(point: FailpointName): boolean {
     const held = this.#core.failpoints[point]?.hold();
     if (held === undefined) return true;

@@ -1,4 +1,4 @@
-/** What the parts of the store share. One instance a store; nobody outside src/mvcc sees it. */
+/** State shared by the components of one store. Internal to src/mvcc. */
 import { WorkMeter } from "../base/steps.ts";
 import { CorruptionError } from "../base/corruption.ts";
 import type { FailpointSlots } from "../base/failpoints.ts";
@@ -11,7 +11,7 @@ import type { RowStore } from "./row-store.ts";
 import { PairEncoder, PairReader } from "./stored-pair.ts";
 import type { BackendReader, RowUse } from "../storage/backend/bucket.ts";
 
-/** Plain numbers that only grow (unless named otherwise), for metrics. */
+/** Counters for metrics. They only increase, unless documented otherwise. */
 export interface StoreCounters {
   /** Reads of a range, compares and previous pairs included, as etcd counts them. */
   ranges: number;
@@ -27,14 +27,15 @@ export interface StoreCounters {
   lastCompactionSeconds: number;
 }
 
-/** Who reads as slowly as a client takes it: no compaction waits for it. */
+/** A reader paced by its client. Compaction does not wait for it. */
 export interface SlowReader {
-  /** What it reads at. */
+  /** The revision that it reads at. */
   readonly readRevision: number;
-  /** Holds the rows of now fast, as some may go. Idempotent. */
+  /** Pins the current rows, because some may be deleted. Idempotent. */
   pin(): void;
   /**
-   * Looks up one more step of keys in advance; true when it needs the index no more. It is no longer among the readers then.
+   * Looks up one more step of keys in advance. Returns true, and deregisters the reader, once it no longer needs the
+   * index.
    */
   leaveIndex(): boolean;
 }
@@ -45,7 +46,7 @@ export interface CoreParts {
   readonly leases: LeaseBook;
   readonly failpoints: FailpointSlots;
   readonly meter?: WorkMeter;
-  /** Those of the core before. */
+  /** The counters of the core that this one replaces. */
   readonly counters?: StoreCounters;
 }
 
@@ -53,7 +54,7 @@ export class Core {
   readonly rows: RowStore;
   readonly index: KeyIndex;
   readonly ranges: KeyRanges;
-  /** Of those who still read it when another core has taken its place: {@link noLeases}. */
+  /** Set to {@link noLeases} for the remaining readers once this core is replaced. */
   leases: LeaseBook;
   readonly failpoints: FailpointSlots;
   readonly meter: WorkMeter;
@@ -63,14 +64,17 @@ export class Core {
   onWork: (() => void) | undefined = undefined;
   onCompacted: ((revision: number) => void) | undefined = undefined;
   readonly counters: StoreCounters;
-  /** Revisions that sliced readers of the index (cursors, hashes) still need: no compaction above starts meanwhile. */
+  /**
+   * Revisions that sliced readers of the index (cursors, hashes) still need: no compaction of a later revision starts
+   * meanwhile.
+   */
   readonly indexReaders: number[] = [];
   readonly slowReaders = new Set<SlowReader>();
-  /** Another database is about to take the place of this one: who begins to read now pins its rows. */
+  /** The database is about to be replaced, so new readers must pin their rows. */
   isLeaving = false;
-  /** Scratch of synchronous code; never held over a call that may use it. */
+  /** Scratch encoder for synchronous code; never hold it across a call that may use it. */
   readonly pairs = new PairEncoder();
-  /** For pairs that are answered and not kept. */
+  /** Encoder for pairs that go into responses and are not stored. */
   readonly keyPairs = new PairEncoder();
   readonly pair = new PairReader();
 
@@ -125,7 +129,7 @@ function newCounters(): StoreCounters {
   return { ranges: 0, puts: 0, deletes: 0, txns: 0, putBytes: 0, compactedRows: 0, lastCompactionSeconds: 0 };
 }
 
-/** The row of a put that the index knows. @throws {CorruptionError} when it is missing. */
+/** The row of a put that is in the index. @throws {CorruptionError} when it is missing. */
 export function requireRow(reader: BackendReader, main: number, sub: number, use?: RowUse): Uint8Array {
   return reader.getRow(main, sub, false, use) ?? missingRow(main, sub);
 }

@@ -1,15 +1,15 @@
 /**
- * HashKV: CRC-32C over the bucket name `key` and the rows (row key, then value) that are visible at a revision, whatever
- * the progress of a compaction, so that members can be compared. etcd server/storage/mvcc/hash.go; the rules:
+ * HashKV: CRC-32C over the bucket name `key` and the rows (row key, then value) that are visible at a revision,
+ * whatever the progress of a compaction, so that members can be compared. etcd server/storage/mvcc/hash.go; the rules:
  *
  *   - rows above the hashed revision do not count;
- *   - rows at or below the compact revision count only when they are kept: the revision of a key that holds at the
+ *   - rows at or below the compact revision count only when they are kept: the revision of a key that is current at the
  *     hashed revision. Where no key exists at the hashed revision etcd counts every row it finds, and so the progress of a
  *     compaction; here it is every row that a finished compaction leaves, which is what etcd finds when it is done;
  *   - a tombstone exactly at the compact revision does not count, because etcd before 3.5.16 deleted it.
  *
- * A compaction hashes on its way (rule two with what it keeps); the last ten of those hashes are remembered and answer
- * for exactly those revisions.
+ * A compaction computes a hash as it runs (the second rule, with the rows it keeps). The last ten such hashes are
+ * cached and returned for exactly those revisions.
  */
 import { assert } from "../base/assert.ts";
 import { updateCrc32c } from "../base/crc32c.ts";
@@ -29,13 +29,13 @@ export interface KeyValueHash {
 /** `file` reads committed rows from disk. `cache` prefers cached pages, as a range request does. */
 export type HashSource = "file" | "cache";
 
-/** Hashes of compactions kept, as etcd does. */
+/** Number of cached compaction hashes, as in etcd. */
 const rememberedMax = 10;
-/** A step that has looked at this much ends; a millisecond or two. */
+/** A step ends after this many bytes, which take a millisecond or two. */
 const stepBytesMax = 1 << 20;
 const bucketName = new Uint8Array(Buffer.from("key", "latin1"));
 
-/** Feeds rows that count; deciding which do is the caller's part. */
+/** Hashes the rows that it is given; the caller decides which rows count. */
 export class RowHasher {
   readonly #rowKey = new Uint8Array(tombstoneKeySize);
   readonly #row = this.#rowKey.subarray(0, rowKeySize);
@@ -51,7 +51,7 @@ export class RowHasher {
   }
 }
 
-/** Hashes remembered from compactions, oldest revision first. */
+/** Hashes cached from compactions, oldest revision first. */
 export class CompactionHashes {
   #hashes: KeyValueHash[] = [];
 
@@ -75,7 +75,7 @@ export class HashJob {
   readonly #core: Core;
   readonly #revision: number;
   readonly #compactRevision: number;
-  /** Of the rows that may be compacted, those count that hold at this revision. */
+  /** A row that may be compacted counts only if it is current at this revision. */
   readonly #keptRevision: number;
   readonly #scanMode: ScanMode;
   readonly #hasher = new RowHasher();
@@ -84,7 +84,10 @@ export class HashJob {
   #next: RowPosition = { main: 0, sub: 0 };
   #result: KeyValueHash | undefined;
 
-  /** @param known - a remembered hash: the job is done at once. @throws {EtcdError} `compacted`, `futureRevision`. */
+  /**
+   * @param known - a cached hash, which completes the job immediately. @throws {EtcdError} `compacted`,
+   *   `futureRevision`.
+   */
   constructor(core: Core, revision: number, known: KeyValueHash | undefined, source: HashSource = "file") {
     this.#core = core;
     this.#scanMode = source === "file" ? "uncached" : "transient";
@@ -106,7 +109,7 @@ export class HashJob {
     return this.#result;
   }
 
-  /** Looks at up to `maxRows` more rows, fewer when they are big; true when the hash is known. */
+  /** Hashes up to `maxRows` more rows, fewer when they are big; true when the hash is known. */
   step(maxRows: number): boolean {
     let rows = 0;
     let bytes = 0;

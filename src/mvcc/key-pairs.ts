@@ -1,6 +1,6 @@
 /**
- * Pairs without their values, for ranges that ask for keys only. Of a key's newest revision the index and the leases know all
- * other fields, so that no row is read; rows of older revisions are read, and cut.
+ * Pairs without values, for keys-only ranges. For a key's newest revision, the index and the lessor supply all other
+ * fields, so no row is read. For older revisions, the row is read and its value is stripped.
  */
 import { assert, isVerified } from "../base/assert.ts";
 import { compareBytes, emptyBytes } from "../base/bytes.ts";
@@ -24,7 +24,7 @@ export function leaseAt(view: ReadView, slot: number, main: number, sub: number)
   return knownLease(view.core, slot, main, sub) ?? view.pair(main, sub).lease;
 }
 
-/** @returns bytes that nobody changes. */
+/** @returns immutable bytes. */
 export function pairWithoutValue(core: Core, rows: BackendReader, slot: number, main: number, sub: number): Uint8Array {
   const lease = knownLease(core, slot, main, sub);
   if (lease === undefined) {
@@ -48,7 +48,7 @@ export function pairWithoutValue(core: Core, rows: BackendReader, slot: number, 
 /**
  * Appends the pairs `list[from, to)` as fields to `memory`, each as {@link pairWithoutValue} gives it.
  *
- * @returns the first one for which there is no room.
+ * @returns the index of the first pair that does not fit.
  */
 export function writeWithoutValues(
   core: Core,
@@ -82,7 +82,7 @@ export function writeWithoutValues(
   }
 }
 
-/** Undefined when only the row can tell: another revision is the newest, or the row names a lease that does not exist. */
+/** Undefined if the row must be read: another revision is the newest, or the row names a lease that does not exist. */
 function knownLease(core: Core, slot: number, main: number, sub: number): bigint | undefined {
   const { index, leases } = core;
   if (!index.isNewest(slot, main, sub)) return undefined;

@@ -8,18 +8,18 @@ import type { Steps } from "../base/steps.ts";
 export interface LeaseBook {
   /** Whether the lease is granted and not revoked. */
   has(leaseId: bigint): boolean;
-  /** Replaces the key's lease. Returns false if the lease is unknown: the key then has none. */
+  /** Replaces the key's lease. Returns false if the lease is unknown: the key then has no lease. */
   attach(leaseId: bigint, item: number): boolean;
   detach(leaseId: bigint, item: number): boolean;
   /** 0n when the key is attached to none. */
   leaseOf(item: number): bigint;
-  /** Called once, before the first attach: how the lessor comes back to keys. */
+  /** Called once, before the first attach: gives the lessor access to the keys. */
   bind(keys: LeasedKeys): void;
 }
 
-/** What the lessor may ask of the store. */
+/** The store operations that the lessor uses. */
 export interface LeasedKeys {
-  /** The key of an attached item: a view of bytes nobody writes to. */
+  /** The key of an attached item: a view of immutable bytes. */
   keyOf(item: number): Uint8Array;
   /** The keys of a lease at the current revision, sorted, as views. Reads `items` in its first step. */
   listKeys(leaseId: bigint, items: readonly number[]): Steps<Uint8Array[]>;
@@ -27,7 +27,7 @@ export interface LeasedKeys {
   deleteKeys(items: readonly number[]): Steps<void>;
 }
 
-/** For a store without leases: knows none, so a put that names one is refused. */
+/** For a store without leases. A put with a lease is rejected. */
 export const noLeases: LeaseBook = {
   has: () => false,
   attach: () => false,

@@ -125,7 +125,7 @@ function isWithin(revision: number, min: number, max: number): boolean {
   return revision >= min && (max === 0 || revision <= max);
 }
 
-/** What a client gets is what it asked for, as of the revision it asked for. */
+/** Asserts that a returned pair lies in the requested range and is not newer than the requested revision. */
 function checkRead({ key, modRevision, createRevision }: PairReader, request: RangeRequest, revision: number): void {
   const { rangeEnd } = request;
   assert(modRevision <= revision, "a read sees nothing later than its revision");

@@ -1,7 +1,7 @@
 /**
- * Builds the index from the rows, in one pass in revision order, and attaches keys to their leases: at start all at once,
- * and in steps over the database of a snapshot, beside the state that is still in use.
- * Source: etcd server/storage/mvcc/kvstore.go (restore).
+ * Builds the index from the rows, in one pass in revision order, and attaches keys to their leases: in one step at
+ * startup, and in slices for a received snapshot while the old state is still in use. Source: etcd
+ * server/storage/mvcc/kvstore.go (restore).
  */
 import { assert } from "../base/assert.ts";
 import type { Steps } from "../base/steps.ts";
@@ -38,7 +38,7 @@ export function* restore(core: Core, source: RestoreSource): Steps<number> {
   const { newest, orphans } = yield* loadRows(core, source);
   yield* index.endLoad();
   core.compactRevision = finished;
-  // Rows up to the compact revision may all be gone, and then even the newest revision ever given out has none.
+  // Compaction may have deleted every row, including the row of the newest revision.
   core.currentRevision = Math.max(newest, finished, scheduled);
   yield* warnOfOrphans(core, source, orphans);
   return scheduled > finished ? scheduled : 0;

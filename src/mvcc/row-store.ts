@@ -1,6 +1,6 @@
 /**
- * What the store needs of the backend: rows of the `key` bucket, its own marks in `meta`, commits and pinned views.
- * `Backend` (src/storage/backend) is one; tests use a twin in memory.
+ * What the store needs of the backend: rows of the `key` bucket, its markers in `meta`, commits and pinned views.
+ * `Backend` (src/storage/backend) implements it; tests use an in-memory reference model.
  */
 import type { BackendReader, PinnedView } from "../storage/backend/bucket.ts";
 import type { BackendWriter } from "../storage/backend/schema.ts";

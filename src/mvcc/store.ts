@@ -50,7 +50,7 @@ export interface StoreOptions {
   readonly compactionBatchRows?: number;
   /** Secret numbers for the hash of keys, from the platform's randomness. Default: fixed, for tests and tools. */
   readonly hashSeed?: HashSeed;
-  /** Told of things an operator should know; the store goes on. */
+  /** Logs a condition that an operator should know about. The store continues. */
   readonly warn?: (message: string, fields: Record<string, unknown>) => void;
   readonly failpoints?: FailpointSlots;
   /** Decides where steps end. */
@@ -61,7 +61,7 @@ const defaultCompactionBatchRows = 1000;
 /** Rows of a snapshot read between two yields: two milliseconds or so. */
 const rowsPerStep = 2_000;
 
-/** A state that was read beside the one in use. */
+/** A store built from a snapshot while the current one is still in use. */
 export interface PreparedStore {
   readonly core: Core;
   /** Revision of a compaction to run again, or 0. */
@@ -97,10 +97,11 @@ export class Store {
   }
 
   /**
-   * Reads the database of a snapshot, which is not in use yet, in steps: nothing of it shows before {@link adopt}.
+   * Reads the database of a snapshot, which is not in use yet, in steps: nothing is visible before {@link adopt}.
    *
-   * @param rows - that database. It is the one behind the store's own `RowStore` when the result is adopted.
-   * @param leases - its leases, to attach keys to; what the lessor becomes in the turn of {@link adopt}.
+   * @param rows - that database. The store's own `RowStore` must use it by the time the result is adopted.
+   * @param leases - its leases, to attach keys to; the lessor must switch to them in the same event loop iteration as
+   *   {@link adopt}.
    * @throws {CorruptionError} from a step, when a row cannot be read.
    */
   *prepare(rows: BackendReader, leases: Pick<LeaseBook, "attach">): Steps<PreparedStore> {
@@ -114,9 +115,9 @@ export class Store {
   }
 
   /**
-   * Goes on with what was prepared: the database was replaced by that one, and the lessor has its leases. Cursors and
-   * hashes that are open go on over the state they began with; compactions under way are given up, and those that the new
-   * database has begun are queued. Nothing is said to `onCommit`.
+   * Switches to the prepared state, after the database and the lessor have been replaced. Open cursors and hashes
+   * continue on their original state. Compactions in progress are abandoned, and the new database's unfinished
+   * compaction is queued. `onCommit` is not called.
    */
   adopt({ core, unfinished }: PreparedStore): void {
     const before = this.#core;
@@ -139,7 +140,7 @@ export class Store {
     return restore(core, { rows, leases, rowsPerStep: perStep, warn });
   }
 
-  /** Lets leases find their keys, and goes on with a compaction that was not finished. */
+  /** Binds the lessor to the keys and resumes an unfinished compaction. */
   #bind(unfinished: number): void {
     this.#core.leases.bind(leasedKeys(this.#core, this.#write));
     if (unfinished > 0) this.compact(unfinished);
@@ -165,17 +166,17 @@ export class Store {
     return this.#core.index.allocatedBytes;
   }
 
-  /** What all keys take in the database. */
+  /** Space used by all keys in the database. */
   get usage(): Usage {
     return totalUsage(this.#core.index);
   }
 
-  /** The largest keys, and those with the most revisions. @param count - of each. */
+  /** The largest keys, and those with the most revisions. @param count - maximum length of each list. */
   topKeys(count: number): Steps<TopKeys> {
     return topKeys(this.#core.index, count);
   }
 
-  /** The prefixes that hold most of it. */
+  /** The prefixes that hold most of the data. */
   largestPrefixes(): Steps<UsageReport> {
     return largestPrefixes(this.#core.index);
   }
@@ -238,8 +239,8 @@ export class Store {
   }
 
   /**
-   * The stored pair of `key` as of `revision`: what prev_kv of an event at `revision + 1` shows. A view that is good until the
-   * next row is read; undefined when there is none or it is compacted.
+   * The stored pair of `key` as of `revision`: what prev_kv of an event at `revision + 1` shows. A view that is valid
+   * until the next row is read; undefined when there is none or it is compacted.
    */
   keyValueAt(key: Uint8Array, revision: number): Uint8Array | undefined {
     if (revision < this.#core.compactRevision || revision <= 0) return undefined;
@@ -257,31 +258,36 @@ export class Store {
   }
 
   /**
-   * Executes a transaction from the log.
+   * Applies a transaction from the Raft log.
    *
-   * @param isProposer - whether a local client waits for the answer. Without one the top-level ranges are skipped, as etcd
-   *   3.5 and 3.6 do. With one, a top-level range that fails makes the answer an error but never suppresses the writes,
-   *   so that all members write the same; call {@link checkTxn} before proposing to refuse such a transaction whole.
+   * @param isProposer - whether a local client waits for the response. If not, top-level ranges are skipped, as in etcd
+   *   3.5 and 3.6. If so, a failing top-level range turns the response into an error but never suppresses the writes,
+   *   so that all members write the same. Call {@link checkTxn} before proposing to reject such a transaction entirely.
    * @throws {EtcdError} `compacted`, `futureRevision`, `keyNotFound`, `leaseNotFound`.
    */
   applyTxn(request: TxnRequest, isProposer: boolean): Steps<Answer<TxnResponse>> {
     return applyTxn(this.#core, this.#write, request, isProposer);
   }
 
-  /** The checks of {@link applyTxn}, top-level ranges included, against the state of now. @throws {EtcdError} as there. */
+  /**
+   * The checks of {@link applyTxn}, top-level ranges included, against the current state. @throws {EtcdError} as there.
+   */
   *checkTxn(request: TxnRequest): Steps<void> {
     const view = new ReadView(this.#core);
     yield* view.isolate(new TxnPlan(view, "throw").add(request));
   }
 
-  /** A transaction of top-level ranges only, served without the log. @throws {EtcdError} `compacted`, `futureRevision`. */
+  /**
+   * A transaction of top-level ranges only, served without a Raft proposal. @throws {EtcdError} `compacted`,
+   * `futureRevision`.
+   */
   *readTxn(request: TxnRequest): Steps<Answer<TxnResponse>> {
     const view = new ReadView(this.#core);
     return yield* view.isolate(readTxn(view, request));
   }
 
   /**
-   * Makes revisions below `revision` unreadable at once, makes that durable, and queues the deletion of their rows.
+   * Makes revisions below `revision` unreadable immediately, makes that durable, and queues the deletion of their rows.
    *
    * @param whenDone - called when the rows are gone and that is durable.
    * @throws {EtcdError} `compacted`, `futureRevision`.
@@ -290,29 +296,28 @@ export class Store {
     this.#compaction.order(revision, whenDone);
   }
 
-  /** Calls back when the rows of all compactions ordered so far are gone and that is durable. */
+  /** Calls back when the rows of all compactions scheduled so far are gone and that is durable. */
   whenCompacted(callback: () => void): void {
     this.#compaction.whenAllDone(callback);
   }
 
-  /** Does a slice of the queued compactions: looks at about `maxUnits` keys or rows. */
+  /** Runs one slice of the queued compactions: about `maxUnits` keys or rows. */
   stepCompaction(maxUnits: number): StepResult {
     return this.#compaction.step(maxUnits);
   }
 
-  /** True while the next slice looks at keys in memory, false when it looks at rows of the database. */
+  /** True if the next slice processes the in-memory index, false if it processes database rows. */
   get isCompactingIndex(): boolean {
     return this.#compaction.isInIndex;
   }
 
-  /** Compactions ordered and not finished. */
+  /** Number of compactions that are scheduled and not finished. */
   get pendingCompactions(): number {
     return this.#compaction.pendingCount;
   }
 
   /**
-   * HashKV at `revision` (0: now), in slices. For the revision of one of the last 10 compactions it is the hash
-   * remembered from then.
+   * HashKV at `revision` (0: now), in slices. For the revision of one of the last 10 compactions it is the cached hash.
    *
    * @throws {EtcdError} `compacted`, `futureRevision`.
    */
@@ -320,7 +325,7 @@ export class Store {
     return new HashJob(this.#core, revision, this.#hashes.find(revision), source);
   }
 
-  /** Hashes remembered from the last 10 compactions, oldest revision first. */
+  /** Hashes cached from the last 10 compactions, oldest revision first. */
   get compactionHashes(): readonly KeyValueHash[] {
     return this.#hashes.all;
   }

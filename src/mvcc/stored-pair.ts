@@ -26,17 +26,17 @@ export const versionTag = 0x20;
 const valueTag = 0x2a;
 export const leaseTag = 0x30;
 
-/** Its revision as the row's key, and its entry in the directory of the page. */
-const bytesBesideRow = 17 + 16;
+/** Per-row overhead: the revision key and the leaf page's element header. */
+const rowOverheadBytes = 17 + 16;
 
-/** What a row takes in the database file, without the free part of its page. */
+/** The space that a row uses in the database file, without the free part of its page. */
 export function sizeOfRow(row: Uint8Array): number {
-  return row.length + bytesBesideRow;
+  return row.length + rowOverheadBytes;
 }
 
-/** The length of a row that takes so much there. */
+/** The inverse of {@link sizeOfRow}. */
 export function lengthOfRow(size: number): number {
-  return size - bytesBesideRow;
+  return size - rowOverheadBytes;
 }
 
 /** Size of a pair without a value. */
@@ -56,11 +56,13 @@ export function sizeOfKeyPair(
   );
 }
 
-/** Rows of one slab are written one after the other and become durable together, so that it does not outlive its use by much. */
+/**
+ * Encodes rows into slabs. A slab's rows are consecutive and become durable together, so it is freed soon after use.
+ */
 export class PairEncoder {
   readonly #slab = new Slab();
 
-  /** The result is exactly as long as needed; nobody writes to it again. */
+  /** The result is exactly as long as needed; it is never modified again. */
   encode(
     key: Uint8Array,
     createRevision: number,
@@ -86,13 +88,13 @@ export class PairEncoder {
     return this.encode(key, 0, 0, 0, emptyBytes, 0n);
   }
 
-  /** The pair that the event of a deletion shows. */
+  /** The pair that the event of a deletion carries. */
   encodeDeletion(key: Uint8Array, main: number): Uint8Array {
     return this.encode(key, 0, main, 0, emptyBytes, 0n);
   }
 }
 
-/** The fields of one stored pair by place; one instance is reused for many pairs. */
+/** Reads the fields of a stored pair in place. One instance is reused for many pairs. */
 export class PairReader {
   #bytes: Uint8Array = emptyBytes;
   #keyStart = 0;

@@ -1,9 +1,9 @@
 /**
- * A range whose pairs are read as the client takes them, in key order, all as of one revision.
+ * A range whose pairs are read as the client accepts them, in key order, all as of one revision.
  *
- * Nothing is collected ahead and nothing is held, so that neither memory nor the database grow with a client that is slow: a
- * revision stays readable until it is compacted. When a compaction is about to drop it, the range notes which revisions are still to
- * come and pins their rows.
+ * Nothing is read ahead or pinned, so a slow client grows neither memory nor the database: a revision stays readable
+ * until it is compacted. When a compaction is about to drop it, the range records which revisions are still to come and
+ * pins their rows.
  */
 import type { Steps } from "../base/steps.ts";
 import { assert } from "../base/assert.ts";
@@ -15,24 +15,26 @@ import type { KeyRange } from "./index/key-ranges.ts";
 import { RevisionList } from "./index/revision-list.ts";
 import { pairWithoutValue } from "./key-pairs.ts";
 
-/** Most revisions noted for a compaction: 64 MiB. A range that has more to come ends, as etcd's do at any compaction. */
+/**
+ * Maximum number of revisions recorded ahead of a compaction (64 MiB). A longer range fails, as any range does in etcd.
+ */
 const keysNotedMax = 4 << 20;
 
 export class StreamedRange implements SlowReader {
-  /** Of the store when it began: for the answer's header. */
+  /** The store's revision when the range began, for the response header. */
   readonly revision: number;
   readonly readRevision: number;
   /** Keys of the range, whatever the limit. */
   count = 0;
-  /** The limit leaves some of them out. */
+  /** The limit excludes some keys. */
   isCut = false;
-  /** Pairs not given out yet. */
+  /** Number of pairs not yet returned. */
   left = 0;
   readonly #core: Core;
   /** Fills `#found`; undefined once it is complete. */
   #scan: Steps<number> | undefined;
   readonly #keysOnly: boolean;
-  /** Revisions that were looked up, from `#next` on not given out yet. */
+  /** Revisions that were looked up. Those from `#next` onward are not yet returned. */
   #found = new RevisionList();
   #next = 0;
   #view: PinnedView | undefined;
@@ -69,11 +71,11 @@ export class StreamedRange implements SlowReader {
   }
 
   /**
-   * Visits the next pairs: up to `pairsMax`, and no more after `bytesMax` bytes. There may be none although some are left: ask again
-   * in another turn of the loop.
+   * Visits the next pairs: up to `pairsMax`, and no more after `bytesMax` bytes. It may visit none although some
+   * remain; call again in a later event loop iteration.
    *
    * @param visit - the pair is a view of stored bytes, to be used before this returns.
-   * @throws {EtcdError} `compacted`: more was to come than can be kept from a compaction.
+   * @throws {EtcdError} `compacted`: too many pairs remained to retain them across a compaction.
    */
   next(pairsMax: number, bytesMax: number, visit: (pair: Uint8Array) => void): void {
     const rows = this.#view ?? this.#core.rows;

@@ -82,7 +82,7 @@ export class WriteTxn {
     if (oldLease !== leaseId) {
       if (oldLease !== 0n) this.#detach(oldLease, slot);
       // The lease was checked before. One kept by ignore_lease may be gone only when the database was inconsistent
-      // already at start (a row naming no lease); etcd panics here, we keep the number in the row.
+      // already at startup. etcd panics here; quorate keeps the ID in the row.
       if (leaseId !== 0n) leases.attach(leaseId, slot);
     }
     this.#add({ kind: "put", key: index.key(slot), kv: row, main, sub, isCreate: create === main });
@@ -129,7 +129,7 @@ export class WriteTxn {
     return main;
   }
 
-  /** What was written is found again, by the key and by the revision. */
+  /** Asserts that the put can be read back by key and by revision. */
   #checkPut(slot: number, key: Uint8Array, main: number, sub: number): void {
     const { index, rows, pair } = this.#core;
     assert(index.find(key) === slot, "the index has the key");

@@ -1,16 +1,16 @@
 /**
- * What the index knows per key, as typed-array columns in pages of 16,384 slots (36 bytes a key): growing allocates one
+ * Per-key data of the index, as typed-array columns in pages of 16,384 slots (36 bytes a key): growing allocates one
  * page and copies nothing.
  *
  *     address   u32   where the key's bytes are (key-slabs.ts)
  *     main      f64   newest revision of the key
  *     words     2 u32 its sub, with the tombstone and leased bits, and the size of its row (`sizeOfRow` in stored-pair.ts)
- *     age       u32   main - create_revision of the living generation, or `wide`
- *     version   u32   puts in the living generation, or `wide`; 0 when the key is deleted
+ *     age       u32   main - create_revision of the current generation, or `wide`
+ *     version   u32   puts in the current generation, or `wide`; 0 when the key is deleted
  *     history   u32   older revisions (revision-pool.ts)
  *     chunk     u32   which chunk of the key order holds the slot (sorted-slots.ts)
  *
- * `wide` stands for a number that four bytes do not hold, which is in a map then: next to no key ever has one.
+ * `wide` marks a value that does not fit in four bytes and is stored in a map instead, which is very rare.
  */
 import { unusedAddress } from "./key-slabs.ts";
 
@@ -18,7 +18,7 @@ const pageShift = 14;
 const pageSlots = 1 << pageShift;
 const pageMask = pageSlots - 1;
 
-/** Set in `sub` when the newest row names a lease: only then can the lessor know the key. */
+/** Set in `sub` when the newest row has a lease; only then can the key be attached to one. */
 export const leasedBit = 0x4000_0000;
 export const subMask = 0x3fff_ffff;
 
@@ -38,10 +38,10 @@ interface Page {
 export class Columns {
   readonly pages: Page[] = [];
   readonly #free: number[] = [];
-  /** Create revisions and versions of the slots whose column says `wide`. */
+  /** Create revisions and versions of the slots whose column holds `wide`. */
   readonly #wideCreates = new Map<number, number>();
   readonly #wideVersions = new Map<number, number>();
-  /** Slots ever given out: every slot number is below it. */
+  /** Number of slots ever allocated; every slot number is below it. */
   slotCount = 0;
 
   get allocatedBytes(): number {
@@ -79,7 +79,7 @@ export class Columns {
     return age === wide ? this.#wideCreates.get(slot)! : page.main[slot & pageMask] - age;
   }
 
-  /** To be called after every change of `main` while the key lives. A damaged row may say anything. */
+  /** Call after every change of `main` of a live key. A corrupt row may contain any value. */
   setCreate(slot: number, create: number): void {
     const { age, main } = this.page(slot);
     const at = slot & pageMask;

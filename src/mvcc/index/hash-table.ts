@@ -8,9 +8,10 @@
  *     slots  |  7 |    | 12 |  3 | ...     read where the tag is right; the key decides
  *
  * The hash itself is not kept, which halves the table; it is computed again where entries move. (During the bulk load
- * of a start hashes are kept: computing them again, key by key from cold memory, took 135 ms of a million keys.) A segment that is three
- * quarters full grows by half, and then splits into two of the first size: keys spread evenly over segments, which all fill
- * up together, and with splitting alone the whole table would be half empty after it. Removal shifts back, no grave stones.
+ * of a start hashes are kept: computing them again, key by key from cold memory, took 135 ms of a million keys.) A
+ * segment that is three quarters full grows by half, and then splits into two of the first size: keys spread evenly
+ * over segments, which all fill up together, and with splitting alone the whole table would be half empty after it.
+ * Removal uses backward shifting instead of tombstones.
  */
 
 const segmentSize = 4096;
@@ -30,7 +31,7 @@ interface Segment {
 }
 
 export interface SlotKeys {
-  /** Whether the key of a slot is the one looked for. */
+  /** Whether the slot holds this key. */
   slotHasKey(slot: number, key: Uint8Array): boolean;
   /** Hash of the key of a slot. */
   slotHash(slot: number): number;
@@ -126,7 +127,7 @@ export class HashTable {
       const slot = slots[position];
       const moved = hashes === undefined ? this.#keys.slotHash(slot) : hashes[position];
       const half = (moved >>> bit) & 1 ? high : low;
-      // Chance may put nearly all into one half.
+      // The split may randomly put nearly all entries into one half.
       if (half.used * 4 >= half.size * 3) this.#resize(half, grownSize);
       insert(half, moved, slot);
     }

@@ -1,6 +1,7 @@
 /**
- * HalfSipHash-1-3 of a key, 32 bits: keyed, so that a client who does not know the seed cannot choose keys that collide,
- * and still cheap in 32-bit arithmetic. Source: Aumasson and Bernstein, "SipHash", and the reference halfsiphash.
+ * HalfSipHash-1-3 of a key, 32 bits: keyed, so that a client that does not know the seed cannot choose keys that
+ * collide, and still cheap in 32-bit arithmetic. Source: Aumasson and Bernstein, "SipHash", and the reference
+ * halfsiphash.
  */
 export interface HashSeed {
   readonly low: number;

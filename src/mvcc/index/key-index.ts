@@ -1,13 +1,13 @@
 /**
  * The key index: every key with its revisions, in memory, without an object per key.
  *
- * A key's life is a list of revisions, oldest first; a tombstone ends a generation:
+ * A key's history is a list of revisions, oldest first; a tombstone ends a generation:
  *
  *     put 2, put 3, delete 4, put 6      { 2, 3, 4(t) } { 6 }
  *
- * The newest revision, and create revision and version of the living generation, are columns; older ones are in the
- * revision pool, which most keys do not touch. What holds at revision r is the newest entry with main <= r, and there is
- * nothing when that is a tombstone.
+ * The newest revision, and create revision and version of the current generation, are columns; older ones are in the
+ * revision pool, which most keys do not touch. The key's value at revision r is the newest entry with main <= r; the
+ * key does not exist if that is a tombstone.
  *
  * `compactSlot(c)` keeps from the newest entry with main <= c on; when that is a tombstone it stays only if its main is
  * c itself (a watcher may still start there). So:
@@ -31,7 +31,7 @@ import { SlotKeyBytes } from "./slot-key-bytes.ts";
 import { sortSlots } from "./sort-slots.ts";
 import { bulkSlots, SortedSlots } from "./sorted-slots.ts";
 
-/** What {@link KeyIndex.endLoad} does between two yields: about a millisecond. */
+/** Work that {@link KeyIndex.endLoad} does between two yields: about a millisecond. */
 const slotsPerStep = 100_000;
 const chunksPerStep = 8;
 
@@ -116,17 +116,17 @@ export class KeyIndex {
     return this.#columns.isLive(slot);
   }
 
-  /** Of the living generation. */
+  /** Create revision of the current generation. */
   createRevision(slot: number): number {
     return this.#columns.create(slot);
   }
 
-  /** Puts in the living generation; 0 when deleted. */
+  /** Puts in the current generation; 0 when deleted. */
   version(slot: number): number {
     return this.#columns.version(slot);
   }
 
-  /** What the rows of the key take. */
+  /** Space used by the key's rows. */
   usage(slot: number): Usage {
     const page = this.#columns.page(slot);
     const at = this.#columns.at(slot);
@@ -139,7 +139,7 @@ export class KeyIndex {
       : { keys: 1, liveBytes: newest, historyRows: older, historyBytes: olderBytes };
   }
 
-  /** Size of the row that holds what is there now; 0 when there is nothing. */
+  /** Size of the key's current row; 0 if the key is deleted. */
   liveBytes(slot: number): number {
     return this.#columns.isLive(slot) ? this.#columns.page(slot).words[2 * this.#columns.at(slot) + 1] : 0;
   }
@@ -157,7 +157,7 @@ export class KeyIndex {
     return this.isUsed(slot) ? this.#pool.count(this.#columns.page(slot).history[this.#columns.at(slot)]) : 0;
   }
 
-  /** False after a compaction has removed the slot's key, until it has another. */
+  /** False after a compaction has removed the slot's key, until the slot is reused. */
   isUsed(slot: number): boolean {
     return this.#columns.isUsed(slot);
   }
@@ -167,7 +167,9 @@ export class KeyIndex {
     return (this.#columns.page(slot).words[2 * this.#columns.at(slot)] & leasedBit) !== 0;
   }
 
-  /** Records a put; `slot` is what {@link find} said (-1: a new key), `bytes` the size of its row. Returns the slot. */
+  /**
+   * Records a put; `slot` is the result of {@link find} (-1: a new key), `bytes` the size of its row. Returns the slot.
+   */
   put(slot: number, key: Uint8Array, main: number, sub: number, isLeased: boolean, bytes: number): number {
     const flagged = isLeased ? (sub | leasedBit) >>> 0 : sub;
     if (slot < 0) return this.#create(key, main, flagged, bytes);
@@ -190,7 +192,7 @@ export class KeyIndex {
     return slot;
   }
 
-  /** Records the deletion of a living key. */
+  /** Records the deletion of a live key. */
   tombstone(slot: number, main: number, sub: number, bytes: number): void {
     assert(this.isLive(slot), "tombstone on a deleted key");
     const before = this.#pushNewest(slot, main, (sub | tombstoneBit) >>> 0, bytes);
@@ -270,7 +272,7 @@ export class KeyIndex {
     return !isDropped;
   }
 
-  /** Takes the oldest revisions of a key out of the sums. */
+  /** Subtracts a key's oldest revisions from the chunk totals. */
   #forget(slot: number, dropCount: number): void {
     if (dropCount === 0) return;
     const chunk = this.order.chunkOf(slot);
@@ -278,7 +280,7 @@ export class KeyIndex {
     chunk.bytes -= this.#pool.bytesOfOldest(this.#columns.page(slot).history[this.#columns.at(slot)], dropCount);
   }
 
-  /** Gives back the memory of removed keys, a slab at a time; call it {@link slabCount} times for a whole round. */
+  /** Reclaims the memory of removed keys, a slab at a time; call it {@link slabCount} times for a whole round. */
   evacuateSlab(): void {
     this.#slabs.evacuate(this);
   }
@@ -295,7 +297,7 @@ export class KeyIndex {
   }
 
   /**
-   * Records a row met at start, in revision order. `create` and `version` are those of the row, `bytes` is its size.
+   * Records a row read at startup, in revision order. `create` and `version` are those of the row, `bytes` is its size.
    *
    * @returns the slot, or -1 for a tombstone of a key already deleted, which is ignored as etcd does.
    */
@@ -412,7 +414,7 @@ export class KeyIndex {
     return slot;
   }
 
-  /** @returns size of the row that was the newest. */
+  /** @returns the size of the previously newest row. */
   #pushNewest(slot: number, main: number, flaggedSub: number, bytes: number): number {
     const page = this.#columns.page(slot);
     const at = this.#columns.at(slot);

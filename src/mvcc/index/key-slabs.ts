@@ -9,13 +9,13 @@
  * and is named by its address: slab number in the upper 16 bits, offset / 2 in the lower 16. A key too long to share a
  * slab gets one of its own. Written bytes never change: a view of a key stays valid even after its slab is evacuated.
  *
- * Removing only marks. {@link evacuate} moves what still lives in a mostly dead slab to the tail, one slab per call.
+ * Removing only marks. {@link evacuate} moves the live keys of a mostly dead slab to the tail, one slab per call.
  */
 import { assert } from "../../base/assert.ts";
 
 const slabBytes = 128 * 1024;
 const headerBytes = 2;
-/** Longer entries live alone, so that at most an eighth of a slab is lost at its end. */
+/** Longer entries get their own slab, so that at most an eighth of a slab is wasted at its end. */
 const sharedBytesMax = slabBytes / 8;
 /** 16 bits of an address, without {@link unusedAddress}: 8 GiB of keys. */
 const slabsMax = 0xffff;
@@ -23,9 +23,9 @@ const freed = 0x8000;
 const lengthMask = 0x7fff;
 const alone = 0x7fff;
 
-/** Who must learn the new address of a moved key. */
+/** Notified of the new address of a moved key. */
 export interface KeyOwner {
-  /** `key` is at its old place still, and at `address` too. */
+  /** `key` is readable at both its old location and `address`. */
   keyMoved(key: Uint8Array, address: number): void;
 }
 
@@ -33,7 +33,7 @@ export class KeySlabs {
   readonly #bytes: Uint8Array[] = [];
   readonly #halves: Uint16Array[] = [];
   readonly #views: DataView[] = [];
-  /** Bytes of living entries per slab; 0 with an empty array for a slab number not in use. */
+  /** Bytes of live entries per slab; 0 with an empty array for a slab number not in use. */
   readonly #live: number[] = [];
   readonly #unused: number[] = [];
   #tail = -1;
@@ -82,7 +82,7 @@ export class KeySlabs {
     if (this.#live[slab] === 0 && slab !== this.#tail) this.#dropSlab(slab);
   }
 
-  /** A view, see the head of the file. */
+  /** A view that stays valid; see the file header. */
   view(address: number): Uint8Array {
     // Takes half as long as `subarray`.
     return new Uint8Array(this.#bytes[address >>> 16].buffer, startOf(address), this.length(address));
@@ -95,10 +95,10 @@ export class KeySlabs {
   }
 
   /**
-   * Copies a key of `length` bytes to `target`. A list does it for every key: eight bytes at once take a sixth of the time of single
-   * ones, and a third of that of a view with a native copy.
+   * Copies a key of `length` bytes to `target`. A list does it for every key: copying eight bytes at a time takes a
+   * sixth of the time of single ones, and a third of that of a view with a native copy.
    *
-   * @returns the offset behind it.
+   * @returns the offset after the copy.
    */
   copy(address: number, length: number, target: DataView, offset: number): number {
     const view = this.#views[address >>> 16];
@@ -109,7 +109,7 @@ export class KeySlabs {
     }
     const last = length - 8;
     for (let index = 0; index < last; index += 8) copyEight(view, start + index, target, offset + index);
-    // These overlap those before.
+    // The last eight bytes may overlap those already copied.
     copyEight(view, start + last, target, offset + last);
     return offset + length;
   }
@@ -133,7 +133,7 @@ export class KeySlabs {
     return index;
   }
 
-  /** Whether the keys at both addresses, which have at least `length` bytes, an even number, agree in so many. */
+  /** Whether two keys have the same first `length` bytes. `length` must be even and at most either key's length. */
   sharesBytes(address: number, other: number, length: number): boolean {
     const halves = this.#halves[address >>> 16];
     const otherHalves = this.#halves[other >>> 16];
@@ -169,8 +169,8 @@ export class KeySlabs {
   }
 
   /**
-   * Looks at the next slab and, when less than half of it lives, moves that to the tail and drops the slab. One call costs
-   * at most half a slab's worth of copying (about 1,000 keys of 60 bytes), and the look-up of each key.
+   * Checks the next slab and, if less than half of it is live, moves the live keys to the tail and drops the slab. One
+   * call costs at most half a slab's worth of copying (about 1,000 keys of 60 bytes), and the look-up of each key.
    */
   evacuate(owner: KeyOwner): void {
     if (this.#bytes.length === 0) return;
@@ -195,7 +195,7 @@ export class KeySlabs {
     this.#dropSlab(slab);
   }
 
-  /** Number of slabs {@link evacuate} goes round. */
+  /** Number of slabs that {@link evacuate} cycles through. */
   get slabCount(): number {
     return this.#bytes.length;
   }
@@ -224,7 +224,7 @@ export class KeySlabs {
 /** No key has this address: there is no slab of this number. */
 export const unusedAddress = 0xffff_ffff;
 
-/** As a double, which keeps all bits unless it is no number. */
+/** Copies eight bytes as a double, which preserves all bits unless the value is NaN. */
 function copyEight(source: DataView, from: number, target: DataView, to: number): void {
   const eight = source.getFloat64(from, true);
   if (!Number.isNaN(eight)) {

@@ -1,10 +1,10 @@
 /**
- * What the index knows of keys' newest revisions, written as the pairs of an answer:
+ * Encodes the newest revisions of keys as response pairs, from the index alone:
  *
  *     tag length | 0a length key | 10 create revision | 18 mod revision | 20 version
  *
- * Long lists do this for every key. So all of it is in one loop, in functions small enough to become part of it: that takes half of
- * the time of one call after the other.
+ * Long lists do this for every key. It is therefore one loop over functions small enough to be inlined, which halves
+ * the time.
  */
 import { sizeOfVarint, writeVarint } from "../../wire/hot/wire-writer.ts";
 import { createTag, keyTag, modTag, versionTag } from "../stored-pair.ts";
@@ -12,14 +12,14 @@ import type { Columns } from "./columns.ts";
 import type { KeySlabs } from "./key-slabs.ts";
 import type { RevisionList } from "./revision-list.ts";
 
-/** Of a field all but the key: four tags and a further one, two lengths, three numbers. */
+/** Maximum size of a field without its key: five tags, two lengths and three numbers. */
 const aroundKeyBytesMax = 48;
 
-/** Memory for pairs, in both forms that writing them takes. */
+/** The output buffer, as bytes and as a DataView. */
 export class PairMemory {
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** Behind the last field. */
+  /** Offset after the last field. */
   end = 0;
 
   constructor(size: number) {
@@ -38,9 +38,10 @@ export class NewestPairs {
   }
 
   /**
-   * Appends the pairs `list[from, to)` to `memory`, as far as they are known here.
+   * Appends the pairs `list[from, to)` to `memory`, as long as the index has all their fields.
    *
-   * @returns the first one that is not written: it is not its key's newest revision, it has a lease, or there may be no room for it. A damaged row may have no create revision.
+   * @returns the index of the first pair that is not written: it is not its key's newest revision, it has a lease, or
+   *   it may not fit. A corrupt row may have no create revision.
    */
   write(
     tag: number,
@@ -60,7 +61,7 @@ export class NewestPairs {
       const main = mains[index];
       const page = columns.page(slot);
       const at = columns.at(slot);
-      // With a lease the word has one bit more.
+      // If the key has a lease, the leased bit makes this comparison fail.
       if (page.main[at] !== main || page.words[2 * at] !== subs[index]) break;
       const create = columns.create(slot);
       const address = page.address[at];
@@ -85,7 +86,7 @@ export class NewestPairs {
   }
 }
 
-/** The length of `bytes[start, end)`, for which there is one byte, takes more: the pair moves. @returns its new end. */
+/** Shifts the pair to make space for a length that needs more than the one reserved byte. @returns its new end. */
 function writeLongLength(bytes: Uint8Array, start: number, end: number): number {
   const size = end - start;
   const moved = sizeOfVarint(size) - 1;
@@ -94,14 +95,14 @@ function writeLongLength(bytes: Uint8Array, start: number, end: number): number 
   return end + moved;
 }
 
-/** As {@link writeVarint}, for what is nearly always below 128. */
+/** As {@link writeVarint}, for values that are nearly always below 128. */
 function writeSmall(bytes: Uint8Array, offset: number, value: number): number {
   if (value >= 0x80) return writeVarint(bytes, offset, value);
   bytes[offset] = value;
   return offset + 1;
 }
 
-/** As {@link writeVarint}, for what nearly always has three or four bytes. */
+/** As {@link writeVarint}, for values that nearly always take three or four bytes. */
 function writeRevision(bytes: Uint8Array, offset: number, value: number): number {
   if (value < 0x4000 || value >= 0x1000_0000) return writeVarint(bytes, offset, value);
   const word = value | 0;

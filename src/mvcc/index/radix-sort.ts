@@ -1,6 +1,6 @@
 /**
- * Sorts many keys by eight of their bytes at once: least significant digit first, so that every pass runs through memory
- * in order. Digits that are the same in all keys cost no pass. For {@link sortSlots}.
+ * Sorts many keys by eight of their bytes at a time, least significant digit first, so that every pass accesses memory
+ * sequentially. Digits that are the same in all keys cost no pass. For {@link sortSlots}.
  */
 
 /** Six digits of 11 bits cover the 64, the upper one of each word having 10. */

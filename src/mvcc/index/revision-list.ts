@@ -1,6 +1,6 @@
 /** A growing list of (main, sub, slot), reused between reads so that a range allocates nothing for its index part. */
 const initialCapacity = 256;
-/** A list that grew beyond this gives its memory back when cleared (1 MiB). */
+/** A list that grew beyond this frees its memory when cleared (1 MiB). */
 const keptCapacity = 65_536;
 
 export class RevisionList {

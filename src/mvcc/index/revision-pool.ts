@@ -28,7 +28,7 @@ interface SizeClass {
   blockCount: number;
 }
 
-/** Handle of "no history". Class 0 block 0 is never given out, so that 0 is free for it. */
+/** Handle of "no history". Class 0 block 0 is never allocated, so that 0 is free for it. */
 export const noHistory = 0;
 
 export class RevisionPool {
@@ -114,7 +114,7 @@ export class RevisionPool {
     return low - 1;
   }
 
-  /** Forgets the oldest `dropCount` entries; returns the handle to use from now on. */
+  /** Drops the oldest `dropCount` entries; returns the handle to use from now on. */
   dropOldest(handle: number, dropCount: number): number {
     if (dropCount === 0) return handle;
     const left = this.count(handle) - dropCount;
@@ -142,7 +142,7 @@ export class RevisionPool {
     const block = handle & blockMask;
     free.push(block);
     if (1 << sizeClass >= pageEntries) {
-      // A page of its own: give the memory back.
+      // The block has its own page, so free the page.
       pages[block] = undefined;
       this.#allocated -= pageSize(sizeClass);
     }

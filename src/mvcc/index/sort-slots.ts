@@ -1,9 +1,10 @@
 /**
- * Sorts slots by the bytes of their keys, for the bulk load at start and of a received snapshot.
+ * Sorts slots by the bytes of their keys, for the bulk load at startup and of a received snapshot.
  *
- * Large parts go by eight bytes behind the prefix that all of their keys share (radix-sort.ts); what is still equal there
- * is a part of its own. Small ones go by multikey quicksort over 4-byte words (Bentley and Sedgewick, "Fast algorithms for
- * sorting and searching strings"), so that shared prefixes are read once per key and not once per comparison.
+ * Large partitions are radix-sorted on the eight bytes after their common prefix (radix-sort.ts); keys that are equal
+ * there form a new partition. Small partitions use multikey quicksort over 4-byte words (Bentley and Sedgewick, "Fast
+ * algorithms for sorting and searching strings"), so that shared prefixes are read once per key and not once per
+ * comparison.
  */
 import type { Steps } from "../../base/steps.ts";
 import { RadixSorter, unitsPerStep } from "./radix-sort.ts";
@@ -17,7 +18,7 @@ const unitsPerRead = 10;
 const unitsPerQuick = 50;
 const readsPerStep = unitsPerStep / unitsPerRead;
 
-/** Keys of slots, as `KeySlabs` has them of addresses. */
+/** Key access by slot, mirroring `KeySlabs`' access by address. */
 export interface KeysOfSlots {
   length(slot: number): number;
   view(slot: number): Uint8Array;
@@ -145,12 +146,12 @@ class Sorter {
         else if (word > pivot) this.#swap(index, --greater);
         else index++;
       }
-      // Keys that end inside the word have zeros there. (One that ends exactly behind it meets its equals, if any, with a
-      // word of zeros at the next depth.)
+      // Keys that end inside the word have zeros there. A key that ends exactly at the word's end has a zero word at
+      // the next depth.
       const deeper = depth + 4;
       const equal = (pivot & 0xff) === 0 ? this.takeEnded(less, greater, deeper) : less;
-      // The largest part goes on in this loop and the others are at most half of it all: neither the length of keys nor
-      // their order, which clients choose, can make the recursion deep.
+      // The loop continues with the largest partition, and each of the other two is at most half of the total. Clients
+      // therefore cannot cause deep recursion through the length or order of their keys.
       if (greater - less >= Math.max(less - start, end - greater)) {
         this.#partition(start, less, depth);
         this.#partition(greater, end, depth);
@@ -172,7 +173,10 @@ class Sorter {
     this.#insertionSort(start, end, depth);
   }
 
-  /** Moves keys that end at or before `depth` to the front, shortest first (they differ only in length); returns where the others start. */
+  /**
+   * Moves keys that end at or before `depth` to the front, shortest first (they differ only in length); returns where
+   * the remaining keys start.
+   */
   takeEnded(start: number, end: number, depth: number): number {
     let ended = start;
     for (let index = start; index < end; index++) {

@@ -1,9 +1,9 @@
 /**
- * The slots in key order: a list of chunks of up to 512 slots. A full chunk splits in two, an empty one goes.
+ * The slots in key order: a list of chunks of up to 512 slots. A full chunk splits in two, and an empty one is removed.
  *
- * Each chunk also counts its living keys and remembers the newest main revision of any of them, so that counting a
- * range at a revision no older than that takes a step per chunk instead of a step per key. What its rows take is
- * summed up too, for the figures of space (src/mvcc/usage).
+ * Each chunk also counts its live keys and records the newest main revision of any of them, so that counting a range at
+ * a revision no older than that takes a step per chunk instead of a step per key. It also sums the size of its rows for
+ * the usage statistics (src/mvcc/usage).
  *
  * Searching compares in place and skips the prefix that is known to be shared with both neighbours of the gap.
  */
@@ -12,14 +12,14 @@ import type { KeySlabs } from "./key-slabs.ts";
 import type { RevisionPool } from "./revision-pool.ts";
 
 export const chunkSlots = 512;
-/** A chunk built by bulk load leaves room for later inserts. */
+/** A chunk built by bulk load leaves space for later inserts. */
 export const bulkSlots = 384;
 
 export interface Chunk {
   readonly id: number;
   readonly slots: Uint32Array;
   length: number;
-  /** Address of the first key: the search for a chunk reads it for every chunk it looks at. */
+  /** Address of the first key, which the search reads for every chunk it visits. */
   firstAddress: number;
   /** Keys whose newest revision is not a tombstone. */
   live: number;
@@ -29,11 +29,11 @@ export interface Chunk {
   rows: number;
   /** Size of all these rows. */
   bytes: number;
-  /** Size of those that hold what is there now. */
+  /** Size of the current rows of live keys. */
   liveBytes: number;
 }
 
-/** A place in the order: the slot at `chunks[chunk].slots[position]`; the end is `chunks.length`, 0. */
+/** A position in the order: the slot at `chunks[chunk].slots[position]`; the end is `chunks.length`, 0. */
 export interface OrderPosition {
   chunk: number;
   position: number;
@@ -61,7 +61,7 @@ export class SortedSlots {
     return this.#byId[this.#columns.page(slot).chunk[this.#columns.at(slot)]]!;
   }
 
-  /** Puts the place of the first key >= `key` into `result`. */
+  /** Stores the position of the first key >= `key` into `result`. */
   lowerBound(key: Uint8Array, result: OrderPosition): void {
     const chunk = this.#chunkFor(key);
     const position = chunk < this.chunks.length ? this.#lowerBoundIn(this.chunks[chunk], key) : 0;
@@ -93,7 +93,7 @@ export class SortedSlots {
     return chunk;
   }
 
-  /** Removes a key that is there and does not live. */
+  /** Removes a key that is present and not live. */
   remove(key: Uint8Array): void {
     const chunkIndex = this.#chunkFor(key);
     const chunk = this.chunks[chunkIndex];
@@ -115,7 +115,7 @@ export class SortedSlots {
     if (chunk.slots[0] === slot) chunk.firstAddress = address;
   }
 
-  /** Adds a chunk behind all others, of at most {@link bulkSlots} slots sorted by key; `maxMain` is the caller's to set. */
+  /** Adds a chunk at the end, of at most {@link bulkSlots} slots sorted by key; `maxMain` is the caller's to set. */
   append(sorted: Uint32Array): Chunk {
     const chunk = this.#newChunk();
     chunk.slots.set(sorted);
@@ -160,7 +160,7 @@ export class SortedSlots {
     return upper;
   }
 
-  /** Adds what is known of the slot to the chunk's sums. */
+  /** Adds the slot to the chunk's totals. */
   #adopt(chunk: Chunk, slot: number): void {
     const page = this.#columns.page(slot);
     const at = this.#columns.at(slot);

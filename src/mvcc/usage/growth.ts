@@ -1,19 +1,18 @@
 /**
- * How fast the data and its largest prefixes grow: the slope of a line through their last figures.
+ * Growth rates of the data and its largest prefixes, by linear regression over recent samples.
  *
- * Live data counts by the last five minutes, so that what has just begun to grow is seen. History goes away with every
- * compaction, so that its figures go up and down like the teeth of a saw. It counts by a quarter of an hour: a line through
- * several teeth is nearly level.
+ * Live data uses the last five minutes, so that new growth shows quickly. History drops at every compaction and forms a
+ * sawtooth, so it uses 15 minutes, over which the fitted line is nearly level.
  */
 import { asBuffer } from "../../base/bytes.ts";
 import type { PrefixUsage, Usage, UsageReport } from "./usage.ts";
 
 const liveWindowMs = 300_000;
-/** Figures kept of each prefix: a quarter of an hour of samples every ten seconds. */
+/** Samples retained per prefix: 15 minutes at one sample every ten seconds. */
 const samplesKept = 90;
-/** In less time a single large write looks like growth. */
+/** Minimum time span; over a shorter one, a single large write would appear as growth. */
 const spanMinMs = 30_000;
-/** Prefixes followed at a time, 1.5 KiB each. */
+/** Maximum number of tracked prefixes, 1.5 KiB each. */
 const seriesMax = 256;
 
 /** By sample number modulo {@link samplesKept}; NaN where it was not among the largest. */
@@ -37,7 +36,7 @@ export class Growth {
   #samples = 0;
   #nowMs = 0;
 
-  /** Takes the figures of `nowMs`, a monotonic time, into account. */
+  /** Records a sample taken at the monotonic time `nowMs`. */
   note(nowMs: number, { total, prefixes }: UsageReport): void {
     const sample = this.#samples++;
     const at = sample % samplesKept;
@@ -49,7 +48,7 @@ export class Growth {
       if (sample - series.lastSample >= samplesKept) this.#prefixes.delete(name);
     }
     const named = prefixes.map((usage) => ({ name: nameOf(usage), usage }));
-    // Those that are followed already come first: the room of the others is that of the ones that have gone.
+    // Process tracked prefixes first, so that new ones evict only prefixes that are no longer reported.
     named.sort((a, b) => Number(this.#prefixes.has(b.name)) - Number(this.#prefixes.has(a.name)));
     for (const { name, usage } of named) {
       const series = this.#follow(name);
@@ -58,17 +57,17 @@ export class Growth {
     }
   }
 
-  /** Prefixes of which figures are kept. */
+  /** Number of tracked prefixes. */
   get followed(): number {
     return this.#prefixes.size;
   }
 
-  /** Bytes a minute of everything; undefined in the first half minute. */
+  /** Total growth in bytes per minute; undefined for the first 30 seconds. */
   ofAll(): number | undefined {
     return this.#slopeOf(this.#total);
   }
 
-  /** Bytes a minute of one of the reports; undefined until it has been there for half a minute. */
+  /** Growth of one prefix in bytes per minute; undefined until it has been tracked for 30 seconds. */
   of(usage: Pick<PrefixUsage, "prefix" | "isKey">): number | undefined {
     const series = this.#prefixes.get(nameOf(usage));
     return series === undefined ? undefined : this.#slopeOf(series);
@@ -100,7 +99,7 @@ export class Growth {
     return ofLive === undefined || ofHistory === undefined ? undefined : ofLive + ofHistory;
   }
 
-  /** Of the line with the least squares of distances, a minute. */
+  /** The least-squares slope, per minute. */
   #slope(bytes: Float64Array, sinceMs: number): number | undefined {
     const samples: number[] = [];
     for (let at = 0; at < samplesKept; at++) {

@@ -1,22 +1,22 @@
 /**
  * The prefixes that hold most of the data, exactly, in one walk over the keys in their order.
  *
- * All keys of a prefix lie next to each other. So it is enough to keep a sum for each prefix of the key at hand, one per
- * level, and to judge a prefix when the walk leaves it:
+ * All keys of a prefix lie next to each other. So it is enough to keep a sum for each prefix of the current key, one
+ * per level, and to evaluate a prefix when the walk leaves it:
  *
  *     /registry/minions/node-1     levels: /  /registry/  /registry/minions/
  *     /registry/pods/default/a     leaves /registry/minions/, enters /registry/pods/ and /registry/pods/default/
  *
- * A prefix is listed when it has a hundredth of all bytes, and its name says more than those of its listed parts:
+ * A prefix is listed when it has 1% of all bytes and is more informative than its listed sub-prefixes:
  *
- *   - at least half of it is beside them, or
+ *   - at least half of it is outside them, or
  *   - none of them has a fifth of it: 50 namespaces of the same size are better named `/registry/pods/`.
  *
  * So `/registry/` is left out, where one resource has a fifth. A key is listed when it is more than half of its folder.
- * There is room for some 200 such prefixes, so the walk needs the same memory for ten keys and for ten million.
+ * At most about 200 prefixes can qualify, so the walk needs the same memory for ten keys and for ten million.
  *
- * The index keeps the sums of each chunk of 512 keys. Where no prefix that ends or begins in a chunk can be large enough,
- * those are all that is looked at, so that most of the time is spent on some 100 chunks, however many there are.
+ * The index keeps the sums of each chunk of 512 keys. Where no prefix that ends or begins in a chunk can be large
+ * enough, only those sums are read, so that most of the time is spent on some 100 chunks, however many there are.
  */
 import { copyBytes } from "../../base/bytes.ts";
 import type { Steps } from "../../base/steps.ts";
@@ -25,15 +25,15 @@ import type { OrderPosition } from "../index/sorted-slots.ts";
 import { PrefixSeparator, levelsMax } from "./prefix-separator.ts";
 import { bytesOf, type PrefixUsage, type Usage, type UsageReport } from "./usage.ts";
 
-/** A hundredth: see above. */
+/** See the file header. */
 const listedShare = 0.01;
-/** Enough to tell how most keys are written. */
+/** Number of keys sampled to choose the separator. */
 const sampledKeys = 200;
-/** Keys looked at between two yields: a millisecond or so. */
+/** Keys scanned between two yields: a millisecond or so. */
 const keysPerStep = 2_000;
-/** How far it is looked ahead for the end of a prefix, at most. */
+/** Maximum lookahead for the end of a prefix. */
 const chunksAheadMax = 50;
-/** What a look at a chunk alone costs. */
+/** The cost of reading only a chunk's totals, counted in keys. */
 const keysPerWholeChunk = 5;
 
 /** The sums of one open prefix. */
@@ -83,7 +83,7 @@ export function totalUsage({ order }: KeyIndex): Usage {
 }
 
 /**
- * Keys that come or go while it runs are counted or not.
+ * Keys created or deleted during the scan may or may not be counted.
  *
  * @param leastShare - the part of all bytes from which a prefix is listed.
  */
@@ -106,7 +106,7 @@ class PrefixWalk {
   readonly #levels = Array.from({ length: levelsMax + 1 }, () => new Level());
   #depth = 0;
   #path: Uint8Array = new Uint8Array(0);
-  /** First key not looked at. The order may change between two steps. */
+  /** First key not yet scanned. The order may change between two steps. */
   #next: Uint8Array | undefined = new Uint8Array(0);
 
   constructor(index: KeyIndex, listedMin: number) {

@@ -1,7 +1,7 @@
 /**
- * Where keys are cut into prefixes. Most users write paths (`/registry/pods/default/web-1`), others `user:17:name` or
- * `com.example.queue`, and some have no separator at all. So the data decides: the first separator of the list below
- * that most keys contain. A prefix ends with it, so that `get --prefix` finds what was counted.
+ * Chooses the separator that splits keys into prefixes. Most users write paths (`/registry/pods/default/web-1`), others
+ * `user:17:name` or `com.example.queue`, and some have no separator at all. So the data decides: the first separator of
+ * the list below that most keys contain. A prefix ends with it, so that `get --prefix` finds what was counted.
  *
  * Without a separator a key has one prefix: the letters at its beginning, or else its first byte.
  */
@@ -12,7 +12,7 @@ export const levelsMax = 16;
 const prefixBytesMax = 256;
 
 export class PrefixSeparator {
-  /** Undefined when keys have none in common. */
+  /** Undefined if no separator occurs in most keys. */
   readonly #separator: number | undefined;
 
   /** @param sample - some keys, spread over all of them. */

@@ -1,5 +1,5 @@
 /**
- * What fills the space, in the words that an operator needs:
+ * Summarizes database usage for an operator:
  *
  *     79 % is /registry/minions/, growing 8.0 MB a minute, full in 40 minutes
  */
@@ -11,19 +11,22 @@ import { bytesOf, type UsageReport } from "./usage.ts";
 export interface UsageSummary {
   /** The prefix (or single key) with the most bytes, safe to print, at most 100 characters; undefined when no prefix stands out. */
   readonly prefix: string | undefined;
-  /** Its part of all rows, history included: 0 to 1. */
+  /** Its share of all rows, including history: 0 to 1. */
   readonly share: number;
-  /** Of the prefix, negative when it shrinks; undefined until it has been watched for some seconds. */
+  /** Growth of the prefix, negative if it shrinks; undefined until enough samples exist. */
   readonly bytesPerMinute: number | undefined;
-  /** Until everything together reaches the limit at its present speed; undefined when it does not grow or is not known. */
+  /**
+   * Time until the database reaches the limit at the current growth rate; undefined if it is not growing or the rate is
+   * unknown.
+   */
   readonly minutesLeft: number | undefined;
 }
 
 export interface UsageFigures {
-  /** Of all rows. */
+  /** Size of all rows. */
   readonly bytes: number;
   readonly bytesPerMinute: number | undefined;
-  /** What may still be written. */
+  /** Bytes that may still be written. */
   readonly leftBytes: number;
   readonly largest: LargestPrefix | undefined;
 }
@@ -43,17 +46,17 @@ export function summarizeUsage({ bytes, bytesPerMinute, leftBytes, largest }: Us
   };
 }
 
-/** @param room - bytes of the database in use, free pages left out, and the quota. */
+/** @param size - database bytes in use, excluding free pages, and the quota. */
 export function whatFills(
   { total, prefixes }: UsageReport,
   growth: Growth,
-  room: { readonly usedBytes: number; readonly limitBytes: number },
+  size: { readonly usedBytes: number; readonly limitBytes: number },
 ): UsageSummary {
   const largest = prefixes.find(({ prefix }) => prefix.length > 0);
   return summarizeUsage({
     bytes: bytesOf(total),
     bytesPerMinute: growth.ofAll(),
-    leftBytes: room.limitBytes - room.usedBytes,
+    leftBytes: size.limitBytes - size.usedBytes,
     largest: largest && { prefix: largest.prefix, bytes: bytesOf(largest), bytesPerMinute: growth.of(largest) },
   });
 }
@@ -76,7 +79,7 @@ export function describeUsage({ prefix, share, bytesPerMinute, minutesLeft }: Us
 const minutesPerHour = 60;
 const minutesPerDay = 24 * minutesPerHour;
 
-/** `40 minutes`, `3 hours`, `12 days`: nobody knows it more exactly. */
+/** A rounded duration such as `40 minutes`, `3 hours` or `12 days`. */
 export function describeMinutes(minutes: number): string {
   if (minutes < 1) return "less than a minute";
   if (minutes < 2 * minutesPerHour) return plural(minutes, "minute");

@@ -1,4 +1,4 @@
-/** Single keys that take much: the largest objects, and those whose history is longest. One look at every key. */
+/** Finds the largest keys and the keys with the longest history, in one scan. */
 import type { Steps } from "../../base/steps.ts";
 import type { KeyIndex } from "../index/key-index.ts";
 import type { Usage } from "./usage.ts";
@@ -9,16 +9,16 @@ export interface KeyUsage extends Usage {
 }
 
 export interface TopKeys {
-  /** By the size of what is there now, largest first. */
+  /** By current size, largest first. */
   readonly largest: readonly KeyUsage[];
   /** By the number of older revisions, most first. */
   readonly mostRevised: readonly KeyUsage[];
 }
 
-/** Keys looked at between two yields: a millisecond or so. */
+/** Keys scanned between two yields: a millisecond or so. */
 const slotsPerStep = 50_000;
 
-/** @param count - the most to name of each kind. */
+/** @param count - maximum length of each list. */
 export function* topKeys(index: KeyIndex, count: number): Steps<TopKeys> {
   const largest = new TopSlots(count);
   const mostRevised = new TopSlots(count);
@@ -27,7 +27,7 @@ export function* topKeys(index: KeyIndex, count: number): Steps<TopKeys> {
     mostRevised.offer(slot, index.olderRevisions(slot));
     if (slot % slotsPerStep === slotsPerStep - 1) yield;
   }
-  // Keys may have changed since they were looked at: what is said of one is true of it now.
+  // Keys may have changed during the scan, so report their current usage.
   const name = ({ slots }: TopSlots): KeyUsage[] =>
     slots.filter((slot) => index.isUsed(slot)).map((slot) => ({ key: index.key(slot), ...index.usage(slot) }));
   return {
@@ -41,7 +41,7 @@ class TopSlots {
   readonly slots: number[] = [];
   readonly #values: number[] = [];
   readonly #count: number;
-  /** What a value has to exceed. */
+  /** The minimum value that a new entry must exceed. */
   #least = 0;
 
   constructor(count: number) {

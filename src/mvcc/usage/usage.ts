@@ -1,5 +1,5 @@
 /**
- * What keys take in the database: their rows as the index knows them (see `sizeOfRow`), exact at every moment.
+ * Space used by keys in the database: the row sizes recorded in the index (see `sizeOfRow`), exact at every moment.
  *
  * Live is the newest row of each key that exists. History is all the rest: older revisions and tombstones, which a
  * compaction removes.
@@ -12,7 +12,7 @@ export interface Usage {
   readonly historyBytes: number;
 }
 
-/** Of all keys that begin with `prefix`. */
+/** Usage of all keys that begin with `prefix`. */
 export interface PrefixUsage extends Usage {
   /** Never written to; empty for all keys. */
   readonly prefix: Uint8Array;

@@ -35,18 +35,18 @@ export class IntervalArray<T extends Interval> {
     this.#isStale = true;
   }
 
-  /** Takes away the items from `at` on. */
+  /** Removes and returns the items from `at` on. */
   cut(at: number): T[] {
     this.#isStale = true;
     return this.items.splice(at);
   }
 
-  /** An item has another end now. */
+  /** Call when an item's end has changed. */
   changed(): void {
     this.#isStale = true;
   }
 
-  /** Of all ends; there must be an item. */
+  /** The greatest end of all items. The array must not be empty. */
   get greatestEnd(): IntervalEnd {
     if (this.#isStale) this.#refresh();
     return this.#greatest[this.items.length >>> 1];

@@ -1,13 +1,14 @@
 /**
- * The watch groups of ranges, found by a key within. They stand sorted in blocks, and so do the blocks, each seen as one
- * interval: whoever comes or goes moves one block, and makes the greatest ends of that block and of the list of blocks stale,
- * not those of all. With ten thousand ranges, one of which changes between two puts, that is a hundredth of the work.
+ * Finds the range watch groups that contain a key. Groups are sorted within blocks, and the blocks are sorted too, each
+ * treated as one interval. Adding or removing a group shifts one block and invalidates the greatest ends of only that
+ * block and the block list. With 10,000 ranges, one of which changes between two puts, this takes 1% of the work of a
+ * flat array.
  */
 import { compareBytes, emptyBytes } from "../../base/bytes.ts";
 import { type Interval, IntervalArray, type IntervalEnd, laterEnd } from "./interval-array.ts";
 import type { WatchGroup } from "./watch-group.ts";
 
-/** A block that grows beyond it becomes two. */
+/** A block splits when it exceeds this size. */
 const blockGroupsMax = 256;
 
 /** Never empty. */
@@ -40,7 +41,7 @@ export class RangeGroups {
     return group !== undefined && orderOf(group, start, rangeEnd) === 0 ? group : undefined;
   }
 
-  /** There must be none of the same range. */
+  /** No group with the same range may exist. */
   add(group: WatchGroup): void {
     if (this.isEmpty) this.#blocks.insert(0, new Block());
     const { start, rangeEnd } = group;
@@ -53,7 +54,7 @@ export class RangeGroups {
     if (groups.items.length > blockGroupsMax) this.#split(at);
   }
 
-  /** It must be here. */
+  /** The group must be present. */
   remove({ start, rangeEnd }: WatchGroup): void {
     const at = this.#blockFor(start, rangeEnd);
     const { groups } = this.#blocks.items[at];
@@ -101,7 +102,7 @@ export class RangeGroups {
   }
 }
 
-/** First place whose range is not below the given one. */
+/** First position whose range is not below the given one. */
 function placeOf(groups: readonly WatchGroup[], start: Uint8Array, rangeEnd: Uint8Array): number {
   let low = 0;
   let high = groups.length;

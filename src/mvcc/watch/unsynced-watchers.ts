@@ -31,7 +31,7 @@ export interface UnsyncedWatchersOwner {
 export class UnsyncedWatchers {
   readonly #context: WatchContext;
   readonly #owner: UnsyncedWatchersOwner;
-  /** Watchers that wait for a round, by stream. Streams take turns. */
+  /** Watchers that wait for a round, by stream. Streams are served round-robin. */
   readonly #ready = new Map<WatchStream, WatchersById>();
   readonly #blocked = new Map<WatchStream, WatchersById>();
   #job: WatchJob | undefined;

@@ -4,7 +4,7 @@ import type { Watcher } from "./watcher.ts";
 
 export class WatchGroup implements Interval {
   readonly start: Uint8Array;
-  /** As asked for: empty for a single key. */
+  /** As requested: empty for a single key. */
   readonly rangeEnd: Uint8Array;
   readonly end: IntervalEnd;
   /** Unordered. */

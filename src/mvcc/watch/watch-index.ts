@@ -1,6 +1,6 @@
 /**
  * Finds the watchers of a key. Watchers of the same range form a group, so that a thousand watchers of one prefix are
- * found, and their events encoded, once. Groups of a single key stand in a map, the others in {@link RangeGroups}.
+ * found, and their events encoded, once. Groups of a single key are in a map, range groups in {@link RangeGroups}.
  */
 import { asBuffer } from "../../base/bytes.ts";
 import { ShardedMap } from "../../base/sharded-map.ts";
@@ -86,7 +86,7 @@ export class WatchIndex {
   }
 }
 
-/** One character a byte: only to be equal or not, never to be shown. */
+/** A map key with one character per byte; never displayed. */
 function keyText(key: Uint8Array): string {
   return asBuffer(key).toString("latin1");
 }

@@ -25,18 +25,18 @@ export interface WatchRegistry {
 /** Where a stream's events go: the service that encodes and sends them. */
 export interface WatchSink {
   /**
-   * Takes the events of one watch; they are in order, complete up to and including the last revision among them, and shared:
-   * nobody may change them. `revision` is what the header shows.
+   * Receives the events of one watch. They are ordered, complete through their last revision, shared and immutable.
+   * `revision` is the revision for the response header.
    */
   deliver(watcher: Watcher, revision: number, events: WatchEvents): void;
   /** Responds to {@link WatchStream.requestProgress}. */
   progressed?(revision: number): void;
   /**
-   * The history that the watch asked for is compacted: it gets nothing any more. As in etcd its id stays taken, and the
-   * stream without progress, until the client cancels it.
+   * The watch's revision is compacted, so it receives no more events. As in etcd, its ID stays in use and the stream
+   * reports no progress until the client cancels it.
    */
   compacted(watcher: Watcher, compactRevision: number): void;
-  /** False while so much waits to be sent that the watches should fall back to history. */
+  /** False under backpressure; the watchers then become unsynced and later catch up from history. */
   readonly hasRoom: boolean;
 }
 
@@ -104,7 +104,7 @@ export class WatchStream {
     return true;
   }
 
-  /** The sink has room again: what fell behind may catch up. */
+  /** Call when the sink has capacity again, so that unsynced watchers can catch up. */
   resume(): void {
     this.#hub.resumeStream(this);
   }

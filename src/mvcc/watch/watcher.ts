@@ -1,4 +1,4 @@
-/** One watch: what it wants to see, how far it has seen, and whose stream it belongs to. */
+/** One watch: its options, its position in history and its stream. */
 import { variantOf } from "./event-variant.ts";
 import type { WatchGroup } from "./watch-group.ts";
 import type { WatchIndex } from "./watch-index.ts";
@@ -9,7 +9,7 @@ export interface WatchOptions {
   readonly key: Uint8Array;
   /** Empty: just `key`. One zero byte: every key from `key` on. Owned by the watcher from now on. */
   readonly rangeEnd: Uint8Array;
-  /** First revision to show; 0: what comes after now. */
+  /** First revision to deliver; 0 starts after the current revision. */
   readonly startRevision: number;
   readonly prevKv: boolean;
   readonly noPut: boolean;
@@ -26,7 +26,7 @@ export class Watcher {
   readonly options: WatchOptions;
   /** See event-variant.ts. */
   readonly variant: number;
-  /** As asked for; a progress answer must wait until the store has reached it. */
+  /** As requested. A progress response must wait until the store has reached it. */
   readonly startRevision: number;
   /** Invariant: everything below was delivered (or did not match); nothing from here on was. */
   nextRevision: number;
