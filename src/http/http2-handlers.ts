@@ -47,12 +47,12 @@ class Http2Request implements HandlerRequest {
   readonly socket: HandlerRequest["socket"];
   #onData: ((chunk: Buffer) => void) | undefined;
   #onEnd: (() => void) | undefined;
-  readonly #stream: Http2Stream;
+  readonly #stream: HttpStream;
   #isPaused = false;
   /** Bytes received while paused, for which the client has not been granted new window. */
   #withheldBytes = 0;
 
-  constructor({ list, method, path, session }: HttpStreamStart, stream: Http2Stream) {
+  constructor({ list, method, path, session }: HttpStreamStart, stream: HttpStream) {
     this.#stream = stream;
     const { remote } = session.connection;
     this.method = method;
@@ -78,6 +78,7 @@ class Http2Request implements HandlerRequest {
     this.#isPaused = false;
     this.consumed(this.#withheldBytes);
     this.#withheldBytes = 0;
+    this.#stream.updateHeldBytes();
   }
 
   consumed(size: number): void {
@@ -173,7 +174,12 @@ class HttpStream extends Http2Stream implements HandlerResponse {
 
   holds(bytes: number): void {
     this.#handlerBytes = bytes;
-    const change = (this.#isOver ? 0 : this.#headBytes + bytes + this.request.withheldBytes) - this.#heldBytes;
+    this.updateHeldBytes();
+  }
+
+  updateHeldBytes(): void {
+    const heldBytes = this.#isOver ? 0 : this.#headBytes + this.#handlerBytes + this.request.withheldBytes;
+    const change = heldBytes - this.#heldBytes;
     this.#heldBytes += change;
     if (change !== 0) this.#start.held(change);
   }
@@ -182,7 +188,7 @@ class HttpStream extends Http2Stream implements HandlerResponse {
 
   onData(bytes: Uint8Array, start: number, end: number, endStream: boolean): void {
     this.request.consumed(end - start);
-    this.holds(this.#handlerBytes);
+    this.updateHeldBytes();
     if (end > start && !this.#isEnded) this.request.receive(bytes, start, end);
     if (endStream) this.onHeaders();
   }
