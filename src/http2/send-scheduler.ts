@@ -6,7 +6,7 @@
 import type { Steps } from "../base/steps.ts";
 import type { Clock } from "../platform/clock.ts";
 import { emptyBytes } from "../base/bytes.ts";
-import { slicerOf } from "../platform/slicer.ts";
+import { type Slicer, slicerOf } from "../platform/slicer.ts";
 import { sliceBytes } from "./limits.ts";
 import type { Http2Session } from "./session.ts";
 import type { Http2Stream } from "./stream.ts";
@@ -37,6 +37,7 @@ export class SendScheduler {
   queuedBytes = 0;
   readonly #session: Http2Session;
   readonly #clock: Clock;
+  readonly #slicer: Slicer;
   readonly #shared: SharedQueue;
   /** The line; served from `#head` on. */
   #line: Http2Stream[] = [];
@@ -50,6 +51,7 @@ export class SendScheduler {
   constructor(session: Http2Session, clock: Clock, shared: SharedQueue) {
     this.#session = session;
     this.#clock = clock;
+    this.#slicer = slicerOf(clock);
     this.#shared = shared;
   }
 
@@ -89,7 +91,8 @@ export class SendScheduler {
     this.#running = true;
     // Each window that the client opens leads here.
     const isShared = this.#clock.monotonic() - this.#shared.askedMs < latelyMs;
-    const share = isShared ? turnBytes - this.#sentBytes : turnBytes;
+    const bytesMax = Math.min(turnBytes, this.#slicer.meter.bytesPerStep);
+    const share = isShared ? bytesMax - this.#sentBytes : bytesMax;
     let budget = share;
     while (this.#head < this.#line.length && session.sendWindow > 0 && budget > 0 && !session.output.blocked) {
       const stream = this.#line[this.#head++];
@@ -120,7 +123,7 @@ export class SendScheduler {
       this.#sentBytes = 0;
       if (this.#line.length === this.#head) return;
       this.#isWaitingForSlice = true;
-      slicerOf(this.#clock).start("response sending", this.#runAsSlice(), () => undefined);
+      this.#slicer.start("response sending", this.#runAsSlice(), () => undefined);
     });
   }
 
@@ -128,7 +131,7 @@ export class SendScheduler {
   *#runAsSlice(): Steps<void> {
     this.#isWaitingForSlice = false;
     this.run();
-    if (slicerOf(this.#clock).meter.spendBytes(this.#sentBytes)) yield;
+    if (this.#slicer.meter.spendBytes(this.#sentBytes)) yield;
   }
 
   /** Sends up to `most` bytes of a stream's queue; returns how many. */
