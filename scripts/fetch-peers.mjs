@@ -30,7 +30,7 @@ const SERVERS = {
 
 const ALL = ["3.5", "3.6", "3.7", ...Object.keys(SERVERS)];
 
-const MODULE_VERSIONS = { 3.6: "v3.6.17", 3.7: "v3.7.4" };
+const MODULE_VERSIONS = { 3.6: "v3.6.18", 3.7: "v3.7.5" };
 
 /** Debian suites in the order to look for etcd 3.5 in; the name given by the system's own sources comes first. */
 const SUITES = ["sid", "forky", "trixie"];
@@ -154,6 +154,12 @@ function install(from, to) {
   chmodSync(to, 0o755);
 }
 
+/** Whether a cached etcd was built from another module version. */
+function isOutdated(kind, program) {
+  const version = MODULE_VERSIONS[kind];
+  return version !== undefined && !capture(program, ["--version"]).includes(`Version: ${version.slice(1)}\n`);
+}
+
 function argumentsOf(argv) {
   const at = argv.indexOf("--to");
   const target = at >= 0 ? argv[at + 1] : join(root, "node_modules/.cache/peers");
@@ -175,7 +181,7 @@ for (const kind of wanted) {
   const suffix = kind.replace(".", "");
   const programs = server ? [kind] : ["etcd", "etcdctl", "etcdutl"].map((name) => name + suffix);
   const names = programs.map((name) => join(target, name));
-  if (!names.every((name) => existsSync(name))) {
+  if (!names.every((name) => existsSync(name)) || isOutdated(kind, names[0])) {
     const work = mkdtempSync(join(tmpdir(), "quorate-peers-"));
     try {
       if (server) fetchServer(kind, target, work);

@@ -20,8 +20,9 @@ const rules: readonly (readonly [RegExp, string])[] = [
   [/"(raftIndex|raftAppliedIndex)":\d+/g, '"$1":<N>'],
   [/"(dbSize|dbSizeInUse|totalSize)":\d+/g, '"$1":<N>'],
   [/"(RaftTerm|RaftIndex|RaftAppliedIndex|DBSize|DBSizeInUse|Size)" : \d+/g, '"$1" : <N>'],
-  // The recordings are older than 3.6.15, which prints the term once.
-  [/"Version" : "3\.6\.\d+"/g, '"Version" : "3.6.0"'],
+  // The recordings are from an earlier patch release. Storage versions end in 0 and are compared.
+  [/\b3\.6\.[1-9]\d*\b/g, "3.6.<PATCH>"],
+  // Releases before 3.6.15 print the term twice.
   [/^"RaftTerm" : <N>\n(?="RaftAppliedIndex")/gm, ""],
   [/"took":"[^"]*"/g, '"took":"<D>"'],
   [/"Took" : \S+/g, '"Took" : <D>'],
