@@ -155,7 +155,7 @@ describe("one member", () => {
     overwrite(disk, segmentsOf(dataDir)[0], repeated, placed);
     const result = runToEnd(program("etcdutl"), ["migrate", "--data-dir", dataDir, "--target-version", "3.5"]);
     expect(result.code).toBe(1);
-    expect(result.stderr).toContain("start the member once, which mends it");
+    expect(result.stderr).toContain("start the member once to repair it");
   });
 
   const refused: [string, (path: string) => void][] = [

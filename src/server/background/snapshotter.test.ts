@@ -9,6 +9,7 @@ import { emptyBytes } from "../../base/bytes.ts";
 import { MemoryStorage } from "../../raft/memory-storage.ts";
 import { EntryType } from "../../wire/raft/types.ts";
 import { memberConfig } from "../contract/config.ts";
+import { memoryBudget } from "../contract/memory-budget.ts";
 import { Snapshotter, type SnapshotterParts } from "./snapshotter.ts";
 
 const directories: string[] = [];
@@ -72,8 +73,9 @@ test("large entries leave memory, and get a snapshot on disk, long before their 
   const { snapshotter, storage, apply, snapshots } = snapshotterOver(1 << 20);
   apply(200);
   const held = storage.lastIndex() - storage.firstIndex() + 1;
-  expect(held).toBeGreaterThanOrEqual(128);
-  expect(held).toBeLessThanOrEqual(128 + 33);
+  const budget = memoryBudget(undefined).raftLogBytes >> 20;
+  expect(held).toBeGreaterThanOrEqual(budget);
+  expect(held).toBeLessThanOrEqual(budget * 1.25 + 1);
   expect(snapshots()).toBe(0);
   apply(100);
   await snapshotter.settled();
