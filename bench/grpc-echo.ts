@@ -1,11 +1,13 @@
 /**
- * Cost of the gRPC layer alone: a unary echo server in this process, driven by a raw HTTP/2 load in a child process.
+ * Cost of the gRPC layer alone, compared with node:http2: a unary echo server in this process, driven by a raw HTTP/2 load in a child process.
  *
- *     node bench/grpc-echo.ts [seconds]        (Node with type stripping; or compile first)
+ *     node scripts/run-ts.mjs bench/grpc-echo.ts [seconds]
  *
  * Prints requests per second, and microseconds of this process' CPU per request, which is the number that counts.
  */
 import { fork } from "node:child_process";
+import { once } from "node:events";
+import { createServer } from "node:http2";
 import { fileURLToPath } from "node:url";
 import { Http2Client, PreparedHeaders } from "../src/http2/client.ts";
 import type { Http2Session } from "../src/http2/session.ts";
@@ -19,7 +21,13 @@ const requestBytes = 100;
 const clock = new NodeClock();
 const network = new NodeNetwork();
 
-async function serve(seconds: number): Promise<void> {
+interface EchoServer {
+  readonly port: number;
+  readonly started: () => number;
+  readonly close: () => Promise<void>;
+}
+
+async function quorateServer(): Promise<EchoServer> {
   const server = new GrpcServer({ clock });
   server.unary("/bench.Echo/Echo", (call, request) =>
     call.respondWith(request.length, (target, offset) => {
@@ -30,7 +38,42 @@ async function serve(seconds: number): Promise<void> {
   const listener = await network.listen({ host: "127.0.0.1", port: 0 }, (connection) =>
     server.handleConnection(connection),
   );
-  const { port } = listener.address as { port: number };
+  return {
+    port: (listener.address as { port: number }).port,
+    started: () => server.methods[0].started,
+    async close() {
+      await listener.close();
+      server.close();
+    },
+  };
+}
+
+/** The least that a gRPC library on node:http2 must do: it parses no message and enforces no deadline. */
+async function nodeHttp2Server(): Promise<EchoServer> {
+  let started = 0;
+  const server = createServer().on("stream", (stream) => {
+    started++;
+    const chunks: Buffer[] = [];
+    // Killing the load generator resets its streams.
+    stream.on("error", () => {});
+    stream.on("data", (chunk: Buffer) => chunks.push(chunk));
+    stream.on("end", () => {
+      if (stream.destroyed) return;
+      stream.respond({ ":status": 200, "content-type": "application/grpc" }, { waitForTrailers: true });
+      stream.on("wantTrailers", () => stream.sendTrailers({ "grpc-status": "0" }));
+      stream.end(Buffer.concat(chunks));
+    });
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return {
+    port: (server.address() as { port: number }).port,
+    started: () => started,
+    close: async () => void (await once(server.close(), "close")),
+  };
+}
+
+async function measure(server: EchoServer, seconds: number): Promise<void> {
+  const { port } = server;
   for (const [connections, streams] of [
     [1, 1],
     [10, 100],
@@ -41,19 +84,18 @@ async function serve(seconds: number): Promise<void> {
     });
     await new Promise((resolve) => setTimeout(resolve, 1500)); // warm-up
     const before = process.cpuUsage();
-    const countBefore = server.methods[0].started;
+    const countBefore = server.started();
     const startedAt = clock.monotonic();
     await new Promise((resolve) => setTimeout(resolve, seconds * 1000));
     const cpu = process.cpuUsage(before);
-    const count = server.methods[0].started - countBefore;
+    const count = server.started() - countBefore;
     const elapsed = (clock.monotonic() - startedAt) / 1000;
     load.kill();
     const rate = Math.round(count / elapsed);
     const cost = (cpu.user + cpu.system) / count;
     console.log(`${streams} streams on ${connections} connections: ${rate}/s, ${cost.toFixed(2)} µs CPU per request`);
   }
-  await listener.close();
-  server.close();
+  await server.close();
 }
 
 /** One request at a time; the next one starts when the answer is complete. */
@@ -111,4 +153,9 @@ async function drive(port: number, connections: number, streams: number): Promis
 }
 
 if (process.argv[2] === "load") await drive(...(process.argv.slice(3).map(Number) as [number, number, number]));
-else await serve(Number(process.argv[2] ?? 3));
+else {
+  for (const [name, start] of Object.entries({ quorate: quorateServer, "node:http2": nodeHttp2Server })) {
+    console.log(name);
+    await measure(await start(), Number(process.argv[2] ?? 3));
+  }
+}
