@@ -122,9 +122,9 @@ test("defrag follows its rule, and a dry run does nothing", () => {
 
 test("preflight asks for a backup, and says what it found", () => {
   const without = run("quorate", "preflight");
-  expect(without).toMatchObject({ code: 1, stderr: "Error: 1 check(s) failed: do not go on\n" });
+  expect(without).toMatchObject({ code: 1, stderr: "Error: 1 check(s) failed: do not proceed\n" });
   expect(without.stdout).toContain(
-    "FAIL  no backup is known: make one (quorate backup save), and name its directory in --dir\n",
+    "FAIL  no backup is known: take one (quorate backup save), and pass its directory in --dir\n",
   );
   expect(run("quorate", "preflight", "--dir=empty").stdout).toContain(
     "FAIL  empty holds no verified backup of this cluster",
@@ -134,7 +134,7 @@ test("preflight asks for a backup, and says what it found", () => {
   expect(ready.code, ready.stdout).toBe(0);
   expect(ready.stdout.split("\n")).toEqual([
     "ok    no alarms",
-    "warn  1 member(s): the cluster stands still while one is down",
+    "warn  1 member(s): the cluster loses quorum while one is down",
     `ok    ${server.endpoint} serves; version 3.6.18, storage 3.6.0`,
     expect.stringMatching(/^ok {4}all follow the leader [0-9a-f]+$/),
     expect.stringMatching(/^ok {4}the newest verified backup, etcd-\S+\.db, is \S+ old$/),

@@ -169,7 +169,7 @@ test("a copy that is not what the member has is no backup", async () => {
     verify: async (...args) => ({ ...(await realTool.verify(...args)), hash: 1 }),
   };
   const check = vi.spyOn(member.integrity, "check");
-  await expect(takeBackup(job({ tool }))).rejects.toThrow(/^the restored copy is not what the member has: HashKV at/);
+  await expect(takeBackup(job({ tool }))).rejects.toThrow(/^the restored copy differs from the member: HashKV at/);
   expect(check).toHaveBeenCalledOnce();
   check.mockRestore();
   expect(backups()).toEqual([]);
@@ -177,7 +177,7 @@ test("a copy that is not what the member has is no backup", async () => {
 
 test("a disk that is too full is left alone", async () => {
   await expect(takeBackup(job({ freeBytes: async () => 1 << 20 }))).rejects.toThrow(
-    /^no space for a backup in .*: 1048576 bytes are free, \d+ are wanted/,
+    /^no space for a backup in .*: 1048576 bytes are free, \d+ are required/,
   );
   expect(backups()).toEqual([]);
 });

@@ -40,7 +40,7 @@ export function readRevision(backend: AuthBackend): number {
   if (row === undefined) return 0;
   const revision = row.length === 8 ? Number(asBuffer(row).readBigUInt64BE()) : NaN;
   if (!Number.isSafeInteger(revision)) {
-    throw new CorruptionError({ path: "auth/authRevision" }, "the row is not a counter of 8 bytes");
+    throw new CorruptionError({ path: "auth/authRevision" }, "the row is not an 8-byte counter");
   }
   return revision;
 }
@@ -103,5 +103,5 @@ export function* readNames(reader: AuthReader, bucket: Bucket, meter: WorkMeter)
 
 function corruptRow(bucket: string, cause: unknown): CorruptionError {
   const advice = "restore the member from a backup";
-  return new CorruptionError({ path: bucket }, "a row is not what etcd writes there", advice, { cause });
+  return new CorruptionError({ path: bucket }, "a row is not in etcd's format", advice, { cause });
 }

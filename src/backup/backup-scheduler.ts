@@ -56,7 +56,7 @@ export class BackupScheduler implements BackupCounters {
   /** Ends one that is under way; what it has written is removed. */
   async stop(): Promise<void> {
     this.#timer?.cancel();
-    this.#stopping.abort(new Error("the member stops"));
+    this.#stopping.abort(new Error("the member is shutting down"));
     await this.#running;
   }
 
@@ -73,7 +73,7 @@ export class BackupScheduler implements BackupCounters {
       this.drillLastSuccessAt = Date.parse(facts.verifiedAt);
       this.lastSize = facts.size;
     } catch (error) {
-      this.#log.warn("the backups of before cannot be listed", { error: asError(error) });
+      this.#log.warn("failed to list the existing backups", { error: asError(error) });
     }
   }
 
@@ -100,7 +100,7 @@ export class BackupScheduler implements BackupCounters {
   #begin(): void {
     if (this.#running !== undefined) {
       this.skipped++;
-      this.#log.warn("the backup before is still being taken; this one is skipped");
+      this.#log.warn("skipping a scheduled backup; the previous one is still in progress");
       return;
     }
     this.#running = this.#take().finally(() => (this.#running = undefined));
@@ -144,7 +144,7 @@ export class BackupScheduler implements BackupCounters {
       if (error instanceof InvariantError) throw error;
       if (this.#stopping.signal.aborted) return;
       this.failures++;
-      this.#log.error("failed to take the scheduled backup; those of before are untouched", {
+      this.#log.error("failed to take the scheduled backup; earlier backups are untouched", {
         directory,
         error: asError(error),
       });

@@ -34,12 +34,12 @@ export function backupSettings(values: BackupFlags): BackupSettings | undefined 
       (name) => values[`quorate-backup-${name}`].length > 0,
     );
     if (lonely === undefined) return undefined;
-    throw new Error(`--quorate-backup-${lonely} has no effect without --quorate-backup-schedule: set both, or none`);
+    throw new Error(`--quorate-backup-${lonely} has no effect without --quorate-backup-schedule: set both or neither`);
   }
   if (directory === "")
     throw new Error("--quorate-backup-schedule needs --quorate-backup-dir: a directory to write to");
   if (isInside(directory, values["data-dir"]))
-    throw new Error("--quorate-backup-dir is in the data directory: what takes the data would take the backups too");
+    throw new Error("--quorate-backup-dir is in the data directory: losing the data would lose the backups too");
   return {
     schedule: named("schedule", () => parseSchedule(expression)),
     directory,
@@ -51,7 +51,7 @@ export function backupSettings(values: BackupFlags): BackupSettings | undefined 
 /** @throws {Error} also for a time that never comes: nobody would miss the backups until they are needed. */
 function parseSchedule(expression: string): CronSchedule {
   const schedule = parseCron(expression);
-  if (schedule.next(0) === undefined) throw new Error(`${JSON.stringify(expression)} is a day that no year has`);
+  if (schedule.next(0) === undefined) throw new Error(`${JSON.stringify(expression)} never matches a date`);
   return schedule;
 }
 
@@ -84,7 +84,7 @@ export function resolveRecipients(sources: readonly string[], readFile: (path: s
   return sources.flatMap((source) => {
     if (source.startsWith("age1")) return [source];
     const lines = keysOfLines(readFile(source));
-    if (lines.length === 0) throw new Error(`${source} holds no recipient`);
+    if (lines.length === 0) throw new Error(`${source} contains no recipient`);
     return lines;
   });
 }

@@ -23,7 +23,7 @@ const prepared = (directory: string) =>
 test.each(["file", "file/below", "file/below/deep"])("%s is refused, with what is wrong", async (name) => {
   const directory = join(folder, name);
   await expect(prepared(directory)).rejects.toThrow(
-    `--quorate-backup-dir=${directory}: ${join(folder, "file")} is no directory`,
+    `--quorate-backup-dir=${directory}: ${join(folder, "file")} is not a directory`,
   );
 });
 

@@ -34,5 +34,7 @@ function refuseFile(directory: string): void {
   let path = directory;
   while (!existsSync(path) && dirname(path) !== path) path = dirname(path);
   if (!existsSync(path) || statSync(path).isDirectory()) return;
-  throw new Error(`--quorate-backup-dir=${directory}: ${path} is no directory; name a directory to write backups to`);
+  throw new Error(
+    `--quorate-backup-dir=${directory}: ${path} is not a directory; specify a directory to write backups to`,
+  );
 }

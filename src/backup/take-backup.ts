@@ -125,14 +125,14 @@ async function writeVerified(
     if (isComparable) {
       await job.member.integrity.check();
       throw new Error(
-        `the restored copy is not what the member has: HashKV at revision ${hash.revision} is ${copy.hash} in the copy ` +
-          `and ${hash.hash} in the member`,
+        `the restored copy differs from the member: HashKV at revision ${hash.revision} is ${copy.hash} in the ` +
+          `copy and ${hash.hash} in the member`,
       );
     }
     if (attempt === attemptsMax) {
       throw new Error(`the member was compacted during each of ${attemptsMax} attempts; nothing could be compared`);
     }
-    log.withCaller("backup/take-backup.ts").warn("compacted while the backup was taken; taking another", { attempt });
+    log.withCaller("backup/take-backup.ts").warn("the store was compacted during the backup; retrying", { attempt });
   }
 }
 
@@ -181,8 +181,8 @@ async function expectRoom({ freeBytes, directory }: BackupJob, size: number): Pr
   const wanted = 2 * size + reserveBytes;
   if (free >= wanted) return;
   throw new Error(
-    `no space for a backup in ${directory}: ${free} bytes are free, ${wanted} are wanted (twice the database's ${size}, ` +
-      `and ${reserveBytes} for the member)`,
+    `no space for a backup in ${directory}: ${free} bytes are free, ${wanted} are required (twice the ` +
+      `database's ${size}, and ${reserveBytes} for the member)`,
   );
 }
 

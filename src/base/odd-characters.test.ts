@@ -29,7 +29,7 @@ test.each([
 });
 
 test("a message about a text that cannot be read names the likely cause, and nothing where there is none", () => {
-  expect(oddCharacterHint("\u2013name")).toBe(" (it holds a dash (U+2013): type it again)");
+  expect(oddCharacterHint("\u2013name")).toBe(" (it contains a dash (U+2013): type it again)");
   expect(oddCharacterHint("name\uff1am1")).toContain("a full-width colon (U+FF1A)");
   expect(oddCharacterHint("na\u00efve")).toBe("");
 });

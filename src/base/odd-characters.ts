@@ -49,9 +49,9 @@ export function isOpeningQuote(character: string): boolean {
  */
 export function faultOfText(text: string): string | undefined {
   const hidden = invisible.exec(text)?.[0] ?? edgeBlank.exec(text)?.[0];
-  if (hidden !== undefined) return `it holds ${nameOf(hidden)}, which cannot be seen: type it again`;
+  if (hidden !== undefined) return `it contains ${nameOf(hidden)}, which is not visible: type it again`;
   if (text.length > 1 && wrapped.test(text)) {
-    return `it stands in typographic quotes (${text[0]} and ${text.at(-1)}), which would belong to it: use " or '`;
+    return `it is enclosed in typographic quotes (${text[0]} and ${text.at(-1)}), which would be part of the value: use " or '`;
   }
   return undefined;
 }
@@ -61,5 +61,5 @@ export function oddCharacterHint(text: string): string {
   const found = [invisible, blanks, quotes, others]
     .map((each) => each.exec(text)?.[0])
     .find((each) => each !== undefined);
-  return found === undefined ? "" : ` (it holds ${nameOf(found)}: type it again)`;
+  return found === undefined ? "" : ` (it contains ${nameOf(found)}: type it again)`;
 }

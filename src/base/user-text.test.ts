@@ -37,7 +37,7 @@ test("a file that was cut in the middle of a character is refused", () => {
   expect(() => decodeUserText(Buffer.from("a: 1\nb: \u00e9").subarray(0, -1))).toThrow(
     "line 2 is not UTF-8 (byte 0xC3)",
   );
-  expect(() => decodeUserText(utf16("\ufeffab", "le").subarray(0, -1))).toThrow("cut off");
+  expect(() => decodeUserText(utf16("\ufeffab", "le").subarray(0, -1))).toThrow("truncated");
 });
 
 test("a list has one word a line, without what a spreadsheet leaves around it", () => {

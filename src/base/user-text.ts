@@ -75,7 +75,7 @@ export function keysOfLines(text: string): string[] {
 }
 
 function describeFailure(encoding: TextEncoding, body: Uint8Array): string {
-  if (encoding !== "utf-8") return "the file is cut off or damaged: it begins as UTF-16 and does not go on so";
+  if (encoding !== "utf-8") return "the file is truncated or corrupt: it begins as UTF-16 but is not valid UTF-16";
   const { line, byte } = firstBadByte(body);
   const hex = byte.toString(16).toUpperCase().padStart(2, "0");
   return `line ${line} is not UTF-8 (byte 0x${hex}): the file is in another encoding, such as Windows-1252 or Latin-1; save it as UTF-8`;

@@ -36,7 +36,7 @@ test("a snapshot that stands still is told, and given up when that lasts", async
   const file = own.disk.open("/part", "createNew");
   const start = scheduler.nowMs;
   const download = downloadSnapshot(client, file, { endpoint: "member:2379", log, clientLog: log, options: {} });
-  await expect(scheduler.run(download)).rejects.toThrow("the snapshot has stood still for 600s");
+  await expect(scheduler.run(download)).rejects.toThrow("the snapshot has stalled for 600s");
   expect(scheduler.nowMs - start).toBeLessThan(601_000);
   expect(file.size()).toBe(100);
   const told = logged.filter((line) => line.includes("the snapshot stands still"));

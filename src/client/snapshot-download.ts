@@ -113,7 +113,7 @@ async function* received<Response>(
     }
   } catch (error) {
     clientLog.warn("failed to receive from snapshot stream; closing", { error: statusOf(error) });
-    if (isGivenUp) throw new Error(`the snapshot has stood still for ${stallSecondsMax}s`, { cause: error });
+    if (isGivenUp) throw new Error(`the snapshot has stalled for ${stallSecondsMax}s`, { cause: error });
     throw isFirst ? new Error(statusOf(error), { cause: error }) : error;
   } finally {
     standstill.stop();

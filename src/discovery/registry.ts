@@ -163,7 +163,7 @@ class Registry {
             resolve(true);
           },
           closed: (error) => {
-            log.warn("lost sight of the discovery service", { error });
+            log.warn("lost the connection to the discovery service", { error });
             watches.close();
             clock.setTimer(() => resolve(false), WATCH_AGAIN_MS);
           },

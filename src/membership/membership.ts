@@ -215,7 +215,7 @@ function readRow<T>(bucket: Bucket, key: Uint8Array, read: () => T): T {
 
 function rowError(bucket: Bucket, key: Uint8Array, cause?: unknown): CorruptionError {
   const place = { path: `${bucket.name}/${asBuffer(key).toString("latin1")}` };
-  return new CorruptionError(place, "is not what etcd writes there", undefined, { cause });
+  return new CorruptionError(place, "is not in etcd's format", undefined, { cause });
 }
 
 function text(value: string): Uint8Array {

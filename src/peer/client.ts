@@ -213,5 +213,5 @@ function parsed<T>(parse: () => T): T {
 }
 
 function unreadable(cause: unknown): never {
-  throw new PeerAnswerError(`cannot read the answer of a peer: ${(cause as Error).message}`, { cause });
+  throw new PeerAnswerError(`cannot parse the response of a peer: ${(cause as Error).message}`, { cause });
 }

@@ -109,7 +109,7 @@ class Upload {
         connected: (connection) => void this.#pump(connection),
         head: (head) => {
           this.#head = head;
-          this.#exchange.expireIn(connectionTimeoutMs, "timed out reading the answer to a snapshot");
+          this.#exchange.expireIn(connectionTimeoutMs, "timed out reading the response to a snapshot");
         },
         data: (view) => this.#collect(view),
         ended: () => this.#finish(this.#response()),
@@ -156,7 +156,7 @@ class Upload {
   }
 
   async #write(connection: Connection, bytes: Uint8Array): Promise<void> {
-    if (this.#head === undefined) this.#exchange.expireIn(snapshotStallMs, "the peer takes no more of the snapshot");
+    if (this.#head === undefined) this.#exchange.expireIn(snapshotStallMs, "the peer stopped accepting the snapshot");
     if (connection.write(bytes)) return;
     await new Promise<void>((resolve) => (this.#drained = resolve));
   }
@@ -169,7 +169,7 @@ class Upload {
 
   #collect(view: Uint8Array): void {
     this.#answerBytes += view.length;
-    if (this.#answerBytes > smallBodyBytesMax) this.#exchange.fail(new HttpSyntaxError("answer too large"));
+    if (this.#answerBytes > smallBodyBytesMax) this.#exchange.fail(new HttpSyntaxError("response too large"));
     else this.#answer.push(new Uint8Array(view));
   }
 

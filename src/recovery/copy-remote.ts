@@ -77,8 +77,8 @@ export async function copyRemote(
     const size = Number.parseInt(total);
     if (size + spareBytes > freeBytes) {
       throw new Error(
-        `not enough disk space for a copy of ${shown}: it has ${humanSize(size)}, and ${into} has room for ${humanSize(freeBytes)}. Name a ` +
-          "directory on another disk with --to",
+        `not enough disk space for a copy of ${shown}: it needs ${humanSize(size)}, and ${into} has ` +
+          `${humanSize(freeBytes)} free. Specify a directory on another disk with --to`,
       );
     }
     onProgress(`copying ${shown} (${humanSize(size)})`);

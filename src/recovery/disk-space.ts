@@ -40,9 +40,10 @@ export async function selectCopyStrategy(disk: Disk, { members }: Plan, state: S
     if (free >= (inPlace + Math.min(1, together.length - inPlace)) * size) continue;
     if (free >= leastBytes && isOwnDatabase(members, state)) return CopyStrategy.TakenOver;
     throw new Error(
-      `not enough disk space: ${together.length} database(s) of ${humanSize(size)} do not fit into ${humanSize(free)} at ` +
-        `${together[0].dataDir}. Name a directory on another disk with --to. Or make a cluster of one member whose disk is here, ` +
-        "with --initial-cluster and its name, which needs 2 MB, and add the others to it",
+      `not enough disk space: ${together.length} database(s) of ${humanSize(size)} do not fit into ` +
+        `${humanSize(free)} at ${together[0].dataDir}. Specify a directory on another disk with --to. Or recover ` +
+        "a one-member cluster from a local disk (pass its name in --initial-cluster), which needs 2 MB, and add " +
+        "the other members later",
     );
   }
   return isShared ? CopyStrategy.Shared : CopyStrategy.Copies;

@@ -52,7 +52,9 @@ export function chooseMembers(old: readonly ClusterMember[], initialCluster: str
     }
     if (member !== undefined) return { ...member, name, old: member };
     const known = old.map(nameOf).join(", ");
-    throw new Error(`${name} was no member of this cluster (${known}): give its peer URL too, ${name}=https://...`);
+    throw new Error(
+      `${name} was not a member of this cluster (${known}): specify its peer URL too, ${name}=https://...`,
+    );
   });
 }
 

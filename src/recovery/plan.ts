@@ -89,7 +89,7 @@ export function unfinishedPlan(disk: Disk, dataDirs: readonly string[]): Plan | 
       file.readSync(bytes, 0);
       const plan: unknown = JSON.parse(Buffer.from(bytes).toString("utf8"));
       if (isPlan(plan)) return plan;
-      throw new Error(`${path} is not the plan of a recovery; move it away`);
+      throw new Error(`${path} is not a recovery plan; move it away`);
     } finally {
       file.close();
     }

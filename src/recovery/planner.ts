@@ -36,7 +36,7 @@ export function clusterIdOf(sources: readonly Source[], members: readonly Cluste
   }
   if (known.size > 1) {
     const texts = [...known].map(([id, names]) => `${formatId(id)} (${names.join(", ")})`);
-    throw new Error(`these are disks of different clusters: ${texts.join("; ")}; give those of one`);
+    throw new Error(`these are disks of different clusters: ${texts.join("; ")}; specify the disks of one cluster`);
   }
   return [...known.keys()].at(0) ?? deriveClusterId(members.map(({ id }) => id));
 }
@@ -129,5 +129,5 @@ function isFree(disk: Disk, path: string): boolean {
 export function checkTargets(disk: Disk, { members }: Plan): void {
   const taken = members.find(({ dataDir, isInPlace }) => !isInPlace && !isFree(disk, dataDir));
   if (taken === undefined) return;
-  throw new Error(`${taken.dataDir} is not empty: move it away, or give another place with --to`);
+  throw new Error(`${taken.dataDir} is not empty: move it away, or specify another directory with --to`);
 }

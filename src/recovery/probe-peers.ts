@@ -99,8 +99,8 @@ export function refuseRunningMember(probes: readonly PeerProbe[], sources: reado
   if (copied !== undefined) {
     const disk = sources.find(({ memberId }) => memberId === copied.member.id)?.name;
     return (
-      `${shownName(copied)} still runs, and ${disk} is a copy of its disk: stop it permanently, and run this again with the disk as it ` +
-      "is then. If you cannot stop it, leave that copy out"
+      `${shownName(copied)} still runs, and ${disk} is a copy of its disk: stop it permanently, and rerun this ` +
+      "command with its current disk. If you cannot stop it, omit that copy"
     );
   }
   if (

@@ -23,7 +23,7 @@ test("a path that is here, or has a slash first, is one of this machine", () => 
 
 test("a host that ssh or a shell would take for something else is refused", () => {
   for (const host of ["-oProxyCommand=x", "$(x)", "a b", "u'@h", "-l@h", "h;x", "[-x]"]) {
-    expect(() => parseRemotePath(disk, `${host}:/data`), host).toThrow(`${host} is no host`);
+    expect(() => parseRemotePath(disk, `${host}:/data`), host).toThrow(`${host} is not a valid host`);
   }
   expect(() => parseRemotePath(disk, "h:/a\nb")).toThrow("cannot hold a line break");
 });

@@ -19,7 +19,7 @@ export function parseRemotePath(disk: Pick<Disk, "exists">, text: string): Remot
   // Both become words of ssh's command line, and of the shell that the user's configuration may start for a proxy.
   if (!/^[\w:][\w.:%-]*$/.test(name) || !/^([\w.+][\w.+@-]*@)?$/.test(user)) {
     throw new Error(
-      `${user}${host} is no host in ${text}: write [user@]host:/path, or ./${text} for a path of this machine`,
+      `${user}${host} is not a valid host in ${text}: use [user@]host:/path, or ./${text} for a local path`,
     );
   }
   if (/[\0\n]/.test(path))

@@ -64,7 +64,7 @@ export async function sendRemote({
     await pipeline(tar.child.stdout!, ssh.child.stdin as Writable).catch(() => undefined);
     const code = await ssh.end;
     if (code === inUse) throw new Error(`${shown} is in use: stop the member that runs on it permanently`);
-    if (code === isDone) throw new Error(`${shown} has got its new member before: ${previousMemberName} is there`);
+    if (code === isDone) throw new Error(`${shown} has already received its new member: ${previousMemberName} exists`);
     if (code !== 0)
       throw new Error(`nothing was sent to ${shown}: ${ssh.stderrTail || `ssh ended with status ${code}`}`);
     if ((await tar.end) !== 0) throw new Error(`${member} cannot be read: ${tar.stderrTail}`);

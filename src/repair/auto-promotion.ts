@@ -30,7 +30,9 @@ export function promoteWhenReady(member: Member): void {
       log.info("this learner has kept up, and votes from now on", local);
     } catch (error) {
       if (member.life.isStopping) return;
-      const advice = `run \`etcdctl member promote ${formatId(member.memberId)}\`; with authentication on only root may do that, unless the leader has --quorate-auto-promote too`;
+      const advice =
+        `run \`etcdctl member promote ${formatId(member.memberId)}\`; with authentication enabled this requires ` +
+        "root, unless the leader also has --quorate-auto-promote";
       log.warn("the leader does not promote this learner", { ...local, error: messageOf(error), advice });
       member.life.after(refusedMs, () => void look());
     }

@@ -23,7 +23,7 @@ export function placeOf(newcomer: Newcomer, members: readonly ClusterMember[]): 
   if (id !== undefined) {
     const own = members.find((member) => member.id === id);
     if (own !== undefined) return own;
-    throw new Error(`the cluster does not know member ${formatId(id)}, whose data this is: it has been removed`);
+    throw new Error(`the data directory belongs to member ${formatId(id)}, which has been removed from the cluster`);
   }
   const namesakes = members.filter((member) => member.name === name);
   if (hasRun && namesakes.length === 1) return namesakes[0];
@@ -34,7 +34,7 @@ export function placeOf(newcomer: Newcomer, members: readonly ClusterMember[]): 
   if (found.length === 1) return found[0];
   if (found.length > 1) {
     throw new Error(
-      `${found.length} new members are awaited on this machine: say which this is with --initial-advertise-peer-urls, one of ` +
+      `${found.length} unstarted members have URLs on this machine: select one with --initial-advertise-peer-urls, one of ` +
         listOf(found),
     );
   }
@@ -42,21 +42,22 @@ export function placeOf(newcomer: Newcomer, members: readonly ClusterMember[]): 
   if (earlier !== undefined) {
     const url = earlier.peerUrls.join(",");
     throw new Error(
-      `${earlier.name} at ${url} has run before, and its data is not in this directory: give its --data-dir, or, if that is ` +
-        `lost, run \`quorate member replace ${earlier.name} --with ${name}=${url}\` first`,
+      `${earlier.name} at ${url} has run before, and its data is not in this directory: set its --data-dir or, ` +
+        `if the data is lost, run \`quorate member replace ${earlier.name} --with ${name}=${url}\` first`,
     );
   }
   if (waiting.length === 0) {
     throw new Error(
-      `the cluster awaits no new member: run \`quorate member add ${name}=PEER_URL\`, or \`quorate member replace\`, first`,
+      `the cluster expects no new member: run \`quorate member add ${name}=PEER_URL\`, or \`quorate member replace\`, first`,
     );
   }
   const reason =
     peerUrls.length > 0
-      ? `the cluster awaits none at ${peerUrls.join(",")}`
-      : "the new member is awaited on another machine";
+      ? `the cluster expects no new member at ${peerUrls.join(",")}`
+      : "the new member is not expected on this machine";
   throw new Error(
-    `${reason}, but at ${listOf(waiting)}; if that leads here, say so with --initial-advertise-peer-urls and --listen-peer-urls`,
+    `${reason}, but at ${listOf(waiting)}; if that address reaches this machine, set ` +
+      "--initial-advertise-peer-urls and --listen-peer-urls",
   );
 }
 

@@ -8,7 +8,7 @@ test("a learner keeps up when it always has what the leader had a look ago", () 
   for (let now = 0; now < caughtUpMs; now += 1_000, leader += 500) {
     expect(learner.sees({ applied: leader - 200, leader }, now)).toBe(false);
   }
-  expect(learner.describe(caughtUpMs)).toBe("has kept up for 9s");
+  expect(learner.describe(caughtUpMs)).toBe("has been caught up for 9s");
   expect(learner.sees({ applied: leader - 200, leader }, caughtUpMs + 1_000)).toBe(true);
 });
 

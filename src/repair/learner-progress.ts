@@ -28,7 +28,7 @@ export class LearnerProgress {
 
   /** For people, behind a name. */
   describe(nowMs: number): string {
-    if (this.#sinceMs !== undefined) return `has kept up for ${Math.floor((nowMs - this.#sinceMs) / 1000)}s`;
+    if (this.#sinceMs !== undefined) return `has been caught up for ${Math.floor((nowMs - this.#sinceMs) / 1000)}s`;
     return `is ${this.#behind} entries behind`;
   }
 }

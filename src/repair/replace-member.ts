@@ -75,7 +75,7 @@ export async function replaceMember(job: ReplacementJob): Promise<void> {
       continue;
     }
     if (step.kind === "start" && job.isStartedByCaller === true) return;
-    if (step.kind === "done") return say(`Done: ${wish.name} is a member, and can vote.`);
+    if (step.kind === "done") return say(`Done: ${wish.name} is a voting member.`);
     try {
       await perform(step, cluster, { ...job, access });
       setbacks = 0;
@@ -111,7 +111,7 @@ async function look(access: ClusterAccess): Promise<ClusterReport> {
   try {
     return await lookAtCluster(access);
   } catch (cause) {
-    throw new ReplacementError(`no member at ${access.endpoints.join(",")} answers: ${messageOf(cause)}`, { cause });
+    throw new ReplacementError(`no member at ${access.endpoints.join(",")} responds: ${messageOf(cause)}`, { cause });
   }
 }
 
@@ -137,7 +137,7 @@ function announce(cluster: ClusterReport, { wish, say, isTrial }: ReplacementJob
   const plan = planOf(cluster, wish);
   if ("refused" in plan) throw new ReplacementError(plan.refused);
   if (plan.length === 0) {
-    say(`Nothing to do: ${wish.name} is a member, and can vote.`);
+    say(`Nothing to do: ${wish.name} is a voting member.`);
     return false;
   }
   for (const [position, step] of plan.entries()) say(`${position + 1}. ${describe(step, wish)}`);
@@ -147,16 +147,17 @@ function announce(cluster: ClusterReport, { wish, say, isTrial }: ReplacementJob
 function describe(step: Step, { name, peerUrls }: Replacement): string {
   switch (step.kind) {
     case "remove":
-      if (step.successor !== undefined) return `remove ${nameOf(step.member)} when ${name} has kept up for ten seconds`;
+      if (step.successor !== undefined)
+        return `remove ${nameOf(step.member)} once ${name} has been caught up for ten seconds`;
       return `remove ${nameOf(step.member)}${step.member.isUp ? "" : ", which is missing"}`;
     case "add":
       return `add ${name} at ${peerUrls.join(",")} as a learner`;
     case "start":
       return `wait until ${name} is started`;
     case "promote":
-      return `promote ${name} when it has kept up for ten seconds`;
+      return `promote ${name} once it has been caught up for ten seconds`;
     case "moveLeader":
-      return `move the leadership from ${nameOf(step.from)} to ${nameOf(step.to)}`;
+      return `transfer leadership from ${nameOf(step.from)} to ${nameOf(step.to)}`;
   }
 }
 
@@ -187,7 +188,7 @@ async function remove(
   await change({ ...job, access }, (client, timeoutMs) =>
     client.call(methods.memberRemove, { ID: member.id }, { timeoutMs }),
   );
-  job.say(`Removed ${nameOf(member)} (${formatId(member.id)}). Its data directory is worthless now.`);
+  job.say(`Removed ${nameOf(member)} (${formatId(member.id)}). Its data directory can no longer be used.`);
 }
 
 async function add(job: ReplacementJob): Promise<void> {
@@ -201,7 +202,7 @@ async function untilStarted({ id }: MemberHealth, cluster: ClusterReport, job: R
   const { access, wish, say } = job;
   const others = cluster.members.filter((member) => member.isUp && member.id !== id);
   const peerUrls = others.flatMap((member) => member.peerUrls.slice(0, 1));
-  const files = peerUrls.some((url) => url.startsWith("https:")) ? " and the certificate flags of the others" : "";
+  const files = peerUrls.some((url) => url.startsWith("https:")) ? " and the same certificate flags as its peers" : "";
   say(`Start it now on its machine, with an empty data directory${files}:`);
   say(`  etcd --join ${peerUrls.join(",")} --name ${wish.name}`);
   const wait = waiting(job);
@@ -212,7 +213,7 @@ async function untilStarted({ id }: MemberHealth, cluster: ClusterReport, job: R
     wait(
       member.name === ""
         ? `${wish.name} has not been started yet`
-        : `${wish.name} does not answer at ${member.clientUrls.join(",") || "any client URL"}`,
+        : `${wish.name} does not respond at ${member.clientUrls.join(",") || "any client URL"}`,
     );
     await pause(access.clock, lookMs);
   }
@@ -245,7 +246,7 @@ async function keepsUp(
     );
     const now = access.clock.monotonic();
     if (keepingUp.sees(indexes, now) && (await isDone())) return true;
-    wait(indexes === undefined ? `${wish.name} does not answer` : `${wish.name} ${keepingUp.describe(now)}`);
+    wait(indexes === undefined ? `${wish.name} does not respond` : `${wish.name} ${keepingUp.describe(now)}`);
     await pause(access.clock, lookMs);
   }
 }
@@ -323,7 +324,7 @@ function waiting({ access: { clock }, say, patienceMs = Infinity }: ReplacementJ
   let saidMs = startMs;
   return (state) => {
     const now = clock.monotonic();
-    if (now - startMs >= patienceMs) throw new ReplacementError(`${state}; run the same command again to go on`);
+    if (now - startMs >= patienceMs) throw new ReplacementError(`${state}; run the same command again to resume`);
     if (now - saidMs < progressMs) return;
     saidMs = now;
     say(`  ${state}`);

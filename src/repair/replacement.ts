@@ -127,7 +127,7 @@ function rolesOf({ members }: ClusterHealth, wish: Replacement, isUnderWay: bool
   const named = members.filter((member) => wish.old !== undefined && isCalled(member, wish.old));
   if (named.length > 1) {
     const ids = named.map(({ id }) => formatId(id)).join(" and ");
-    return refuse(`${named.length} members are called ${wish.old}: say which by its id, ${ids}`);
+    return refuse(`${named.length} members are named ${wish.old}: select one by its id, ${ids}`);
   }
   const old = named.at(0);
   const occupant = members.find(({ peerUrls }) => peerUrls.some((url) => wish.peerUrls.includes(url)));
@@ -139,7 +139,7 @@ function rolesOf({ members }: ClusterHealth, wish: Replacement, isUnderWay: bool
     }
     if (old !== undefined && old.isUp && !occupant.isLearner && !isReplacing) {
       return refuse(
-        `${wish.name} is a member already, so nobody would take the place of ${nameOf(old)}; if one less is what you want, run ` +
+        `${wish.name} is already a member, so it cannot replace ${nameOf(old)}; to shrink the cluster, run ` +
           `\`etcdctl member remove ${formatId(old.id)}\``,
       );
     }
@@ -147,18 +147,18 @@ function rolesOf({ members }: ClusterHealth, wish: Replacement, isUnderWay: bool
   }
   const namesake = members.find((member) => member !== old && member.name === wish.name);
   if (namesake !== undefined) {
-    return refuse(`a member at ${namesake.peerUrls.join(",")} is called ${wish.name} already: choose another name`);
+    return refuse(`a member at ${namesake.peerUrls.join(",")} is already named ${wish.name}: choose another name`);
   }
   if (old?.isLearner === true) {
     return refuse(
-      `${nameOf(old)} is a learner, whose place nobody has to take: run \`etcdctl member remove ${formatId(old.id)}\`, then ` +
-        `\`quorate member add ${wish.name}=${wish.peerUrls.join(",")}\``,
+      `${nameOf(old)} is a learner and needs no replacement: run \`etcdctl member remove ` +
+        `${formatId(old.id)}\`, then \`quorate member add ${wish.name}=${wish.peerUrls.join(",")}\``,
     );
   }
   // Who wants a member of the same name back needs no proof that it was there.
   if (wish.old !== undefined && old === undefined && !isReplacing && wish.old !== wish.name) {
     return refuse(
-      `no member is called ${wish.old}; there are ${listOf(members)}. If it has been removed already, run ` +
+      `no member is named ${wish.old}; the members are ${listOf(members)}. If it has already been removed, run ` +
         `\`quorate member add ${wish.name}=${wish.peerUrls.join(",")}\``,
     );
   }
@@ -172,7 +172,7 @@ function sameAddress(old: MemberHealth, wish: Replacement): Roles | Outcome {
   if (old.isLearner && !isNamedById) return { old: undefined, fresh: old };
   if (!old.isUp) return { old, fresh: undefined };
   if (old.name === wish.name && !isNamedById) return { kind: "done" };
-  const reason = `${nameOf(old)} answers at ${old.peerUrls.join(",")}: stop it first, or give ${wish.name} an address of its own`;
+  const reason = `${nameOf(old)} responds at ${old.peerUrls.join(",")}: stop it first, or give ${wish.name} a different address`;
   return { kind: "refused", reason };
 }
 
@@ -189,8 +189,9 @@ function withoutQuorum({ members }: ClusterHealth, fresh: MemberHealth | undefin
     return { kind: "start", member: fresh };
   }
   const reason =
-    `the cluster has no majority: ${missing(members)}, and ${quorumOf(voters.length)} of ${voters.length} are needed. Start ` +
-    "them, or run this where their client URLs can be reached. If they are lost for good, run `quorate recover`";
+    `the cluster has no quorum: ${missing(members)}, and ${quorumOf(voters.length)} of ${voters.length} are ` +
+    "needed. Start them, or run this where their client URLs can be reached. If they are permanently lost, " +
+    "run `quorate recover`";
   return { kind: "refused", reason };
 }
 
@@ -207,14 +208,14 @@ function addition({ members }: ClusterHealth): Outcome {
   if (learner !== undefined) {
     const id = formatId(learner.id);
     const reason =
-      `${nameOf(learner)} is a learner, and there may be one at a time: wait until it is promoted ` +
+      `${nameOf(learner)} is a learner, and only one is allowed at a time: wait until it is promoted ` +
       `(\`etcdctl member promote ${id}\`), or remove it (\`etcdctl member remove ${id}\`)`;
     return { kind: "refused", reason };
   }
   const voters = votersOf(members);
   const up = voters.filter(({ isUp }) => isUp).length;
   if (voters.length === 1 || up >= quorumOf(voters.length + 1)) return { kind: "add" };
-  const reason = `another member could cost the majority, as ${missing(members)}: replace or start that one first`;
+  const reason = `adding a member could cause quorum loss, as ${missing(members)}: replace or start that one first`;
   return { kind: "refused", reason };
 }
 
@@ -222,7 +223,7 @@ function removalOfLiving({ members, leaderId }: ClusterHealth, old: MemberHealth
   const voters = votersOf(members);
   const up = voters.filter(({ isUp }) => isUp).length;
   if (up - 1 < quorumOf(voters.length - 1)) {
-    const reason = `without ${nameOf(old)} there would be no majority, as ${missing(members)}: start that one first`;
+    const reason = `without ${nameOf(old)} there would be no quorum, as ${missing(members)}: start that one first`;
     return { kind: "refused", reason };
   }
   if (leaderId !== old.id) return { kind: "remove", member: old, ...(fresh.isLearner && { successor: fresh }) };

@@ -49,7 +49,7 @@ test("members of ours become 3.7 one by one, and the cluster with the last; a do
     await withClient(endpoint, (client) => client.call(methods.downgrade, { action: Action.ENABLE, version: "3.6" }));
   });
   await expectVersions(members, ["3.6 3.6 3.6", "3.7 3.6 3.6", "3.7 3.6 3.6"]);
-  expect(await members[1].process?.waitForLine("starts again without --quorate-etcd-version")).toBe(true);
+  expect(await members[1].process?.waitForLine("restarts without --quorate-etcd-version")).toBe(true);
   await again(members[1], []);
   await again(members[2], []);
   await eventually("the downgrade is over", async () => {

@@ -72,7 +72,7 @@ describe("one command makes the cluster whole", () => {
       "1. remove m1, which is missing",
       "2. add m4 at http://10.0.0.4:2380 as a learner",
       "3. wait until m4 is started",
-      "4. promote m4 when it has kept up for ten seconds",
+      "4. promote m4 once it has been caught up for ten seconds",
     ]);
     await expectWhole("m2", "m3", "m4");
   });
@@ -148,7 +148,7 @@ describe("one command makes the cluster whole", () => {
       const { membership, memberId } = m4.running!.member;
       await fleet.pass(20_000);
       expect(membership.member(memberId)?.isLearner).toBe(!isTold);
-      expect(m4.said("unless the leader has --quorate-auto-promote too")).toBe(!isTold);
+      expect(m4.said("unless the leader also has --quorate-auto-promote")).toBe(!isTold);
       if (isTold) fleet.close();
     }
   });
@@ -217,28 +217,28 @@ describe("a replacement is refused, with the reason", () => {
       what: "the name is misspelled",
       old: "m11",
       reason:
-        "no member is called m11; there are m1, m2 and m3. If it has been removed already, run " +
+        "no member is named m11; the members are m1, m2 and m3. If it has already been removed, run " +
         "`quorate member add m4=http://10.0.0.4:2380`",
     },
     {
       what: "another one is dead",
       arrange: () => fleet.kill("m3"),
       old: "m1",
-      reason: "another member could cost the majority, as m3 is missing: replace or start that one first",
+      reason: "adding a member could cause quorum loss, as m3 is missing: replace or start that one first",
     },
     {
       what: "most are dead",
       arrange: () => ["m1", "m3"].forEach((name) => fleet.kill(name)),
       old: "m1",
       reason:
-        "the cluster has no majority: m1 and m3 are missing, and 2 of 3 are needed. Start them, or run this where their " +
-        "client URLs can be reached. If they are lost for good, run `quorate recover`",
+        "the cluster has no quorum: m1 and m3 are missing, and 2 of 3 are needed. Start them, or run this where their " +
+        "client URLs can be reached. If they are permanently lost, run `quorate recover`",
     },
     {
       what: "there is another learner",
       arrange: () => add("m2", "m5", true),
       old: "m1",
-      reason: "(http://10.0.0.5:2380) is a learner, and there may be one at a time: wait until it is promoted",
+      reason: "(http://10.0.0.5:2380) is a learner, and only one is allowed at a time: wait until it is promoted",
     },
     {
       what: "the address is another member's",
@@ -251,13 +251,13 @@ describe("a replacement is refused, with the reason", () => {
       old: "m1",
       name: "m3",
       url: "http://10.0.0.4:2380",
-      reason: "a member at http://10.0.0.3:2380 is called m3 already: choose another name",
+      reason: "a member at http://10.0.0.3:2380 is already named m3: choose another name",
     },
     {
       what: "the new one is there already",
       old: "m1",
       name: "m3",
-      reason: "m3 is a member already, so nobody would take the place of m1; if one less is what you want, run ",
+      reason: "m3 is already a member, so it cannot replace m1; to shrink the cluster, run ",
     },
   ];
 
@@ -280,11 +280,11 @@ describe("a start with --join is refused, with the reason", () => {
   test("the cluster does not know of it, or awaits it elsewhere", async () => {
     fleet = await VirtualFleet.found(3);
     await expect(fleet.run(fleet.start("m4", [join]))).rejects.toThrow(
-      "--join: the cluster awaits no new member: run `quorate member add m4=PEER_URL`, or `quorate member replace`, first",
+      "--join: the cluster expects no new member: run `quorate member add m4=PEER_URL`, or `quorate member replace`, first",
     );
     await add("m2", "m5", true);
     await expect(fleet.run(fleet.start("m4", [join]))).rejects.toThrow(
-      "--join: the new member is awaited on another machine, but at http://10.0.0.5:2380",
+      "--join: the new member is not expected on this machine, but at http://10.0.0.5:2380",
     );
   });
 
@@ -301,7 +301,7 @@ describe("a start with --join is refused, with the reason", () => {
     // Of what was not synced nothing is left: no database says who it is, only the log.
     fleet.kill("m1", "powerFailed");
     await remove("m2", "m1");
-    await expect(fleet.run(fleet.start("m1", [join]))).rejects.toThrow("whose data this is: it has been removed");
+    await expect(fleet.run(fleet.start("m1", [join]))).rejects.toThrow("which has been removed from the cluster");
   });
 
   test("the data directory is that of a removed member, which knows its cluster", async () => {
@@ -320,7 +320,7 @@ describe("a start with --join is refused, with the reason", () => {
     await add("m1", "m4", true);
     for (const url of ["http://10.0.0.1:2379", "http://10.0.0.9:2380"]) {
       await expect(fleet.run(fleet.start("m4", [`--join=${url}`]))).rejects.toThrow(
-        `--join: no member answers at ${url}, which must be peer URLs`,
+        `--join: no member responds at ${url}, which must be peer URLs`,
       );
     }
   });

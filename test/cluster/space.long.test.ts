@@ -40,6 +40,6 @@ test(
         expect((await client.call(methods.alarm, { action: AlarmAction.GET })).alarms).toEqual([]);
       });
     }
-    expect(said.join("\n"), "a member compacts while the API server does not").toContain("to make room");
+    expect(said.join("\n"), "a member compacts while the API server does not").toContain("to free space");
   },
 );

@@ -29,7 +29,7 @@ test("a leader whose disk stalls hands over within two election timeouts, and fo
   through.catch(() => undefined);
   const next = await cluster.leader(rest);
   expect(cluster.scheduler.nowMs - stalledAtMs).toBeLessThan(2 * electionTimeoutMs);
-  expect(old.said("hands leadership over because of a stalled disk")).toBe(true);
+  expect(old.said("disk is stalled; transferring leadership")).toBe(true);
   expect(old.member.diskStalls).toEqual({ stalls: 1, handovers: 1, resignations: 0 });
 
   await cluster.run(put(rest[0].member, "meanwhile", "3"));
@@ -45,7 +45,7 @@ test("a leader whose disk stalls hands over within two election timeouts, and fo
   expect(await everywhere(cluster, "after")).toEqual(["5", "5", "5"]);
   expect(await everywhere(cluster, "through")).toEqual(["2", "2", "2"]);
   await cluster.scheduler.runFor(electionTimeoutMs);
-  expect(old.said("the disk writes again")).toBe(true);
+  expect(old.said("the disk has recovered from a stall")).toBe(true);
   expect(next.isLeader).toBe(true);
 });
 

@@ -37,7 +37,10 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "members are replac
           fresh = ServerProcess.spawn({ command: program("etcd"), flags, env: {}, port: clientPort, peerUrl });
           if (!(await fresh.becomesReady())) throw new Error(fresh.lines.at(-1));
         });
-        expect(await replaced).toMatchObject({ code: 0, stdout: expect.stringContaining("Done: m4 is a member") });
+        expect(await replaced).toMatchObject({
+          code: 0,
+          stdout: expect.stringContaining("Done: m4 is a voting member"),
+        });
       });
 
       await cluster.step("a damaged database", async () => {

@@ -61,7 +61,7 @@ describe.skipIf(missing !== undefined)(
       expect(sent.code, sent.stderr).toBe(0);
       expect(readdirSync(join(folder, "m2"))).toEqual(["member", expect.stringMatching(/^member.before-/)]);
       const again = runToEnd("sh", ["-c", newMembers[1].copy!], { env: { PATH: pathWithOurs() } });
-      expect([again.code, again.stderr]).toEqual([1, expect.stringContaining("has got its new member before")]);
+      expect([again.code, again.stderr]).toEqual([1, expect.stringContaining("has already received its new member")]);
 
       const places = [undefined, undefined, newMembers[2].dataDir];
       const started = newMembers.map(({ start }, at) =>

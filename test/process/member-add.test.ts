@@ -36,7 +36,10 @@ test("a learner is seen when it has started", async () => {
     servers.push(second);
     expect(await second.becomesReady(), second.lines.join("\n")).toBe(true);
     const waited = await runBeside(program("quorate"), [...args, "--wait=2s"]);
-    expect([waited.code, waited.stderr]).toEqual([1, expect.stringMatching(/m2 has kept up for \ds; run the same/)]);
+    expect([waited.code, waited.stderr]).toEqual([
+      1,
+      expect.stringMatching(/m2 has been caught up for \ds; run the same/),
+    ]);
   } finally {
     await Promise.all(servers.map((server) => server.kill()));
     removeFolder(folder);

@@ -49,7 +49,7 @@ test("a disk in use is refused, and so is a host that ssh would take for an opti
   ]);
   await server.kill();
   const odd = recover("--from=-oProxyCommand=x:/data", "--ssh", ssh);
-  expect([odd.code, odd.stderr]).toEqual([1, expect.stringContaining("-oProxyCommand=x is no host")]);
+  expect([odd.code, odd.stderr]).toEqual([1, expect.stringContaining("-oProxyCommand=x is not a valid host")]);
   expect(existsSync(join(folder, "recovered"))).toBe(false);
 });
 
@@ -116,7 +116,7 @@ test("a directory of another machine comes here and goes back, whatever its name
   // A machine that was set up anew, twice: the second time the new member may have run there.
   const line = `quorate recover send recovered/default node1:${folder}/fresh --ssh ${ssh}`;
   expect(send(line).code).toBe(0);
-  expect(send(line).stderr).toContain("has got its new member before");
+  expect(send(line).stderr).toContain("has already received its new member");
   // Cut off before the new one had its name.
   renameSync(join(folder, "fresh", "member"), join(folder, "fresh", "member.restoring"));
   expect(send(line).code).toBe(0);

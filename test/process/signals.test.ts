@@ -17,7 +17,7 @@ afterEach(() => removeFolder(folder));
 test("a member without a terminal lives on after a hangup, as nohup wants it, and opens no port for debuggers", async () => {
   const server = await ServerProcess.start({ dataDir: `${folder}/data` });
   server.signal("SIGHUP");
-  await server.waitForLine('"msg":"received signal; it changes nothing here","signal":"hangup"');
+  await server.waitForLine('"msg":"received signal; ignoring it","signal":"hangup"');
   server.signal("SIGUSR1");
   await server.waitForLine('"signal":"user defined signal 1"');
   await withClient(server.endpoint, async (client) => expect(await get(client, "a")).toBeUndefined());

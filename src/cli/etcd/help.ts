@@ -18,10 +18,10 @@ export const usage = `Usage:
     Run a member with the settings of a YAML file; other flags and variables are then ignored.
 
   etcd gateway start --help
-    Hand TCP connections on to members.
+    Forward TCP connections to members.
 
   etcd grpc-proxy start --help
-    Serve etcd's API from members, with a cache and shared watches.
+    Proxy the etcd API, with a read cache and coalesced watches.
 
 Every flag can also be given as an environment variable: --data-dir as ETCD_DATA_DIR.
 `;

@@ -47,14 +47,14 @@ export function stopOnSignals(log: Logger, stop: () => Promise<void>): void {
 }
 
 function ignored(log: Logger, signal: string): void {
-  log.info("received signal; it changes nothing here", { signal });
+  log.info("received signal; ignoring it", { signal });
 }
 
 /** A bug of ours must not go on with half-changed state: log it and end, as a Go panic does. */
 export function exitOnBugs(log: Logger): void {
   const end = (error: unknown): void => {
     const { message, stack } = asError(error);
-    log.fatal("internal error; the member stops before it does harm, please report it", {
+    log.fatal("internal error; stopping the member to protect its data, please report it", {
       error: message,
       stacktrace: stack,
     });

@@ -5,7 +5,7 @@ test.each([
   [`couldn't find local name "default" in the initial cluster configuration`, "--name"],
   ["--initial-cluster has a=http://a:1 but missing from --initial-advertise-peer-urls=http://b:1 (x)", "--initial-adv"],
   ["failed to resolve http://a:1 to match --initial-cluster=a=http://a:1 (no such host)", "--initial-advertise"],
-  ["initial cluster a=http://a:1,b=http://a:1 has duplicate url", "of its own"],
+  ["initial cluster a=http://a:1,b=http://a:1 has duplicate url", "a unique peer URL"],
   ["cannot fetch cluster info from peer urls: could not retrieve", "--initial-cluster-state new"],
   ["error validating peerURLs {}: member count is unequal", "member add"],
   ["member 8e9e05c52164694d has already been bootstrapped", "member replace"],

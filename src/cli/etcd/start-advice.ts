@@ -6,46 +6,51 @@
 const advices: readonly (readonly [reason: RegExp, advice: string])[] = [
   [
     /^couldn't find local name /,
-    "give --name one of the names in --initial-cluster, or add this member to that list; it must be the same on all founders",
+    "set --name to one of the names in --initial-cluster, or add this member to that list; the list must be " +
+      "the same on all initial members",
   ],
   [
     /^--initial-cluster has .* but missing from|^--initial-advertise-peer-urls has .* but missing from|^failed to resolve .* to match/,
-    "give --initial-advertise-peer-urls the URLs that --initial-cluster has for this --name",
+    "set --initial-advertise-peer-urls to the URLs that --initial-cluster lists for this --name",
   ],
-  [/ has duplicate url$/, "give each member in --initial-cluster a peer URL of its own"],
+  [/ has duplicate url$/, "give each member in --initial-cluster a unique peer URL"],
   [
     /^cannot fetch cluster info from peer urls/,
-    "a member that joins asks the others first: start one that --initial-cluster names, or mend what the warnings above say; " +
-      "for a new cluster use --initial-cluster-state new",
+    "a joining member contacts its peers first: start a member listed in --initial-cluster, or fix the " +
+      "problems in the warnings above; for a new cluster use --initial-cluster-state new",
   ],
   [
     /member count is unequal|^error validating peerURLs /,
-    "give --initial-cluster the list that `etcdctl member add` printed; before that the cluster must know this member",
+    "set --initial-cluster to the list that `etcdctl member add` printed; the member must be added before it starts",
   ],
   [
     / has already been bootstrapped$/,
-    "its data is gone and the cluster still counts on it: run `quorate member replace m1 --with m1=PEER_URL` (with its name), " +
-      "then start it with an empty directory and --join",
+    "its data is lost but it is still a member of the cluster: run `quorate member replace m1 --with " +
+      "m1=PEER_URL` (with its name), then start it with an empty directory and --join",
   ],
   [/^incompatible with current running cluster$/, "start the version that the cluster runs, or the next one"],
-  [/bind: address already in use$/, "stop the process that has the port, or choose another one in the --listen- flags"],
+  [
+    /bind: address already in use$/,
+    "stop the process that uses the port, or choose another port in the --listen- flags",
+  ],
   [
     /bind: cannot assign requested address$/,
-    "this machine has no such address: use one of its own, or 0.0.0.0 for all, in the --listen- flags",
+    "this machine has no such address: use a local address, or 0.0.0.0 for all, in the --listen- flags",
   ],
   [/bind: permission denied$/, "ports below 1024 need the capability CAP_NET_BIND_SERVICE; choose a higher one"],
   [
     /must be provided for client url|KeyFile and CertFile are not presented|must be provided for metrics secure url/,
-    "an https URL needs a certificate: give its files, or use --auto-tls (--peer-auto-tls between members)",
+    "an https URL needs a certificate: specify the certificate and key files, or use --auto-tls " +
+      "(--peer-auto-tls for peer URLs)",
   ],
   [
     /^cannot access (?:data|member|snapshot|WAL) directory/,
-    "create the directory, owned by the user that etcd runs as, on a file system that can be written",
+    "create the directory on a writable file system, owned by the user that etcd runs as",
   ],
   [
     / found data inconsistency with peers$/,
-    "the data of this member is not that of the others, and no majority agrees: compare `etcdctl endpoint hashkv --cluster`, " +
-      "and replace the member whose data is wrong (`quorate member replace`)",
+    "the data of this member differs from that of its peers, and no majority agrees: compare `etcdctl " +
+      "endpoint hashkv --cluster`, and replace the member whose data is wrong (`quorate member replace`)",
   ],
   [
     /^error querying DNS SRV records|: error querying DNS SRV records/,

@@ -15,7 +15,7 @@ export function splitWords(line: string): string[] {
     if (text.startsWith("'")) return text.slice(1, -1);
     if (isOpeningQuote(text[0])) {
       const hint = oddCharacterHint(text[0]);
-      throw new CommandFailure(ExitCode.InvalidInput, `quotes that are none of the shell's${hint}: ${line}`);
+      throw new CommandFailure(ExitCode.InvalidInput, `quotes that the shell does not recognize${hint}: ${line}`);
     }
     if (!text.startsWith('"')) return text;
     const literal = unquotePrefix(text);

@@ -44,10 +44,10 @@ export const localClusterHelp = `quorate local-cluster: run a cluster of real pr
 Usage:
   quorate local-cluster [--members 1|3|5] [--base-port PORT] [--data-dir FOLDER]
 
-  --members     how many; default 3
-  --base-port   client port of the first member, the others follow in steps of ${portStep}; default ${defaultBasePort}, or
-                12379, 22379 and so on when something else listens there
-  --data-dir    keeps the data there; without it, it is removed at the end
+  --members     number of members; default 3
+  --base-port   client port of the first member; further members follow in steps of ${portStep}; default ${defaultBasePort}, or
+                12379, 22379 and so on if those ports are in use
+  --data-dir    directory in which to retain the data; by default the data is removed on exit
 `;
 
 /** @throws {Error} naming the argument that is wrong. */
@@ -109,7 +109,7 @@ async function findBasePort(count: number, wanted: number | undefined): Promise<
   if (wanted === undefined) return first + (await freeShift(ports));
   const taken = await firstTaken(ports);
   if (taken === undefined) return first;
-  throw new Error(`port ${taken} is in use; --base-port chooses others, and without it free ones are found`);
+  throw new Error(`port ${taken} is in use; choose another with --base-port, or omit it to use free ports`);
 }
 
 /**
@@ -141,7 +141,7 @@ export async function runLocalCluster({ members: count, basePort: wanted, dataDi
   }
   if (!(await areReady(members, running, () => isStopping))) {
     if (isStopping) return;
-    process.stderr.write(`quorate: the cluster did not come up; the logs are in ${folder}\n`);
+    process.stderr.write(`quorate: the cluster did not start; the server logs are in ${folder}\n`);
     for (const child of running.values()) child.kill("SIGTERM");
     process.exitCode = 1;
     isStopping = true;

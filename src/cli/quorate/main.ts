@@ -10,23 +10,23 @@ import { writeStandard } from "../shared/standard-streams.ts";
 import { localClusterHelp, parseLocalCluster, runLocalCluster } from "./local-cluster.ts";
 import { program } from "./program.ts";
 
-const help = `quorate: etcd, re-made in TypeScript.
+const help = `quorate: etcd, reimplemented in TypeScript.
 
 Usage:
   quorate backup           save, verify, list and encrypt backups
-  quorate defrag           defragment members where a rule says so
-  quorate member           replace a dead member, or one that shall go, and add members
+  quorate defrag           defragment the members that match a rule
+  quorate member           replace or add a member without risking quorum loss
   quorate preflight        check cluster and backup before an upgrade, downgrade or other maintenance
-  quorate recover          make a new cluster from what is left of one that has lost its majority
-  quorate space            show what fills the database, and how long there is room
-  quorate local-cluster    run a cluster on this machine, for trying things out
+  quorate recover          create a new cluster from the surviving disks after quorum loss
+  quorate space            show database usage by prefix and the time until the quota is reached
+  quorate local-cluster    run a test cluster on this machine
   quorate --version        print the version
   quorate --help           print this help
 
-The programs, each with a --help of its own:
+Other programs, each with its own --help:
   etcd       run a member
-  etcdctl    talk to members
-  etcdutl    work on a member's files
+  etcdctl    send requests to members
+  etcdutl    operate on a member's files offline
 `;
 
 const bufferCheckMs = 10;
@@ -47,7 +47,7 @@ async function main(word: string, rest: readonly string[]): Promise<void> {
   } else if (rest.length === 0 && helpWords.includes(word)) {
     writeStandard(1, help);
   } else {
-    writeStandard(2, `quorate: unknown command ${JSON.stringify(word)}; "quorate --help" lists what there is\n`);
+    writeStandard(2, `quorate: unknown command ${JSON.stringify(word)}; "quorate --help" lists the commands\n`);
     process.exitCode = 2;
   }
 }

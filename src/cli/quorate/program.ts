@@ -12,7 +12,7 @@ import { spaceCommand } from "./space/command.ts";
 export const program: Program = {
   root: {
     name: "quorate",
-    summary: "etcd, re-made in TypeScript: tools of our own.",
+    summary: "Operations tools for quorate, a reimplementation of etcd in TypeScript.",
     sharedFlags: globalFlags,
     commands: [backupCommand, defragCommand, memberCommand, preflightCommand, recoverCommand, spaceCommand],
   },

@@ -19,7 +19,7 @@ export async function serveFailpoints(failpoints: Failpoints, address: string, p
     http: new HttpServer({ clock, pages: new Map(), prefixes: [["/", failpointsHandler(failpoints)]] }),
   });
   const where = listeners.addresses.map((bound) => ("path" in bound ? bound.path : `${bound.host}:${bound.port}`));
-  platform.log.warn("failpoints can be switched by anybody who reaches this address; for tests only", {
+  platform.log.warn("any client that reaches this address can enable failpoints; for tests only", {
     address: where.join(","),
   });
 }

@@ -42,7 +42,9 @@ export class JournalOutput implements Output {
       this.#isOpen = true;
     });
     this.#socket.on("close", () => (this.#isOpen = false));
-    this.#socket.on("error", (error) => this.#fallback(`etcd: the journal is lost: ${error.message}\n`, "error"));
+    this.#socket.on("error", (error) =>
+      this.#fallback(`etcd: lost the connection to the journal: ${error.message}\n`, "error"),
+    );
   }
 
   write(line: string, level: LogLevel): void {

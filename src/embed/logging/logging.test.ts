@@ -154,11 +154,11 @@ test.each([
   ['{"maxsize":01}', "improperly formatted log rotation config: invalid character '1' after object key:value pair"],
   [
     "{“maxsize”:1}",
-    "improperly formatted log rotation config: invalid character 'â' looking for beginning of object key string (it holds a typographic quote (U+201C): type it again)",
+    "improperly formatted log rotation config: invalid character 'â' looking for beginning of object key string (it contains a typographic quote (U+201C): type it again)",
   ],
   [
     '{"maxsize":\u00a01}',
-    "improperly formatted log rotation config: invalid character 'Â' looking for beginning of value (it holds a no-break space (U+00A0): type it again)",
+    "improperly formatted log rotation config: invalid character 'Â' looking for beginning of value (it contains a no-break space (U+00A0): type it again)",
   ],
   ["[]", "invalid log rotation config: json: cannot unmarshal array into Go value of type embed.logRotationConfig"],
   ["5", "invalid log rotation config: json: cannot unmarshal number into Go value of type embed.logRotationConfig"],

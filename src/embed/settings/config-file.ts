@@ -50,7 +50,7 @@ export function parseConfigFile(text: string, path: string): ConfigFile {
     }
     readSection(root, "");
     if (secondDocumentLine !== undefined) {
-      warnings.push(`${path}, line ${secondDocumentLine}: a second document begins here: only the first one counts`);
+      warnings.push(`${path}, line ${secondDocumentLine}: a second document begins here: only the first one is used`);
     }
   } catch (error) {
     if (!(error instanceof YamlSyntaxError)) throw error;
@@ -94,10 +94,10 @@ export function parseConfigFile(text: string, path: string): ConfigFile {
 }
 
 function notASection(node: YamlNode, prefix: string): string {
-  if (prefix !== "") return `${prefix.slice(0, -1)} has keys of its own below it, each on a line, indented`;
+  if (prefix !== "") return `${prefix.slice(0, -1)} is a section: put each of its keys on an indented line below it`;
   const hasColon = node.kind === "scalar" && node.written.includes(":");
   return hasColon
-    ? 'there is no key in this file: a colon needs a blank behind it, as in "name: m1"'
+    ? 'there is no key in this file: a colon needs a space after it, as in "name: m1"'
     : 'the file has no keys: each line is "key: value"';
 }
 
@@ -108,6 +108,6 @@ function adviceFor(key: string, prefix: string): string {
   if (path !== undefined)
     return `: write it below ${path.slice(0, path.lastIndexOf("."))}, as ${path.slice(path.lastIndexOf(".") + 1)}`;
   return prefix !== "" && settings.has(key)
-    ? ": it belongs to the top of the file, not indented"
+    ? ": it belongs at the top level of the file, not indented"
     : ": no setting has this name";
 }

@@ -65,7 +65,7 @@ export function decodeSetting(name: FlagName, node: YamlNode, { place, key }: Va
   try {
     if (fileType === "string" || commaTexts.has(name)) return { setting: decodeText(name, textOf(name, node), place) };
     if (fileType === "[]string") return { setting: listOf(name, node) };
-    if (node.kind !== "scalar") throw new Error(`one value is wanted here, not ${describe(node)}`);
+    if (node.kind !== "scalar") throw new Error(`expected a single value, not ${describe(node)}`);
     if (fileType === "bool") return { setting: booleanOf(node) };
     if (fileType === "time.Duration") return durationOf(node);
     return numberOf(name, node);
@@ -93,7 +93,7 @@ function textOf(name: FlagName, node: YamlNode): string {
         .join(",");
     }
   }
-  throw new Error(`a text is wanted here, not ${describe(node)}`);
+  throw new Error(`expected a string, not ${describe(node)}`);
 }
 
 function scalarText(name: FlagName, { value, written }: YamlScalar): string {
@@ -114,7 +114,7 @@ function scalarText(name: FlagName, { value, written }: YamlScalar): string {
 }
 
 function itemText(item: YamlNode): string {
-  if (item.kind !== "scalar") throw new Error(`a list of texts is wanted here; one of its items is ${describe(item)}`);
+  if (item.kind !== "scalar") throw new Error(`expected a list of strings; one of its items is ${describe(item)}`);
   const text =
     typeof item.value === "string" ? item.value.replace(/\n+$/, "") : item.value === null ? "" : item.written;
   const fault = faultOfText(text);
@@ -142,7 +142,7 @@ function decodeText(name: FlagName, text: string, place: string): unknown {
     }
   }
   if (name === "initial-cluster-state" && text !== "new" && text !== "existing") {
-    throw new Error(`unexpected clusterState ${JSON.stringify(text)}: new or existing is wanted`);
+    throw new Error(`unexpected clusterState ${JSON.stringify(text)}: expected new or existing`);
   }
   if (name === "v2-deprecation") return text; // Go etcd takes any word here, and ignores it
   if (name === "feature-gates") parseFeatureGates(text);
@@ -151,7 +151,7 @@ function decodeText(name: FlagName, text: string, place: string): unknown {
 
 function listOf(name: FlagName, node: YamlNode): readonly string[] {
   if (node.kind === "list") return node.items.map((item) => itemText(item));
-  if (node.kind === "section") throw new Error("a list is wanted here, not a section");
+  if (node.kind === "section") throw new Error("expected a list, not a section");
   return flags[name].kind.parse(scalarText(name, node)) as readonly string[];
 }
 
@@ -190,8 +190,7 @@ function durationOf({ value, written }: YamlScalar): Decoded {
 function numberOf(name: FlagName, { value, written }: YamlScalar): Decoded {
   const text = written.trim();
   const number = wholeNumber(value) ?? parseGoInteger(text.replace(/(?<=\w)_+(?=\w)/g, "")) ?? inUnit(name, text);
-  if (number === undefined)
-    throw new Error(`${JSON.stringify(written)} is no whole number${oddCharacterHint(written)}`);
+  if (number === undefined) throw new Error(`${JSON.stringify(written)} is not an integer${oddCharacterHint(written)}`);
   let setting: unknown;
   try {
     setting = flags[name].kind.parse(String(number));

@@ -56,7 +56,7 @@ export function addEnvironment(
     const below = usedBelow[name];
     if (below !== undefined && value !== written && !exists(value + below) && exists(written + below)) {
       // etcd takes quotes and returns for a part of the name: a member that it founded must not begin anew elsewhere.
-      log.warn("the directory of this member has quotes or a return in its name, as the variable has", {
+      log.warn("the name of this member's directory contains quotes or a carriage return, as the variable does", {
         "variable-name": variable,
         directory: written,
         advice: `stop the member, rename the directory to ${value}, and correct the variable`,

@@ -38,7 +38,7 @@ export async function joinSettings(settings: Settings, platform: Platform, log: 
     const urls = [...self.member.peerUrls, ...self.member.clientUrls];
     const isHere = await localUrls(urls, platform);
     const implied = impliedBy(settings, { own: self.member, members: [self.member], isHere });
-    log.info("the member has joined its cluster before; nobody is asked", { ...implied });
+    log.info("the member has already joined its cluster; not contacting the --join URLs", { ...implied });
     return withValues(settings, implied);
   }
   const { members } = await askMembers(settings, platform, log);
@@ -49,7 +49,7 @@ export async function joinSettings(settings: Settings, platform: Platform, log: 
   const hasRun = hasWal(platform.disk, values["data-dir"], settings.member.walDir);
   const own = ownPlace(values, { id: self?.id, hasRun, isHere }, members);
   const implied = impliedBy(settings, { own, members, isHere });
-  log.info("the cluster says how to join it", { ...implied });
+  log.info("derived the join settings from the cluster", { ...implied });
   return withValues(settings, implied);
 }
 
@@ -79,7 +79,7 @@ function impliedBy({ values }: Settings, { own, members, isHere }: Found): Impli
   );
   if (advertised.length === 0) {
     throw new StartError(
-      "--join: the URLs of the others do not show one for clients: give --listen-client-urls and --advertise-client-urls",
+      "--join: cannot derive a client URL from the peers' URLs: set --listen-client-urls and --advertise-client-urls",
     );
   }
   const listen = orElse("listen-client-urls", () => {
@@ -89,8 +89,8 @@ function impliedBy({ values }: Settings, { own, members, isHere }: Found): Impli
   const isSecure = listen.some((url) => url.startsWith("https:"));
   if (isSecure && values["cert-file"] === "" && !values["auto-tls"]) {
     throw new StartError(
-      "--join: clients reach the others by https: give --cert-file and --key-file as they have them, or " +
-        "--listen-client-urls and --advertise-client-urls",
+      "--join: the peers serve clients over https: set --cert-file and --key-file too, or --listen-client-urls " +
+        "and --advertise-client-urls",
     );
   }
   return {
@@ -122,7 +122,7 @@ async function askMembers({ values, member }: Settings, platform: Platform, log:
       try {
         const cluster = await client.members(url, membersTimeoutMs);
         if (cluster.members.length > 0) return cluster;
-        reason = `${url} knows no members`;
+        reason = `${url} reports no members`;
       } catch (error) {
         log.warn("failed to get cluster response", { address: `${url}/members`, error });
         reason = messageOf(error);
@@ -131,7 +131,7 @@ async function askMembers({ values, member }: Settings, platform: Platform, log:
   } finally {
     client.close();
   }
-  throw new StartError(`--join: no member answers at ${values.join.join(",")}, which must be peer URLs: ${reason}`);
+  throw new StartError(`--join: no member responds at ${values.join.join(",")}, which must be peer URLs: ${reason}`);
 }
 
 /** An address is one of this machine when somebody can listen there. */

@@ -170,10 +170,10 @@ test("a variable from a file with the line ends of Windows has its value without
 });
 
 test.each([
-  [["--name=\u201cm1\u201d"], "for flag -name: it stands in typographic quotes"],
-  [["--data-dir", "/d\u200b"], "for flag -data-dir: it holds a zero-width space (U+200B)"],
-  [["--max-wals=\u22121"], "parse error (it holds a minus sign (U+2212): type it again)"],
-  [["\u2013name", "m1"], "is not a valid flag (it holds a dash (U+2013): type it again)"],
+  [["--name=\u201cm1\u201d"], "for flag -name: it is enclosed in typographic quotes"],
+  [["--data-dir", "/d\u200b"], "for flag -data-dir: it contains a zero-width space (U+200B)"],
+  [["--max-wals=\u22121"], "parse error (it contains a minus sign (U+2212): type it again)"],
+  [["\u2013name", "m1"], "is not a valid flag (it contains a dash (U+2013): type it again)"],
 ])("%j, pasted from a letter, is refused with the cause", (args, message) => {
   expect(() => resolve(args)).toThrow(message);
 });
@@ -362,7 +362,7 @@ test.each([
   ],
   [
     ["--quorate-backup-schedule=0 0 31 2,4 *", "--quorate-backup-dir=/b"],
-    '--quorate-backup-schedule: "0 0 31 2,4 *" is a day that no year has',
+    '--quorate-backup-schedule: "0 0 31 2,4 *" never matches a date',
   ],
   [
     ["--quorate-backup-schedule=@daily", "--quorate-backup-dir=/d/etcd/backups", "--data-dir=/d/etcd/"],
@@ -388,10 +388,10 @@ test("--join leaves to the cluster what is not given, and refuses a second way i
   });
   const join = "--join=http://10.0.0.2:2380";
   expect(() => resolve([join, "--initial-cluster=a=http://10.0.0.1:2380"])).toThrow(
-    "--join asks the cluster who its members are: leave out --initial-cluster, or --join",
+    "--join gets the members from the cluster: omit either --initial-cluster or --join",
   );
   expect(() => resolve([join, "--initial-cluster-state=new"])).toThrow(
-    "leave out --initial-cluster-state=new, or --join",
+    "omit either --initial-cluster-state=new or --join",
   );
   expect(resolve([join, "--initial-cluster-state=existing"]).values.join).toEqual(["http://10.0.0.2:2380"]);
 });

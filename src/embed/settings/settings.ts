@@ -134,8 +134,8 @@ function warningsFor(values: FlagValues, gates: GateValues, given: ReadonlyMap<F
   const retention = values["auto-compaction-retention"];
   if (values["auto-compaction-mode"] === "revision" && retention !== "" && !isBareNumber(retention)) {
     warnings.push(
-      `--auto-compaction-retention=${retention} is a time, and --auto-compaction-mode=revision counts revisions: ` +
-        "nearly all history is kept. For a time leave out the mode; for revisions give a number",
+      `--auto-compaction-retention=${retention} is a duration, but --auto-compaction-mode=revision counts ` +
+        "revisions: nearly all history is kept. For a duration omit the mode; for revisions specify a number",
     );
   }
   if (values["memory-mlock"]) {

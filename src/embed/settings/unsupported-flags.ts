@@ -14,7 +14,7 @@ export function refusal(values: FlagValues, runtime: string): string | undefined
     return "--discovery-proxy cannot be used yet with an https URL in --discovery; use an http URL or no proxy";
   }
   if (values["socket-reuse-port"] && !canReusePort(runtime)) {
-    return `--socket-reuse-port cannot be used yet: it needs Node.js 22.12 or newer, and of 23 23.1; this is ${runtime}`;
+    return `--socket-reuse-port cannot be used yet: it needs Node.js 22.12 or newer (23.1 or newer for 23); this is ${runtime}`;
   }
   return undefined;
 }

@@ -140,10 +140,10 @@ function checkJoin(values: FlagValues, given: ReadonlyMap<FlagName, unknown>): v
   if (values.join.length === 0) return;
   const other = otherWaysIn.find((name) => given.has(name) && String(given.get(name)) !== "");
   if (other !== undefined) {
-    throw new Error(`--join asks the cluster who its members are: leave out --${other}, or --join`);
+    throw new Error(`--join gets the members from the cluster: omit either --${other} or --join`);
   }
   if (given.get("initial-cluster-state") === "new") {
-    throw new Error("--join enters a running cluster: leave out --initial-cluster-state=new, or --join");
+    throw new Error("--join joins a running cluster: omit either --initial-cluster-state=new or --join");
   }
 }
 

@@ -56,12 +56,12 @@ export function syntaxErrorOf(failure: YAMLParseError, text: string, lines: Line
 
 /** In plain words, where the library's own need a reader who knows its grammar. */
 const reasons: Partial<Record<string, string>> = {
-  BAD_SCALAR_START: "a value begins with a character that YAML keeps for itself: put the value in quotes",
-  TAB_AS_INDENT: "a tab cannot indent a line: use blanks",
+  BAD_SCALAR_START: "a value begins with a character that is reserved in YAML: put the value in quotes",
+  TAB_AS_INDENT: "a tab cannot indent a line: use spaces",
   BLOCK_AS_IMPLICIT_KEY: "a colon within the value: put the value in quotes, or indent the next line as this one",
-  MISSING_CHAR: "a key without a colon and a blank behind it, or a quote or bracket that is not closed",
-  MULTILINE_IMPLICIT_KEY: "a key without a colon and a blank behind it",
-  BAD_INDENT: "the line does not stand below the lines that it belongs to: indent it as they are",
+  MISSING_CHAR: "a key without a colon and a space after it, or a quote or bracket that is not closed",
+  MULTILINE_IMPLICIT_KEY: "a key without a colon and a space after it",
+  BAD_INDENT: "the line is not aligned with the other lines of its block: indent it as they are",
 };
 
 function explain({ code, message, pos: [at] }: YAMLParseError, text: string): { at: number; reason: string } {
@@ -74,8 +74,8 @@ function explain({ code, message, pos: [at] }: YAMLParseError, text: string): { 
   if (code === "UNEXPECTED_TOKEN") {
     const isLineStart = text.slice(text.lastIndexOf("\n", at - 1) + 1, at).trim() === "";
     const reason = isLineStart
-      ? "the line begins further left than those above it: keys that belong together stand in one column"
-      : "something stands behind the value: put all of it in quotes, or # before a comment";
+      ? "the line is indented less than the lines above it: keys of one section must be aligned"
+      : "unexpected text after the value: put the whole value in quotes, or # before a comment";
     return { at, reason };
   }
   return { at, reason: reasons[code] ?? message };

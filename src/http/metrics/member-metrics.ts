@@ -176,7 +176,7 @@ function registerRaftMetrics(registry: MetricsRegistry, member: Member): void {
   );
   registry.gauge(
     "quorate_server_heartbeat_gap_max_seconds",
-    "Longest time between two heartbeats to one member since this one leads.",
+    "Longest interval between two heartbeats to one follower since this member became the leader.",
     () => {
       const { heartbeatGapMs } = member.counters;
       return heartbeatGapMs === 0 ? [] : [{ value: heartbeatGapMs / 1000 }];
@@ -184,7 +184,8 @@ function registerRaftMetrics(registry: MetricsRegistry, member: Member): void {
   );
   registry.counter(
     "quorate_server_disk_stalls_total",
-    "Times the log's disk did not write for an election timeout (noticed), and what this member did as leader.",
+    "Total number of WAL stalls longer than an election timeout (noticed), and of the actions that this " +
+      "member took as the leader.",
     () => {
       const { stalls, handovers, resignations } = member.diskStalls;
       const values = { noticed: stalls, "handed-over": handovers, resigned: resignations };

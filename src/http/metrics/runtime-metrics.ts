@@ -51,7 +51,7 @@ export function registerRuntimeMetrics(registry: MetricsRegistry, disk: Disk, st
   registerHeapMetrics(registry, startedAt);
   registry.histogram(
     "quorate_event_loop_delay_seconds",
-    "How late a timer ran, sampled every 20 ms.",
+    "Event loop delay, sampled every 20 ms.",
     () => processMetrics.eventLoopDelay,
   );
   registry.counter(
@@ -102,39 +102,49 @@ function registerProcessMetrics(registry: MetricsRegistry, disk: Disk, startedAt
 
 function registerHeapMetrics(registry: MetricsRegistry, startedAt: number): void {
   const collections = new CollectionTimes();
-  registry.summary("go_gc_duration_seconds", "Pauses of the garbage collector.", () => ({
+  registry.summary("go_gc_duration_seconds", "Duration of garbage collector pauses.", () => ({
     quantiles: collections.quantiles(),
     sum: collections.seconds,
     count: collections.count,
   }));
   const gauges: Readonly<Record<string, readonly [help: string, read: () => number]>> = {
-    go_goroutines: ["Activities of the runtime: this one has a single event loop.", () => 1],
-    go_threads: ["Threads of the process.", () => threadCount],
-    go_sched_gomaxprocs_threads: ["Processors available to the process.", () => availableParallelism()],
-    go_gc_gogc_percent: ["Go's garbage collector is not here: -1 is its word for off.", () => -1],
+    go_goroutines: ["Approximation: Node.js has one event loop and no goroutines.", () => 1],
+    go_threads: ["Number of OS threads in the process.", () => threadCount],
+    go_sched_gomaxprocs_threads: ["Number of CPUs available to the process.", () => availableParallelism()],
+    go_gc_gogc_percent: ["Always -1 (off): Node.js has no GOGC setting.", () => -1],
     go_gc_gomemlimit_bytes: ["Heap size limit.", () => getHeapStatistics().heap_size_limit],
     go_memstats_alloc_bytes: ["Bytes of heap objects.", () => getHeapStatistics().used_heap_size],
     go_memstats_heap_alloc_bytes: ["Bytes of heap objects.", () => getHeapStatistics().used_heap_size],
     go_memstats_heap_inuse_bytes: ["Bytes of heap in use.", () => getHeapStatistics().total_physical_size],
-    go_memstats_heap_sys_bytes: ["Bytes of heap from the system.", () => getHeapStatistics().total_heap_size],
-    go_memstats_heap_idle_bytes: ["Bytes of heap waiting for use.", () => getHeapStatistics().total_available_size],
-    go_memstats_sys_bytes: ["Bytes from the system.", () => process.memoryUsage.rss()],
+    go_memstats_heap_sys_bytes: ["Bytes of heap obtained from the system.", () => getHeapStatistics().total_heap_size],
+    go_memstats_heap_idle_bytes: [
+      "Bytes of heap that are allocated but unused.",
+      () => getHeapStatistics().total_available_size,
+    ],
+    go_memstats_sys_bytes: ["Bytes obtained from the system.", () => process.memoryUsage.rss()],
     go_memstats_next_gc_bytes: ["Heap size limit.", () => getHeapStatistics().heap_size_limit],
-    go_memstats_other_sys_bytes: ["Bytes outside the heap: buffers.", () => process.memoryUsage().external],
+    go_memstats_other_sys_bytes: [
+      "Bytes outside the JavaScript heap, such as buffers.",
+      () => process.memoryUsage().external,
+    ],
     go_memstats_last_gc_time_seconds: [
-      "End of the last full collection since the unix epoch.",
+      "Unix time of the last full garbage collection.",
       () => (collections.lastAt === 0 ? 0 : startedAt / 1000 + collections.lastAt),
     ],
   };
   for (const [name, [help, read]] of Object.entries(gauges)) registry.gauge(name, help, read);
   registry.gauge("go_info", "The runtime.", () => [{ labels: { version: `node${process.versions.node}` }, value: 1 }]);
   let allocated = 0;
-  registry.counter("go_memstats_alloc_bytes_total", "Most bytes of heap objects seen: V8 does not count all.", () => {
-    allocated = Math.max(allocated, getHeapStatistics().used_heap_size);
-    return allocated;
-  });
-  for (const name of notCounted) registry.gauge(name, "Not counted by this runtime.", () => 0);
-  for (const name of notCountedEver) registry.counter(name, "Not counted by this runtime.", () => 0);
+  registry.counter(
+    "go_memstats_alloc_bytes_total",
+    "Approximation: the largest heap size observed, because V8 does not count total allocations.",
+    () => {
+      allocated = Math.max(allocated, getHeapStatistics().used_heap_size);
+      return allocated;
+    },
+  );
+  for (const name of notCounted) registry.gauge(name, "Not measured in Node.js.", () => 0);
+  for (const name of notCountedEver) registry.counter(name, "Not measured in Node.js.", () => 0);
 }
 
 /** What only Go's allocator has a number for; here because tools ask for the names. */

@@ -8,18 +8,30 @@ export function registerSpaceMetrics(registry: MetricsRegistry, member: Pick<Mem
     registry.counter(`quorate_space_${name}`, help, () => value(member.spaceCounters));
   counter(
     "refused_requests_total",
-    "Requests refused as the database or its volume is full.",
+    "Total number of requests rejected because the database or its volume is full.",
     ({ refused }) => refused,
   );
-  counter("compactions_total", "Compactions that this member ordered to make room.", ({ compactions }) => compactions);
-  counter("alarms_disarmed_total", "Ends of the alarm NOSPACE by this member.", ({ disarmed }) => disarmed);
+  counter(
+    "compactions_total",
+    "Total number of compactions that this member started to free space.",
+    ({ compactions }) => compactions,
+  );
+  counter(
+    "alarms_disarmed_total",
+    "Total number of NOSPACE alarms that this member disarmed.",
+    ({ disarmed }) => disarmed,
+  );
   counter(
     "reclaimed_bytes_total",
-    "Free pages of the database given back to the file system.",
+    "Total bytes of free database pages returned to the file system.",
     ({ reclaimedBytes }) => reclaimedBytes,
   );
-  registry.gauge("quorate_space_volume_free_bytes", "Room on the file system of the data, when it tells.", () => {
-    const { volumeFreeBytes } = member.spaceCounters;
-    return volumeFreeBytes === undefined ? [] : [{ value: volumeFreeBytes }];
-  });
+  registry.gauge(
+    "quorate_space_volume_free_bytes",
+    "Free space on the data volume, if the file system reports it.",
+    () => {
+      const { volumeFreeBytes } = member.spaceCounters;
+      return volumeFreeBytes === undefined ? [] : [{ value: volumeFreeBytes }];
+    },
+  );
 }

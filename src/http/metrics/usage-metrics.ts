@@ -18,12 +18,12 @@ export function registerUsageMetrics(
 ): void {
   registry.gauge(
     "quorate_usage_live_bytes",
-    "Size of all keys as they are now, in the database.",
+    "Database bytes used by the current revisions of all keys.",
     () => member.store.usage.liveBytes,
   );
   registry.gauge(
     "quorate_usage_history_bytes",
-    "Size of older revisions and deletions, which a compaction removes.",
+    "Database bytes used by older revisions and tombstones, which compaction removes.",
     () => member.store.usage.historyBytes,
   );
   const ofPrefixes = (name: string, help: string, value: (usage: PrefixUsage) => number): void =>
@@ -31,13 +31,13 @@ export function registerUsageMetrics(
       const prefixes = member.auth.isEnabled ? [] : (member.spaceUse.latest?.prefixes ?? []);
       return samplesOf(prefixes, value);
     });
-  ofPrefixes("live_bytes", "As quorate_usage_live_bytes, of the largest prefixes.", ({ liveBytes }) => liveBytes);
+  ofPrefixes("live_bytes", "quorate_usage_live_bytes for each of the largest prefixes.", ({ liveBytes }) => liveBytes);
   ofPrefixes(
     "history_bytes",
-    "As quorate_usage_history_bytes, of the largest prefixes.",
+    "quorate_usage_history_bytes for each of the largest prefixes.",
     ({ historyBytes }) => historyBytes,
   );
-  ofPrefixes("keys", "Keys that the largest prefixes have.", ({ keys }) => keys);
+  ofPrefixes("keys", "Number of keys in each of the largest prefixes.", ({ keys }) => keys);
 }
 
 /** Of two with the same text, as one was cut, the larger: a line must not come twice. */

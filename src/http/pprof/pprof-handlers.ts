@@ -21,14 +21,14 @@ const secondsMax = 600;
 
 /** Name → what it is. */
 const profiles: Readonly<Record<string, string>> = {
-  allocs: "Everything allocated over ?seconds=5, collected or not; `heap` begins anew after it",
-  block: "Waiting for locks; there are none here: an empty profile",
+  allocs: "All allocations during ?seconds=5, including collected ones; resets the `heap` profile",
+  block: "Blocking on locks; always empty in Node.js",
   cmdline: "The command line of this process",
-  goroutine: "What this process waits for, by kind, in place of goroutines",
+  goroutine: "The event loop's pending resources by type, in place of goroutines",
   heap: "Live objects by where they were allocated, one sample in 512 KiB; read it with `go tool pprof`",
-  mutex: "Holders of contended locks; there are none here: an empty profile",
+  mutex: "Holders of contended locks; always empty in Node.js",
   profile: "CPU profile over ?seconds=30; read it with `go tool pprof`",
-  threadcreate: "Stacks that created threads; not known here: an empty profile",
+  threadcreate: "Stacks that created threads; always empty in Node.js",
 };
 
 /** The page for all paths below {@link pprofPrefix}. Starts to sample the heap. */
@@ -48,7 +48,7 @@ export async function pprofHandler(clock: Clock): Promise<Handler> {
         sendText(response, "num_symbols: 1\n", noSniff);
         return;
       case "trace":
-        sendError(response, 501, "execution traces are those of Go's runtime; take a CPU profile instead");
+        sendError(response, 501, "execution traces require the Go runtime; take a CPU profile instead");
         return;
       case "profile":
         void sendTimed(name, response, url, (durationMs, signal) => profiler.cpu(durationMs, signal));

@@ -175,7 +175,7 @@ function notFound(skipped: readonly PemBlock[], input: string, wanted: string): 
 /** @throws {NetworkError} */
 function privateKey({ type, headers, bytes }: PemBlock): KeyObject {
   if (type.startsWith("ENCRYPTED") || headers.includes("ENCRYPTED")) {
-    throw unusable("tls: failed to parse private key: it is encrypted, and there is nobody to ask for the password");
+    throw unusable("tls: failed to parse private key: it is encrypted, and encrypted keys are not supported");
   }
   for (const form of ["pkcs1", "pkcs8", "sec1"] as const) {
     try {

@@ -149,7 +149,7 @@ class SyncThread {
   #ended(error: Error | undefined): void {
     this.#isReady = false;
     const waiting = this.#waiting;
-    waiting?.reject(waiting.toError({ code: "EIO", message: "the thread that writes the log has ended" }));
+    waiting?.reject(waiting.toError({ code: "EIO", message: "the WAL writer thread has exited" }));
     this.#waiting = undefined;
     if (this.#hasEnded) return;
     this.#hasEnded = true;

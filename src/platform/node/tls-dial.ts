@@ -98,12 +98,12 @@ async function judge(socket: TLSSocket, tls: ClientTls, trust: Trust): Promise<C
  * not like it. What can be known is what we think of the certificate ourselves.
  */
 function silenceError(trust: Trust, chain: readonly Uint8Array[]): NetworkError {
-  if (chain.length === 0) return new NetworkError("EOF", "EOF: the server closed the connection without a word");
+  if (chain.length === 0) return new NetworkError("EOF", "EOF: the server closed the connection without sending data");
   try {
     const [{ subject }] = runAtOnce(trust.judge(chain, { name: "client" }, clock.now()));
     return new NetworkError(
       "EOF",
-      `EOF: the server closed the connection; its log says whether it refused our certificate (${subject.text})`,
+      `EOF: the server closed the connection; its log shows whether it rejected the client certificate (${subject.text})`,
     );
   } catch (cause) {
     if (!(cause instanceof RefusedCertificate)) throw cause;
@@ -112,7 +112,8 @@ function silenceError(trust: Trust, chain: readonly Uint8Array[]): NetworkError 
     const reason = cause.message.replace(/^tls: failed to verify certificate: /, "");
     return new NetworkError(
       "EOF",
-      `${refusalTexts[refusal]}: the server closed the connection, probably because of our certificate (${subject}): ${reason}`,
+      `${refusalTexts[refusal]}: the server closed the connection, probably because of the client certificate ` +
+        `(${subject}): ${reason}`,
     );
   }
 }

@@ -80,5 +80,5 @@ export function grpcErrorOf(error: unknown): GrpcError {
   if (error instanceof ClientError && error.cause !== undefined) return grpcErrorOf(error.cause);
   if (error instanceof InvariantError) throw error;
   const text = messageOf(error);
-  return new GrpcError(Code.Internal, `a member's answer cannot be read: ${text}`, { cause: error });
+  return new GrpcError(Code.Internal, `cannot parse a member's response: ${text}`, { cause: error });
 }

@@ -73,7 +73,7 @@ export class Registration {
     try {
       if (this.#leaseId !== 0n) await client.call(methods.leaseRevoke, { ID: this.#leaseId }, within);
     } catch (error) {
-      log.warn("failed to revoke the session's lease; it ends by itself", { error });
+      log.warn("failed to revoke the session's lease; it will expire", { error });
     }
   }
 

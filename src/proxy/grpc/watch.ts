@@ -137,7 +137,7 @@ class WatchStream {
     if (events === undefined || events.length === 0) this.#call.send(head);
     else this.#call.sendParts([head, events], head.length + events.length);
     if (this.#call.bufferedBytes <= waitingBytesMax) return;
-    failCall(this.#call, new GrpcError(Code.Unavailable, "the client takes its events too slowly; watch again"));
+    failCall(this.#call, new GrpcError(Code.Unavailable, "the client reads its events too slowly; restart the watch"));
   }
 }
 

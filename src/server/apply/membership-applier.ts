@@ -82,9 +82,9 @@ export class MembershipApplier {
     const attributes = ATTRIBUTES_PATH.exec(request.Path);
     if (request.Method !== "PUT" || (attributes === null && request.Path !== VERSION_PATH)) {
       throw new StartError(
-        `detected disallowed v2 WAL for stage --v2-deprecation=write-only: the log holds a ${request.Method} of ` +
-          `${request.Path}, written with the API of version 2; start the version that wrote it once more with ` +
-          "--snapshot-count=1 and write a key, so that its snapshot replaces the log",
+        `detected disallowed v2 WAL for stage --v2-deprecation=write-only: the WAL holds a ${request.Method} of ` +
+          `${request.Path}, written with the v2 API; start the version that wrote it once more with ` +
+          "--snapshot-count=1 and write a key, so that a snapshot supersedes those entries",
       );
     }
     if (attributes === null) return this.setClusterVersion(request.Val);

@@ -81,8 +81,8 @@ test.each([
   ["jwt,sign-method=HS256,priv-key=DIR/empty", "auth: missing key data"],
   ["jwt,sign-method=RS256,priv-key=DIR/rsa.pem,pub-key=DIR/other.pub", "auth: public and private keys don't match"],
   ["jwt,sign-method=RS256,priv-key=DIR/secret", "is not a PEM key"],
-  ["jwt,sign-method=RS256,priv-key=DIR/ec.pem", "is not one for RS256"],
-  ["jwt,sign-method=ES384,priv-key=DIR/ec.pem", "is not one for ES384"],
+  ["jwt,sign-method=RS256,priv-key=DIR/ec.pem", "is not valid for RS256"],
+  ["jwt,sign-method=ES384,priv-key=DIR/ec.pem", "is not valid for ES384"],
   ["jwt,sign-method=PS512,priv-key=DIR/short.pem", "cannot sign with PS512"],
 ])("%s does not start", (text, message) => {
   expect(() => create(text)).toThrow(message);

@@ -138,7 +138,7 @@ function parsePem(parse: () => KeyObject, method: SignMethod): KeyObject {
   } catch (cause) {
     throw new StartError(`the key for ${method.name} in --auth-token is not a PEM key`, { cause });
   }
-  if (!fits(key, method)) throw new StartError(`the key in --auth-token is not one for ${method.name}`);
+  if (!fits(key, method)) throw new StartError(`the key in --auth-token is not valid for ${method.name}`);
   return key;
 }
 

@@ -212,7 +212,7 @@ export class Snapshotter {
       }
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      log.error("failed to look for files that are not needed", { path: error.path, error });
+      log.error("failed to scan for obsolete files", { path: error.path, error });
     } finally {
       this.#isPurging = false;
     }

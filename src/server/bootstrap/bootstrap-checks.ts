@@ -109,15 +109,15 @@ export function checkLog(log: LogToCheck): void {
   const lastIndex = entries.at(-1)?.index ?? snapshot?.metadata.index ?? 0;
   if (consistentIndex > lastIndex) {
     throw new MismatchedDataError(
-      `${dirs.backendPath} holds the effects of entries up to ${consistentIndex}, but the log in ${dirs.walDir} ends at ` +
-        `${lastIndex}: one of them is from another time; restore both from one backup, or, where nothing else is left of ` +
-        "the cluster, start once with --force-new-cluster",
+      `${dirs.backendPath} has applied entries up to ${consistentIndex}, but the WAL in ${dirs.walDir} ends at ` +
+        `${lastIndex}: they are from different points in time; restore both from one backup or, if nothing else ` +
+        "is left of the cluster, start once with --force-new-cluster",
     );
   }
   if (hardState.commit > lastIndex) {
     throw new MismatchedDataError(
-      `the log in ${dirs.walDir} says that entries up to ${hardState.commit} are committed, but ends at ${lastIndex}: ` +
-        "a part of it is missing; restore the member from a backup, or remove it from its cluster and add it again",
+      `the WAL in ${dirs.walDir} has commit index ${hardState.commit}, but ends at ${lastIndex}: part of it is ` +
+        "missing; restore the member from a backup, or remove it from its cluster and add it again",
     );
   }
   const committed = Math.max(hardState.commit, consistentIndex);

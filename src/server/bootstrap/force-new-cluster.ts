@@ -118,8 +118,8 @@ export function historyBehind(
   if (isWhole && index <= (found.entries.at(-1)?.index ?? from.index)) return found;
   if (membership.member(memberId) === undefined) {
     throw new MismatchedDataError(
-      `the database holds what the log does not, and does not know member ${formatId(memberId)}, whose log this is: ` +
-        "it belongs to another cluster; put the right one in its place",
+      `the database is ahead of the WAL and does not list member ${formatId(memberId)}, which owns the WAL: it ` +
+        "belongs to another cluster; replace it with the correct database",
     );
   }
   return behindDatabase(found, { backend, membership });

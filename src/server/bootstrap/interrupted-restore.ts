@@ -44,6 +44,8 @@ export async function finishRestore(
   { walDir, backendPath }: { readonly walDir: string; readonly backendPath: string },
 ): Promise<void> {
   if (disk.exists(walDir) || !disk.exists(unfinishedWalDir(walDir)) || !disk.exists(backendPath)) return;
-  log.warn("a restore was interrupted before its log had its name; giving it", { "wal-dir": walDir });
+  log.warn("a restore was interrupted before its WAL directory was renamed; completing the rename", {
+    "wal-dir": walDir,
+  });
   await nameRestoredLog(disk, walDir);
 }

@@ -74,7 +74,7 @@ async function askedClusterId(
       try {
         const cluster = await client.members(url, ASK_TIMEOUT_MS);
         if (cluster.members.some(({ id }) => id === own.id)) return cluster.clusterId;
-        reasons.push(`${url} does not know it`);
+        reasons.push(`${url} does not list this member`);
       } catch (error) {
         reasons.push(`${url}: ${messageOf(error)}`);
       }
@@ -84,7 +84,7 @@ async function askedClusterId(
   }
   throw new Error(
     reasons.length === 0
-      ? "start it with the --initial-cluster-token that the cluster was founded with"
-      : `start it while another member runs, which can say the id of the cluster (${reasons.join("; ")})`,
+      ? "start it with the --initial-cluster-token that the cluster was bootstrapped with"
+      : `start it while another member is running and can report the cluster ID (${reasons.join("; ")})`,
   );
 }

@@ -59,7 +59,7 @@ function check({ disk, log, dataDir, walDir = join(dataDir, "member", "wal"), is
   // A database that a leader sent lies beside until it is taken into use.
   if (index < snapshot.index && !disk.exists(join(snapDir, snapshotDatabaseName(snapshot.index))))
     refuse("ConsistentIndex", index, "must be >=", "last snapshot index", snapshot.index);
-  if (faults.length > 0) throw new Error(`the database is damaged: ${faults.join("; ")}`);
+  if (faults.length > 0) throw new Error(`the database is corrupt: ${faults.join("; ")}`);
   log.info("verification: consistentIndex OK", {
     "backend-consistent-index": index,
     "hardstate-commit": hardState.commit,

@@ -91,7 +91,7 @@ export class SnapshotInstall {
     const fields = { "current-applied-index": applied.index, "incoming-leader-snapshot-index": metadata.index };
     const path = join(dirs.snapDir, snapshotDatabaseName(metadata.index));
     log.info("applying snapshot", { ...fields, "incoming-leader-snapshot-term": metadata.term });
-    if (!disk.exists(path)) throw new CorruptionError({ path }, "the database of a received snapshot is not there");
+    if (!disk.exists(path)) throw new CorruptionError({ path }, "the database file of a received snapshot is missing");
     await failpoints.applyBeforeOpenSnapshot?.pass();
     await state.backend.replaceBy(
       path,
@@ -135,7 +135,7 @@ export class SnapshotInstall {
     const held = readConsistentIndex(reader);
     log.info("applySnapshot: opened snapshot backend", { "consistent-index": held, "snapshot-index": index });
     if (held < index) {
-      throw new CorruptionError({ path }, `holds index ${held}, and the snapshot that came with it ${index}`);
+      throw new CorruptionError({ path }, `is at index ${held}, but its snapshot is at index ${index}`);
     }
     log.info("restoring mvcc store");
     const { clock, failpoints } = platform;

@@ -70,7 +70,7 @@ export class SnapshotVerifier {
     try {
       const held = readConsistentIndex(copy);
       if (held < index)
-        throw new CorruptionError({ path }, `holds index ${held}, and the snapshot that came with it ${index}`);
+        throw new CorruptionError({ path }, `is at index ${held}, but its snapshot is at index ${index}`);
       verdict = await this.#judgeCopy(copy, senderId);
     } finally {
       await copy.close();

@@ -166,7 +166,7 @@ export class VersionMonitor {
     const versions = { "target-version": targetVersion, "server-version": formatVersion(own.current) };
     log.info("The server is ready to downgrade", versions);
     if (!own.holdsUpDowngrade) return;
-    log.warn("the downgrade waits until this member starts again without --quorate-etcd-version", versions);
+    log.warn("the downgrade waits until this member restarts without --quorate-etcd-version", versions);
   }
 }
 

@@ -68,7 +68,10 @@ export class DiskStall {
     if (this.isStalled) {
       node.holdCampaigns(false);
       this.#tried.clear();
-      log.info("the disk writes again", { "local-member-id": formatId(node.id), "stalled-ticks": this.#ticks });
+      log.info("the disk has recovered from a stall", {
+        "local-member-id": formatId(node.id),
+        "stalled-ticks": this.#ticks,
+      });
     }
     this.#finished = saves.savesFinished;
     this.#ticks = 0;
@@ -98,12 +101,12 @@ export class DiskStall {
     const target = this.#mostCaughtUp(others);
     if (target === undefined) {
       this.#counters.resignations++;
-      log.warn("stops leading with a stalled disk; no other member took over", fields);
+      log.warn("disk is stalled; stepping down because no peer accepted the leadership transfer", fields);
       return node.resign();
     }
     this.#tried.add(target);
     this.#counters.handovers++;
-    log.warn("hands leadership over because of a stalled disk", {
+    log.warn("disk is stalled; transferring leadership", {
       ...fields,
       "transferee-member-id": formatId(target),
     });

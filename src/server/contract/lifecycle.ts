@@ -113,7 +113,7 @@ export class MemberLifecycle {
   fail(error: Error): void {
     if (this.#hasFailed) return;
     this.#hasFailed = true;
-    this.#log.fatal("the member cannot go on and stops", { error, stacktrace: error.stack });
+    this.#log.fatal("stopping the member after a fatal error", { error, stacktrace: error.stack });
     this.end();
     this.onFatal?.(error);
   }

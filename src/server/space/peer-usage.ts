@@ -82,7 +82,7 @@ export class PeerUsage {
         space = this.#reportOf(await sizeOfUpstreamMember(this.#parts.goMembers, member), memory);
         memory.toldMs = clock.monotonic();
       } catch (error) {
-        log.debug("cannot ask a member for its size", { "remote-member-id": formatId(member.id), error });
+        log.debug("failed to get the database size of a peer", { "remote-member-id": formatId(member.id), error });
       }
     }
     const silentMs = space === undefined ? clock.monotonic() - memory.toldMs : 0;
@@ -99,7 +99,7 @@ export class PeerUsage {
         if (report !== undefined) memory.toldMs = clock.monotonic();
         return report;
       } catch (error) {
-        log.debug("cannot ask a member for its space", { "remote-member-id": formatId(member.id), url, error });
+        log.debug("failed to get the space usage of a peer", { "remote-member-id": formatId(member.id), url, error });
       }
     }
     return undefined;
@@ -128,7 +128,7 @@ export class PeerUsage {
       await defragmentUpstreamMember(goMembers, member);
     } catch (error) {
       failures = (memory.last?.failures ?? 0) + 1;
-      const advice = "defragment this member by hand: etcdctl defrag";
+      const advice = "defragment this member manually: etcdctl defrag";
       log.warn("failed to defragment a member", { ...fields, error, advice });
     }
     memory.isReclaiming = false;

@@ -119,7 +119,7 @@ export class QuotaController {
     if (revision === undefined) return false;
     const from = store.compactRevision;
     const fields = { revision, "compact-revision": from, ...this.#fullest(members), ...describe() };
-    log.warn("compacting old revisions to make room", fields);
+    log.warn("compacting old revisions to free space", fields);
     const error = await this.compact(revision);
     if (error === undefined) this.compactions++;
     else if (error.reason !== "compacted") log.warn("failed to compact old revisions", { revision, error });
@@ -148,7 +148,9 @@ export class QuotaController {
       const bytes = AlarmRequest.encode(request).finish();
       const error = await outcome((done) => consensus.propose("alarm", bytes, done));
       if (error !== undefined) return log.warn("failed to disarm the space alarm", { error });
-      log.info("disarmed the space alarm: all members have room again", { "alarmed-member-id": formatId(memberId) });
+      log.info("disarmed the space alarm: all members have free space again", {
+        "alarmed-member-id": formatId(memberId),
+      });
     }
     this.disarmed++;
     this.#disarmRule.disarmed(clock.monotonic());

@@ -45,7 +45,7 @@ export class VolumeMonitor {
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       this.#space = undefined;
-      if (!this.#hasFailed) this.#log.warn("cannot tell how much room the volume has", { path: this.#path, error });
+      if (!this.#hasFailed) this.#log.warn("failed to read the free space of the volume", { path: this.#path, error });
       this.#hasFailed = true;
     } finally {
       this.#isLooking = false;

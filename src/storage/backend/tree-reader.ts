@@ -121,7 +121,7 @@ export class TreeRows {
   /** A view. */
   get value(): Uint8Array {
     const page = this.#page;
-    if (page === undefined) throw new RangeError("the cursor stands on no row");
+    if (page === undefined) throw new RangeError("the cursor is not on a row");
     return page.bytes.subarray(this.#valueStart, this.#valueStart + this.#valueSize);
   }
 

@@ -21,7 +21,7 @@ export function decodeBucketHeader(value: Uint8Array, corrupt: (fault: string) =
   const size = value.length - bucketHeaderSize;
   const padded = new Uint8Array((size + 3) & ~3);
   padded.set(value.subarray(bucketHeaderSize));
-  const fault = size < pageHeaderSize ? "it is cut short" : pageFault(padded, new Uint32Array(padded.buffer), 0, size);
+  const fault = size < pageHeaderSize ? "it is truncated" : pageFault(padded, new Uint32Array(padded.buffer), 0, size);
   if (fault !== undefined) corrupt(`inline page: ${fault}`);
   const page = new Page(0, padded);
   if (!page.isLeaf) corrupt("its inline page is not a leaf");

@@ -119,7 +119,7 @@ class Check {
     if (page.count === 0) return;
     // Equality, not only order: bbolt finds a child in its parent by the child's first key when it rewrites the path.
     if (first !== undefined && Buffer.compare(page.keyAt(0), first) !== 0) {
-      this.#report(`page ${page.id}: its first key is not the one its parent knows it by`);
+      this.#report(`page ${page.id}: its first key differs from its key in the parent page`);
     }
     if (end !== undefined && Buffer.compare(page.keyAt(page.count - 1), end) >= 0) {
       this.#report(`page ${page.id}: its last key is not less than the next page's first`);

@@ -115,7 +115,7 @@ export class Cursor {
   }
 
   #current(): Elements {
-    if (this.leaf === undefined) throw new RangeError("the cursor stands on no element");
+    if (this.leaf === undefined) throw new RangeError("the cursor is not on an element");
     return this.leaf;
   }
 

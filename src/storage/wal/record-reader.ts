@@ -31,7 +31,8 @@ import {
 const WINDOW_SIZE = 1 << 20;
 
 export const CORRUPT_ADVICE =
-  "the log of this member is damaged and is not used; restore the member from a snapshot or replace it with a new one";
+  "the WAL of this member is corrupt and cannot be used; restore the member from a snapshot or replace it " +
+  "with a new one";
 
 export class RecordReader {
   /** The current record. `data` gives its bytes. */

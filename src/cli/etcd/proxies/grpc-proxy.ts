@@ -76,7 +76,7 @@ function checkFlags(given: FlagSet): void {
   checkTlsFlags(given);
   if (given.text("experimental-leasing-prefix") !== "") {
     throw new Error(
-      "--experimental-leasing-prefix cannot be used: linearizable reads are always the members' to answer",
+      "--experimental-leasing-prefix cannot be used: linearizable reads are always forwarded to the members",
     );
   }
 }

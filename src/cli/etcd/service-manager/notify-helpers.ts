@@ -72,7 +72,7 @@ export async function sendByHelper(message: string): Promise<void> {
   for (const send of isRoot ? [tool, ...byInterpreter] : [...byInterpreter, tool]) {
     if (await send()) return;
   }
-  throw new Error("systemd-notify, perl and python cannot reach NOTIFY_SOCKET, or are not there");
+  throw new Error("systemd-notify, perl and python are missing or cannot reach NOTIFY_SOCKET");
 }
 
 function runTool(message: string): Promise<boolean> {

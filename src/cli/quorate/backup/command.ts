@@ -17,16 +17,16 @@ const directoryFlag = {
   name: "dir",
   type: "string",
   initial: "",
-  usage: "directory of the backups",
+  usage: "backup directory",
 } as const;
 
 export const backupCommand: Command = {
   name: "backup",
-  summary: "Saves, lists and verifies backups; each has been restored once before it counts",
+  summary: "Saves, lists and verifies backups; each backup is verified by a test restore",
   commands: [
     {
       name: "save",
-      summary: "Saves a snapshot of one member, restores a copy of it and compares that with the member",
+      summary: "Saves a snapshot of one member, restores a copy and compares the copy with the member",
       flags: [
         directoryFlag,
         ...recipientFlags,
@@ -34,7 +34,7 @@ export const backupCommand: Command = {
           name: "keep",
           type: "unsigned",
           initial: 0n,
-          usage: "verified backups of this cluster to keep, older ones are removed; 0 keeps all",
+          usage: "number of verified backups of this cluster to retain; older ones are removed; 0 retains all",
         },
       ],
       requiredFlags: ["dir"],
@@ -42,7 +42,7 @@ export const backupCommand: Command = {
     },
     {
       name: "list",
-      summary: "Lists the backups of a directory, with when they were verified",
+      summary: "Lists the backups in a directory and when they were verified",
       flags: [directoryFlag],
       requiredFlags: ["dir"],
       run: list,
@@ -58,7 +58,7 @@ async function save(invocation: Invocation): Promise<void> {
   const recipients = recipientsOf(flags);
   const { connect, endpoints, timeoutMs } = await openContext(invocation);
   if (endpoints.length !== 1) {
-    throw badArguments(`a backup is one member's: give one endpoint, not ${endpoints.length}`);
+    throw badArguments(`a backup is taken from one member: specify one endpoint, not ${endpoints.length}`);
   }
   const log = new ConsoleLogger(terminal.error, "backup/save.ts");
   const host = { disk: new NodeDisk(log), clock: new NodeClock(), log };

@@ -19,7 +19,7 @@ export const encryptCommand: Command = {
 };
 
 async function encrypt({ args, flags, terminal }: Invocation): Promise<void> {
-  if (args.length !== 2) throw badArguments("backup encrypt needs the file and the name of the new one");
+  if (args.length !== 2) throw badArguments("backup encrypt needs an input file and an output file");
   const [source, target] = args;
   const recipients = recipientsOf(flags);
   if (recipients.length === 0) throw badArguments("backup encrypt needs --recipient or --recipients-file");

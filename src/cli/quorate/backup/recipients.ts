@@ -10,9 +10,9 @@ export const recipientFlags: readonly FlagSpec[] = [
     name: "recipient",
     type: "list",
     initial: [],
-    usage: "age recipient (age1...) to encrypt to; may be given more than once",
+    usage: "age recipient (age1...) to encrypt to; may be repeated",
   },
-  { name: "recipients-file", type: "string", initial: "", usage: "file with one age recipient a line" },
+  { name: "recipients-file", type: "string", initial: "", usage: "file with one age recipient per line" },
 ];
 
 /** Those of both flags. @throws {CommandFailure} when the file cannot be read or names nobody. */

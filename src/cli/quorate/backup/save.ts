@@ -101,14 +101,14 @@ async function downloadVerified(host: RestoreHost, options: SaveOptions, part: s
     if (isComparable && member.hash === copy.hash) return copy;
     if (isComparable) {
       throw new Error(
-        `the restored copy is not what ${endpoint} has: HashKV at revision ${copy.hashRevision} is ${copy.hash} in the ` +
-          `copy and ${member.hash} at the member`,
+        `the restored copy differs from ${endpoint}: HashKV at revision ${copy.hashRevision} is ${copy.hash} in ` +
+          `the copy and ${member.hash} at the member`,
       );
     }
     if (attempt === attemptsMax) {
       throw new Error(`${endpoint} was compacted during each of ${attemptsMax} attempts; nothing could be compared`);
     }
-    host.log.warn("compacted while the backup was taken; taking another", { endpoint, attempt });
+    host.log.warn("the store was compacted during the backup; retrying", { endpoint, attempt });
   }
 }
 

@@ -17,9 +17,14 @@ export const verifyCommand: Command = {
   name: "verify",
   synopsis: "<file>",
   summary:
-    "Restores a backup or snapshot file into a scratch directory and compares HashKV with what is noted beside it",
+    "Restores a backup or snapshot file into a temporary directory and compares its HashKV with the recorded value",
   flags: [
-    { name: "scratch-dir", type: "string", initial: "", usage: "where to restore to; default: beside the file" },
+    {
+      name: "scratch-dir",
+      type: "string",
+      initial: "",
+      usage: "directory for the test restore; default: the directory of the file",
+    },
     { name: "identity-file", type: "string", initial: "", usage: "file with age identities, for an encrypted backup" },
   ],
   run: verify,
@@ -48,7 +53,7 @@ async function verify({ args, flags, terminal }: Invocation): Promise<void> {
   });
   const { hash, hashRevision, asNoted } = output;
   const text = `${path}: a restored copy has HashKV ${hash} at revision ${hashRevision}`;
-  if (asNoted === false) throw new CommandFailure(ExitCode.Error, `${text}, which is not what is noted beside it`);
+  if (asNoted === false) throw new CommandFailure(ExitCode.Error, `${text}, which differs from the recorded value`);
   const end = asNoted === undefined ? "" : ", as noted";
   terminal.output.write(flags.text("write-out") === "json" ? `${JSON.stringify(output)}\n` : `${text}${end}\n`);
 }

@@ -17,7 +17,7 @@ import { parseRule, type Rule } from "./rule.ts";
 
 export const defragCommand: Command = {
   name: "defrag",
-  summary: "Defragments members, the leader last, where a rule says so",
+  summary: "Defragments the members that match a rule, the leader last",
   sharedFlags: [clusterFlag],
   flags: [
     {
@@ -25,40 +25,42 @@ export const defragCommand: Command = {
       type: "string",
       initial: "",
       usage:
-        "defragment a member only if this is true, such as 'dbQuotaUsage > 0.8 || dbSizeFree > 200*1024*1024'; names: dbSize, dbSizeInUse, dbSizeFree, dbQuota, dbQuotaUsage",
+        "defragment a member only if this expression is true, such as 'dbQuotaUsage > 0.8 || dbSizeFree > " +
+        "200*1024*1024'; variables: dbSize, dbSizeInUse, dbSizeFree, dbQuota, dbQuotaUsage",
     },
-    { name: "dry-run", type: "bool", initial: false, usage: "print what would be done, and do nothing" },
+    { name: "dry-run", type: "bool", initial: false, usage: "print the planned steps without performing them" },
     {
       name: "etcd-storage-quota-bytes",
       type: "integer",
       initial: 2n ** 31n,
-      usage: "quota of members that do not tell it (before 3.6)",
+      usage: "quota of members that do not report one (before etcd 3.6)",
     },
-    { name: "continue-on-error", type: "bool", initial: true, usage: "go on with the next member if one fails" },
+    { name: "continue-on-error", type: "bool", initial: true, usage: "continue with the next member if one fails" },
     {
       name: "compaction",
       type: "bool",
       initial: false,
-      usage: "compact up to the current revision first; not for Kubernetes, which compacts by itself",
+      usage:
+        "compact to the current revision first; do not use with Kubernetes, whose API server runs its own compaction",
     },
     {
       name: "wait-between-defrags",
       type: "duration",
       initial: 0,
-      usage: "pause between two members",
+      usage: "pause between members",
     },
-    { name: "exclude-localhost", type: "bool", initial: false, usage: "leave out localhost and loopback addresses" },
+    { name: "exclude-localhost", type: "bool", initial: false, usage: "skip localhost and loopback addresses" },
     {
       name: "skip-healthcheck-cluster-endpoints",
       type: "bool",
       initial: false,
-      usage: "check the health of the endpoints given alone, not of all members",
+      usage: "check the health of only the given endpoints, not of all members",
     },
     {
       name: "move-leader",
       type: "bool",
       initial: false,
-      usage: "hand over the leadership before the leader is defragmented",
+      usage: "transfer leadership before defragmenting the leader",
     },
     {
       name: "auto-disalarm",
@@ -70,7 +72,7 @@ export const defragCommand: Command = {
       name: "disalarm-threshold",
       type: "string",
       initial: "0.9",
-      usage: "share of the quota below which alarms are disarmed",
+      usage: "fraction of the quota below which alarms are disarmed",
     },
   ],
   run,

@@ -27,12 +27,12 @@ test.each([
 test.each([
   ["dbSize", "is a number"],
   ["dbSzie > 1", 'unknown name "dbSzie"'],
-  ["dbSize >", "ends too early"],
+  ["dbSize >", "is incomplete"],
   ["(dbSize > 1", "closing parenthesis"],
   ["dbSize > 1 1", 'unexpected "1"'],
   ["dbSize > 1 || 2", "needs a boolean"],
   ["!dbSize", "needs a boolean"],
-  ["dbSize > 1; true", 'cannot be read from "; true"'],
+  ["dbSize > 1; true", 'cannot be parsed at "; true"'],
   ["(".repeat(200), "nested deeper"],
 ])("%s is refused", (text, reason) => {
   expect(() => parseRule(text)).toThrow(reason);

@@ -119,14 +119,14 @@ function tokensOf(text: string): string[] {
   while (pattern.lastIndex < text.trimEnd().length) {
     const start = pattern.lastIndex;
     const token = pattern.exec(text)?.[1];
-    if (token === undefined) throw new Error(`the rule cannot be read from ${JSON.stringify(text.slice(start))} on`);
+    if (token === undefined) throw new Error(`the rule cannot be parsed at ${JSON.stringify(text.slice(start))}`);
     tokens.push(token);
   }
   return tokens;
 }
 
 function operandOf(token: string | undefined): Expression {
-  if (token === undefined) throw new Error("the rule ends too early");
+  if (token === undefined) throw new Error("the rule is incomplete");
   if (/^[0-9]/.test(token)) {
     const number = Number(token);
     return { type: "number", isWhole: !token.includes("."), evaluate: () => number };
@@ -134,14 +134,14 @@ function operandOf(token: string | undefined): Expression {
   if (token === "true" || token === "false") return { type: "boolean", evaluate: () => token === "true" };
   const name = variableNames.find((known) => known === token);
   if (name === undefined) {
-    throw new Error(`unknown name ${JSON.stringify(token)} in the rule; known are ${variableNames.join(", ")}`);
+    throw new Error(`unknown name ${JSON.stringify(token)} in the rule; valid names are ${variableNames.join(", ")}`);
   }
   return { type: "number", evaluate: (variables) => variables[name] };
 }
 
 function expectType(expression: Expression, type: Expression["type"], operator: string): Expression {
   if (expression.type === type) return expression;
-  throw new Error(`${JSON.stringify(operator)} in the rule needs a ${type}, and stands at a ${expression.type}`);
+  throw new Error(`${JSON.stringify(operator)} in the rule needs a ${type}, but got a ${expression.type}`);
 }
 
 function combine(operator: string, left: Expression, right: Expression): Expression {

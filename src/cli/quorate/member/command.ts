@@ -11,26 +11,25 @@ import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts"
 import type { FlagSpec } from "../../shared/flags.ts";
 
 const jobFlags: readonly FlagSpec[] = [
-  { name: "dry-run", type: "bool", initial: false, usage: "print what would be done, and do nothing" },
+  { name: "dry-run", type: "bool", initial: false, usage: "print the planned steps without performing them" },
   {
     name: "wait",
     type: "duration",
     initial: 0,
-    usage: "how long the new member may take to be started and to catch up; 0s is for ever",
+    usage: "time to wait for the new member to start and catch up; 0s waits indefinitely",
   },
 ];
 
 export const memberCommand: Command = {
   name: "member",
-  summary: "Replaces and adds members, in steps that never cost the majority",
+  summary: "Replaces and adds members without risking quorum loss",
   commands: [
     {
       name: "replace",
       synopsis: "<name or ID> --with <name>=<peer URL>",
-      summary: "Puts a new member in the place of one that is dead or shall go",
+      summary: "Replaces a failed or running member with a new one",
       description:
-        "Says what it will do, then does it, and waits for the new member. Run it again after an interruption: it goes on\n" +
-        "where it stopped. It begins nothing that would cost the cluster its majority.\n",
+        "Prints the planned steps, performs them and waits for the new member. After an interruption, run it again to\nresume. It rejects any change that would cause quorum loss.\n",
       example: "quorate member replace m1 --with m4=https://10.0.0.4:2380",
       flags: [
         {
@@ -44,20 +43,21 @@ export const memberCommand: Command = {
       requiredFlags: ["with"],
       run: (invocation) => {
         const [old, ...rest] = invocation.args;
-        if (old === undefined || old === "") throw badArguments("which member goes? Give its name or ID");
-        if (rest.length > 0) throw badArguments(`one member at a time: ${JSON.stringify(rest[0])} is too much`);
+        if (old === undefined || old === "") throw badArguments("specify the name or ID of the member to replace");
+        if (rest.length > 0) throw badArguments(`one member at a time: unexpected argument ${JSON.stringify(rest[0])}`);
         return run(invocation, { old, ...newMember(invocation.flags.text("with")) });
       },
     },
     {
       name: "add",
       synopsis: "<name>=<peer URL>",
-      summary: "Adds a member as a learner, and promotes it when it has kept up",
+      summary: "Adds a member as a learner and promotes it once it has caught up",
       example: "quorate member add m4=https://10.0.0.4:2380",
       flags: jobFlags,
       run: (invocation) => {
         const { args } = invocation;
-        if (args.length !== 1) throw badArguments("give name and peer URL of one member: m4=https://10.0.0.4:2380");
+        if (args.length !== 1)
+          throw badArguments("specify the name and peer URL of one member: m4=https://10.0.0.4:2380");
         return run(invocation, { old: undefined, ...newMember(args[0]) });
       },
     },
@@ -66,7 +66,7 @@ export const memberCommand: Command = {
 
 /** @throws {CommandFailure} unless `text` is one name with its URLs. */
 function newMember(text: string): Pick<Replacement, "name" | "peerUrls"> {
-  const wanted = "the new member is written as m4=https://10.0.0.4:2380";
+  const wanted = "specify the new member as m4=https://10.0.0.4:2380";
   if (!text.includes("=")) throw badArguments(`${wanted}, not as ${JSON.stringify(text)}`);
   let members;
   try {

@@ -41,9 +41,19 @@ export const preflightCommand: Command = {
   name: "preflight",
   summary: "Checks the cluster and its backup before an upgrade, a downgrade or other maintenance",
   flags: [
-    { name: "dir", type: "string", initial: "", usage: "directory of the backups" },
-    { name: "max-backup-age", type: "duration", initial: 86_400_000, usage: "a backup that is older does not count" },
-    { name: "downgrade-to", type: "string", initial: "", usage: "ask the cluster whether it can go down to X.Y" },
+    { name: "dir", type: "string", initial: "", usage: "backup directory" },
+    {
+      name: "max-backup-age",
+      type: "duration",
+      initial: 86_400_000,
+      usage: "maximum age of the newest verified backup",
+    },
+    {
+      name: "downgrade-to",
+      type: "string",
+      initial: "",
+      usage: "check whether the cluster can be downgraded to version X.Y",
+    },
   ],
   run,
 };
@@ -69,7 +79,7 @@ async function run(invocation: Invocation): Promise<void> {
   if (target !== "") findings.push(await checkDowngrade(context, target));
   for (const { verdict, text } of findings) terminal.output.write(`${verdict.padEnd(4)}  ${text}\n`);
   const failed = findings.filter(({ verdict }) => verdict === "FAIL").length;
-  if (failed > 0) throw new CommandFailure(ExitCode.Error, `${failed} check(s) failed: do not go on`);
+  if (failed > 0) throw new CommandFailure(ExitCode.Error, `${failed} check(s) failed: do not proceed`);
 }
 
 /** The members as the cluster knows them, and its alarms. */
@@ -93,11 +103,14 @@ async function checkMembership({
         found.push({ verdict: "warn", text: `member ${hex(ID)} is a learner: promote or remove it first` });
     }
     if (members.length < 3) {
-      found.push({ verdict: "warn", text: `${members.length} member(s): the cluster stands still while one is down` });
+      found.push({ verdict: "warn", text: `${members.length} member(s): the cluster loses quorum while one is down` });
     }
     return { endpoints: members.flatMap(({ clientURLs }) => clientURLs.slice(0, 1)), found };
   } catch (error) {
-    return { endpoints: given, found: [{ verdict: "FAIL", text: `the cluster does not answer: ${messageOf(error)}` }] };
+    return {
+      endpoints: given,
+      found: [{ verdict: "FAIL", text: `the cluster does not respond: ${messageOf(error)}` }],
+    };
   } finally {
     client.close();
   }
@@ -131,7 +144,10 @@ function compareMembers(members: readonly MemberFacts[]): Finding[] {
   );
   const versions = new Set(members.map(({ status }) => status.version));
   if (versions.size > 1) {
-    findings.push({ verdict: "warn", text: `versions are mixed (${[...versions].join(", ")}): a change is under way` });
+    findings.push({
+      verdict: "warn",
+      text: `versions are mixed (${[...versions].join(", ")}): an upgrade or downgrade is in progress`,
+    });
   }
   const furthest = members.reduce((most, { status }) => (status.raftIndex > most ? status.raftIndex : most), 0n);
   for (const { endpoint, status } of members) {
@@ -154,7 +170,7 @@ function checkBackup(disk: NodeDisk, directory: string, clusterId: bigint | unde
   if (directory === "") {
     return {
       verdict: "FAIL",
-      text: "no backup is known: make one (quorate backup save), and name its directory in --dir",
+      text: "no backup is known: take one (quorate backup save), and pass its directory in --dir",
     };
   }
   const backups = listBackups(disk, directory).filter(
@@ -164,7 +180,7 @@ function checkBackup(disk: NodeDisk, directory: string, clusterId: bigint | unde
   if (newest?.facts === undefined) {
     return {
       verdict: "FAIL",
-      text: `${directory} holds no verified backup of this cluster: make one (quorate backup save)`,
+      text: `${directory} holds no verified backup of this cluster: take one (quorate backup save)`,
     };
   }
   const ageMs = Math.floor((new NodeClock().now() - Date.parse(newest.facts.createdAt)) / 1000) * 1000;

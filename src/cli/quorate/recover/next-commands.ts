@@ -90,10 +90,12 @@ export function describeNext(plan: Plan, tlsFlags: readonly string[] | undefined
   const isUnknown =
     tlsFlags === undefined && plan.members.some(({ peerUrls, clientUrls }) => isSecure([...peerUrls, ...clientUrls]));
   const lines = [
-    "Next, on each machine, start the member as the machine always has (systemctl start etcd, the static pod): flags that name the",
-    "cluster are ignored now. Or run what stands here.",
+    "Next, start the member on each machine as usual (systemctl start etcd, the static pod); the --initial-cluster",
+    "flags are ignored now. Or run the commands below.",
     ...(isUnknown
-      ? ["Put the paths of your certificates in place of the words in capitals; --config-file takes them from a file."]
+      ? [
+          "Replace the placeholders in capitals with the paths of your certificates; --config-file reads them from a file.",
+        ]
       : []),
     "",
   ];
@@ -102,7 +104,7 @@ export function describeNext(plan: Plan, tlsFlags: readonly string[] | undefined
     if (copy !== undefined) lines.push("  # from here:", `  ${copy}`, "  # and there:");
     lines.push(`  ${start}`, "");
   }
-  lines.push("When the cluster serves, the old data and the copies made here may be removed:");
+  lines.push("Once the cluster is healthy, the old data and the copies made here may be removed:");
   for (const { dataDir, walDir, isInPlace } of plan.members) {
     lines.push(`  ${isInPlace ? join(dataDir, previousMemberName(plan)) : dataDir}`);
     if (walDir !== undefined) lines.push(`  ${join(walDir, previousWalName(plan))}`);

@@ -11,7 +11,7 @@ import { absentVoters, isEveryWriteHere, type Source } from "../../../recovery/s
 
 export function describeDisks({ clusterId, members, selection, nowMs, probes }: Findings): string {
   const { assessments, best } = selection;
-  const lines = [`What is left of cluster ${formatId(clusterId)} (${members.map(describeMember).join(", ")}):`, ""];
+  const lines = [`Surviving data of cluster ${formatId(clusterId)} (${members.map(describeMember).join(", ")}):`, ""];
   for (const [at, assessment] of assessments.entries()) {
     const { source, alone } = assessment;
     const owner = ownerOf(source, members);
@@ -29,7 +29,7 @@ export function describeDisks({ clusterId, members, selection, nowMs, probes }: 
       unclear: "accepts connections but does not identify itself (try a peer's --cert and --key)",
       other: "has been replaced by a member of another cluster",
     };
-    const advice = state === "other" ? "" : ": stop it permanently. Until then it answers reads with old data";
+    const advice = state === "other" ? "" : ": stop it permanently. Until then it serves stale reads";
     lines.push(`${nameOf(member)} (${member.peerUrls.join(", ")}) ${who[state]}${advice}.`);
   }
   return `${lines.join("\n")}\n`;
@@ -53,7 +53,7 @@ function ageOf({ writtenMs }: Source, nowMs: number): string {
 }
 
 function describeState(state: State | undefined): string {
-  if (state === undefined) return "nothing usable by itself";
+  if (state === undefined) return "not usable on its own";
   const { database, history } = state;
   const behind = history.end.index - state.base.index;
   const revision = database === undefined ? "no database" : `revision ${database.revision}`;
@@ -65,10 +65,10 @@ function entriesText(count: number): string {
 }
 
 function describeLoss({ alone, lostEntries }: Assessment, best: State | undefined): string {
-  if (best === undefined) return "nothing can be built from it";
+  if (best === undefined) return "it cannot be used for recovery";
   if (alone === undefined) return "alone it would lose everything";
   if (lostEntries > 0) return `alone it would lose the last ${entriesText(lostEntries)}`;
-  return "nothing that is known would be lost with it";
+  return "it holds every known write";
 }
 
 function describeAbsent(members: readonly ClusterMember[], assessments: readonly Assessment[]): string[] {
@@ -97,9 +97,10 @@ export function describePlan(
   const entries = history.end.index - base.index;
   const lines = [
     "What will be done:",
-    `  A new cluster ${plan.newClusterId} begins with ${database === undefined ? "the whole log" : (database.name ?? database.path)}${database !== undefined && entries > 0 ? ` and the ${entriesText(entries)} after it` : ""}.`,
-    `  Revisions go on at ${plan.revision}. All older ones count as compacted: API servers and watches list again by themselves.`,
-    "  Members of the old cluster cannot come back into it. Leases get their whole time again.",
+    `  A new cluster ${plan.newClusterId} begins with ${database === undefined ? "the whole WAL" : (database.name ?? database.path)}${database !== undefined && entries > 0 ? ` and the ${entriesText(entries)} after it` : ""}.`,
+    `  Revisions continue at ${plan.revision}. All older ones are marked compacted, so API servers and ` +
+      "watchers relist automatically.",
+    "  Members of the old cluster cannot rejoin. Leases restart with their full TTL.",
   ];
   if (database !== undefined && !verified.has(database)) {
     const reason =
@@ -108,7 +109,7 @@ export function describePlan(
   }
   for (const { name, dataDir, isInPlace } of plan.members) {
     lines.push(
-      `  ${name}: ${dataDir}${isInPlace ? `; what is in it stays as ${previousMemberName(plan)}` : ", to be copied to its machine"}`,
+      `  ${name}: ${dataDir}${isInPlace ? `; its old contents are kept as ${previousMemberName(plan)}` : ", to be copied to its machine"}`,
     );
   }
   if (room === CopyStrategy.Shared) {
@@ -119,7 +120,7 @@ export function describePlan(
   if (room === CopyStrategy.TakenOver) {
     lines.push(
       "  THERE IS NO DISK SPACE FOR A COPY: the database itself becomes the new one, and there is no way back to the old one.",
-      "  To keep it, name a directory on another disk with --to.",
+      "  To keep it, specify a directory on another disk with --to.",
     );
   }
   return `${lines.join("\n")}\n`;

@@ -8,9 +8,9 @@ export const sshFlags: readonly FlagSpec[] = [
     name: "ssh",
     type: "string",
     initial: "ssh",
-    usage: "how to reach other machines, with options: 'ssh -p 2222 -i key'",
+    usage: "SSH command with options, such as 'ssh -p 2222 -i key'",
   },
-  { name: "sudo", type: "bool", initial: false, usage: "work as root on other machines, by sudo without a password" },
+  { name: "sudo", type: "bool", initial: false, usage: "run remote commands as root with passwordless sudo" },
 ];
 
 export function sshOptionsOf(flags: FlagSet): SshOptions {

@@ -13,7 +13,7 @@ export function readTlsFlags(path: string): readonly string[] {
   );
   const found = tlsFlags.filter((name) => given.has(name)).map((name) => `--${name}=${String(given.get(name))}`);
   if (found.length > 0) return found;
-  throw new Error(`${path} sets no certificates: name the file that the member is started with`);
+  throw new Error(`${path} sets no certificates: specify the file that the member is started with`);
 }
 
 const clientPlaceholders = [
