@@ -19,7 +19,7 @@ const suites = [
     ...common,
     name: "unit",
     include: ["{src,test,sim,bench}/**/*.test.ts"],
-    exclude: ["test/{interop,kubernetes,control-plane,installation}/**", "**/*.long.test.ts"],
+    exclude: ["test/{console,interop,kubernetes,control-plane,installation}/**", "**/*.long.test.ts"],
     // Reloading the modules for each file takes longer than running most files.
     isolate: false,
     testTimeout: 120_000,
@@ -51,6 +51,8 @@ const suites = [
     maxWorkers: 2,
     env: { QUORATE_KUBERNETES: join(import.meta.dirname, "node_modules/.cache/tools/kubernetes-server/bin") },
   },
+  // One browser at a time.
+  { ...common, name: "console", fileParallelism: false, include: ["test/console/*.test.ts"] },
   { ...sequential, name: "kubernetes", include: ["test/kubernetes/**/*.test.ts"] },
 ];
 

@@ -85,7 +85,8 @@ function withMetadata(object: JsonObject, revision: bigint, { showManagedFields 
   return { ...object, metadata };
 }
 
-function hexDump(bytes: Uint8Array): string {
+/** At most the first 64 KiB. */
+export function hexDump(bytes: Uint8Array): string {
   const lines: string[] = [];
   for (let offset = 0; offset < Math.min(bytes.length, dumpBytesMax); offset += 16) {
     const row = asBuffer(bytes.subarray(offset, offset + 16));
