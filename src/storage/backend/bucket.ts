@@ -1,7 +1,7 @@
-/** The buckets of etcd's database, and the two shapes of readers over them. See etcd server/storage/schema/bucket.go. */
+/** The buckets of etcd's database, and their reader interfaces. See etcd server/storage/schema/bucket.go. */
 import { assert } from "../../base/assert.ts";
 
-/** A bucket of the root bucket. Compared by identity: the only ones there are stand in {@link buckets}. */
+/** A bucket of the root bucket. Compared by identity: all instances are in {@link buckets}. */
 export interface Bucket {
   /** Position in {@link allBuckets}. */
   readonly index: number;
@@ -20,7 +20,7 @@ export const buckets = {
   authRoles: bucket(2, "authRoles"),
   authUsers: bucket(3, "authUsers"),
   cluster: bucket(4, "cluster"),
-  /** Rows of the store, one a revision. Written and read through the row methods only. */
+  /** Rows of the store, one per revision. Written and read through the row methods only. */
   key: bucket(5, "key"),
   lease: bucket(6, "lease"),
   members: bucket(7, "members"),
@@ -31,24 +31,25 @@ export const buckets = {
 export const allBuckets: readonly Bucket[] = Object.values(buckets);
 for (const [index, { index: declared }] of allBuckets.entries()) assert(index === declared, "buckets are out of order");
 
-/** A place between rows: rows order by `main`, then `sub`. */
+/** A position among the rows, which are ordered by `main`, then `sub`. */
 export interface RowPosition {
   readonly main: number;
   readonly sub: number;
 }
 
 /**
- * Sees one row of the `key` bucket. `value` is the stored `KeyValue` message: a view, valid as long as it is referenced,
- * which pins the 4 KiB page (or up to 1 MiB of a scan) that it lies in: copy what is kept. Return false to stop.
+ * Visits one row of the `key` bucket. `value` is the stored `KeyValue` message: a view, valid as long as it is
+ * referenced, which pins the 4 KiB page (or up to 1 MiB of a scan) that it lies in: copy what is kept. Return false to
+ * stop.
  */
 export type RowVisitor = (main: number, sub: number, tombstone: boolean, value: Uint8Array) => boolean;
 
-/** Sees one pair of a bucket; views as in {@link RowVisitor}. Return false to stop. */
+/** Visits one pair of a bucket; views as in {@link RowVisitor}. Return false to stop. */
 export type PairVisitor = (key: Uint8Array, value: Uint8Array) => boolean;
 
 /**
- * What becomes of the view of a row: it is kept; or it is used before the next row is asked for, so that the memory of large rows may be
- * used again and again; or so, and hardly anybody will ask for the row again.
+ * How long the caller needs a row's view. `kept`: indefinitely. `transient`: until it requests the next row, so the
+ * memory of large rows may be reused. `last`: transient, and the row is unlikely to be read again.
  */
 export type RowUse = "kept" | "transient" | "last";
 
@@ -58,13 +59,13 @@ export type RowUse = "kept" | "transient" | "last";
  */
 export type ScanMode = "transient" | "uncached";
 
-/** What can be read of a database: as it is now (the backend itself) or as it was (a pinned view). */
+/** Read access to a database: its current state (the backend) or an earlier state (a pinned view). */
 export interface BackendReader {
   /**
    * The value of one row, or undefined. `tombstone` undefined accepts either kind.
    *
-   * @param use - "kept" if it is missing.
-   * @returns a view: nobody writes to it; it pins the page it lies in, so copy what is kept.
+   * @param use - "kept" by default.
+   * @returns an immutable view that pins its page; copy it to retain it.
    */
   getRow(main: number, sub: number, tombstone?: boolean, use?: RowUse): Uint8Array | undefined;
   /**
@@ -79,7 +80,7 @@ export interface BackendReader {
   range(bucket: Bucket, start: Uint8Array, end: Uint8Array | undefined, limit: number, visit: PairVisitor): void;
 }
 
-/** A state held fast: later writes, commits and a defragmentation do not change what it shows. */
+/** A read snapshot: later writes, commits and defragmentation do not change it. */
 export interface PinnedView extends BackendReader {
   /** Lets pages be reused. Idempotent; the view must not be read afterwards. While held, the file can only grow. */
   release(): void;

@@ -1,6 +1,6 @@
 /**
- * Commits of the database: a batch is closed when it is time, when it is large or when somebody asks, and merged into the tree
- * beside new writes. The file does one thing at a time; what would come between waits until that is over.
+ * Schedules database commits. A batch is closed on a timer, when it is large or on request, and is merged into the tree
+ * concurrently with new writes. Only one activity runs on the file at a time; others wait for it.
  */
 import { assert } from "../../base/assert.ts";
 import { asError } from "../../base/errors.ts";
@@ -20,7 +20,7 @@ import { TreeReader } from "./tree-reader.ts";
 const batchIntervalMsDefault = 100;
 export const batchLimitDefault = 10_000;
 const bufferBytesMaxDefault = 64 << 20;
-/** Closed stages that wait before a commit is called for: every read looks into each. */
+/** Number of sealed buffers that triggers a commit, because every read must search each of them. */
 export const sealedStagesMax = 8;
 
 interface Waiter {
@@ -28,7 +28,7 @@ interface Waiter {
   readonly reject: (error: Error) => void;
 }
 
-/** Work on the file that a commit does beside its writes. */
+/** Additional work on the file that runs within a commit. */
 interface Rider extends Waiter {
   readonly work: (tx: Tx, pace: Pace) => Promise<void>;
 }
@@ -40,17 +40,17 @@ type Activity =
   | { readonly kind: "held" }
   /** `ended` never rejects. */
   | { readonly kind: "commit"; readonly ended: Promise<void> }
-  /** A copy of it is made, to take its place. */
+  /** A defragmented copy is being written to replace the file. */
   | { readonly kind: "defragmentation" }
-  /** The database of another member takes its place. */
+  /** Another member's database is replacing the file. */
   | { readonly kind: "replacement" }
-  /** A write or sync failed: nothing is written any more. */
+  /** A write or fsync failed; no further writes happen. */
   | { readonly kind: "failure"; readonly error: Error };
 
 const idle: Activity = { kind: "idle" };
 
 export interface CommitsParts {
-  /** In use now; a defragmentation or a snapshot puts another one in its place. */
+  /** The current file; defragmentation or a snapshot replaces it. */
   readonly file: { readonly db: BoltDb };
   readonly stages: WriteBuffers;
   readonly clock: Clock;
@@ -95,14 +95,15 @@ export class Commits {
     return this.#activity;
   }
 
-  /** Bytes that may be written before the disk does not follow; below 0 when it is by more. */
+  /** Remaining capacity of the write buffers in bytes; negative when they are over the limit. */
   get room(): number {
     return this.#bufferBytesMax - this.#parts.stages.bytes;
   }
 
   /**
-   * Resolves when everything written so far is durable, together with what the pre-commit hook adds. Nothing to write =
-   * resolves without a commit. Call it between entries, not in the middle of one: the hook may run inside this call.
+   * Resolves when everything written so far is durable, together with what the pre-commit hook adds. If there is
+   * nothing to write, it resolves without a commit. Call it between entries, not in the middle of one: the hook may run
+   * inside this call.
    */
   commit(): Promise<void> {
     if (this.#activity.kind === "failure") return Promise.reject(this.#activity.error);
@@ -119,8 +120,8 @@ export class Commits {
   }
 
   /**
-   * Has the next commit do some work more; when there is nothing to write by then, it has that alone. Resolves when it is
-   * durable. Without effect after {@link stop}.
+   * Adds work to the next commit, which runs even if there are no writes. Resolves when it is durable. A no-op after
+   * {@link stop}.
    */
   ride(work: Rider["work"]): Promise<void> {
     assert(this.#rider === undefined, "backend: one rider at a time");
@@ -131,7 +132,7 @@ export class Commits {
     });
   }
 
-  /** Commits until there is {@link room} again, whatever the interval; resolves then. */
+  /** Commits regardless of the interval, and resolves once {@link room} is positive. */
   drained(): Promise<void> {
     if (this.room > 0) return Promise.resolve();
     if (this.#activity.kind === "failure") return Promise.reject(this.#activity.error);
@@ -141,12 +142,12 @@ export class Commits {
     });
   }
 
-  /** A commit runs, or another file is put in the place of this one. */
+  /** Whether a commit or a file replacement is in progress. */
   get isBusy(): boolean {
     return this.#activity.kind === "commit" || this.#activity.kind === "replacement";
   }
 
-  /** Commits a last time; none starts by itself any more. */
+  /** Commits a final time and stops automatic commits. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#ticker?.cancel();
@@ -176,7 +177,10 @@ export class Commits {
     if (this.#hasWork) this.#startWithHook();
   }
 
-  /** In a turn of its own: the caller may be in the middle of an entry, whose effects belong into one batch. */
+  /**
+   * Commits in a later event loop iteration, because the caller may be inside an entry whose effects belong in one
+   * batch.
+   */
   schedule(): void {
     if (this.#isDue) return;
     this.#isDue = true;
@@ -207,7 +211,7 @@ export class Commits {
     if (this.#activity.kind !== "failure") this.#activity = activity;
   }
 
-  /** What waited for the end of an activity goes on; after a failure nothing does. */
+  /** Ends an activity and resumes the work that waited for it, unless a failure has occurred. */
   end(kind: Activity["kind"]): void {
     if (this.#activity.kind !== kind) return;
     this.#activity = idle;
@@ -221,7 +225,7 @@ export class Commits {
     this.#failpoints.commitAfterPreCommitHook?.hit();
   }
 
-  /** Closes the batch, and merges it beside new writes. */
+  /** Closes the batch, and merges it concurrently with new writes. */
   #startCommit(): void {
     assert(this.#activity.kind === "idle", "backend: one commit at a time");
     const stages = this.#parts.stages.beginMerge();
@@ -239,7 +243,7 @@ export class Commits {
   async #commitStages(stages: readonly WriteBuffer[], rider: Rider | undefined): Promise<void> {
     const started = this.#parts.clock.monotonic();
     const pace = slicerOf(this.#parts.clock).pace("backend commit");
-    // Let the turn that closed the batch end first.
+    // Let the event loop iteration that closed the batch end first.
     await pace.turn();
     const { beforeStartDBTxn, afterStartDBTxn } = this.#failpoints;
     if (beforeStartDBTxn !== undefined) await beforeStartDBTxn.pass();
@@ -282,7 +286,7 @@ export class Commits {
     }
   }
 
-  /** Nothing more can be stored safely. */
+  /** Handles a fatal write error. */
   fail(thrown: unknown, waiters: readonly Waiter[] = []): void {
     const error = asError(thrown);
     this.abort(error, waiters);

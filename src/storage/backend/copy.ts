@@ -1,4 +1,4 @@
-/** Copies of a whole database: the dense file of a defragmentation, and the image that a snapshot sends. */
+/** Copies of a whole database: the compact file of a defragmentation, and the image that a snapshot sends. */
 import { assert } from "../../base/assert.ts";
 import type { Bucket as TreeBucket } from "../bbolt/bucket.ts";
 import type { Cursor } from "../bbolt/cursor.ts";
@@ -20,7 +20,7 @@ export interface SnapshotImage {
   get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined;
   /** Visits up to `limit` (0 = all) pairs of `[start, end)` of a bucket other than `key`, as the image has them. */
   range(bucket: Bucket, start: Uint8Array, end: Uint8Array | undefined, limit: number, visit: PairVisitor): void;
-  /** The newest row; its main revision is the revision of the image. Undefined when there never was one. */
+  /** The newest row; its main revision is the revision of the image. Undefined if there are no rows. */
   lastRow(): RowPosition | undefined;
   /** Releases the pinned pages. Idempotent. */
   close(): void;
@@ -68,13 +68,13 @@ const rowsPerCommit = 10_000;
 const bytesPerCommit = 32 << 20;
 const rowsPerAppend = 256;
 const bytesPerAppend = 128 << 10;
-/** Written at most before it is synced: one sync of all at the end would make those of the log wait. */
+/** Maximum bytes written between fsyncs. One large fsync at the end would delay the WAL's fsyncs. */
 const bytesPerSync = 32 << 20;
 
 /**
  * Copies all buckets of `from` into the empty database `to`, in order and densely.
  *
- * @param syncs - whether it is synced on the way; the end is the caller's in any case.
+ * @param syncs - whether to fsync periodically; the caller always performs the final fsync.
  */
 export async function copyDatabase(from: BoltDb, to: BoltDb, pace: Pace, syncs: boolean): Promise<void> {
   const source = from.begin(false);
@@ -106,7 +106,7 @@ async function copyBucket(
       unsynced += await copyRows(source, cursor, tx.root.createBucket(name), pace);
       await tx.commit(pace);
     } finally {
-      // Without effect after the commit.
+      // A no-op after the commit.
       tx.rollback();
     }
     if (syncs && unsynced >= bytesPerSync) {
@@ -116,7 +116,7 @@ async function copyBucket(
   } while (cursor.valid);
 }
 
-/** Copies as much as goes into one transaction. @returns the bytes of it. */
+/** Copies one transaction's worth of rows. @returns the bytes copied. */
 async function copyRows(source: TreeBucket, cursor: Cursor, target: TreeBucket, pace: Pace): Promise<number> {
   target.sequence = source.sequence;
   target.fillPercent = sequentialFill;

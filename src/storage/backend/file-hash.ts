@@ -3,8 +3,8 @@ import { updateCrc32c } from "../../base/crc32c.ts";
 import type { Tx } from "../bbolt/tx.ts";
 import type { Pace } from "../../platform/slicer.ts";
 
-/** Rows between two looks at the clock. */
-const rowsPerLook = 64;
+/** Rows between two clock checks. */
+const rowsPerClockCheck = 64;
 
 /** @param ignore - names pairs that do not count. */
 export async function hashBuckets(
@@ -24,7 +24,7 @@ export async function hashBuckets(
       if (ignore(name, key)) continue;
       hash = updateCrc32c(hash, key);
       hash = updateCrc32c(hash, rows.value);
-      if (++count % rowsPerLook === 0 && pace.due()) await pace.turn();
+      if (++count % rowsPerClockCheck === 0 && pace.due()) await pace.turn();
     }
   }
   return hash;

@@ -1,6 +1,6 @@
 /**
- * Reads through what is not committed yet: layers of stages, newest first, above the tree. The backend itself and pinned
- * views are both this.
+ * Reads through the uncommitted write buffers, newest first, and then the tree. Used by both the backend and pinned
+ * views.
  */
 import type { Bucket as TreeBucket } from "../bbolt/bucket.ts";
 import { assert, isVerified } from "../../base/assert.ts";
@@ -17,7 +17,7 @@ import {
 import { nameOf, type WriteBuffer, type BufferedPair } from "./write-buffer.ts";
 import type { TreeReader, TreeRows } from "./tree-reader.ts";
 
-/** A stage as one view sees it. */
+/** A write buffer as one view sees it. */
 export class Layer {
   readonly stage: WriteBuffer;
   readonly #rowsMax: number;
@@ -34,7 +34,7 @@ export class Layer {
   }
 }
 
-/** Looks whether rows of all layers come in their order, each once. */
+/** Wraps a visitor to assert that rows arrive in order and without duplicates. */
 function inOrder(from: RowPosition, visit: RowVisitor): RowVisitor {
   let [last, lastSub] = [from.main, from.sub - 1];
   return (main, sub, isTombstone, value) => {
@@ -74,7 +74,7 @@ export class LayeredReader implements BackendReader {
     const next = this.#layers.map(({ stage, rows }) => stage.puts.lowerBound(from.main, from.sub, rows));
     for (;;) {
       const layer = this.#firstLayer(next);
-      // The usual stretch: rows of the tree before anything that is buffered.
+      // The common case: rows of the tree before anything that is buffered.
       while (treeRow && tree !== undefined && (layer < 0 || this.#compare(layer, next[layer], tree) > 0)) {
         if (tree.main > endMain || (tree.main === endMain && tree.sub >= endSub)) return;
         const visible = !this.#isDeleted(tree.main, tree.sub, tree.tombstone, this.#layers.length);
@@ -88,7 +88,7 @@ export class LayeredReader implements BackendReader {
       const sub = puts.sub(index);
       const tombstone = puts.isTombstone(index);
       if (main > endMain || (main === endMain && sub >= endSub)) return;
-      // The newest layer that has the row decides; older ones and the tree are passed over.
+      // The newest layer that has the row decides; older ones and the tree are skipped.
       if (treeRow && tree !== undefined && this.#compare(layer, index, tree) === 0) treeRow = tree.next();
       this.#passOver(next, main, sub, tombstone);
       const value = puts.value(index);
@@ -149,7 +149,7 @@ export class LayeredReader implements BackendReader {
     }
   }
 
-  /** The layer whose next row comes first; the newest of equals. -1 when all are through. */
+  /** The layer whose next row comes first; on a tie, the newest. -1 when all are exhausted. */
   #firstLayer(next: readonly number[]): number {
     let first = -1;
     for (let depth = 0; depth < this.#layers.length; depth++) {

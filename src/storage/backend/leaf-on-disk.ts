@@ -1,27 +1,28 @@
 /**
- * Rows of leaves that are not in the page cache, read one by one: only the table in the first page, the keys that are compared, and
- * the value. A small row beside a large one does not cost what that one does, and large leaves do not drive others out of the cache.
+ * Reads single rows from leaves that are not in the page cache. It reads only the element table in the first page, the
+ * keys that it compares, and the value. A small row next to a large one is therefore cheap, and large leaves do not
+ * evict other pages.
  *
- * Rows that are looked at for the last time are read so from small leaves too: from a cache that holds less than is written
- * between two writes of a key, each of them would drive out another that is still to come.
+ * Rows read for the last time (`RowUse` "last") are read this way from small leaves too. If the cache holds less than
+ * is written between two writes of a key, caching each of them would evict a page that is still needed.
  */
 import { bucketElement, elementSize, PageFlag, pageHeaderSize } from "../bbolt/format.ts";
 import type { Tx } from "../bbolt/tx.ts";
 import type { RowUse } from "./bucket.ts";
 import { readRowCounter, rowKeySize, tombstoneKeySize } from "./row-key.ts";
 
-/** A smaller leaf is as quickly read as a whole. */
+/** A smaller leaf is as fast to read in full. */
 const largePages = 4;
 
 export class LeafOnDisk {
   readonly #tx: Tx;
   readonly #head: Uint8Array;
   readonly #words: Uint32Array;
-  /** The leaf whose first page that is. */
+  /** The leaf whose first page is in `#head`. */
   #headId = 0;
   readonly #key = new Uint8Array(tombstoneKeySize);
   #value = new Uint8Array(0);
-  /** Of the element that was found last: where its value begins in the run. */
+  /** Offset, within the run, of the value of the element found last. */
   #valueAt = 0;
   #valueSize = 0;
 
@@ -34,7 +35,7 @@ export class LeafOnDisk {
   /**
    * Reads the first page of a leaf.
    *
-   * @returns it, for who asks for the whole leaf next; undefined when that is in the cache.
+   * @returns the page, for a caller that then loads the whole leaf; undefined if the leaf is cached.
    */
   look(id: number): Uint8Array | undefined {
     if (this.#tx.cached(id) !== undefined) return undefined;
@@ -47,10 +48,10 @@ export class LeafOnDisk {
   }
 
   /**
-   * A row in the leaf that was {@link look}ed at.
+   * Reads a row from the leaf last passed to {@link look}.
    *
    * @param first - main revision of the leaf's first row, for the first guess.
-   * @returns undefined when it is to be looked for in the ordinary way: in a small leaf or a damaged one.
+   * @returns undefined if the leaf is small or corrupt and needs the ordinary lookup.
    */
   row(id: number, first: number, main: number, sub: number, use: RowUse): Uint8Array | undefined {
     if (!this.#find(id, first, main, sub, use === "last" ? 1 : largePages)) return undefined;
@@ -97,12 +98,12 @@ export class LeafOnDisk {
     return pageHeaderSize + index * elementSize + this.#words[wordOf(index) + 1];
   }
 
-  /** Negative when the element comes before the plain row of a revision; undefined when it is no row. */
+  /** Negative when the element comes before the plain row of a revision; undefined if its key is not a row key. */
   #compare(id: number, index: number, main: number, sub: number): number | undefined {
     const keySize = this.#words[wordOf(index) + 2];
     if (keySize < rowKeySize || keySize > tombstoneKeySize) return undefined;
     const position = this.#keyAt(index);
-    // The first keys stand in the first page.
+    // The first keys are in the first page.
     const isInHead = position + rowKeySize <= this.#head.length;
     if (!isInHead && !this.#tx.readPart(id, position, this.#key)) return undefined;
     const key = isInHead ? this.#head : this.#key;
@@ -111,7 +112,7 @@ export class LeafOnDisk {
   }
 }
 
-/** Of an element of the table. */
+/** Word offset of an element in the table. */
 function wordOf(index: number): number {
   return (pageHeaderSize + index * elementSize) >>> 2;
 }

@@ -1,4 +1,4 @@
-/** Brings a closed stage into the tree, in slices. */
+/** Merges a sealed write buffer into the tree, in slices. */
 import type { Bucket as TreeBucket } from "../bbolt/bucket.ts";
 import { LeafSweeper } from "../bbolt/sweep.ts";
 import type { Pace } from "../../platform/slicer.ts";
@@ -8,10 +8,10 @@ import { encodeRowKey, rowKeySize, tombstoneKeySize, writeRowKey } from "./row-k
 import type { WriteBuffer } from "./write-buffer.ts";
 import type { BufferedRows } from "./buffered-rows.ts";
 
-/** So many rows, or bytes, lie between two looks at the clock. */
+/** Rows, or bytes, between two clock checks. */
 const rowsPerStep = 256;
 const bytesPerStep = 256 << 10;
-/** etcd fills pages of sequential rows so far: little is ever inserted between them. */
+/** etcd's fill factor for sequential rows, between which little is ever inserted. */
 export const sequentialFill = 0.9;
 
 export async function mergeStage(tx: Tx, stage: WriteBuffer, pace: Pace): Promise<void> {
@@ -63,7 +63,7 @@ async function appendRows(tree: TreeBucket, rows: BufferedRows, pace: Pace): Pro
   }
 }
 
-/** Rows that do not simply come last. */
+/** Inserts rows that cannot be appended. */
 async function putRows(tree: TreeBucket, rows: BufferedRows, pace: Pace): Promise<void> {
   for (let index = 0; index < rows.length; index++) {
     const key = encodeRowKey(rows.main(index), rows.sub(index), rows.isTombstone(index));

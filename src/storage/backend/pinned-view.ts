@@ -1,4 +1,4 @@
-/** A pinned view: a reader over a fixed list of stages and a held transaction. */
+/** A pinned view: a reader over a fixed list of write buffers and a held transaction. */
 import type { PinnedView } from "./bucket.ts";
 import { type Layer, LayeredReader } from "./layered-reader.ts";
 import type { TreeReader } from "./tree-reader.ts";

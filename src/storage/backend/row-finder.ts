@@ -1,12 +1,12 @@
 /**
- * Finds one row of the `key` bucket by its revision. Keys are compared as numbers, not byte by byte, and the place inside
- * a leaf is guessed: revisions of neighbouring rows are mostly consecutive (the bytewise search of any bucket costs ten
- * times as much, and a list of pairs makes one for each of them).
+ * Finds one row of the `key` bucket by revision. Keys are compared as numbers, and the position within a leaf is
+ * guessed, because adjacent rows mostly have consecutive revisions. The generic bytewise search costs ten times as
+ * much, and a range performs one search per pair.
  *
- * The leaf of the last row found is tried first: keys written one after the other lie in one leaf.
+ * The leaf of the last row found is tried first, because consecutive writes share a leaf.
  *
- * A short cut only: among keys that are no row keys (a damaged file) the search may miss a row; its caller then looks
- * bytewise. It never returns another row than the one asked for.
+ * This is only a fast path. In a corrupt file with keys that are not row keys it may miss a row, and the caller then
+ * searches bytewise. It never returns the wrong row.
  */
 import type { Bucket as TreeBucket } from "../bbolt/bucket.ts";
 import { Page } from "../bbolt/page.ts";
@@ -17,9 +17,12 @@ import type { RowUse } from "./bucket.ts";
 import { LeafOnDisk } from "./leaf-on-disk.ts";
 import { readRowCounter, rowKeySize } from "./row-key.ts";
 
-/** So far from the last leaf another is near: rows that were written together lie so, whatever the order of their keys. */
+/**
+ * A leaf within this many pages of the previous one counts as near. Rows written together are near, whatever their
+ * keys.
+ */
 const nearPages = 64;
-/** From so many near leaves on the rows are taken for those of a long list. */
+/** After this many near leaves, the reads are treated as a scan. */
 const scanAfterLeaves = 32;
 
 export class RowFinder {
@@ -34,7 +37,10 @@ export class RowFinder {
   /** Branches above every leaf; -1 before the first search. */
   #leafDepth = -1;
   #leafId = 0;
-  /** How many leaves lay near the one before; half of them are forgotten at each that did not. At most twice {@link scanAfterLeaves}. */
+  /**
+   * Count of leaves that were near their predecessor, halved at each one that was not. At most twice
+   * {@link scanAfterLeaves}.
+   */
   #nearLeaves = 0;
   /** For long lists. */
   #scan: ScanSource | undefined;
@@ -52,12 +58,12 @@ export class RowFinder {
     return tree.rootPage !== 0 && root instanceof Page ? new RowFinder(tx, root) : undefined;
   }
 
-  /** Gives back its memory. Nobody asks it for more. */
+  /** Releases its memory. The finder must not be used afterward. */
   close(): void {
     this.#scan?.close();
   }
 
-  /** The value of a row that is no tombstone: a view; undefined when this way does not lead to it. */
+  /** A view of the value of a non-tombstone row; undefined if the fast path does not find it. */
   get(main: number, sub: number, use: RowUse = "kept"): Uint8Array | undefined {
     const isUsable = use !== "kept" || !this.#isLeafTransient;
     if (isUsable && main >= this.#leafFirst && main <= this.#leafNext && this.#leaf !== undefined) {
@@ -69,14 +75,15 @@ export class RowFinder {
   }
 
   /**
-   * Goes to the leaf in which the row must lie. What the branch says of it saves reading its first and last key.
+   * Descends to the leaf that must hold the row. The branch supplies the leaf's bounds, so its first and last keys are
+   * not read.
    *
-   * @returns the row when it was read by itself.
+   * @returns the row if it was read directly from the file.
    */
   #descend(main: number, sub: number, use: RowUse): Uint8Array | undefined {
     const isScan = use === "transient" && this.#nearLeaves >= scanAfterLeaves;
     const scan = isScan ? (this.#scan ??= this.#tx.openTransientScan()) : undefined;
-    // The next one may be read into its memory, and reading may fail.
+    // The next leaf may be read into this leaf's memory, and the read may fail.
     if (scan !== undefined) this.#leaf = undefined;
     let page = this.#root;
     let first = 0;
@@ -129,7 +136,9 @@ function childIndex(branch: Page, mains: Float64Array, main: number, sub: number
   return low;
 }
 
-/** A branch is read for every row looked up below it, so its numbers are worth keeping: a quarter of its size more. */
+/**
+ * A branch is read for every row looked up below it, so its decoded revisions are cached, which adds 25% to its size.
+ */
 function readMains(page: Page): Float64Array {
   const mains = new Float64Array(page.count);
   for (let index = 0; index < mains.length; index++) mains[index] = readRowCounter(page.bytes, page.keyOffset(index));
@@ -137,7 +146,7 @@ function readMains(page: Page): Float64Array {
 }
 
 function valueIn(leaf: Page, first: number, main: number, sub: number): Uint8Array | undefined {
-  // One row a revision without gaps: the usual case, and the guess is right.
+  // One row per revision without gaps: the usual case, and the guess is right.
   const guess = main - first;
   if (guess >= 0 && guess < leaf.count && compare(leaf, guess, main, sub) === 0) return plainValue(leaf, guess);
   let low = 0;

@@ -122,7 +122,7 @@ export function writeStorageVersion(writer: BackendWriter, version: string | und
   else writer.put(buckets.meta, metaKeys.storageVersion, text(version));
 }
 
-/** Main revision of the compaction that was last ordered; undefined when there was none. */
+/** Main revision of the compaction that was last scheduled; undefined when there was none. */
 export function readScheduledCompact(reader: PairReader): number | undefined {
   return readCompact(reader, metaKeys.scheduledCompactRevision);
 }

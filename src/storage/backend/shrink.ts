@@ -1,8 +1,8 @@
 /**
- * Makes the database file smaller in place: a step at a time, in the commits that run anyway. See bbolt/tail.ts for how.
+ * Shrinks the database file in place, one step per regular commit. See bbolt/tail.ts for the algorithm.
  *
- * A copy (`defragment`) writes all that is in use and needs as much room beside the file. This writes only what lies behind
- * the place where the file is to end, and needs no room; but it leaves half-full pages as they are.
+ * Defragmentation rewrites all data in use and needs as much free disk space. Shrinking writes only the pages after the
+ * new end of the file and needs no extra space, but it leaves half-full pages as they are.
  */
 import type { Clock } from "../../platform/clock.ts";
 import { slicerOf } from "../../platform/slicer.ts";
@@ -13,42 +13,42 @@ import type { Commits } from "./commits.ts";
 export interface ShrinkOptions {
   /** Free space that stays in the file, for the writes to come. Default 1 MiB. */
   readonly spareBytes?: number;
-  /** Most pages that one step moves. Default 256. */
+  /** Maximum number of pages that one step moves. Default 256. */
   readonly pagesMax?: number;
 }
 
-/** What shrinking would cost and give. */
+/** The estimated cost and gain of shrinking. */
 export interface ShrinkPlan {
-  /** By so much the database gets smaller at most: a large value may find no gap that is wide enough for it. */
+  /** Upper bound on the bytes reclaimed; a large value may not fit into any free run. */
   readonly bytesBack: number;
-  /** To be written for that. */
+  /** Bytes that shrinking writes. */
   readonly bytesToMove: number;
-  /** What a defragmentation writes in its place; so much room does it need beside the file. */
+  /** Bytes that defragmentation would write instead, and the free disk space that it needs. */
   readonly bytesToCopy: number;
 }
 
 export interface ShrinkStep {
   readonly pagesMoved: number;
-  /** By so much the file got smaller. */
+  /** Bytes by which the file shrank. */
   readonly bytesBack: number;
   /**
-   * `more`: go on, now or later. `over`: nothing is to be gained now. `pinned`: for many steps readers (a snapshot being sent,
-   * a long list) have held the pages that would have to become free; try again when they are gone.
+   * `more`: call again. `over`: nothing can be reclaimed now. `pinned`: for many steps, readers such as a snapshot
+   * transfer or a long range have held the pages that must be freed; retry after they finish.
    */
   readonly state: "more" | "over" | "pinned";
 }
 
 const spareBytesDefault = 1 << 20;
 const pagesMaxDefault = 256;
-/** Pages looked for at once: a search reads all branch pages, and remembers the key of each page that it finds. */
+/** Maximum pages per search. A search reads all branch pages and records the key of each page that it finds. */
 const searchPagesMax = 1 << 15;
-/** While readers hold more free pages than this, no page is moved: the places would be missing to those who write. */
+/** While readers hold more free pages than this, no page is moved: writers need the remaining free pages. */
 const pinnedPagesMax = 1024;
 /** Steps without effect after which a reader counts as a long one. */
 const waitingStepsMax = 20;
 /** Less than this, or than a quarter of the spare space, is not worth a step: writes in between would make it endless. */
 const pagesBackMin = 16;
-/** The file grows by so much at once; what it has more than the database is no loss before that. */
+/** The file's growth increment. Up to this much file space beyond the database does not count as waste. */
 const growthBytes = 17 << 20;
 
 export class Shrinking {
@@ -57,8 +57,8 @@ export class Shrinking {
   readonly #clock: Clock;
   /** Found and not moved yet, ascending. */
   #tail: TailPage[] = [];
-  /** The last step was not the last one. */
-  #isUnderWay = false;
+  /** Shrinking has started and needs further steps. */
+  #isInProgress = false;
   /** Steps without effect in a row, because of readers. */
   #waitingSteps = 0;
 
@@ -80,7 +80,7 @@ export class Shrinking {
   }
 
   async step({ spareBytes = spareBytesDefault, pagesMax = pagesMaxDefault }: ShrinkOptions = {}): Promise<ShrinkStep> {
-    if (!this.#isUnderWay && this.#isDense(spareBytes, growthBytes)) {
+    if (!this.#isInProgress && this.#isDense(spareBytes, growthBytes)) {
       return { pagesMoved: 0, bytesBack: 0, state: "over" };
     }
     if (this.#tail.length === 0 && this.#waitingSteps === 0) await this.#search(spareBytes);
@@ -88,7 +88,7 @@ export class Shrinking {
     let pagesMoved = 0;
     let pinnedPages = 0;
     await this.#commits.ride(async (tx, pace) => {
-      // Another file may have taken the place of the one of before.
+      // The file may have been replaced since the step was scheduled.
       ({ fileSize: sizeBefore, meta: metaBefore } = this.#file.db);
       const end = this.#end(spareBytes);
       tx.cutsTo = end;
@@ -99,7 +99,7 @@ export class Shrinking {
     const bytesBack = Math.max(0, sizeBefore - fileSize);
     const hasChanged = pagesMoved > 0 || bytesBack > 0 || meta.highWater < metaBefore.highWater;
     const state = this.#stateAfter(hasChanged, pinnedPages > 0, spareBytes);
-    this.#isUnderWay = state !== "over";
+    this.#isInProgress = state !== "over";
     return { pagesMoved, bytesBack, state };
   }
 
@@ -110,13 +110,13 @@ export class Shrinking {
       this.#waitingSteps = 0;
       return "pinned";
     }
-    // When the readers are gone there may be places that were missing before.
+    // Finished readers may have released pages that were unavailable before.
     const isWorthAnother = hasChanged || this.#waitingSteps > 0;
     this.#waitingSteps = 0;
     return isWorthAnother && !this.#isDense(spareBytes, 0) ? "more" : "over";
   }
 
-  /** The page with which the file can end once all behind it have moved; where it ends now when little is to be gained. */
+  /** The page at which the file can end once all later pages have moved; the current end if the gain is small. */
   #end(spareBytes: number): number {
     const { db } = this.#file;
     const sparePages = Math.ceil(spareBytes / db.meta.pageSize);
@@ -124,7 +124,7 @@ export class Shrinking {
     return end + Math.max(pagesBackMin, sparePages >>> 2) < db.meta.highWater ? end : db.meta.highWater;
   }
 
-  /** @param slackBytes - that the file may have more than the database. */
+  /** @param slackBytes - how much larger than the database the file may be. */
   #isDense(spareBytes: number, slackBytes: number): boolean {
     const { fileSize, meta } = this.#file.db;
     return this.#end(spareBytes) === meta.highWater && fileSize <= meta.highWater * meta.pageSize + slackBytes;

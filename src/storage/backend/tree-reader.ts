@@ -9,7 +9,7 @@ import { RowFinder } from "./row-finder.ts";
 
 export class TreeReader {
   readonly #tx: Tx;
-  /** By position; null = looked for and missing (a file of another program, read by a tool). */
+  /** By position; null = missing (a file of another program, read by a tool). */
   readonly #buckets: (TreeBucket | null | undefined)[] = [];
   /** null = the tree has no pages to search. */
   #finder: RowFinder | null | undefined;
@@ -26,7 +26,7 @@ export class TreeReader {
     return this.#tx;
   }
 
-  /** Another one takes its place, or its view is released: gives back the memory of its scans. */
+  /** Releases the memory of its scans. Call when the reader is replaced or its view is released. */
   close(): void {
     this.#finder?.close();
     this.#finder = undefined;

@@ -1,15 +1,15 @@
 /**
- * What was written and is not in the tree yet. A stage collects the writes of one batch; when it is closed nobody changes
- * it again, and it stays readable until its contents are durable in the tree.
+ * The writes of one batch that are not yet in the tree. Once sealed, a buffer is immutable, and it stays readable until
+ * its contents are durable in the tree.
  *
- * Rows of the `key` bucket are append-only; a row that is out of order starts a new stage. The other buckets are maps.
+ * Rows of the `key` bucket are append-only; an out-of-order row starts a new buffer. The other buckets are maps.
  */
 import { emptyBytes } from "../../base/bytes.ts";
 import { allBuckets, type Bucket } from "./bucket.ts";
 import { rowKeySize } from "./row-key.ts";
 import { BufferedRows } from "./buffered-rows.ts";
 
-/** Counted for a write beside its bytes: the objects that hold it. */
+/** Estimated memory overhead of one write, in addition to its bytes. */
 const writeOverheadBytes = 64;
 
 /** A written pair of another bucket; `value` undefined = deleted. */
@@ -27,7 +27,7 @@ export class WriteBuffer {
   readonly #pairs: (Map<string, BufferedPair> | undefined)[] = allBuckets.map(() => undefined);
   operations = 0;
   bytes = 0;
-  /** A pinned view reads this stage: only rows that come last may still be added. */
+  /** A pinned view reads this buffer, so only appends are allowed. */
   pinned = false;
 
   /** True when adding the row is an append, which pinned views do not see. */
@@ -73,7 +73,7 @@ export class WriteBuffer {
   }
 }
 
-/** The text under which a key stands in a map. */
+/** The map key for a key's bytes. */
 export function nameOf(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString("latin1");
 }

@@ -1,18 +1,18 @@
 /**
- * The writes that are not in the tree yet: the batch that grows, those that are closed, and those being merged, newest first.
- * Reads see all of them over the tree.
+ * All writes that are not yet in the tree: the current buffer, the sealed buffers and those being merged, newest first.
+ * Reads see them layered over the tree.
  */
 import { Layer, LayeredReader } from "./layered-reader.ts";
 import { WriteBuffer } from "./write-buffer.ts";
 import type { TreeReader } from "./tree-reader.ts";
 
 export class WriteBuffers {
-  /** The batch that grows. */
+  /** The buffer that receives new writes. */
   current = new WriteBuffer();
-  /** Over all stages and the tree; another one whenever the list of stages changes. */
+  /** Reads all buffers and the tree. Replaced whenever the list of buffers changes. */
   reader: LayeredReader;
   #tree: TreeReader;
-  /** Closed because of a pinned view or a row out of order, and not being merged yet. */
+  /** Sealed because of a pinned view or a row out of order, and not being merged yet. */
   #sealed: WriteBuffer[] = [];
   #merging: WriteBuffer[] = [];
 
@@ -37,14 +37,14 @@ export class WriteBuffers {
     return bytes;
   }
 
-  /** Closes the current stage: a pinned view must not see what is changed from here on. */
+  /** Seals the current buffer, so that a pinned view does not see later changes. */
   seal(): void {
     this.#sealed.unshift(this.current);
     this.current = new WriteBuffer();
     this.reader = this.#newReader();
   }
 
-  /** Closes the batch. @returns its stages, oldest first, to be merged into the tree. */
+  /** Closes the batch. @returns its buffers, oldest first, to be merged into the tree. */
   beginMerge(): readonly WriteBuffer[] {
     this.#merging = this.current.operations > 0 ? [this.current, ...this.#sealed] : this.#sealed;
     this.#sealed = [];
@@ -53,7 +53,7 @@ export class WriteBuffers {
     return this.#merging.toReversed();
   }
 
-  /** What was merged is in the tree. */
+  /** Call when the merged buffers are committed to the tree. */
   merged(tree: TreeReader): void {
     this.#merging = [];
     this.changeTree(tree);
@@ -65,14 +65,14 @@ export class WriteBuffers {
     this.reader = this.#newReader();
   }
 
-  /** Another database takes the place of this one: what was written is dropped. */
+  /** Drops all buffered writes after the database has been replaced. */
   restart(tree: TreeReader): void {
     this.current = new WriteBuffer();
     this.#sealed = [];
     this.changeTree(tree);
   }
 
-  /** What a view over the state of now reads. */
+  /** The layers of a view of the current state. */
   pin(): Layer[] {
     const layers: Layer[] = [];
     if (this.current.operations > 0) {

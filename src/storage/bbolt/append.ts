@@ -1,8 +1,9 @@
 /**
- * The fast path of a growing bucket: rows with ever greater keys go straight from their source into full leaf pages,
- * with no node and no key object per row. The pages come out as the split of nodes would cut them.
+ * The fast path of a growing bucket: rows with ascending keys go straight from their source into full leaf pages, with
+ * no node and no key object per row. The pages come out as the split of nodes would cut them.
  *
- * Only the rows at the border stay in a node: the old rightmost leaf, until it is full, and the rest that does not fill a page.
+ * Only the rows at the border stay in a node: the old rightmost leaf, until it is full, and the rest that does not fill
+ * a page.
  */
 import { assert } from "../../base/assert.ts";
 import { elementSize, PageFlag, pageHeaderSize, writePageHeader } from "./format.ts";
@@ -19,7 +20,7 @@ export interface AppendSource {
   valueSize?(index: number): number;
 }
 
-/** A page is cut off only while more than so many rows are left, and two of them stay for the next. */
+/** A page is split off only while more than this many rows remain, and two of them stay for the next page. */
 const rowsBeforeSplit = 4;
 const rowsPerPageMin = 2;
 

@@ -1,4 +1,4 @@
-/** The value of a bucket's element in its parent: where its tree is, or the whole of a small one. */
+/** The value of a bucket's element in its parent: its root page, or the whole bucket if it is inline. */
 import { bucketElement, bucketHeaderSize, pageHeaderSize } from "./format.ts";
 import type { Node } from "./node.ts";
 import { Page, pageFault } from "./page.ts";
@@ -10,14 +10,14 @@ export interface BucketHeader {
   readonly inline: Page | undefined;
 }
 
-/** @param corrupt - throws for a value that is no bucket's. */
+/** @param corrupt - throws for an invalid header. */
 export function decodeBucketHeader(value: Uint8Array, corrupt: (fault: string) => never): BucketHeader {
   if (value.length < bucketHeaderSize) corrupt(`has a header of ${value.length} bytes`);
   const header = new DataView(value.buffer, value.byteOffset, value.byteLength);
   const root = Number(header.getBigUint64(0, true));
   const sequence = header.getBigUint64(8, true);
   if (root !== 0) return { root, sequence, inline: undefined };
-  // A copy: inline pages begin at any byte, and ours are read in words. They are at most a quarter page.
+  // A copy: inline pages begin at any byte, but `Page` reads aligned words. They are at most a quarter page.
   const size = value.length - bucketHeaderSize;
   const padded = new Uint8Array((size + 3) & ~3);
   padded.set(value.subarray(bucketHeaderSize));

@@ -16,7 +16,7 @@ import { areApart, Node } from "./node.ts";
 import { childIndexFor, type Elements, Page } from "./page.ts";
 import type { Tx } from "./tx.ts";
 
-/** Fill of a split page unless the bucket is told otherwise. */
+/** Default fill factor of a split page. */
 const fillPercentDefault = 0.5;
 
 export class Bucket implements CursorSource {
@@ -145,7 +145,7 @@ export class Bucket implements CursorSource {
   /**
    * Appends rows whose keys are greater than all keys of the bucket, building full pages straight from the source.
    *
-   * @returns the appender: feed it in pieces as long as nobody else writes to the bucket.
+   * @returns the appender: feed it in pieces while there is no other write to the bucket.
    */
   appender(source: AppendSource): LeafAppender {
     this.#tx.assertWritable();
@@ -216,7 +216,7 @@ export class Bucket implements CursorSource {
     return node;
   }
 
-  /** A leaf has its final page already: forgets the node. */
+  /** Drops the node of a leaf that has been written to its final page. */
   settle(node: Node, firstKey: Uint8Array, page: number): void {
     const parent = node.parent;
     assert(parent !== undefined, "bucket: a settled leaf has a parent");
@@ -228,19 +228,22 @@ export class Bucket implements CursorSource {
 
   // --- for sweeping and moving pages ---
 
-  /** True for a page that the commit writes anew. */
+  /** True for a page that the commit rewrites. */
   isTouched(page: number): boolean {
     return this.#nodes.has(page) || (this.#root === page && this.#rootNode !== undefined);
   }
 
-  /** The page to which these indexes lead from the root, as a node: the commit gives it and those above it new places. */
+  /** Materializes the page that these indexes lead to from the root. The commit relocates it and its ancestors. */
   touch(path: readonly number[]): Node {
     let node = this.#materializedRoot();
     for (const index of path) node = this.#childNode(node, index);
     return node;
   }
 
-  /** Frees the `pages` pages of a leaf that is no node; its parent, which has others, forgets it. */
+  /**
+   * Frees the `pages` pages of a leaf that is not materialized, and removes it from its parent, which has other
+   * children.
+   */
   dropLeaf(path: readonly number[], pages: number): void {
     const parent = this.touch(path.slice(0, -1));
     const index = path[path.length - 1];
@@ -317,7 +320,7 @@ export class Bucket implements CursorSource {
     while (current !== undefined && current.unbalanced) current = this.#mergeIfSmall(current);
   }
 
-  /** @returns the parent when it lost an element and has to be looked at. */
+  /** @returns the parent when it lost an element and must be rebalanced. */
   #mergeIfSmall(node: Node): Node | undefined {
     node.unbalanced = false;
     const sizeMin = Math.floor(Math.floor(this.#tx.pageSize * this.fillPercent) / 2);
@@ -331,10 +334,10 @@ export class Bucket implements CursorSource {
       this.#drop(node, parent);
       return parent;
     }
-    // A lone child cannot merge; bbolt stops the process here, a foreign file is no reason for us to.
+    // An only child cannot merge. bbolt panics here; quorate tolerates such a file.
     if (parent.count < 2) return undefined;
     const index = childIndexFor(parent, node.key ?? node.keys[0]);
-    // A large row beside it stays where it is.
+    // Do not move an adjacent large row.
     if (node.isLeaf && areApart(0, this.#sizeOfLeaf(parent.pages[index === 0 ? 1 : index - 1]))) return undefined;
     const left = index === 0 ? node : this.#childNode(parent, index - 1);
     const right = index === 0 ? this.#childNode(parent, 1) : node;
@@ -343,7 +346,7 @@ export class Bucket implements CursorSource {
     return parent;
   }
 
-  /** Without reading all of it. */
+  /** The size of a leaf, without reading all of it. */
   #sizeOfLeaf(page: number): number {
     return this.#nodes.get(page)?.sizeOf() ?? this.#tx.countPages(page) * this.#tx.pageSize;
   }

@@ -11,10 +11,10 @@ import { treeDepthMax } from "./format.ts";
 import type { Page } from "./page.ts";
 import type { Tx } from "./tx.ts";
 
-/** Faults listed at most; a badly damaged file would list every page. */
+/** Maximum number of reported errors; a badly corrupted file would list every page. */
 const faultsMax = 100;
 
-/** Checks the newest committed state. @returns what is wrong, in words; empty when the file is sound. */
+/** Checks the newest committed state. @returns a description of each error; empty if the file is consistent. */
 export function checkDatabase(db: BoltDb): string[] {
   const tx = db.begin(false);
   const scan = tx.openTransientScan();
@@ -114,7 +114,7 @@ class Check {
     return fresh;
   }
 
-  /** Order inside the page was checked when it was read; here its place among its neighbours. */
+  /** Order inside the page was checked when it was read; this checks its order relative to its neighbours. */
   #checkKeys(page: Page, first: Uint8Array | undefined, end: Uint8Array | undefined): void {
     if (page.count === 0) return;
     // Equality, not only order: bbolt finds a child in its parent by the child's first key when it rewrites the path.

@@ -1,9 +1,9 @@
 /**
- * A position in a bucket, in key order. Moves leaf by leaf; `leaf` and `index` are open so that a scan can run over the
- * elements of a leaf without a call per element.
+ * A position in a bucket, in key order. Moves leaf by leaf; `leaf` and `index` are public so that a scan can run over
+ * the elements of a leaf without a call per element.
  *
- * Termination on damaged files: a page's own keys ascend (checked when it was read), and a step to another leaf that
- * does not ascend is refused, so no ring of pages can keep a cursor busy.
+ * Termination on corrupt files: a page's own keys ascend (checked when it was read), and a step to another leaf that
+ * does not ascend is rejected, so a cycle of pages cannot make a cursor loop.
  */
 import { copyBytes } from "../../base/bytes.ts";
 import { treeDepthMax } from "./format.ts";
@@ -29,7 +29,7 @@ export interface ScanSource extends PageSource {
   close(): void;
 }
 
-/** After so many leaves a cursor counts as a scan: it reads ahead, and past the page cache. */
+/** After this many leaves a cursor counts as a scan: it reads ahead, and bypasses the page cache. */
 const scanAfterLeaves = 16;
 
 export class Cursor {
@@ -43,14 +43,17 @@ export class Cursor {
   index = 0;
   readonly #isTransient: boolean;
 
-  /** @param scan - for a part of a long scan. Views of the elements are good only until the next move then: it reads into the same memory again. */
+  /**
+   * @param scan - for a part of a long scan. Views of the elements are then valid only until the next move, because the
+   *   memory is reused.
+   */
   constructor(source: CursorSource, scan?: PageSource) {
     this.#source = source;
     this.#scan = scan;
     this.#isTransient = scan !== undefined;
   }
 
-  /** True when the cursor stands on an element. */
+  /** True when the cursor is on an element. */
   get valid(): boolean {
     return this.leaf !== undefined;
   }

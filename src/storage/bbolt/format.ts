@@ -31,7 +31,7 @@ export const keySizeMax = 32768;
 export const valueSizeMax = 2 ** 31 - 2;
 /** A page counts its elements in 16 bits, and the freelist gives the highest number a meaning of its own. */
 export const elementCountMax = 0xfffe;
-/** A tree of sound pages is never this deep; the limit ends the walk through pages that refer to each other in a ring. */
+/** A valid tree is never this deep; the limit ends a walk through a cycle of pages. */
 export const treeDepthMax = 40;
 
 export const defaultPageSize = 4096;

@@ -2,11 +2,11 @@
  * Which pages may be reused, and from when on.
  *
  * A page that transaction F frees was written by some transaction A <= F. Exactly the snapshots r with A <= r < F can
- * see it. It stays *pending* until no open reader is in that interval, and at least until the next write transaction:
- * a crash during F must find the state before F whole.
+ * see it. It stays *pending* until no open reader is in that interval, and at least until the next write transaction: a
+ * crash during F must find the state before F intact.
  *
- * Free pages are bits; a run is taken at the lowest place where it fits. bbolt offers "array" (same policy) and
- * "hashmap" (random placement); the file is equally valid with any of them, and low places keep sequential scans
+ * Free pages are bits; a run is taken at the lowest position where it fits. bbolt offers "array" (same policy) and
+ * "hashmap" (random placement); the file is equally valid with any of them, and low positions keep sequential scans
  * sequential. `#hints` make the search for small runs amortised constant.
  *
  * See etcd-io/bbolt internal/freelist.
@@ -21,7 +21,7 @@ interface Pending {
   ids: number[];
   /** Transaction that wrote the page, 0 when that was before the oldest reader. Parallel to `ids`. */
   writtenBy: number[];
-  /** Value of `#closings` when this entry was last looked through in vain. */
+  /** Value of `#closings` when this entry was last checked without releasing anything. */
   examined: number;
 }
 
@@ -39,9 +39,9 @@ export class Freelist {
   readonly #hints: number[] = Array.from({ length: hintMax + 1 }, () => 0);
   /** Transactions of the open readers; a small, unsorted multiset. */
   readonly #readers: number[] = [];
-  /** Readers closed so far: pending entries need a new look only after that. */
+  /** Number of readers closed so far. Pending entries need to be rechecked only when it changes. */
   #closings = 0;
-  /** Who wrote a page, for pages written while a reader was open. */
+  /** The transaction that wrote a page, for pages written while a reader was open. */
   readonly #writtenBy = new Map<number, number>();
 
   /** Pages that can be allocated now. */
@@ -84,7 +84,7 @@ export class Freelist {
     if (this.#readers.length === 0) this.#writtenBy.clear();
   }
 
-  /** Makes pending pages that nobody can see allocatable. Call when a write transaction begins. */
+  /** Makes pending pages that no reader can see allocatable. Call when a write transaction begins. */
   releasePending(): void {
     const kept: Pending[] = [];
     for (const entry of this.#pending) {
@@ -116,12 +116,14 @@ export class Freelist {
     return start !== 0 && start + count <= end;
   }
 
-  /** Remembers who wrote a run (allocated here or beyond the old high water mark). */
+  /** Records the transaction that wrote a run (allocated here or beyond the old high water mark). */
   noteWritten(id: number, txid: number): void {
     if (this.#readers.length > 0) this.#writtenBy.set(id, txid);
   }
 
-  /** Frees a run that a committed transaction wrote. @returns false when a page of it is free already (a damaged file). */
+  /**
+   * Frees a run that a committed transaction wrote. @returns false when a page of it is free already (a corrupt file).
+   */
   free(id: number, count: number, txid: number): boolean {
     assert(id > 1, "freelist: the meta pages are never free");
     this.grow(id + count);
@@ -142,7 +144,7 @@ export class Freelist {
     return true;
   }
 
-  /** Takes back a run that the running transaction allocated: nobody has seen it, it is free at once. */
+  /** Returns a run that the running transaction allocated. No reader has seen it, so it is free immediately. */
   giveBack(id: number, count: number): void {
     this.grow(id + count);
     for (let page = id; page < id + count; page++) {
@@ -171,7 +173,7 @@ export class Freelist {
     this.#limit = Math.min(this.#limit, limit);
   }
 
-  /** End of the pages that are in use or that somebody may still see: all from there on are free. */
+  /** End of the pages that are in use or that a reader may still see: all from there on are free. */
   get usedEnd(): number {
     let end = this.#limit;
     while (end > 0 && hasBit(this.#free, end - 1)) {
@@ -191,7 +193,7 @@ export class Freelist {
     return count;
   }
 
-  /** The lowest page, not before `from`, behind which at most `countMax` pages are in use. */
+  /** The lowest page, not before `from`, after which at most `countMax` pages are in use. */
   tailStart(from: number, countMax: number): number {
     let start = this.#limit;
     let room = countMax;
@@ -222,7 +224,7 @@ export class Freelist {
     return ids;
   }
 
-  /** Makes room for pages below `limit`. */
+  /** Grows the bitmaps to cover the pages below `limit`. */
   grow(limit: number): void {
     if (limit <= this.#limit) return;
     this.#limit = limit;

@@ -1,8 +1,8 @@
 /**
- * A page of the running write transaction, taken apart so that it can change. Nodes exist only along the paths that were
+ * A page of the running write transaction, decoded so that it can change. Nodes exist only along the paths that were
  * touched; at commit each becomes one or more new pages (copy on write).
  *
- * Keys and values are views of pages or the caller's bytes; nobody writes to either.
+ * Keys and values are views of pages or the caller's bytes; both are immutable.
  */
 import { assert } from "../../base/assert.ts";
 import { bucketElement, elementCountMax, elementSize, PageFlag, pageHeaderSize, writePageHeader } from "./format.ts";
@@ -11,8 +11,8 @@ import { compareKeys, type Elements, type Page } from "./page.ts";
 /** A split leaves at least this many elements on either side. */
 const splitElementsMin = 2;
 /**
- * Rows from here on have a leaf of their own, unlike bbolt's: they would be written anew with each change beside them. Smaller ones
- * share one, as less of its last page stays empty then.
+ * Unlike in bbolt, rows of at least this size get their own leaf; otherwise every change to a neighbour would rewrite
+ * them. Smaller rows share a leaf, which wastes less of its last page.
  */
 const largeRowBytes = 32 << 10;
 
@@ -137,7 +137,7 @@ export class Node implements Elements {
     return true;
   }
 
-  /** Becomes what `child` is. */
+  /** Takes over the contents of `child`. */
   takeOver(child: Node): void {
     this.isLeaf = child.isLeaf;
     this.keys = child.keys;
@@ -240,7 +240,7 @@ export class Node implements Elements {
   }
 }
 
-/** Whether a page that has so many elements of `size` bytes ends in front of one of `next` bytes. */
+/** Whether a page with `count` elements and `size` bytes ends before an element of `next` bytes. */
 export function endsPage(count: number, size: number, next: number, threshold: number): boolean {
   return count >= splitElementsMin && size + next > threshold;
 }

@@ -2,11 +2,11 @@
  * Pages kept in memory, limited by bytes. Second chance ("clock"): a hand goes round; a page that was used since the
  * hand last passed is spared once. A hit costs one map look-up and one store.
  *
- * Pages are immutable and owned by the garbage collector: a view that somebody still holds stays good after eviction.
+ * Pages are immutable and owned by the garbage collector: a view that is still referenced stays valid after eviction.
  */
 import { Page } from "./page.ts";
 
-/** What a page costs beside its bytes: the objects around it. */
+/** Memory overhead of a cached page, in addition to its bytes. */
 const pageOverheadBytes = 400;
 
 export class PageCache {
@@ -32,7 +32,7 @@ export class PageCache {
     return page;
   }
 
-  /** As `get`, without taking it for a use. */
+  /** Like `get`, without marking the page as used. */
   peek(id: number): Page | undefined {
     return this.#pages.get(id);
   }
@@ -42,7 +42,8 @@ export class PageCache {
     this.remove(page.id);
     this.#bytes += costOf(page);
     if (this.#bytes > this.#bytesMax) this.#evict();
-    // The slot emptied last lies right behind the hand, so the page has a whole round to prove useful.
+    // The slot emptied last is the one that the hand just passed, so the page gets a full round before it can be
+    // evicted.
     const slot = this.#emptySlots.pop() ?? this.#ring.length;
     this.#ring[slot] = page;
     page.cacheSlot = slot;

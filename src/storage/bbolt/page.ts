@@ -35,7 +35,7 @@ const firstElementWord = pageHeaderSize / 4;
 /** An immutable branch or leaf page run. */
 export class Page implements Elements {
   readonly id: number;
-  /** The whole run. Nobody writes to it after construction. */
+  /** The whole run. Immutable after construction. */
   readonly bytes: Uint8Array;
   /** The same memory in words of four bytes. */
   readonly words: Uint32Array;
@@ -45,10 +45,10 @@ export class Page implements Elements {
   referenced = false;
   /** Where the page cache keeps the page; of no meaning outside it. */
   cacheSlot = -1;
-  /** What a reader that knows the keys as numbers keeps of them; of no meaning here. */
+  /** The keys decoded as numbers, cached here by `RowFinder`. */
   keyNumbers: Float64Array | undefined = undefined;
 
-  /** @param bytes - a run that {@link pageFault} found sound (or that we have just written); 4-byte aligned. */
+  /** @param bytes - a run that {@link pageFault} has validated, or that was just written; 4-byte aligned. */
   constructor(id: number, bytes: Uint8Array) {
     assert(bytes.byteOffset % 4 === 0, "page memory is not aligned");
     this.id = id;
@@ -161,7 +161,7 @@ export function pageFault(bytes: Uint8Array, words: Uint32Array, start: number, 
   return undefined;
 }
 
-/** Of whole keys. They are short, revisions have 17 bytes: a loop is faster than a call into native code. */
+/** Compares two keys. They are short (revisions have 17 bytes), so a loop is faster than a call into native code. */
 export function compareKeys(a: Uint8Array, b: Uint8Array): number {
   const shared = a.length < b.length ? a.length : b.length;
   for (let at = 0; at < shared; at++) {

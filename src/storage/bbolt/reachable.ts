@@ -1,7 +1,7 @@
 /**
  * Which pages the tree of a meta uses. The file is read once from front to back in big pieces; each page's header is
- * noted and its contents are checked on the way. Then the tree is walked: only branch pages, and leaves that hold buckets, are
- * looked into again. What lies in pages that the walk does not reach is garbage and does not matter.
+ * noted and its contents are checked on the way. Then the tree is walked: only branch pages, and leaves that hold
+ * buckets, are read again. What lies in pages that the walk does not reach is garbage and does not matter.
  */
 import type { Steps } from "../../base/steps.ts";
 import type { DiskFile } from "../../platform/disk.ts";
@@ -16,7 +16,7 @@ export interface ReachableOptions {
 }
 
 const pieceBytes = 1 << 20;
-/** Branch pages looked into between two yields; each has a few hundred children. */
+/** Branch pages read between two yields; each has a few hundred children. */
 const branchesPerStep = 16;
 
 /** What the first pass saw at a page position. */
@@ -25,7 +25,7 @@ const Seen = { unknown: 0, leaf: 1 } as const;
 /**
  * One byte a page below the high water mark: 1 = used.
  *
- * @throws {CorruptionError} from a step: a page is used twice, damaged, or missing.
+ * @throws {CorruptionError} from a step: a page is used twice, corrupt, or missing.
  */
 export function* reachablePages(options: ReachableOptions): Steps<Uint8Array> {
   const { meta } = options;
@@ -45,7 +45,7 @@ export function* reachablePages(options: ReachableOptions): Steps<Uint8Array> {
   let walked = 0;
   const walk = function* (id: number, depth: number): Steps<void> {
     if (depth > treeDepthMax) options.corrupt("the tree is too deep", id);
-    // A sound leaf without buckets needs no second look.
+    // A valid leaf without buckets need not be read again.
     if (id >= 2 && id < meta.highWater && seen[id] === Seen.leaf) {
       use(id, overflow[id] + 1);
       return;
@@ -55,7 +55,7 @@ export function* reachablePages(options: ReachableOptions): Steps<Uint8Array> {
     use(id, page.bytes.length / meta.pageSize);
     for (let index = 0; index < page.count; index++) {
       if (!page.isLeaf) {
-        // Most of all pages: no generator for each.
+        // Most pages are such leaves, so avoid a generator for each.
         const child = page.childAt(index);
         if (child >= 2 && child < meta.highWater && seen[child] === Seen.leaf) use(child, overflow[child] + 1);
         else yield* walk(child, depth + 1);
@@ -74,7 +74,7 @@ function bucketRoot(value: Uint8Array, options: ReachableOptions, page: number):
   return Number(new DataView(value.buffer, value.byteOffset, 8).getBigUint64(0, true));
 }
 
-/** Notes, for every page position, whether a sound plain leaf begins there, and how long its run is. */
+/** Notes, for every page position, whether a valid plain leaf begins there, and how long its run is. */
 function* surveyPages({ file, meta }: ReachableOptions): Steps<{ seen: Uint8Array; overflow: Uint32Array }> {
   const { pageSize, highWater } = meta;
   const seen = new Uint8Array(highWater);
@@ -91,7 +91,7 @@ function* surveyPages({ file, meta }: ReachableOptions): Steps<{ seen: Uint8Arra
       if (words[word] !== id >>> 0) continue;
       overflow[id] = words[word + 3];
       const run = words[word + 3] + 1;
-      // A run that goes beyond this piece is looked at in the walk.
+      // A run that goes beyond this piece is checked in the walk.
       if (index + run > pages || (words[word + 2] & 0xffff) !== PageFlag.leaf) continue;
       if (pageFault(bytes, words, index * pageSize, run * pageSize) !== undefined) continue;
       if (!hasBuckets(words, word)) seen[id] = Seen.leaf;

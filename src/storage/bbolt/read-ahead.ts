@@ -1,9 +1,10 @@
 /**
- * Reads for long scans: big pieces of the file at once, past the page cache, so that a full scan neither pays a system
- * call per page nor throws out what others use. Pieces grow while the scan proves sequential and shrink when it jumps.
+ * Reads for long scans: large pieces of the file, bypassing the page cache, so that a full scan neither pays a system
+ * call per page nor evicts hot pages. Pieces grow while the scan proves sequential and shrink when it jumps.
  *
- * A transient scan, whose reader keeps no view, reads into the memory of the oldest piece: a scan of gigabytes then costs
- * no garbage. Branch pages, which a cursor holds on to while it goes through their leaves, never come from such memory.
+ * A transient scan, whose reader keeps no view, reads into the memory of the oldest piece: a scan of gigabytes then
+ * costs no garbage. Branch pages, which a cursor holds on to while it goes through their leaves, never come from such
+ * memory.
  */
 import type { DiskFile } from "../../platform/disk.ts";
 import type { ScanSource } from "./cursor.ts";
@@ -12,11 +13,11 @@ import { Page, pageFault } from "./page.ts";
 
 const pieceBytesMin = 16 << 10;
 const pieceBytesMax = 1 << 20;
-/** A longer run is read by itself. */
+/** A longer run is read separately. */
 const runBytesMax = 16 << 20;
 /** Pieces kept: the scan itself, branches on the way, and runs that cross each other. */
 const piecesKept = 4;
-/** Memory of transient scans that were closed, for those to come: a scan in slices begins again and again. */
+/** Buffers of closed transient scans, kept for reuse, because a sliced scan is reopened many times. */
 const spares: Uint8Array[] = [];
 
 interface Piece {
@@ -24,7 +25,7 @@ interface Piece {
   readonly count: number;
   readonly bytes: Uint8Array;
   readonly words: Uint32Array;
-  /** Found sound, by their place: who goes to and fro asks for them again. */
+  /** Validated pages by position, for a reader that requests them again. */
   readonly pages: (Page | undefined)[];
 }
 
@@ -44,7 +45,7 @@ export class ReadAhead implements ScanSource {
   readonly #options: ReadAheadOptions;
   readonly #pieces: Piece[] = [];
   #pieceBytes = pieceBytesMin;
-  /** Of the run that was asked for last. */
+  /** Length of the last requested run. */
   #runPages = 1;
 
   constructor(options: ReadAheadOptions) {
@@ -67,7 +68,7 @@ export class ReadAhead implements ScanSource {
     for (const { bytes } of pieces) if (spares.length < piecesKept && bytes.length <= pieceBytesMax) spares.push(bytes);
   }
 
-  /** Large rows come in runs of many pages, one like the other: what the last one had is read at once. */
+  /** Large rows occupy runs of similar length, so read as many pages as the previous run had in one call. */
   #readRun(id: number): Piece {
     const piece = this.#readPiece(id, this.#runPages);
     const run = piece.count === 0 ? 1 : this.#runAt(piece, 0);
@@ -79,14 +80,14 @@ export class ReadAhead implements ScanSource {
   #pieceOf(id: number): Piece | undefined {
     for (const piece of this.#pieces) {
       const index = id - piece.first;
-      // A run that goes on behind the piece is read with the next one.
+      // A run that extends past the piece is read with the next piece.
       if (index >= 0 && index < piece.count)
         return index + this.#runAt(piece, index) <= piece.count ? piece : undefined;
     }
     return undefined;
   }
 
-  /** Pages of the run that begins there, as it says itself. */
+  /** Length of the run that begins at `index`, according to its header. */
   #runAt({ words }: Piece, index: number): number {
     return words[((index * this.#options.pageSize) >>> 2) + 3] + 1;
   }
@@ -108,7 +109,9 @@ export class ReadAhead implements ScanSource {
     return piece;
   }
 
-  /** Memory for a piece, or some more: that of the oldest one when nobody can have kept a view of it. */
+  /**
+   * A buffer of at least `size` bytes. A transient scan reuses the oldest piece's, because no view of it is retained.
+   */
   #memory(size: number, oldest: Piece | undefined): Uint8Array {
     if (!this.#options.isTransient) return new Uint8Array(size);
     if (oldest !== undefined && oldest.bytes.length >= size) return oldest.bytes;
@@ -116,7 +119,7 @@ export class ReadAhead implements ScanSource {
     return spare < 0 ? new Uint8Array(size) : spares.splice(spare, 1)[0];
   }
 
-  /** Undefined when the page is not whole in the piece or not sound: then `load` reads it, and says what is wrong. */
+  /** Undefined if the page is incomplete in the piece or invalid; `load` then reads it and reports the error. */
   #pageIn(piece: Piece, id: number): Page | undefined {
     const { pageSize, isTransient } = this.#options;
     const index = id - piece.first;

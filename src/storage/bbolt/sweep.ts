@@ -1,7 +1,8 @@
 /**
- * Deletes many keys, a leaf at a time: the way from the root to a leaf costs more than what is done there.
+ * Deletes many keys one leaf at a time, because descending to a leaf costs more than deleting from it.
  *
- * Most leaves lose everything. Of those only the first page is read, which says so, and their pages are freed.
+ * Most leaves lose all their keys. That is evident from their first page, so only it is read before their pages are
+ * freed.
  */
 import { BucketError } from "./bucket-error.ts";
 import type { Bucket } from "./bucket.ts";
@@ -13,11 +14,11 @@ import type { Tx } from "./tx.ts";
 /** Keys in ascending order. */
 export interface AscendingKeys {
   readonly length: number;
-  /** Good until the next is asked for. */
+  /** Valid until the next call. */
   keyAt(index: number): Uint8Array;
 }
 
-/** Call {@link sweep} until it has come to the end of the keys, as long as nobody else writes to the bucket. */
+/** Call {@link sweep} until it reaches the end of the keys. There must be no other write to the bucket meanwhile. */
 export class LeafSweeper {
   readonly #tx: Tx;
   readonly #bucket: Bucket;
@@ -35,14 +36,14 @@ export class LeafSweeper {
   }
 
   /**
-   * Removes the key at `from`, and those behind it that belong to the same leaf. Keys that are not there are passed over.
+   * Removes the key at `from`, and the following keys in the same leaf. Missing keys are skipped.
    *
-   * @returns where to go on; the number of keys at the end.
+   * @returns where to continue; the number of keys at the end.
    * @throws {BucketError} when one is a bucket.
    */
   sweep(from: number): number {
     const bucket = this.#bucket;
-    /** Of the next leaf. */
+    /** First key of the next leaf. */
     let end: Uint8Array | undefined;
     const path: number[] = [];
     let elements = bucket.rootElements();
@@ -52,7 +53,7 @@ export class LeafSweeper {
       if (index + 1 < elements.count) end = elements.keyAt(index + 1);
       path.push(index);
       const child = elements.childAt(index);
-      // The last child of a branch stays: until the commit nobody expects one without any.
+      // Keep the last child of a branch: no code expects an empty branch before the commit.
       const dropped = elements.count === 1 || bucket.isTouched(child) ? 0 : this.#drop(path, child, from);
       if (dropped > 0) return from + dropped;
       elements = bucket.childElements(child, undefined);
@@ -60,7 +61,7 @@ export class LeafSweeper {
     return this.#sweepIn(elements, path, from, end);
   }
 
-  /** Takes out what is to go of a leaf. @param end - the first key that does not belong there. */
+  /** Deletes the matching keys from a leaf. @param end - the first key that does not belong there. */
   #sweepIn(leaf: Elements, path: readonly number[], from: number, end: Uint8Array | undefined): number {
     const keys = this.#keys;
     let node: Node | undefined;
@@ -77,7 +78,7 @@ export class LeafSweeper {
     return keys.length;
   }
 
-  /** Removes a leaf all of whose keys are to go. @returns how many it had; 0 when it stays, or is a branch. */
+  /** Removes a leaf all of whose keys are to be deleted. @returns how many it had; 0 when it stays, or is a branch. */
   #drop(path: readonly number[], id: number, from: number): number {
     const tx = this.#tx;
     if (tx.isNew(id) || tx.cached(id) !== undefined || !tx.readPart(id, 0, this.#head)) return 0;
@@ -88,7 +89,7 @@ export class LeafSweeper {
       this.#bucket.dropLeaf(path, pages);
       return count;
     }
-    // It is looked at next, so that nothing is read twice.
+    // Cache the page, which is needed next, to avoid reading it twice.
     tx.page(id, this.#head);
     return 0;
   }
@@ -106,7 +107,7 @@ export class LeafSweeper {
     return count > 0;
   }
 
-  /** Behind a large value keys lie in later pages. */
+  /** Keys that follow a large value are in overflow pages. */
   #hasAt(id: number, position: number, key: Uint8Array): boolean {
     const end = position + key.length;
     if (end <= this.#head.length) return compareKeys(this.#head.subarray(position, end), key) === 0;

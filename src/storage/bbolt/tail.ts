@@ -1,13 +1,13 @@
 /**
- * Moves pages from the end of the file to free places nearer the front, so that the file can end earlier.
+ * Moves pages from the end of the file to free pages nearer the front, so that the file can end earlier.
  *
  *     before   [meta meta A . B . . C D]          . free
  *     a commit [meta meta A D B C . c d]          c d  seen by the state before: free from the next commit on
  *     the next [meta meta A D B C]                the high water mark falls, then the file is cut
  *
- * A page is only found through the branch above it, which has to change with it. `findTail` looks through the branches and
- * notes under which key each page at the end lies; `moveTail` goes that way again, as commits in between may have changed it.
- * Buckets inside the buckets of the root are left alone: etcd has none.
+ * A page is only found through the branch above it, which has to change with it. `findTail` scans the branches and
+ * notes under which key each page at the end lies; `moveTail` goes that way again, as commits in between may have
+ * changed it. Buckets inside the buckets of the root are left alone: etcd has none.
  */
 import type { Steps } from "../../base/steps.ts";
 import type { Bucket } from "./bucket.ts";
@@ -19,16 +19,16 @@ import type { Tx } from "./tx.ts";
 
 export interface TailPage {
   readonly id: number;
-  /** Of the bucket that it belongs to; undefined for the root bucket. */
+  /** Name of the page's bucket; undefined for the root bucket. */
   readonly bucket: Uint8Array | undefined;
   /** The first key of the page when it was found. Undefined for the root of a tree. */
   readonly key: Uint8Array | undefined;
 }
 
-/** Branches looked through between two yields. */
+/** Branches scanned between two yields. */
 const branchesPerStep = 16;
 
-/** The page runs in use that begin at page `from` or behind it, ascending. Reads the branch pages of the database. */
+/** The page runs in use that begin at page `from` or after it, ascending. Reads the branch pages of the database. */
 export function* findTail(tx: Tx, from: number): Steps<TailPage[]> {
   const found: TailPage[] = [];
   yield* findIn(tx, tx.root, undefined, from, found);
@@ -69,16 +69,16 @@ function depthOf(tx: Tx, root: number): number {
 }
 
 export interface MoveOptions {
-  /** Places are taken before this page. */
+  /** Pages are moved to positions before this page. */
   readonly end: number;
-  /** Most pages to move; the branches above them come on top. */
+  /** Maximum number of pages to move, not counting their ancestors. */
   readonly pagesMax: number;
   readonly pace: Pace;
 }
 
 /**
- * Moves the last of `pages` (which {@link findTail} found, maybe some commits ago), and takes them off the list. Where the
- * last page has no place before `end`, nothing is gained by moving the others: the list is emptied then.
+ * Moves the last of `pages` (which {@link findTail} found, maybe some commits ago), and takes them off the list. Where
+ * the last page does not fit before `end`, nothing is gained by moving the others: the list is emptied then.
  *
  * @returns how many pages were moved.
  */
@@ -97,7 +97,10 @@ export async function moveTail(tx: Tx, pages: TailPage[], { end, pagesMax, pace 
   return moved;
 }
 
-/** @returns the number of pages; 0 when the page is not there any more or is written anew anyway; undefined without a place. */
+/**
+ * @returns the number of pages; 0 when the page is not there any more or is rewritten anyway; undefined if it does not
+ *   fit.
+ */
 function movePage(tx: Tx, { id, bucket: name, key }: TailPage, end: number, scan: PageSource): number | undefined {
   const bucket = name === undefined ? tx.root : tx.bucket(name);
   if (bucket === undefined) return 0;
@@ -107,7 +110,7 @@ function movePage(tx: Tx, { id, bucket: name, key }: TailPage, end: number, scan
   const count = page.bytes.length / tx.pageSize;
   const index = path.at(-1);
   if (index === undefined || !page.isLeaf) {
-    // What stands above others changes with them: it becomes a node, which the commit writes to the first place that is free.
+    // A page with children changes with them, so it becomes a node, which the commit writes to the first free run.
     if (!tx.hasPlace(count, end)) return undefined;
     bucket.touch(path);
     return count;

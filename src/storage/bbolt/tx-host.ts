@@ -15,16 +15,19 @@ export interface TxHost {
   /** The free list is written with every commit (etcd on Linux does not). */
   readonly storesFreelist: boolean;
   readonly syncs: boolean;
-  /** A sound page below `highWater`. @param head - its first page, when that was read already. @throws {CorruptionError} */
+  /**
+   * A validated page below `highWater`. @param head - its first page, when that was read already. @throws
+   * {CorruptionError}
+   */
   page(id: number, highWater: number, head?: Uint8Array): Page;
-  /** @param isTransient - leaves it gives are good only until some more were asked for. */
+  /** @param isTransient - returned leaves are valid only until a few more are requested. */
   readAhead(highWater: number, isTransient: boolean): ScanSource;
   /** Equivalents of the two readers above that neither read nor fill the page cache. */
   readonly uncached: Pick<TxHost, "page" | "readAhead">;
   /** Pages in the stored free list's run. @throws {CorruptionError} */
   freelistRun(id: number): number;
   growFile(highWater: number): Promise<void>;
-  /** Gives back a part of what lies behind the high water mark. */
+  /** Truncates part of the file beyond the high water mark. */
   shortenFile(highWater: number): Promise<void>;
   corrupt(what: string, page?: number): never;
   committed(meta: Meta): void;

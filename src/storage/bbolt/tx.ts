@@ -1,6 +1,6 @@
 /**
  * Transactions. A read transaction is a snapshot: the tree below one meta. The one write transaction builds new pages
- * beside the old ones (copy on write) and becomes visible as a whole when its meta page is durable.
+ * without changing the old ones (copy on write) and becomes visible atomically when its meta page is durable.
  *
  * Order of a commit, on which all crash safety rests:
  *
@@ -20,7 +20,9 @@ import type { TxHost } from "./tx-host.ts";
 const sheetPages = 16;
 /** Larger runs do not go into the page cache when they are written: a few would fill it, and hardly any is read soon. */
 const cachedBytesMax = 16 << 10;
-/** One `writev` takes at most so many buffers (IOV_MAX is 1024) and bytes, so that one write does not hog the disk. */
+/**
+ * One `writev` takes at most this many buffers (IOV_MAX is 1024) and bytes, so that one write does not hog the disk.
+ */
 const writeBuffersMax = 512;
 const writeBytesMax = 4 << 20;
 
@@ -36,16 +38,16 @@ export class Tx {
   #sheetUsed = 0;
   /** Runs allocated and built by this transaction. */
   readonly #dirty = new Map<number, Page>();
-  /** Of those, the ones that nobody has asked for lately: they do not go into the page cache. */
+  /** The dirty runs that were not read recently; they are not added to the page cache. */
   readonly #cold = new Set<number>();
   /** Runs of the state before that this transaction has freed. */
   readonly #freed: number[] = [];
   /**
-   * When set, the commit lets the database end with the last page that is in use, but not before this one, and the file with
-   * what both metas speak of.
+   * When set, the commit lowers the high water mark to the last page in use, but not below this page, and truncates the
+   * file to what both meta pages cover.
    */
   cutsTo: number | undefined;
-  /** Pages that are free but for readers that may still see them. */
+  /** Pages that would be free if no open reader could see them. */
   readonly pinnedPages: number;
 
   /** For {@link BoltDb} only. */
@@ -64,7 +66,7 @@ export class Tx {
     return this.#meta;
   }
 
-  /** Of the state seen; a write transaction will commit the next. */
+  /** The ID of the snapshot, or for a write transaction the ID that it will commit. */
   get txid(): number {
     return this.writable ? this.#meta.txid + 1 : this.#meta.txid;
   }
@@ -97,7 +99,7 @@ export class Tx {
     assert(this.writable && this.#open, "bbolt: the transaction is not open for writing");
   }
 
-  /** Makes everything durable and visible. On a failed write the database refuses further writing. */
+  /** Makes everything durable and visible. On a failed write the database rejects further writes. */
   async commit(pace?: Pace): Promise<void> {
     this.assertWritable();
     await this.#run(this.root.rebalance(), pace);
@@ -130,7 +132,7 @@ export class Tx {
       throw error;
     }
     this.#open = false;
-    // Who still reads the state before finds them in the file.
+    // Readers of the previous state reload these pages from the file.
     for (const id of this.#freed) this.#host.cache.remove(id);
     this.#host.committed(meta);
   }
@@ -157,17 +159,17 @@ export class Tx {
     return dirty ?? this.#host.page(id, this.#highWater, head);
   }
 
-  /** A page that needs no look at the file; the cache does not take this for a use of it. */
+  /** A cached page, without marking it as used. */
   cached(id: number): Page | undefined {
     return this.#host.cache.peek(id);
   }
 
-  /** Reads raw bytes of a page run, past the cache. @returns false when the file ends before. */
+  /** Reads raw bytes of a page run, bypassing the cache. @returns false when the file ends before. */
   readPart(id: number, offset: number, target: Uint8Array): boolean {
     return this.#host.file.readSync(target, id * this.pageSize + offset) === target.length;
   }
 
-  /** Of the run that begins there, as it says itself. */
+  /** Length of the run that begins at `id`, according to its header. */
   countPages(id: number): number {
     const page = this.#dirty.get(id) ?? this.cached(id);
     if (page !== undefined) return page.bytes.length / this.pageSize;
@@ -179,7 +181,7 @@ export class Tx {
     return this.writable ? undefined : this.#host.readAhead(this.#highWater, false);
   }
 
-  /** Reads past the page cache; leaves are good only until some more were asked for. */
+  /** Reads without the page cache. Returned leaves are valid only until a few more are requested. */
   openTransientScan(): ScanSource {
     return this.#host.readAhead(this.#meta.highWater, true);
   }
@@ -196,7 +198,10 @@ export class Tx {
     return this.#host.freelist.hasRun(count, end);
   }
 
-  /** Copies a committed run to a free place before page `end`, and frees it. @returns the copy's number; undefined without a place. */
+  /**
+   * Copies a committed run to a free run before page `end`, and frees it. @returns the copy's number; undefined if none
+   * is large enough.
+   */
   copyRun(page: Page, end: number): number | undefined {
     const { freelist, cache } = this.#host;
     const count = page.bytes.length / this.pageSize;
@@ -226,7 +231,10 @@ export class Tx {
     return id;
   }
 
-  /** Frees a run. One of this transaction's own is free at once. @param count - its pages, when they are known. */
+  /**
+   * Frees a run. A run allocated by this transaction is free immediately. @param count - its pages, when they are
+   * known.
+   */
   free(id: number, count: number = this.page(id).bytes.length / this.pageSize): void {
     if (this.#dirty.delete(id)) this.#host.freelist.giveBack(id, count);
     else this.#freeRun(id, count);
@@ -310,8 +318,7 @@ export class Tx {
     }
     if (run.length > 0) await file.writeMany(run, position);
     if (this.#host.syncs) await file.datasync();
-    // Only now: until it is written, a page of this number may still be needed from the disk by no one, but a failed
-    // write must not leave pages in the cache that the file does not have.
+    // Cache the pages only after the write, so that a failed write leaves no cached page that the file lacks.
     for (const page of pages) {
       const isKept = (page.words[2] & PageFlag.freelist) === 0 && page.bytes.length <= cachedBytesMax;
       if (isKept && !this.#cold.has(page.id)) cache.add(page);

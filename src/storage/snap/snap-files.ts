@@ -27,7 +27,7 @@ import { isEmptySnapshot, type Snapshot } from "../../wire/raft/types.ts";
 /** etcd leaves these files to the umask; what is in them is for the member alone. */
 const PERMISSIONS = 0o600;
 
-/** What a file must match: a snapshot record of the log. */
+/** What a file must match: a snapshot record in the WAL. */
 export interface SnapshotRecord {
   readonly index: number;
   readonly term: number;
@@ -49,10 +49,10 @@ export function parseSnapshotDatabaseName(name: string): number | undefined {
 }
 
 /**
- * Writes a snapshot; it is durable, its name included, when the promise resolves. It is built under a temporary name, so
- * that a crash leaves no half of a file (etcd writes in place and finds out by the checksum).
+ * Writes a snapshot; it is durable, its name included, when the promise resolves. It is built under a temporary name,
+ * so that a crash leaves no partial file (etcd writes in place and finds out by the checksum).
  *
- * @param measure - where to note how long it took; absent = nowhere.
+ * @param measure - where to record the duration, if given.
  * @throws {DiskError} by rejection; no file is left behind then.
  */
 export async function saveSnapshot(
@@ -89,10 +89,10 @@ export async function saveSnapshot(
 }
 
 /**
- * The newest readable snapshot that the log knows. Those that cannot be read are renamed to `<name>.broken`; left-overs
- * of a defragmentation are removed.
+ * The newest readable snapshot that is recorded in the WAL. Those that cannot be read are renamed to `<name>.broken`;
+ * left-overs of a defragmentation are removed.
  *
- * @param records - valid snapshot records of the log.
+ * @param records - valid snapshot records of the WAL.
  */
 export function loadNewestSnapshot(
   disk: Disk,
@@ -109,7 +109,9 @@ export function loadNewestSnapshot(
   return undefined;
 }
 
-/** What the newest `.snap` file is of, by its name alone: zeros when there is none, undefined when the name does not say. */
+/**
+ * Term and index of the newest `.snap` file, from its name: zeros if there is none, undefined if the name is malformed.
+ */
 export function newestSnapshotName(disk: Disk, directory: string): SnapshotRecord | undefined {
   const names = disk.list(directory).filter((name) => name.endsWith(".snap"));
   if (names.length === 0) return { index: 0, term: 0 };
@@ -119,7 +121,7 @@ export function newestSnapshotName(disk: Disk, directory: string): SnapshotRecor
   return Number.isSafeInteger(term) && Number.isSafeInteger(index) ? { index, term } : undefined;
 }
 
-/** Deletes the received databases that are older than the snapshot at `index`, as far as the system lets us. */
+/** Deletes the received databases that are older than the snapshot at `index`, ignoring failures. */
 export async function removeOrphanedDatabases(
   disk: Disk,
   log: Logger,

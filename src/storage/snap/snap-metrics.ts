@@ -2,10 +2,10 @@
 import { exponentialBounds, Histogram } from "../../base/histogram.ts";
 
 export class SnapMetrics {
-  /** Making the bytes of a `.snap` file. */
+  /** Encoding a `.snap` file. */
   readonly encodeSeconds = new Histogram(exponentialBounds(0.001, 2, 14));
-  /** Its sync. */
+  /** Its fsync. */
   readonly fsyncSeconds = new Histogram(exponentialBounds(0.001, 2, 14));
-  /** All of saving it. */
+  /** The whole save. */
   readonly totalSeconds = new Histogram(exponentialBounds(0.001, 2, 14));
 }

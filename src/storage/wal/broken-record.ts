@@ -1,8 +1,8 @@
 /**
- * Looks closer at bytes that are no sound record, to tell a write that a crash cut short from damage. etcd takes three things
- * for a cut write: a record that does not fit its file, a sector of zeros in it, and fields that end beyond the record. The last
- * falls out of the decoder that is generated for its `Record` message, so what matters is which of its errors comes first; the
- * order of its checks is kept here. Source: etcd server/storage/wal/decoder.go and walpb/record.pb.go.
+ * Examines an invalid record to distinguish a torn write from corruption. etcd treats three cases as a torn write: a
+ * record that does not fit its file, a sector of zeros in it, and fields that end beyond the record. The last case
+ * comes from the generated decoder of its `Record` message, so it matters which error comes first; the order of its
+ * checks is kept here. Source: etcd server/storage/wal/decoder.go and walpb/record.pb.go.
  */
 import { RecordType } from "./record.ts";
 
@@ -10,7 +10,7 @@ import { RecordType } from "./record.ts";
  * What the generated decoder makes of a record.
  *
  *   - `whole`: every field is there; then the checksum decides;
- *   - `short`: it ends in the middle of a field, which etcd takes for a write that was cut short;
+ *   - `short`: it ends in the middle of a field, which etcd treats as a torn write;
  *   - `wrong`: it breaks a rule of the format before that.
  */
 export type Decoded =
@@ -61,9 +61,9 @@ export function isWrittenRecord(bytes: Uint8Array, start: number, end: number): 
 }
 
 /**
- * The size that the record at `start` has by its own head, which must lie before `end`.
+ * The size that the record at `start` has according to its own header, which must lie before `end`.
  *
- * @returns undefined unless it begins as etcd writes it: type, checksum, data. Bytes that were never a log do not look like it.
+ * @returns undefined unless it begins as etcd writes it: type, checksum, data. Other bytes are unlikely to match.
  */
 export function sizeByHead(bytes: Uint8Array, start: number, end: number): number | undefined {
   const fields = new Fields(bytes, start, end);
@@ -82,7 +82,7 @@ export function sizeByHead(bytes: Uint8Array, start: number, end: number): numbe
   }
 }
 
-/** Walks over fields. A length may lead far beyond the end: whoever passes it looks. */
+/** Iterates over fields. A length may point far past the end, so the caller must check it. */
 class Fields {
   position: number;
   readonly #bytes: Uint8Array;
@@ -118,7 +118,7 @@ class Fields {
     this.position = position > BigInt(this.#end) ? this.#end + 1 : Number(position);
   }
 
-  /** A field of another version, with all groups that it opens. */
+  /** Skips an unknown field, including any nested groups. */
   skip(): void {
     let depth = 0;
     while (this.position < this.#end) {

@@ -1,4 +1,7 @@
-/** The first segment of a new log: checksum 0, metadata, the snapshot of index 0. It has its name when it is complete. */
+/**
+ * The first segment of a new WAL: checksum 0, metadata, the snapshot of index 0. It gets its final name only when it is
+ * complete.
+ */
 import { dirname, join } from "node:path";
 import { type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
 import { RecordEncoder } from "./record-encoder.ts";
@@ -14,7 +17,7 @@ export interface FirstSegment {
   readonly crc: number;
 }
 
-/** Durable when the promise resolves. @param directory - must be there. */
+/** Durable when the promise resolves. @param directory - must exist. */
 export async function makeFirstSegment(
   disk: Disk,
   directory: string,
@@ -33,18 +36,21 @@ export async function makeFirstSegment(
     encoder.add(RecordType.Snapshot, encodeWalSnapshot({ index: 0, term: 0 }));
     await file.write(encoder.buffer.subarray(0, encoder.length), 0);
     await file.datasync();
-    // The directory's own name first: a log that is complete must not be lost with it.
+    // Persist the directory's own entry first, so that a complete WAL cannot be lost with it.
     await syncParent(disk, directory);
     disk.rename(temporary, path);
     await disk.syncDirectory(directory);
-    // Opened again under its present name, which is what errors tell.
+    // Reopen under the final name, which error messages report.
     return { file: disk.open(path, "write"), segment, offset: encoder.length, crc: encoder.crc };
   } finally {
     file.close();
   }
 }
 
-/** Makes a directory's name durable. Above a volume of its own may be another user's: then whoever made it answers for it. */
+/**
+ * Makes a directory's entry durable. The parent of a dedicated volume may belong to another user, who is then
+ * responsible for it.
+ */
 async function syncParent(disk: Disk, directory: string): Promise<void> {
   try {
     await disk.syncDirectory(dirname(directory));

@@ -1,13 +1,14 @@
 /**
- * Reads a log whose records do not all stand in their places. Earlier versions could write a batch over the beginning of the segment:
- * once more, or instead of where it belonged, or not at all; with zeros behind it, and several behind each other.
+ * Reads a WAL whose records are not all at their correct offsets. Earlier versions could write a batch over the start
+ * of the segment, in addition to or instead of its correct offset, or not write it at all. Such a batch may be followed
+ * by zeros or by further misplaced batches.
  *
  *     as it should be   head  a  b  c  d  e  f  g
  *     as it can be      d  f  c'  c  d  0000  0000  g        copy of d; f only here; rest of c; e and f are missing in place
  *
- * The checksum of a record covers all records before it, so it says which one it follows, wherever both stand. What has been
- * overwritten is gone, but old; the database has applied it. From there on the records are followed to the newest one. When one is
- * missing on the way, the log is not read at all.
+ * A record's checksum covers all earlier records, so it identifies its predecessor wherever the two are stored. The
+ * overwritten records are lost, but they are old and the database has applied them. From the applied index, the
+ * checksum chain is followed to the newest record. If a link is missing, the WAL is not read at all.
  */
 import { join } from "node:path";
 import { copyBytes, equalBytes } from "../../base/bytes.ts";
@@ -23,7 +24,7 @@ import { decodeWalSnapshot } from "./wal-snapshot.ts";
 
 /** Records begin at multiples of this. */
 const ALIGNMENT = 8;
-/** What is empty is passed over in blocks of this size. */
+/** Empty regions are skipped in blocks of this size. */
 const zeros = new Uint8Array(64 << 10);
 /** Enough for a record without much data. */
 const HEAD_SIZE = 64 << 10;
@@ -32,24 +33,24 @@ export interface OverwrittenWal {
   /** Undefined when it was overwritten in every segment. */
   readonly metadata: Uint8Array | undefined;
   readonly hardState: HardState;
-  /** Behind the index that was asked for, without gaps. */
+  /** Contiguous entries after the requested index. */
   readonly entries: readonly Entry[];
 }
 
-/** The segments that begin with a record from further on, instead of the checksum with which every segment is begun. */
+/** The segments that begin with a misplaced record instead of the CRC record that starts every segment. */
 export function overwrittenSegments(disk: Disk, directory: string): SegmentName[] {
   return listSegments(disk, directory).filter(({ name }) => {
     const bytes = readBytes(disk, join(directory, name), HEAD_SIZE);
     const { size } = readFrame(bytes, 0);
     const end = FRAME_SIZE + size;
-    // A longer one is told by its beginning: nothing else writes these keys there.
+    // A longer record is recognized by its first bytes; nothing else writes these field keys there.
     if (end > bytes.length) return bytes[FRAME_SIZE] === 0x08 && bytes[FRAME_SIZE + 1] === RecordType.Entry;
     return isWrittenRecord(bytes, FRAME_SIZE, end) && bytes[FRAME_SIZE + 1] !== RecordType.Crc;
   });
 }
 
 /**
- * Everything behind the entry at `index`, which has been applied.
+ * Everything after the entry at `index`, which has been applied.
  *
  * @returns undefined when a record is missing there.
  */
@@ -59,7 +60,7 @@ export function readOverwrittenWal(disk: Disk, directory: string, index: number)
   return pieces.join();
 }
 
-/** Whether there are records in a segment behind `offset`. */
+/** Whether there are records in a segment after `offset`. */
 export function hasRecordsAfter(disk: Disk, path: string, offset: number): boolean {
   return !findRecords(readBytes(disk, path).subarray(offset)).next().done;
 }
@@ -81,15 +82,15 @@ interface FoundRecord {
   readonly crc: number;
   /** Checksum of the record that it follows. */
   readonly previous: number;
-  /** That one stands directly before it. Otherwise nothing says yet that the data are right. */
+  /** Its predecessor is stored directly before it. Otherwise its data is not yet verified. */
   readonly isNext: boolean;
-  /** The record before it in this order is another one. */
+  /** The record yielded before it is not its predecessor. */
   readonly isFirst: boolean;
 }
 
 /**
- * All records of a segment, in the order in which they stand there. Their data are views. In one that does not follow the record
- * before it others may stand, which were written over it later.
+ * All records of a segment in file order; their data are views. A record that does not follow its predecessor may
+ * contain other records that were later written over it.
  */
 function* findRecords(bytes: Uint8Array): Generator<FoundRecord> {
   const view: RecordView = { type: 0, crc: 0, dataStart: 0, dataEnd: 0 };
@@ -113,7 +114,7 @@ function* findRecords(bytes: Uint8Array): Generator<FoundRecord> {
     const sum = ends.get(offset);
     const isNext = sum !== undefined && updateCrc32c(sum, bytes, dataStart, dataEnd) === crc;
     const previous = isNext ? sum : revertCrc32c(crc, bytes, dataStart, dataEnd);
-    // The head of a segment repeats the sum of the last one, and stands for nothing else.
+    // A segment's CRC record only repeats the previous segment's checksum.
     if (type !== RecordType.Crc) {
       const data = bytes.subarray(dataStart, dataEnd);
       yield { type, data, crc, previous, isNext, isFirst: !isNext || offset !== lastEnd };
@@ -126,7 +127,7 @@ function* findRecords(bytes: Uint8Array): Generator<FoundRecord> {
 }
 
 interface Piece {
-  /** The record that stands directly behind it, and follows it. */
+  /** Its successor, if that is stored directly after it. */
   next?: Piece;
   readonly crc: number;
   readonly entry?: Entry;
@@ -139,20 +140,20 @@ interface Piece {
 interface Row {
   /** Each with the checksum of the one before it. */
   pieces: { readonly previous: number; readonly piece: Piece }[];
-  /** The last ones of which it is certain that they are whole. */
+  /** The last entry and HardState that are known to be intact. */
   entry: Entry | undefined;
   hardState: HardState | undefined;
 }
 
-/** The records that can belong to the end of the log, by the checksum of the one that each follows. */
+/** The records that can belong to the end of the WAL, by the checksum of the one that each follows. */
 class Pieces {
   readonly #index: number;
   readonly #following = new Map<number, Piece>();
-  /** Checksums that several records seem to follow: by chance, as they have 32 bits. */
+  /** Checksums that several records appear to follow, because 32-bit checksums can collide. */
   readonly #ambiguous = new Set<number>();
   #hasOtherMetadata = false;
   #metadata: Uint8Array | undefined;
-  /** The last one written of the entries up to the one behind `index`, and the state that it found. */
+  /** The last-written entry with an index of at most `index + 1`, and the HardState at that point. */
   #start: { readonly piece: Piece; readonly entry: Entry; readonly hardState: HardState | undefined } | undefined;
 
   constructor(index: number) {
@@ -173,7 +174,7 @@ class Pieces {
       const { entry, hardState } = piece;
       if (isNext && hardState !== undefined) row.hardState = hardState;
       if (isNext && entry !== undefined) row.entry = entry;
-      // All before an entry that is older is older too.
+      // Everything before an already applied entry is older still.
       if (row.entry !== undefined && row.entry.index < this.#index) {
         row.pieces = [];
         continue;
@@ -202,7 +203,7 @@ class Pieces {
   #startAt(piece: Piece, hardState: HardState | undefined): void {
     const { entry, crc } = piece;
     if (entry === undefined || entry.index > this.#index + 1 || isEntryAfter(this.#start?.entry, entry)) return;
-    // Of two copies the one that stands among its own knows the state.
+    // Of two copies, prefer the one stored among its neighbours, which has a known HardState.
     if (this.#start?.piece.crc === crc && this.#start.hardState !== undefined) return;
     this.#start = { piece, entry, hardState };
   }
@@ -217,7 +218,7 @@ class Pieces {
       seen.add(at);
       last = at;
       if (at.hardState !== undefined) hardState = at.hardState;
-      // The log went on behind another member's data, which the database has not got.
+      // The WAL continued after a received snapshot that the database does not contain.
       if (at.snapshotIndex !== undefined && at.snapshotIndex > this.#index) return undefined;
       if (at.entry === undefined) continue;
       lastEntry = at.entry;
@@ -235,7 +236,7 @@ class Pieces {
     return next ?? (this.#ambiguous.has(crc) ? undefined : this.#following.get(crc));
   }
 
-  /** Records that nothing follows are the rest of an older part, or were written behind one that is missing. */
+  /** A record without a successor is either left over from an older part or was written after a missing record. */
   #isNewest(last: Piece, lastEntry: Entry, lastState: HardState): boolean {
     return [...this.#following.values()].every((piece) => {
       const { crc, entry, hardState } = piece;
@@ -246,7 +247,7 @@ class Pieces {
   }
 }
 
-/** Undefined when it is none that the log is made of: bytes in the rest of an overwritten record can look like one. */
+/** Undefined if it is not a valid WAL record; the remains of an overwritten record can resemble one. */
 function decodePiece({ type, data, crc }: FoundRecord): Piece | undefined {
   try {
     if (type === RecordType.Entry) return { crc, entry: decodeEntry(data) };

@@ -1,9 +1,9 @@
 /**
- * Builds records in a growing buffer and keeps the running checksum. The hot half of the log: an entry is encoded once,
- * straight to its final place, and summed there.
+ * Builds records in a growing buffer and keeps the running checksum. This is the WAL's hot path: an entry is encoded
+ * once, directly at its final offset, and checksummed there.
  *
- * The checksum stands *before* the data it covers and its varint has 1 to 5 bytes. The data is therefore written where
- * it belongs behind a five-byte checksum; in one of sixteen cases the checksum is shorter and the data moves up.
+ * The checksum is stored *before* the data it covers and its varint has 1 to 5 bytes. The data is therefore written
+ * where it belongs after a five-byte checksum; in one of sixteen cases the checksum is shorter and the data moves up.
  */
 import { assert } from "../../base/assert.ts";
 import { updateCrc32c } from "../../base/crc32c.ts";
@@ -26,7 +26,7 @@ export class RecordEncoder {
     this.crc = crc;
   }
 
-  /** Goes on in another buffer, from its beginning. */
+  /** Continues at the start of another buffer. */
   useBuffer(buffer: Uint8Array): void {
     this.buffer = buffer;
     this.length = 0;
@@ -60,7 +60,9 @@ export class RecordEncoder {
     this.length = writeFrame(this.buffer, this.length, end - start);
   }
 
-  /** Makes room for a record with `size` bytes of data; returns where these go when the checksum takes five bytes. */
+  /**
+   * Reserves space for a record with `size` bytes of data; returns where these go when the checksum takes five bytes.
+   */
   #reserve(size: number): number {
     assert(size <= RECORD_DATA_SIZE_MAX, "a record is smaller than 1 GiB");
     const needed = this.length + FRAME_SIZE + RECORD_HEAD_SIZE_MAX + size + 7;

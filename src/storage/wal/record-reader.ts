@@ -2,12 +2,12 @@
  * Reads the records of consecutive segments as one stream and checks their checksums. Synchronous: it runs at start-up
  * and in tools. A window slides over the file, so that memory stays small whatever the size of a segment.
  *
- * How the stream ends tells what happened. A zero length field, or the end of a file at a record's border, is the end
- * of that segment. A record that does not fit the file, that ends in the middle of a field, or (in the last segment) is
- * broken and contains a sector of zeros, was cut short by a crash: `torn`. Everything else is corruption.
+ * The end of the stream is classified as follows. A zero length field, or the end of a file at a record boundary, is
+ * the end of that segment. A record that does not fit the file, that ends in the middle of a field, or (in the last
+ * segment) is broken and contains a sector of zeros, was cut short by a crash: `torn`. Everything else is corruption.
  *
- * No checksum covers a length field, and a damaged one can look like any of these ends. But a record tells its size itself too:
- * where it is sound by that size, the field is wrong, and no crash did it.
+ * No checksum covers a length field, and a corrupt one can resemble any of these endings. A record also encodes its own
+ * size, however. If it is valid at that size, the length field is corrupt and no crash caused it.
  */
 import { CorruptionError } from "../../base/corruption.ts";
 import { updateCrc32c } from "../../base/crc32c.ts";
@@ -37,11 +37,11 @@ export const CORRUPT_ADVICE =
 export class RecordReader {
   /** The current record. `data` gives its bytes. */
   readonly record: RecordView = { type: 0, crc: 0, dataStart: 0, dataEnd: 0 };
-  /** Why {@link next} said false. */
+  /** Why {@link next} returned false. */
   ending: "end" | "torn" = "end";
   /** Running checksum; at the end, what the next record written must continue. */
   crc = 0;
-  /** Offset in the current file behind the last valid record. */
+  /** Offset in the current file after the last valid record. */
   lastValidOffset = 0;
 
   readonly #disk: Disk;
@@ -81,7 +81,7 @@ export class RecordReader {
       if (this.#file === undefined && !this.#openNext()) return this.#stop("end");
       const available = this.#fill(FRAME_SIZE);
       if (available === 0 || (available >= FRAME_SIZE && isEndMark(this.#window, this.#start))) {
-        // Where a sector ends with the field, a crash can keep it from the disk and let its record through.
+        // If the length field ends at a sector boundary, a crash can lose it while its record reaches the disk.
         if ((this.lastValidOffset + FRAME_SIZE) % SECTOR_SIZE !== 0) this.#checkLength();
         if (this.#fileIndex === this.#paths.length - 1) return this.#stop("end");
         this.#closeFile();
@@ -109,7 +109,7 @@ export class RecordReader {
     return true;
   }
 
-  /** Whether the `size` bytes behind the length field are a sound record; it is the current one then. */
+  /** Whether the `size` bytes after the length field are a valid record, which then becomes the current record. */
   #takeRecord(size: number): boolean {
     const start = this.#start + FRAME_SIZE;
     try {
@@ -122,9 +122,9 @@ export class RecordReader {
   }
 
   /**
-   * For a length field that does not lead to a sound record and its border. That of the last entry ends the log, as in etcd.
+   * Checks a length field that does not delimit a valid record. For the last entry this ends the WAL, as in etcd.
    *
-   * @throws {CorruptionError} when the record is sound by its own size, and entries follow it.
+   * @throws {CorruptionError} if the record is valid at its own encoded size and entries follow it.
    */
   #checkLength(): void {
     this.#fill(FRAME_SIZE + RECORD_HEAD_SIZE_MAX);
@@ -133,14 +133,15 @@ export class RecordReader {
     if (this.#takeRecord(size)) throw this.corruption("wal: the length field does not match its record");
   }
 
-  /** The record that begins here is not sound. @throws {CorruptionError} unless it was cut short by a crash. */
+  /** Handles an invalid record at the current offset. @throws {CorruptionError} unless it is a torn write. */
   #endAtBroken(size: number, total: number): false {
     const start = this.#start + FRAME_SIZE;
     const decoded = decodeAsEtcd(this.#window, start, start + size);
-    // The first record of a segment is synced before the segment has its name: it cannot be torn.
+    // The first record of a segment is fsynced before the segment gets its final name: it cannot be torn.
     const canBeTorn = decoded.kind !== "whole" || decoded.type !== BigInt(RecordType.Crc);
     if (canBeTorn && this.#isTorn(start, this.#start + total)) return this.#stop("torn");
-    // etcd gives up everything behind such a record; where there is more it was no crash, and that may not be lost.
+    // etcd discards everything after such a record. If more records follow, this was no crash, and they must not be
+    // lost.
     if (decoded.kind === "short" && this.#recordAt(total) === undefined) return this.#stop("torn");
     throw this.corruption(decoded.kind === "wrong" ? `not a WAL record: ${decoded.why}` : "wal: crc mismatch");
   }
@@ -163,12 +164,12 @@ export class RecordReader {
     return isWrittenRecord(this.#window, start, start + size) ? { type: this.#window[start + 1], end } : undefined;
   }
 
-  /** A crc record says what the sum is; a reader that began in a later segment, at 0, takes it from there. */
+  /** A CRC record states the running checksum. A reader that starts in a later segment, with 0, adopts it. */
   #checkCrc(): boolean {
     const { type, crc, dataStart, dataEnd } = this.record;
     if (type !== RecordType.Crc) {
       const sum = updateCrc32c(this.crc, this.#window, dataStart, dataEnd);
-      // Kept only when it is right: writing goes on from the sum before a torn record.
+      // Keep the sum only if it matches, because writing resumes from the sum before a torn record.
       if (sum !== crc) return false;
       this.crc = sum;
       return true;

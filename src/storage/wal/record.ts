@@ -15,7 +15,7 @@
 import { RaftDecodeError, Reader } from "../../wire/raft/reader.ts";
 
 export const RecordType = {
-  /** Node and cluster id; opaque here. The same in every segment of a log. */
+  /** Node and cluster id; opaque here. The same in every segment of a WAL. */
   Metadata: 1,
   Entry: 2,
   HardState: 3,
@@ -28,14 +28,14 @@ export type RecordType = (typeof RecordType)[keyof typeof RecordType];
 export const FRAME_SIZE = 8;
 /** Type, checksum and the data's key and length at their longest: 2 + 6 + 6. */
 export const RECORD_HEAD_SIZE_MAX = 14;
-/** A disk writes sectors of this size as a whole or not at all. */
+/** A disk writes sectors of this size atomically. */
 export const SECTOR_SIZE = 512;
 
 /** Largest data of one record: its length must fit a 32-bit varint comfortably; raft's entries are far smaller. */
 export const RECORD_DATA_SIZE_MAX = 0x3fff_ffff;
 
 /**
- * Writes the length field at `offset` for a record of `size` bytes that follows it, and the zeros behind the record.
+ * Writes the length field at `offset` for a record of `size` bytes that follows it, and the zeros after the record.
  *
  * @returns the offset of the next record.
  */
@@ -49,7 +49,7 @@ export function writeFrame(target: Uint8Array, offset: number, size: number): nu
   return end + padding;
 }
 
-/** Zeros behind a record of `size` bytes. */
+/** Number of padding bytes after a record of `size` bytes. */
 export function paddingOf(size: number): number {
   return -size & 7;
 }
@@ -106,11 +106,11 @@ export function parseRecord(bytes: Uint8Array, start: number, end: number, recor
 }
 
 /**
- * Tells a write that a crash cut short from bytes that changed later: cut at the sector borders of the file, some
- * piece of it is all zeros, that is, it was never written.
+ * Distinguishes a torn write from later corruption. A record is torn if, split at sector boundaries, some piece is all
+ * zeros and so was never written.
  *
- * @param start - of the record, behind its length field, in `bytes`; `end` is behind its padding.
- * @param fileOffset - where `start` lies in the file.
+ * @param start - offset of the record in `bytes`, after its length field; `end` is after its padding.
+ * @param fileOffset - the file offset of `start`.
  */
 export function isTorn(bytes: Uint8Array, start: number, end: number, fileOffset: number): boolean {
   let position = start;

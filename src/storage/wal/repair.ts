@@ -1,6 +1,6 @@
 /**
- * Mends a log whose last write was cut short by a crash: the last segment is copied to `<name>.broken` and shortened to
- * its last good record. Source: etcd server/storage/wal/repair.go.
+ * Repairs a WAL whose last write was torn by a crash: the last segment is copied to `<name>.broken` and truncated to
+ * its last valid record. Source: etcd server/storage/wal/repair.go.
  */
 import { basename } from "node:path";
 import { CorruptionError } from "../../base/corruption.ts";
@@ -15,10 +15,10 @@ const COPY_SIZE = 1 << 20;
 const zeros = new Uint8Array(COPY_SIZE);
 
 /**
- * Cuts the torn end off the last segment. The cut is durable on return.
+ * Truncates the torn tail of the last segment. Durable on return.
  *
- * @throws {CorruptionError} by rejection, when it is another segment that ends too early: they were synced before the next one
- *   got its name, so no crash has done it.
+ * @throws {CorruptionError} by rejection if an earlier segment ends prematurely. Each segment is fsynced before the
+ *   next gets its final name, so a crash cannot cause that.
  */
 export async function repairTornTail(disk: Disk, tail: WalTail, log: Logger): Promise<void> {
   const { path, offset, segments } = tail;
@@ -37,7 +37,7 @@ export async function repairTornTail(disk: Disk, tail: WalTail, log: Logger): Pr
   log.info("repaired", { path, error: "unexpected EOF" });
 }
 
-/** Zeros become holes: the end of a full disk is one thing that tears a log, and the copy must fit what was freed since. */
+/** Copies sparsely: a full disk is one cause of a torn write, and the copy must fit into the space freed since. */
 async function copyFile(disk: Disk, source: DiskFile, path: string): Promise<void> {
   const copy = disk.open(path, "create");
   try {

@@ -1,11 +1,11 @@
 /**
- * Lets a log begin anew behind a snapshot, when what is before it cannot be read:
+ * Restarts the WAL at a snapshot when the earlier segments cannot be read:
  *
- *     0-1.wal ## │ 1-900.wal │                  the first is damaged
- *     0-1.wal ## │ 1-900.wal │ 2-1250.wal       the new one appears as a whole; a start from the snapshot needs no other
+ *     0-1.wal ## │ 1-900.wal │                  the first segment is corrupt
+ *     0-1.wal ## │ 1-900.wal │ 2-1250.wal       the new one appears atomically; a start from the snapshot needs no other
  *     0-1.wal.broken, 1-900.wal.broken │ 2-1250.wal
  *
- * The damaged ones go last: as long as one is there, the next start knows that this is to be finished.
+ * The corrupt segments are renamed last, so that while one remains, the next start resumes the reset.
  */
 import { join } from "node:path";
 import type { Disk } from "../../platform/disk.ts";

@@ -1,11 +1,12 @@
 /**
- * What is left of a log that may be damaged or incomplete. A member refuses such a log; whoever saves a lost cluster wants every
- * entry that can still be read:
+ * Reads what remains of a corrupt or incomplete WAL. A member refuses to start with such a WAL, but disaster recovery
+ * needs every entry that is still readable:
  *
  *     segments   [ 0 ][ 1 ][ 2 #### ][ 3 ]      (segment 4 is missing)      [ 5 ]
  *     stretches  1 ───────────── 250          301 ─── 400                 501 ── 580
  *
- * Damage costs the rest of its segment: the next one begins with a checksum of its own. Nothing is changed, no lock is taken.
+ * Corruption loses only the rest of its segment, because the next one begins with a checksum of its own. Nothing is
+ * changed, no lock is taken.
  */
 import { join } from "node:path";
 import { copyBytes } from "../../base/bytes.ts";
@@ -20,13 +21,13 @@ import { overwrittenSegments, readOverwrittenWal, type OverwrittenWal } from "./
 import { listSegments, type SegmentName } from "./segment.ts";
 import { decodeWalSnapshot } from "./wal-snapshot.ts";
 
-/** A place in the replicated log. Two logs that have the same one are equal up to there. */
+/** A position in the Raft log. Two logs that share a position are identical up to it. */
 export interface WalPosition {
   readonly term: number;
   readonly index: number;
 }
 
-/** Entries that follow one another. */
+/** A run of consecutive entries. */
 export interface SalvagedRun {
   /** The first position that is known, which may be the one before the first entry (a snapshot, or the beginning: 0). */
   readonly first: number;
@@ -37,30 +38,30 @@ export interface SalvagedRun {
 }
 
 export interface WalSalvage {
-  /** Of the last segment that can be read; undefined when none can. */
+  /** Metadata of the last readable segment; undefined if there is none. */
   readonly metadata: Uint8Array | undefined;
   readonly stretches: readonly SalvagedRun[];
-  /** What is wrong, in words; empty when the log is whole. A write that a crash cut short is no damage. */
+  /** A description of each error; empty if the WAL is intact. A torn last write is not an error. */
   readonly damage: readonly string[];
 }
 
-/** Undefined when the stretch does not tell. */
+/** Undefined if the index is outside the run. */
 export function termAt({ first, last, terms }: SalvagedRun, index: number): number | undefined {
   if (index < first || index > last) return undefined;
   return terms.findLast((start) => start.index <= index)?.term;
 }
 
 /**
- * @param applied - how far the member's database goes: what an earlier version has written over can be read from there on.
- * @throws {DiskError} `ENOENT` when there is no log.
+ * @param applied - the position of the member's database, from which an overwritten WAL can be read.
+ * @throws {DiskError} `ENOENT` if there is no WAL.
  */
 export function salvageWal(disk: Disk, directory: string, applied?: WalPosition): WalSalvage {
   const stretches = new Stretches();
-  const scattered = applied === undefined ? undefined : tryScattered(disk, directory, applied.index);
-  if (applied !== undefined && scattered !== undefined) {
+  const overwritten = applied === undefined ? undefined : tryReadOverwritten(disk, directory, applied.index);
+  if (applied !== undefined && overwritten !== undefined) {
     stretches.addSnapshot(applied);
-    for (const entry of scattered.entries) stretches.add(entry);
-    return { metadata: scattered.metadata, stretches: stretches.finish(), damage: [] };
+    for (const entry of overwritten.entries) stretches.add(entry);
+    return { metadata: overwritten.metadata, stretches: stretches.finish(), damage: [] };
   }
   let metadata: Uint8Array | undefined;
   const damage = readRecords(disk, directory, {
@@ -78,9 +79,9 @@ export function salvageWal(disk: Disk, directory: string, applied?: WalPosition)
 }
 
 /**
- * The entries `(after, to]` of a stretch that {@link salvageWal} found in this log. Owned.
+ * The entries `(after, to]` of a stretch that {@link salvageWal} found in this WAL. Owned.
  *
- * Index and term say which entry it is: others with the same index were overruled.
+ * Index and term identify an entry; other entries with the same index were overwritten.
  */
 export function readEntries(
   disk: Disk,
@@ -88,8 +89,8 @@ export function readEntries(
   stretch: SalvagedRun,
   { after, to }: { readonly after: number; readonly to: number },
 ): Entry[] {
-  const scattered = tryScattered(disk, directory, stretch.first);
-  if (scattered !== undefined) return scattered.entries.filter(({ index }) => index > after && index <= to);
+  const overwritten = tryReadOverwritten(disk, directory, stretch.first);
+  if (overwritten !== undefined) return overwritten.entries.filter(({ index }) => index > after && index <= to);
   const entries = new Map<number, Entry>();
   const record = (reader: RecordReader): void => {
     if (reader.record.type !== RecordType.Entry) return;
@@ -114,21 +115,21 @@ export function readConfChanges(disk: Disk, directory: string): Entry[] {
   return entries;
 }
 
-/** Undefined when the log was not written over, or not all of it is there. */
-function tryScattered(disk: Disk, directory: string, index: number): OverwrittenWal | undefined {
+/** Undefined if the WAL was not overwritten, or is incomplete. */
+function tryReadOverwritten(disk: Disk, directory: string, index: number): OverwrittenWal | undefined {
   return overwrittenSegments(disk, directory).length === 0 ? undefined : readOverwrittenWal(disk, directory, index);
 }
 
 interface RecordVisitor {
   record(reader: RecordReader): void;
-  /** What follows need not continue what was before. */
+  /** The following records may not continue the previous ones. */
   gap(): void;
 }
 
 /**
- * Visits all records that can be read, or those of segments that can hold entries behind `after`.
+ * Visits all records that can be read, or those of segments that can hold entries after `after`.
  *
- * @returns what is wrong with the others.
+ * @returns a description of each error.
  */
 function readRecords(disk: Disk, directory: string, visitor: RecordVisitor, after = -1): string[] {
   const all = listSegments(disk, directory);
@@ -152,7 +153,7 @@ function readRecords(disk: Disk, directory: string, visitor: RecordVisitor, afte
   return damage;
 }
 
-/** Position behind the last segment that follows `start` without one missing in between. */
+/** The position after the last segment in the gapless sequence that begins at `start`. */
 function endOfRun(segments: readonly SegmentName[], start: number): number {
   let end = start + 1;
   while (end < segments.length && segments[end].sequence === segments[end - 1].sequence + 1) end++;
@@ -181,7 +182,7 @@ function readRun(
   }
 }
 
-/** Puts entries together as they are read. */
+/** Assembles entries into runs as they are read. */
 class Stretches {
   readonly #done: SalvagedRun[] = [];
   #first = 0;
@@ -204,8 +205,8 @@ class Stretches {
   }
 
   /**
-   * A state that came from elsewhere: what follows continues it. So does a restored member's, whose log begins with its members
-   * alone: its database held more than they say, and nobody may begin with an empty one.
+   * A received snapshot starts a new run. So does the snapshot of a restored member, whose WAL begins with only
+   * ConfChange entries: its database holds more than they describe, so they cannot be replayed onto an empty one.
    */
   addSnapshot({ index, term }: WalPosition): void {
     if (index === 0 || (index <= this.#last && this.#hasRequests)) return;
@@ -215,7 +216,7 @@ class Stretches {
   }
 
   end(): void {
-    // A lone position without entries tells where the next ones would follow, and nothing else.
+    // A position without entries only marks where the next entries would follow.
     if (this.#isOpen) this.#done.push({ first: this.#first, last: this.#last, terms: this.#terms });
     this.#isOpen = false;
     this.#last = -1;

@@ -15,9 +15,9 @@ const ZEROS_SIZE = 512 << 10;
 export interface SegmentBatch {
   readonly bytes: Uint8Array;
   readonly length: number;
-  /** The segment these bytes begin; undefined when they follow what is there. */
+  /** The segment that these bytes begin; undefined if they continue the current one. */
   readonly begins: SegmentName | undefined;
-  /** They fill the segment: it is cut to their end before the sync. */
+  /** These bytes complete the segment, which is truncated to their end before the fsync. */
   readonly isLast: boolean;
 }
 
@@ -52,7 +52,7 @@ export class SegmentWriter {
     this.#zeroedTo = offset;
   }
 
-  /** Of the segment that is being filled. */
+  /** Path of the current segment. */
   get path(): string {
     return this.#file.path;
   }

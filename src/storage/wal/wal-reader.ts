@@ -1,5 +1,5 @@
 /**
- * Reads a log: everything behind a snapshot, the list of valid snapshots, or only whether it is sound. Nothing here
+ * Reads a WAL: everything after a snapshot, the list of valid snapshots, or only whether it is valid. Nothing here
  * changes a file or takes a lock. Source: etcd server/storage/wal/wal.go (`ReadAll`, `ValidSnapshotEntries`, `Verify`).
  */
 import { join } from "node:path";
@@ -23,11 +23,14 @@ export interface WalContents {
   readonly metadata: Uint8Array;
   /** The last one; zeros when there is none. */
   readonly hardState: HardState;
-  /** Entries behind the snapshot, without gaps; those behind `hardState.commit` may still be replaced. Owned. */
+  /**
+   * Contiguous entries after the snapshot. Entries with an index above `hardState.commit` are uncommitted and may be
+   * overwritten. The caller owns the array.
+   */
   readonly entries: Entry[];
 }
 
-/** Where a log stopped, for whoever goes on writing it. */
+/** The end of a WAL, where writing resumes. */
 export interface WalTail {
   readonly segments: readonly SegmentName[];
   /** Length of the valid part of the last segment. */
@@ -35,13 +38,13 @@ export interface WalTail {
   readonly crc: number;
   /** `torn`: a crash cut the last write short. */
   readonly ending: "end" | "torn";
-  /** Index of the last entry record, or of a snapshot behind it. */
+  /** Index of the last entry record, or of a snapshot after it. */
   readonly lastIndex: number;
   /** The segment in which reading stopped. */
   readonly path: string;
 }
 
-/** What was read of a log, and where that ended. */
+/** The contents of a WAL and where they end. */
 export interface ReadWal {
   /** The snapshot it begins at. */
   readonly from: WalSnapshot;
@@ -50,9 +53,10 @@ export interface ReadWal {
 }
 
 /**
- * Reads everything behind `from` without changing anything; a torn tail is left out.
+ * Reads everything after `from` without changing anything; a torn tail is left out.
  *
- * @throws {CorruptionError} on damage, a gap between entries, ids that change on the way, or when `from` is not in it.
+ * @throws {CorruptionError} on corruption, a gap between entries, ids that change on the way, or when `from` is not in
+ *   it.
  */
 export function readWal(disk: Disk, directory: string, from: WalSnapshot, log?: Logger): ReadWal {
   const segments = selectSegments(directory, listSegments(disk, directory, log), from.index);
@@ -69,11 +73,11 @@ export function readWal(disk: Disk, directory: string, from: WalSnapshot, log?: 
 }
 
 /**
- * Reads the log behind a snapshot that is probably the newest valid one, in one pass over the segments behind it. What
- * is older has been released and is not looked at.
+ * Reads the WAL in one pass, starting at the snapshot that is probably the newest valid one. Older segments have been
+ * released and are not read.
  *
- * @returns undefined unless the snapshot is in the log and committed, and the log is sound to its end: then the long way
- *   ({@link readValidSnapshots}, {@link readWal}) finds out what there is.
+ * @returns undefined unless the snapshot is recorded and committed and the WAL is valid to its end. The caller then
+ *   falls back to {@link readValidSnapshots} and {@link readWal}.
  */
 export function tryReadWal(disk: Disk, directory: string, from: WalSnapshot): ReadWal | undefined {
   try {
@@ -85,7 +89,7 @@ export function tryReadWal(disk: Disk, directory: string, from: WalSnapshot): Re
   }
 }
 
-/** Whether a log that was sound when it was read is still the same: nothing was written behind its end. */
+/** Whether a WAL that was valid when it was read is unchanged, with nothing written after its end. */
 export function isUnchanged(disk: Disk, directory: string, { from, tail }: ReadWal): boolean {
   const segments = selectSegments(directory, listSegments(disk, directory), from.index);
   if (segments.length !== tail.segments.length) return false;
@@ -103,7 +107,7 @@ export function isUnchanged(disk: Disk, directory: string, { from, tail }: ReadW
 /**
  * The snapshot records a `.snap` file may belong to: those of all segments whose index is committed, oldest first.
  *
- * @throws {CorruptionError} on damage; {DiskError} `ENOENT` when there is no log.
+ * @throws {CorruptionError} on corruption; {DiskError} `ENOENT` when there is no WAL.
  */
 export function readValidSnapshots(disk: Disk, directory: string, log?: Logger): WalSnapshot[] {
   const segments = listSegments(disk, directory, log);
@@ -123,7 +127,7 @@ export function readValidSnapshots(disk: Disk, directory: string, log?: Logger):
 }
 
 /**
- * Reads through the log from `from` on and throws on what {@link readWal} throws on, but keeps nothing in memory.
+ * Reads through the WAL from `from` on and throws on what {@link readWal} throws on, but keeps nothing in memory.
  *
  * @returns the last hard state.
  */
@@ -144,7 +148,10 @@ export function verifyWal(disk: Disk, directory: string, from: WalSnapshot, log?
   }
 }
 
-/** Whose log it is, as every segment says at its beginning. @throws {CorruptionError} when the newest one does not. */
+/**
+ * The member and cluster ID, which every segment records at its start. @throws {CorruptionError} if the newest does
+ * not.
+ */
 export function readMetadata(disk: Disk, directory: string): Uint8Array {
   const reader = new RecordReader(disk, pathsOf(directory, listSegments(disk, directory).slice(-1)));
   try {
@@ -169,7 +176,7 @@ function decode<T>(reader: RecordReader, decoder: (bytes: Uint8Array) => T): T {
   }
 }
 
-/** What every pass checks: the same metadata everywhere, known record types, and that the snapshot is in the log. */
+/** What every pass checks: the same metadata everywhere, known record types, and that the snapshot is in the WAL. */
 class HeadCheck {
   metadata: Uint8Array | undefined;
   readonly #from: WalSnapshot;
@@ -248,7 +255,7 @@ class Collector implements WalContents {
     this.#head.finish();
   }
 
-  /** A later record of the same index replaces the entry and all behind it: they were never committed. */
+  /** A later record with the same index replaces that entry and all after it, which were never committed. */
   #addEntry(entry: Entry): void {
     this.lastIndex = entry.index;
     const position = entry.index - this.#from.index - 1;

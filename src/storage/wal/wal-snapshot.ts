@@ -13,7 +13,7 @@ import type { ConfState } from "../../wire/raft/types.ts";
 export interface WalSnapshot {
   readonly index: number;
   readonly term: number;
-  /** Written since etcd 3.5; absent in the record of index 0 that begins every log. */
+  /** Written since etcd 3.5; absent in the record of index 0 that begins every WAL. */
   readonly confState?: ConfState;
 }
 
