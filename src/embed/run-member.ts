@@ -9,7 +9,7 @@ import { HealthService, ServingStatus } from "../grpc/health.ts";
 import { pprofHandler, pprofPrefix } from "../http/pprof/pprof-handlers.ts";
 import type { Handler } from "../http/handler.ts";
 import { formatId } from "../membership/member.ts";
-import type { Disk } from "../platform/disk.ts";
+import { type Disk, isLockSocket } from "../platform/disk.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { Member } from "../server/contract/member.ts";
@@ -202,7 +202,7 @@ function announceDataDirectory({ values }: Settings, { disk }: Platform, log: Lo
     throw new Error("v2 http proxy has already been deprecated in 3.6");
   }
   for (const name of names) {
-    if (name !== "member" && name !== "fixtures") {
+    if (name !== "member" && name !== "fixtures" && !isLockSocket(name)) {
       log.warn("found invalid file under data directory", { filename: name, "data-dir": path });
     }
   }

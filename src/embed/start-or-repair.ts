@@ -7,10 +7,12 @@ import { formatId } from "../membership/member.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
 import { repairSelf } from "../repair/self-repair.ts";
+import { lockDataDir } from "../server/bootstrap/data-dir.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import type { Member } from "../server/contract/member.ts";
 import { DifferentDataError } from "../server/contract/start-error.ts";
-import { startMember } from "../server/start-member.ts";
+import { startLockedMember } from "../server/start-member.ts";
+import type { DataDirLock } from "../server/bootstrap/data-dir-lock.ts";
 import { AlarmRequest, AlarmRequest_AlarmAction as AlarmAction } from "../wire/gen/etcdserverpb/rpc.ts";
 import type { FlagValues } from "./settings/flags.ts";
 
@@ -21,9 +23,24 @@ const limits = { dialTimeoutMs: 2_000, keepaliveTimeMs: 0, keepaliveTimeoutMs: 0
 
 /** @throws as `startMember`, with the first reason, when there is no way to repair it. */
 export async function startOrRepair(config: MemberConfig, values: FlagValues, platform: Platform): Promise<Member> {
+  const lock = await lockDataDir(config, platform);
+  try {
+    return await startOrRepairLocked(config, values, platform, lock);
+  } catch (error) {
+    lock.release();
+    throw error;
+  }
+}
+
+async function startOrRepairLocked(
+  config: MemberConfig,
+  values: FlagValues,
+  platform: Platform,
+  lock: DataDirLock,
+): Promise<Member> {
   const log = platform.log.withCaller("embed/start-or-repair.ts");
   try {
-    return await startMember(config, platform);
+    return await startLockedMember(config, platform, lock);
   } catch (error) {
     const peerUrls = otherPeerUrls(config, values);
     if (config.forceNewCluster) throw error;
@@ -31,7 +48,7 @@ export async function startOrRepair(config: MemberConfig, values: FlagValues, pl
     const mayRejoin = values["quorate-repair"];
     const repaired = await repairSelf({ config, platform, log, peerUrls, connect, mayRejoin }, error);
     if (repaired === undefined) throw error;
-    const member = await startMember(repaired.config, platform);
+    const member = await startLockedMember(repaired.config, platform, lock);
     // A member that stops before it is ready has nothing to disarm.
     if (repaired.what === "database")
       member.whenReady().then(

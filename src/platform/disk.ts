@@ -35,7 +35,41 @@ export interface Disk {
   syncDirectorySync(path: string): void;
   /** Of the file system that holds `path`; undefined when it does not say. */
   volume(path: string): Promise<VolumeSpace | undefined>;
+  /** Takes an exclusive lock on a directory without waiting. Undefined when another quorate program, or this one, holds it. */
+  tryLockDirectory(path: string, options?: DirectoryLockOptions): Promise<DirectoryLock | undefined>;
+  /** Whether a process holds an fcntl(2) lock on the file. False where the system does not show such locks. */
+  hasRecordLock(path: string): Promise<boolean>;
+  /**
+   * If this process runs as root, the files and directories that it creates in `roots` get the owner of `model`.
+   * @returns a function that ends this.
+   */
+  inheritOwner(model: string, roots: readonly string[]): () => void;
 }
+
+/** Ends with `release` or with the process. */
+export interface DirectoryLock {
+  /** Idempotent. */
+  release(): void;
+}
+
+export interface DirectoryLockOptions {
+  /** The caller only reads, and may be unable to create files in the directory. */
+  readonly isReadOnly?: boolean;
+  /** Also excludes another container when only one of the two has the `flock` program. The one without it waits a second. */
+  readonly mayBeShared?: boolean;
+}
+
+/** The name of a socket that a {@link DirectoryLock} may put in its directory. @param id - 12 hexadecimal digits. */
+export function lockSocketName(id: string): string {
+  return `lock-${id}.sock`;
+}
+
+export function isLockSocket(name: string): boolean {
+  return /^lock-[0-9a-f]{12}\.sock$/.test(name);
+}
+
+/** `none`: the path leads to another file or to nothing. `only`: it is the file's only name. `shared`: the file has other names. */
+export type LinkStatus = "none" | "only" | "shared";
 
 /** Bytes that this process may still write, and all there are. */
 export interface VolumeSpace {
@@ -79,8 +113,14 @@ export interface DiskFile {
   syncSync(): void;
   truncate(size: number): void;
   truncateAsync(size: number): Promise<void>;
-  /** Takes an exclusive advisory lock (flock) without waiting; false when another process holds it. Released by `close`. */
-  tryLock(): boolean;
+  /**
+   * Takes an exclusive flock(2) without waiting; false when another process holds it. Released by `close`. Where flock is
+   * unavailable this only checks for another holder, so it does not replace {@link Disk.tryLockDirectory}.
+   */
+  tryLock(): Promise<boolean>;
+  linkAt(path: string): Promise<LinkStatus>;
+  /** Copies as much as this process is allowed to, durably. Does nothing unless `path` is this file's only name. */
+  copyOwnerAndMode(model: DiskFile, path: string): Promise<void>;
   close(): void;
   /** Closing can block: it frees the blocks of a deleted file, and flushes on NFS. Logs an error instead of rejecting. */
   closeAsync(): Promise<void>;

@@ -40,7 +40,7 @@ export async function fetchSources(
 }
 
 async function fetchDisk({ workspace, onProgress }: FetchContext, disk: RemoteDisk): Promise<FetchedSource> {
-  const into = workspace.directory();
+  const into = await workspace.directory();
   const { path, walDir, origin } = await copyRemote(disk, { into, freeBytes: await workspace.freeBytes(), onProgress });
   const { place, reach } = disk;
   return {
@@ -63,7 +63,7 @@ async function decryptBackup(
   if (backup?.path.endsWith(".age") !== true) return undefined;
   const shown = prefix === undefined ? backup.path : backup.path.replace(prefix.here, prefix.there);
   onProgress(`opening ${shown}`);
-  const plain = join(workspace.directory(), "backup.db");
+  const plain = join(await workspace.directory(), "backup.db");
   try {
     await decryptFile(disk, identities, backup.path, plain);
   } catch (cause) {

@@ -33,15 +33,18 @@ export interface FetchedSource {
 }
 
 /** Preserves the order. @throws {Error} for a missing path or a disk in use; no lock is held then. */
-export function openSources(disk: Disk, { from, walDirs = [], fetched }: Sources): readonly LockedSource[] {
+export async function openSources(
+  disk: Disk,
+  { from, walDirs = [], fetched }: Sources,
+): Promise<readonly LockedSource[]> {
   const held: LockedSource[] = [];
   try {
     for (const [at, name] of from.entries()) {
       const copy = fetched?.get(name);
       const { source, release } =
         copy === undefined
-          ? openSource(disk, name, walDirs[at] || undefined)
-          : openSource(disk, copy.path, copy.walDir);
+          ? await openSource(disk, name, walDirs[at] || undefined)
+          : await openSource(disk, copy.path, copy.walDir);
       held.push({ source: copy === undefined ? source : asGiven(source, copy), release });
     }
     return held;
@@ -92,7 +95,7 @@ export function walDirsOf(
   );
 }
 
-function openSource(disk: Disk, name: string, walDir: string | undefined): LockedSource {
+async function openSource(disk: Disk, name: string, walDir: string | undefined): Promise<LockedSource> {
   if (isDiskDescriptor(name)) return { source: parseDiskDescriptor(name), release: () => undefined };
   if (!disk.stat(name).isDirectory) {
     if (name.endsWith(".age")) throw new Error(`${name} is encrypted: give --identity-file`);

@@ -16,7 +16,7 @@ import type { Plan } from "./plan.ts";
 import { selectSource, type Selection, type State } from "./select-source.ts";
 import type { LockedSource } from "./read-source.ts";
 import { checkTargets, clusterIdOf, entriesOf, planRecovery } from "./planner.ts";
-import { CopyStrategy, selectCopyStrategy } from "./disk-space.ts";
+import { type CopyStrategy, selectCopyStrategy } from "./disk-space.ts";
 import type { Source } from "./source.ts";
 
 export interface RecoveryOptions extends Sources {
@@ -55,7 +55,7 @@ export interface Work {
 
 /** @throws {Error} for invalid options, and disks that are in use. */
 export async function prepare(platform: Platform, options: RecoveryOptions): Promise<Prepared> {
-  const held = openSources(platform.disk, options);
+  const held = await openSources(platform.disk, options);
   const release = (): void => {
     for (const source of held) source.release();
   };
@@ -174,8 +174,6 @@ export async function executeRecovery(
   work: Work,
 ): Promise<void> {
   const { plan, state, room, entries } = work;
-  // A database that is taken over is opened for writing, under its own lock.
-  if (room === CopyStrategy.TakenOver) prepared.release();
   try {
     await createMembers({ ...context, room }, plan, { database: state.database?.path, entries });
   } finally {

@@ -3,14 +3,15 @@
  * recoveries.
  */
 import { createHash } from "node:crypto";
-import { basename, join } from "node:path";
+import { basename, join, resolve } from "node:path";
 import { CorruptionError } from "../base/corruption.ts";
 import { parseId, parseMember } from "../membership/member.ts";
-import { type Disk, DiskError, type DiskFile } from "../platform/disk.ts";
+import { type Disk, DiskError } from "../platform/disk.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { decodeRowKey } from "../storage/backend/row-key.ts";
 import { readConsistentIndex, readTerm } from "../storage/backend/schema.ts";
 import { checkDatabase } from "../storage/bbolt/check.ts";
+import { DataDirLock } from "../server/bootstrap/data-dir-lock.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";
 import type { Tx } from "../storage/bbolt/tx.ts";
 import { parseSnapshotDatabaseName } from "../storage/snap/snap-files.ts";
@@ -54,15 +55,12 @@ export class InUseError extends Error {
  * @param dedicated - `--wal-dir`, where the member had one.
  * @throws {InUseError} while a member runs on it. @throws {DiskError} when it cannot be read at all.
  */
-export function readDataDir(disk: Disk, dataDir: string, dedicated?: string): LockedSource {
-  const { snapDir, walDir, database } = memberPaths(dataDir, dedicated);
+export async function readDataDir(disk: Disk, dataDir: string, dedicated?: string): Promise<LockedSource> {
+  const { snapDir, walDir } = memberPaths(dataDir, dedicated);
   if (!disk.exists(join(dataDir, "member"))) {
     throw new DiskError("ENOENT", dataDir, `${dataDir} is no data directory of a member: there is no member/ in it`);
   }
-  const locks = lock(disk, dataDir, [database, walDir]);
-  const release = (): void => {
-    for (const file of locks.splice(0)) file.close();
-  };
+  const release = await lockSource(disk, dataDir, dedicated);
   try {
     const damage: string[] = [];
     const ofDatabases: string[] = [];
@@ -111,17 +109,23 @@ export function readSnapshot(disk: Disk, path: string, clusterId: bigint | undef
   return { source, release: () => undefined };
 }
 
-function lock(disk: Disk, dataDir: string, paths: readonly string[]): DiskFile[] {
-  const locks: DiskFile[] = [];
-  for (const path of paths) {
-    if (!disk.exists(path)) continue;
-    const file = disk.open(path, "read");
-    locks.push(file);
-    if (file.tryLock()) continue;
-    for (const held of locks) held.close();
-    throw new InUseError(`${dataDir} is in use: stop the member that runs on it, or wait for the other recovery`);
+/** @returns a function that releases the locks. @throws {InUseError} */
+export async function lockSource(disk: Disk, dataDir: string, walDir: string | undefined): Promise<() => void> {
+  const inUse = new InUseError(`${dataDir} is in use: stop the member that runs on it, or wait for the other recovery`);
+  const lock = await DataDirLock.tryAcquire(disk, { dataDir, walDir, isReadOnly: true });
+  if (lock === undefined) throw inUse;
+  if (walDir === undefined || resolve(walDir) === resolve(dataDir) || !disk.exists(walDir)) return () => lock.release();
+  try {
+    const walLock = await disk.tryLockDirectory(walDir, { isReadOnly: true });
+    if (walLock === undefined) throw inUse;
+    return () => {
+      walLock.release();
+      lock.release();
+    };
+  } catch (error) {
+    lock.release();
+    throw error;
   }
-  return locks;
 }
 
 const noLog: WalSalvage = { metadata: undefined, stretches: [], damage: [] };

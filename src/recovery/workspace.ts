@@ -1,9 +1,9 @@
 /**
- * CopyStrategy for copies that are needed for one recovery only: disks of other machines, and backups in the clear. One that was killed
+ * Space for copies that are needed for one recovery only: disks of other machines, and backups in the clear. One that was killed
  * leaves them; the next one removes them.
  */
 import { join } from "node:path";
-import type { Disk, DiskFile } from "../platform/disk.ts";
+import { type DirectoryLock, type Disk, isLockSocket } from "../platform/disk.ts";
 import type { Platform } from "../platform/platform.ts";
 import { tryRemove } from "../platform/try-remove.ts";
 
@@ -13,7 +13,7 @@ export class Workspace {
   readonly #disk: Disk;
   readonly #log: Platform["log"];
   readonly #parent: string;
-  #lock: DiskFile | undefined;
+  #lock: DirectoryLock | undefined;
   #isParentNew = false;
   #count = 0;
 
@@ -25,8 +25,8 @@ export class Workspace {
   }
 
   /** Creates a private directory. @throws {Error} while another recovery uses the workspace. */
-  directory(): string {
-    this.#begin();
+  async directory(): Promise<string> {
+    await this.#begin();
     const path = join(this.#parent, directoryName, String(++this.#count));
     this.#disk.makeDirectory(path);
     return path;
@@ -39,25 +39,21 @@ export class Workspace {
   remove(): void {
     if (this.#lock === undefined) return;
     tryRemove(this.#disk, join(this.#parent, directoryName), this.#log, { recursive: true });
-    this.#lock.close();
+    this.#lock.release();
     this.#lock = undefined;
     if (this.#isParentNew && this.#disk.list(this.#parent).length === 0) {
       tryRemove(this.#disk, this.#parent, this.#log, { recursive: true });
     }
   }
 
-  #begin(): void {
+  async #begin(): Promise<void> {
     if (this.#lock !== undefined) return;
     const own = join(this.#parent, directoryName);
     this.#isParentNew = !this.#disk.exists(this.#parent);
     this.#disk.makeDirectory(own);
-    const lock = this.#disk.open(join(own, "lock"), "create", 0o600);
-    if (!lock.tryLock()) {
-      lock.close();
-      throw new Error(`another recovery works in ${own}: wait until it finishes`);
-    }
-    this.#lock = lock;
-    for (const name of this.#disk.list(own).filter((name) => name !== "lock")) {
+    this.#lock = await this.#disk.tryLockDirectory(own);
+    if (this.#lock === undefined) throw new Error(`another recovery works in ${own}: wait until it finishes`);
+    for (const name of this.#disk.list(own).filter((name) => !isLockSocket(name))) {
       this.#disk.remove(join(own, name), { recursive: true });
     }
   }

@@ -2,7 +2,7 @@
 import { basename, dirname, join, relative, resolve, sep } from "node:path";
 import { quote } from "../base/quote.ts";
 import { normalizeFilePath } from "../base/file-path.ts";
-import type { Disk } from "../platform/disk.ts";
+import { type Disk, isLockSocket } from "../platform/disk.ts";
 import { unfinishedMember, unfinishedWalDir } from "../server/bootstrap/interrupted-restore.ts";
 
 /** As the user wrote them, which is how errors name them. */
@@ -43,7 +43,10 @@ function pathsOf(given: GivenPaths): RestorePaths {
 function isDataDirFree(disk: Disk, { dataDir, memberDir, newWalDir }: RestorePaths): boolean {
   if (!disk.exists(dataDir)) return true;
   const remains = [resolve(memberDir), resolve(newWalDir)];
-  return disk.stat(dataDir).isDirectory && disk.list(dataDir).every((name) => remains.includes(resolve(dataDir, name)));
+  return (
+    disk.stat(dataDir).isDirectory &&
+    disk.list(dataDir).every((name) => isLockSocket(name) || remains.includes(resolve(dataDir, name)))
+  );
 }
 
 function checkWalDir(disk: Disk, { dataDir, walDir }: RestorePaths, written: string): void {

@@ -16,13 +16,14 @@ import { verifyPersistedState } from "../server/bootstrap/persisted-state.ts";
 import { checkDatabase } from "../storage/bbolt/check.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";
 import { Backend } from "../storage/backend/backend.ts";
+import { DataDirLock, DataDirLockedError } from "../server/bootstrap/data-dir-lock.ts";
 import { nameRestoredLog } from "../server/bootstrap/interrupted-restore.ts";
 import { decodeKeyValue } from "../wire/hot/key-value.ts";
 import { describingFailure } from "../platform/file-error.ts";
 import { copySnapshot } from "./copy-snapshot.ts";
 import { type ClusterFlags, type NewCluster, newCluster } from "./new-cluster.ts";
 import { addMembers, bumpRevision, type RestoreHost, trimMembers, writeWal } from "./new-member.ts";
-import { checkRestorePaths } from "./paths.ts";
+import { checkRestorePaths, type RestorePaths } from "./paths.ts";
 
 export type { RestoreHost } from "./new-member.ts";
 
@@ -52,7 +53,7 @@ const batchIntervalMs = 3_600_000;
 export async function restoreSnapshot(host: RestoreHost, options: RestoreOptions): Promise<void> {
   const { disk, log } = host;
   const cluster = newCluster(options);
-  const { dataDir, memberDir, newWalDir, walDir, isWalSeparate } = checkRestorePaths(disk, options);
+  const { dataDir, walDir } = checkRestorePaths(disk, options);
   const fields = {
     path: options.snapshotPath,
     "wal-dir": options.walDir ?? walDir,
@@ -61,8 +62,38 @@ export async function restoreSnapshot(host: RestoreHost, options: RestoreOptions
     "initial-memory-map-size": options.initialMmapSize,
   };
   log.info("restoring snapshot", fields);
-  const made = makeDirectories(disk, [dataDir, ...(isWalSeparate ? [dirname(walDir)] : [])]);
+  const made = makeDirectories(disk, [dataDir]);
+  let lock: DataDirLock | undefined;
+  try {
+    lock = await DataDirLock.tryAcquire(disk, { dataDir, walDir });
+    if (lock === undefined) throw new DataDirLockedError(options.dataDir);
+    // Checked again: another process may have filled the directory before it was locked.
+    await installMember(host, options, cluster, checkRestorePaths(disk, options), made);
+    log.info("restored snapshot", fields);
+    verifyPersistedState({ disk, log, dataDir, walDir, isExact: true });
+  } catch (error) {
+    lock?.release();
+    for (const directory of error instanceof DataDirLockedError ? [] : made.reverse()) {
+      if (disk.exists(directory) && disk.list(directory).length === 0)
+        tryRemove(disk, directory, log, { recursive: true });
+    }
+    throw error;
+  }
+  lock.release();
+}
+
+/** @param made - the directories that this restore has created; extended here. */
+async function installMember(
+  host: RestoreHost,
+  options: RestoreOptions,
+  cluster: NewCluster,
+  { dataDir, memberDir, newWalDir, walDir, isWalSeparate }: RestorePaths,
+  made: string[],
+): Promise<void> {
+  const { disk, log } = host;
+  if (isWalSeparate) made.push(...makeDirectories(disk, [dirname(walDir)]));
   const unfinished = [memberDir, newWalDir];
+  const stopInheriting = disk.inheritOwner(dataDir, [newWalDir]);
   try {
     for (const remains of unfinished) disk.remove(remains, { recursive: true });
     const snapDir = join(memberDir, "snap");
@@ -75,17 +106,13 @@ export async function restoreSnapshot(host: RestoreHost, options: RestoreOptions
     disk.rename(memberDir, join(dataDir, "member"));
   } catch (error) {
     for (const remains of unfinished) tryRemove(disk, remains, log, { recursive: true });
-    for (const directory of made.reverse()) {
-      if (disk.exists(directory) && disk.list(directory).length === 0)
-        tryRemove(disk, directory, log, { recursive: true });
-    }
     throw error;
+  } finally {
+    stopInheriting();
   }
-  // From here on there is a member.
+  // The member exists after this fsync.
   await disk.syncDirectory(dataDir);
   if (isWalSeparate) await nameRestoredLog(disk, walDir);
-  log.info("restored snapshot", fields);
-  verifyPersistedState({ disk, log, dataDir, walDir, isExact: true });
 }
 
 /** @returns those that were missing, parents first. */

@@ -82,6 +82,8 @@ export class EtcdMember implements Member {
   readonly walMetrics: WalMetrics;
   readonly life: MemberLifecycle;
   readonly integrity: Member["integrity"];
+  /** Called when {@link stop} has closed the WAL and the database. */
+  onClosed: (() => void) | undefined = undefined;
 
   readonly #base: MemberContext;
   readonly #consensus: Consensus;
@@ -387,7 +389,7 @@ export class EtcdMember implements Member {
     await this.#cluster.stop();
     await this.#loop.stop();
     await this.#base.bootstrapped.wal.close();
-    await this.backend.close();
+    await this.backend.close().finally(this.onClosed);
   }
 
   #endWaiting(): void {

@@ -1,6 +1,8 @@
 /** Starts a member on a data directory. */
 import type { Platform } from "../platform/platform.ts";
+import type { DataDirLock } from "./bootstrap/data-dir-lock.ts";
 import { bootstrap } from "./bootstrap/bootstrap.ts";
+import { lockDataDir } from "./bootstrap/data-dir.ts";
 import type { MemberConfig } from "./contract/config.ts";
 import { EtcdMember } from "./etcd-member.ts";
 import type { Member } from "./contract/member.ts";
@@ -13,9 +15,20 @@ import { openState } from "./apply/state.ts";
  * @throws {StartError} or {CorruptionError}: nothing runs then.
  */
 export async function startMember(config: MemberConfig, platform: Platform): Promise<Member> {
+  const lock = await lockDataDir(config, platform);
+  try {
+    return await startLockedMember(config, platform, lock);
+  } catch (error) {
+    lock.release();
+    throw error;
+  }
+}
+
+/** As {@link startMember}. The member releases `lock` when it stops; after a failed start the caller still holds it. */
+export async function startLockedMember(config: MemberConfig, platform: Platform, lock: DataDirLock): Promise<Member> {
   // A backend that fails before the member exists has nobody to tell yet.
   const early: { member?: EtcdMember; error?: Error } = {};
-  const bootstrapped = await bootstrap(config, platform, (error) => {
+  const bootstrapped = await bootstrap(config, platform, lock, (error) => {
     early.error ??= error;
     early.member?.life.fail(error);
   });
@@ -27,6 +40,7 @@ export async function startMember(config: MemberConfig, platform: Platform): Pro
     await member.checkBeforeStart(bootstrapped.dirs.hasWal);
     await bootstrapped.saveForced?.();
     member.run();
+    member.onClosed = () => lock.release();
     return member;
   } catch (error) {
     if (early.member !== undefined) {

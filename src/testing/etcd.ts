@@ -16,6 +16,7 @@ import type { Disk } from "../platform/disk.ts";
 import type { LogLevel } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
 import { VirtualDrive } from "../platform/virtual/index.ts";
+import { DataDirLock } from "../server/bootstrap/data-dir-lock.ts";
 import { KeptPorts } from "./kept-ports.ts";
 import { MemberProcess, startMsMax } from "./member-process.ts";
 import { memoryDisk } from "../platform/virtual/memory-disk.ts";
@@ -168,9 +169,8 @@ export class TestEtcd implements AsyncDisposable {
 
 /** A member waits for its database for as long as another one has it; a test wants to know that. */
 async function untilFree(dataDir: string, { disk, clock }: Platform): Promise<void> {
-  const path = join(dataDir, "member", "snap", "db");
   const deadline = clock.monotonic() + otherEtcdMsMax;
-  while (isInUse(path, disk)) {
+  while (await isInUse(dataDir, disk)) {
     if (clock.monotonic() >= deadline) {
       throw new Error(`Cannot start an etcd in ${dataDir}: another one runs there; close it, or take another dataDir`);
     }
@@ -178,14 +178,11 @@ async function untilFree(dataDir: string, { disk, clock }: Platform): Promise<vo
   }
 }
 
-function isInUse(path: string, disk: Disk): boolean {
-  if (!disk.exists(path)) return false;
-  const file = disk.open(path, "read");
-  try {
-    return !file.tryLock();
-  } finally {
-    file.close();
-  }
+async function isInUse(dataDir: string, disk: Disk): Promise<boolean> {
+  if (!disk.exists(join(dataDir, "member"))) return false;
+  const lock = await DataDirLock.tryAcquire(disk, { dataDir, isReadOnly: true });
+  lock?.release();
+  return lock === undefined;
 }
 
 /**

@@ -102,8 +102,8 @@ class Rescue {
     return hasCrashed;
   }
 
-  clusterIdOf(dataDir: string, walDir?: string): bigint | undefined {
-    const { source, release } = readDataDir(this.platform.disk, dataDir, walDir);
+  async clusterIdOf(dataDir: string, walDir?: string): Promise<bigint | undefined> {
+    const { source, release } = await readDataDir(this.platform.disk, dataDir, walDir);
     release();
     return source.clusterId;
   }
@@ -299,10 +299,10 @@ test.each([
     const unfinished = unfinishedPlan(rescue.platform.disk, from);
     const isFinished = unfinished !== undefined && (await rescue.run(resumeRecovery(rescue, unfinished)));
     // At the very end only the plan was left to be removed.
-    if (!isFinished && rescue.clusterIdOf("/m0", walDirs?.[0]) === prepared.findings.clusterId)
+    if (!isFinished && (await rescue.clusterIdOf("/m0", walDirs?.[0])) === prepared.findings.clusterId)
       await rescue.recover(options);
     for (const directory of from) {
-      const { source, release } = readDataDir(rescue.platform.disk, directory, walDirs?.[0]);
+      const { source, release } = await readDataDir(rescue.platform.disk, directory, walDirs?.[0]);
       release();
       const position = { term: 1, index: from.length };
       const revision = expect.closeTo(wreck.revision + 1_000_000_000, -2) as number;
@@ -318,7 +318,7 @@ test.each([
 
 test("without room the directories for other machines share a file, and a lone member takes over the database itself", async () => {
   const shared = new Rescue({ m0: wreck.last[0] });
-  const looked = readDataDir(shared.platform.disk, "/m0");
+  const looked = await readDataDir(shared.platform.disk, "/m0");
   looked.release();
   const { sizeBytes } = looked.source.databases[0];
   shared.fill(2 * (sizeBytes + spareBytes));
@@ -425,7 +425,7 @@ test("backups stand in the same list, lead on where a log continues them, and wi
 
 test("a disk of another machine is a pasted line: it counts, and what only it has is not passed over", async () => {
   const away = new Rescue({ m1: wreck.last[1] });
-  const looked = readDataDir(away.platform.disk, "/m1");
+  const looked = await readDataDir(away.platform.disk, "/m1");
   const line = formatDiskDescriptor({ ...looked.source, name: "node1:/m1" });
   const rescue = new Rescue({ m0: wreck.halfway[0], m2: wreck.last[2] });
   const behind = await rescue.prepare({ from: ["/m0", line] });

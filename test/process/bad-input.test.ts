@@ -25,7 +25,11 @@ describe("directories that are not a member's: exit code 1, the reason in the lo
   const unusable = "the data of this member cannot be used";
 
   /** The fatal line of a start that must fail. */
-  async function refusal(dataDir: string, args: readonly string[] = [], message = "discovery failed"): Promise<string> {
+  async function refusal(
+    dataDir: string,
+    args: readonly string[] = [],
+    message = "failed to start etcd",
+  ): Promise<string> {
     const server = await ServerProcess.launch({ dataDir, args });
     expect(await server.exit()).toBe(1);
     const { level, msg, error } = JSON.parse(server.lines.at(-1) ?? "{}") as Record<string, string>;

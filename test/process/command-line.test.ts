@@ -61,7 +61,7 @@ describe("mistakes in flags: told on stderr with the usage, exit code 2", () => 
 
 describe("settings that cannot be: one JSON line says why, exit code 1, nothing is written", () => {
   const verify = "failed to verify flags";
-  const start = "discovery failed";
+  const start = "failed to start etcd";
   test.each<[readonly string[], string, string]>([
     [["foo"], verify, '"foo" is not a valid flag'],
     [["--election-timeout=400"], verify, "--election-timeout[400ms] should be at least as 5 times"],

@@ -162,6 +162,19 @@ test("defragmentation: an error for who asked, and the member serves on", async 
   client.close();
 });
 
+test.each([0, 64 * 1024])(
+  "offline defragmentation with %i free bytes fails and leaves no temporary file",
+  async (free) => {
+    const { server, client } = await start();
+    await put(client, "key", "x".repeat(megabyte));
+    client.close();
+    await server.stop();
+    fillUpTo(free);
+    expect(runToEnd(program("etcdutl"), ["defrag", "--data-dir", join(disk, "data")]).stderr).toMatch(noSpace);
+    expect(readdirSync(join(disk, "data/member/snap")).filter((name) => name.startsWith("db"))).toEqual(["db"]);
+  },
+);
+
 test("snapshot save, restore and backup: an error that names the file, nothing left behind, and success with space", async () => {
   const dataDir = join(folder, "elsewhere");
   server = await ServerProcess.start({ dataDir });

@@ -55,6 +55,18 @@ export class RecordedDisk implements Disk {
     return Promise.resolve(undefined);
   }
 
+  tryLockDirectory(): Promise<{ release(): void }> {
+    return Promise.resolve({ release: () => undefined });
+  }
+
+  hasRecordLock(): Promise<boolean> {
+    return Promise.resolve(false);
+  }
+
+  inheritOwner(): () => void {
+    return () => undefined;
+  }
+
   list(): string[] {
     return [...this.#files.keys()].sort();
   }
@@ -206,8 +218,16 @@ export class RecordedFile implements DiskFile {
     return Promise.resolve();
   }
 
-  tryLock(): boolean {
-    return true;
+  tryLock(): Promise<boolean> {
+    return Promise.resolve(true);
+  }
+
+  linkAt(): Promise<"only"> {
+    return Promise.resolve("only");
+  }
+
+  copyOwnerAndMode(): Promise<void> {
+    return Promise.resolve();
   }
 
   closeAsync(): Promise<void> {

@@ -3,13 +3,15 @@ import { InvariantError } from "../../base/assert.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import { DiskError } from "../../platform/disk.ts";
 import { LogMismatchError } from "../../raft/errors.ts";
-import { MismatchedDataError, StartError } from "../../server/contract/start-error.ts";
+import { MemberLookupError, MismatchedDataError, StartError } from "../../server/contract/start-error.ts";
 import { startupError, runtimeError } from "./fatal-errors.ts";
 
 test.each([
   [new CorruptionError({ path: "/data/member/snap/db" }, "invalid database"), "the data of this member cannot be used"],
   [new MismatchedDataError("the database is older than the log"), "the data of this member cannot be used"],
-  [new StartError("couldn't find local name"), "discovery failed"],
+  [new StartError("couldn't find local name"), "failed to start etcd"],
+  [new DiskError("EACCES", "/data/member/snap/db", "permission denied"), "failed to start etcd"],
+  [new MemberLookupError("error querying DNS SRV records"), "discovery failed"],
 ])("why a member does not start: %s", (error, message) => {
   expect(startupError(error).message).toContain(message);
 });

@@ -3,7 +3,12 @@ import { InvariantError } from "../../base/assert.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import { DiskError } from "../../platform/disk.ts";
 import { LogMismatchError } from "../../raft/errors.ts";
-import { DifferentDataError, MismatchedDataError, StartError } from "../../server/contract/start-error.ts";
+import {
+  DifferentDataError,
+  MemberLookupError,
+  MismatchedDataError,
+  StartError,
+} from "../../server/contract/start-error.ts";
 import { adviceOnStart } from "./start-advice.ts";
 
 export interface FatalError {
@@ -11,15 +16,20 @@ export interface FatalError {
   readonly fields: { readonly error: Error; readonly advice?: string; readonly stacktrace?: string | undefined };
 }
 
-/** Of a member that did not start. etcd has one message for whatever it may be, and scripts know it. */
+/** Describes a failed start. Upstream calls every such failure "discovery failed", which misleads operators. */
 export function startupError(error: Error): FatalError {
-  const isAboutData = error instanceof CorruptionError || error instanceof MismatchedDataError;
-  const message = isAboutData ? "the data of this member cannot be used" : "discovery failed";
+  const message = startupMessage(error);
   const advice = adviceOnStart(error.message);
   return { message, fields: { error, ...(advice === undefined ? adviceFor(error) : { advice }) } };
 }
 
-/** Of a member that ran. */
+function startupMessage(error: Error): string {
+  if (error instanceof CorruptionError || error instanceof MismatchedDataError)
+    return "the data of this member cannot be used";
+  return error instanceof MemberLookupError ? "discovery failed" : "failed to start etcd";
+}
+
+/** Describes why a running member stops. */
 export function runtimeError(error: Error): FatalError {
   return { message: `the member stops: ${reasonOf(error)}`, fields: { error, ...adviceFor(error) } };
 }

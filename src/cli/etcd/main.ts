@@ -197,7 +197,7 @@ function reportBadSettings(log: Logger, error: unknown): number {
     return exitCodes.failed;
   }
   if (error instanceof StartSettingError) {
-    log.fatal("discovery failed", { error });
+    log.fatal("failed to start etcd", { error });
     return exitCodes.failed;
   }
   log.warn("failed to verify flags", { error: asError(error) });

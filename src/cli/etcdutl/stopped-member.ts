@@ -2,6 +2,8 @@
 import { join } from "node:path";
 import { failpointsOff } from "../../base/failpoints.ts";
 import { Backend } from "../../storage/backend/backend.ts";
+import { removeTemporaryCopies } from "../../storage/backend/defrag.ts";
+import { DataDirLock } from "../../server/bootstrap/data-dir-lock.ts";
 import { NodeClock } from "../../platform/node/clock.ts";
 import { NodeDisk } from "../../platform/node/disk.ts";
 import { failpointsOfProcess } from "../../platform/node/failpoints.ts";
@@ -18,6 +20,8 @@ export interface StoppedMember {
   readonly backend: Backend;
   readonly walDir: string;
   readonly snapDir: string;
+  /** Closes the database and unlocks the data directory. */
+  close(): Promise<void>;
 }
 
 export interface OpenOptions {
@@ -49,11 +53,18 @@ export async function openStoppedMember(
     const next = hint === undefined ? "" : ` ${hint}`;
     terminal.error.write(`waiting for etcd to close and release its lock on "${path}".${next}\n`);
   }, lockHintMs);
+  const lock = await DataDirLock.acquire({ disk, clock, log }, { dataDir, walDir }, lockTimeoutMs).finally(() =>
+    timer.cancel(),
+  );
   try {
+    // The previous holder may have moved the database.
+    disk.stat(path);
+    removeTemporaryCopies(disk, snapDir, log);
     const failpoints = failpointsOfProcess(process.env)?.slots ?? failpointsOff;
-    const backend = await Backend.open(disk, clock, log, path, { failpoints, lockTimeoutMs });
-    return { disk, log, backend, walDir, snapDir };
-  } finally {
-    timer.cancel();
+    const backend = await Backend.open(disk, clock, log, path, { failpoints, lock });
+    return { disk, log, backend, walDir, snapDir, close: () => backend.close().finally(() => lock.release()) };
+  } catch (error) {
+    lock.release();
+    throw error;
   }
 }

@@ -8,7 +8,7 @@
  * Old files are compressed and removed in the background. `FileOutput` does the writing.
  */
 import { createReadStream, createWriteStream, mkdirSync, open, openSync } from "node:fs";
-import { chmod, readdir, rename, rm, stat, unlink } from "node:fs/promises";
+import { chmod, lchown, readdir, rename, rm, stat, unlink } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
@@ -64,8 +64,10 @@ export class RotatingFile {
   /** Renames the file and creates a new one with `mode`. @returns the new descriptor. */
   async rotate(mode: number): Promise<number> {
     // It is missing if it was deleted, or if the previous attempt failed after the rename.
-    if (await exists(this.#path)) await rename(this.#path, await this.#nameAside());
+    const previous = await stat(this.#path).catch(() => undefined);
+    if (previous !== undefined) await rename(this.#path, await this.#nameAside());
     const descriptor = await promisify(open)(this.#path, "a", mode);
+    if (previous !== undefined) await copyOwner(previous, this.#path);
     this.#tidy();
     return descriptor;
   }
@@ -145,16 +147,23 @@ export class RotatingFile {
 /** The compressed file has its name only when it is whole; the plain one goes after that. */
 async function gzip(path: string): Promise<void> {
   const part = `${path}${compressed}.part`;
-  const { mode } = await stat(path);
+  const status = await stat(path);
+  const { mode } = status;
   try {
     await pipeline(createReadStream(path), createGzip(), createWriteStream(part, { mode }));
     await chmod(part, mode);
+    await copyOwner(status, part);
     await rename(part, path + compressed);
   } catch (error) {
     await rm(part, { force: true });
     throw error;
   }
   await unlink(path);
+}
+
+/** Only root can give a file away. Logging continues if this fails. */
+function copyOwner({ uid, gid }: { readonly uid: number; readonly gid: number }, path: string): Promise<void> {
+  return lchown(path, uid, gid).catch(() => undefined);
 }
 
 function exists(path: string): Promise<boolean> {

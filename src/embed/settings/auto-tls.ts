@@ -7,7 +7,7 @@
  *
  * @see etcd client/pkg/transport/listener.go, `SelfCert`
  */
-import { join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { Url } from "../../base/url.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -24,6 +24,7 @@ export interface AutoTlsPair {
 }
 
 export interface AutoTlsOptions {
+  /** Two levels below the data directory. */
   readonly directory: string;
   /** Listen URLs: their hosts are what the certificate is valid for. */
   readonly urls: readonly string[];
@@ -44,7 +45,6 @@ export async function autoTlsPair(
   const [certFile, keyFile] = ["cert.pem", "key.pem"].map((name) => resolve(join(directory, name)));
   if (disk.exists(certFile) && disk.exists(keyFile)) return { certFile, keyFile };
   const made = missingLevels(disk, directory);
-  disk.makeDirectory(directory);
   const notBeforeMs = clock.now();
   const notAfterMs = notBeforeMs + validityYears * yearMs;
   log.warn("automatically generate certificates", {
@@ -55,10 +55,17 @@ export async function autoTlsPair(
     notBeforeMs,
     notAfterMs,
   });
-  writeWhole(disk, certFile, certificate, permissions.certificate);
-  log.info("created cert file", { path: certFile });
-  writeWhole(disk, keyFile, key, permissions.key);
-  log.info("created key file", { path: keyFile });
+  const dataDir = dirname(dirname(directory));
+  const stopInheriting = disk.exists(dataDir) ? disk.inheritOwner(dataDir, [directory]) : undefined;
+  try {
+    disk.makeDirectory(directory);
+    writeWhole(disk, certFile, certificate, permissions.certificate);
+    log.info("created cert file", { path: certFile });
+    writeWhole(disk, keyFile, key, permissions.key);
+    log.info("created key file", { path: keyFile });
+  } finally {
+    stopInheriting?.();
+  }
   await disk.syncDirectory(directory);
   syncNames(disk, made);
   return { certFile, keyFile };

@@ -1,4 +1,5 @@
 /** `--initial-cluster` and the `--discovery-` flags as ways to find the other founders. */
+import { messageOf } from "../../base/errors.ts";
 import type { ClientSecurity } from "../../client/channel.ts";
 import { membersBySrv } from "../../discovery/dns-srv.ts";
 import { joinByRegistry } from "../../discovery/registry.ts";
@@ -6,6 +7,7 @@ import { joinByV2Registry } from "../../discovery/v2-registry.ts";
 import { parseUrlsMap } from "../../membership/peer-urls.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { MemberConfig } from "../../server/contract/config.ts";
+import { MemberLookupError } from "../../server/contract/start-error.ts";
 import type { FlagValues } from "./flags.ts";
 
 export function discoveryOf(
@@ -22,6 +24,8 @@ export function discoveryOf(
         domain,
         serviceName: values["discovery-srv-name"],
         advertised: values["initial-advertise-peer-urls"],
+      }).catch((cause: unknown) => {
+        throw new MemberLookupError(messageOf(cause), { cause });
       });
     // Without a CA of the cluster's own, what is trusted is a certificate for the domain, as in etcd.
     const peerServerName = values["peer-trusted-ca-file"] === "" ? domain : undefined;

@@ -1,19 +1,26 @@
 /** An open file of the real file system. */
 import * as fs from "node:fs";
+import { type } from "node:os";
 import { promisify } from "node:util";
-import { DiskError, type DiskFile, type DurableWrite, type WriteTimes } from "../disk.ts";
+import { DiskError, type DiskFile, type DurableWrite, type LinkStatus, type WriteTimes } from "../disk.ts";
 import type { Logger } from "../logger.ts";
 import { writeThenSync } from "../write-then-sync.ts";
-import { blocking, diskError, inPool } from "./disk-calls.ts";
-import { tryFlock } from "./flock.ts";
+import { blocking, diskError, ignoring, inPool } from "./disk-calls.ts";
+import { isListedAsLocked, openWithFlock, tryFlock } from "./flock.ts";
+import { unlessDenied } from "./inherited-owners.ts";
 import { syncThread, type SystemFailure } from "./sync-thread.ts";
 
 const close = promisify(fs.close);
+const fchmod = promisify(fs.fchmod);
+const fchown = promisify(fs.fchown);
+const fstat = promisify(fs.fstat);
 const fdatasync = promisify(fs.fdatasync);
 const fsync = promisify(fs.fsync);
 const ftruncate = promisify(fs.ftruncate);
 const read = promisify(fs.read);
 const writev = promisify(fs.writev);
+
+let hasWarnedOfMissingFlock = false;
 
 export class NodeFile implements DiskFile {
   readonly path: string;
@@ -21,6 +28,8 @@ export class NodeFile implements DiskFile {
   readonly #log: Logger;
   readonly #usesThread: boolean;
   #isOpen = true;
+  /** On macOS, a second descriptor holds the lock. */
+  #lockDescriptor: number | undefined;
 
   constructor(path: string, descriptor: number, log: Logger, usesThread: boolean) {
     this.path = path;
@@ -115,21 +124,66 @@ export class NodeFile implements DiskFile {
     return inPool(this.path, () => ftruncate(this.#descriptor, size));
   }
 
-  tryLock(): boolean {
-    return tryFlock({ path: this.path, descriptor: this.#descriptor, log: this.#log });
+  async tryLock(): Promise<boolean> {
+    const { path } = this;
+    if (type() === "Windows_NT") return true;
+    if (type() === "Darwin") {
+      this.#lockDescriptor ??= await openWithFlock(path);
+      return this.#lockDescriptor !== undefined;
+    }
+    const result = await tryFlock(path, this.#descriptor);
+    if (result !== "unavailable") return result === "acquired";
+    if (!hasWarnedOfMissingFlock) {
+      hasWarnedOfMissingFlock = true;
+      this.#log.warn("the program flock is missing; the lock excludes quorate programs but not upstream etcd", {
+        path,
+      });
+    }
+    return !(await isListedAsLocked(path, ["FLOCK"]));
+  }
+
+  linkAt(path: string): Promise<LinkStatus> {
+    return inPool(path, async () => {
+      const own = await fstat(this.#descriptor, { bigint: true });
+      const named = await fs.promises.stat(path, { bigint: true }).catch(ignoring("ENOENT"));
+      if (named?.ino !== own.ino || named.dev !== own.dev) return "none";
+      return named.nlink === 1n && !(await fs.promises.lstat(path)).isSymbolicLink() ? "only" : "shared";
+    });
+  }
+
+  async copyOwnerAndMode(model: DiskFile, path: string): Promise<void> {
+    // Root must not give away a file that the directory's owner has linked into it.
+    if (!(model instanceof NodeFile) || (await this.linkAt(path)) !== "only") return;
+    await inPool(path, async () => {
+      const { uid, gid, mode } = await fstat(model.#descriptor);
+      const own = await fstat(this.#descriptor);
+      if (own.uid === uid && own.gid === gid && own.mode === mode) return;
+      await fchmod(this.#descriptor, mode & 0o777).catch(unlessDenied);
+      // A user who cannot change the owner may still change the group.
+      await fchown(this.#descriptor, uid, gid)
+        .catch(() => fchown(this.#descriptor, own.uid, gid))
+        .catch(unlessDenied);
+      await fsync(this.#descriptor);
+    });
   }
 
   close(): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
-    blocking(this.path, () => fs.closeSync(this.#number));
+    blocking(this.path, () => {
+      if (this.#lockDescriptor !== undefined) fs.closeSync(this.#lockDescriptor);
+      fs.closeSync(this.#number);
+    });
   }
 
   async closeAsync(): Promise<void> {
     if (!this.#isOpen) return;
     this.#isOpen = false;
     try {
-      await inPool(this.path, () => close(this.#number));
+      await inPool(this.path, async () => {
+        if (this.#lockDescriptor !== undefined) await close(this.#lockDescriptor);
+        await close(this.#number);
+      });
     } catch (error) {
       this.#log.warn("failed to close a file", { path: this.path, error });
     }

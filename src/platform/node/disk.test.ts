@@ -142,30 +142,29 @@ test("a lock keeps another open file and another process out until it is closed"
   const path = join(directory, "f");
   const first = disk.open(path, "create");
   const second = disk.open(path, "create");
-  expect(first.tryLock()).toBe(true);
-  expect(second.tryLock()).toBe(false);
+  expect(await first.tryLock()).toBe(true);
+  expect(await second.tryLock()).toBe(false);
   expect(await exitCode("flock", ["-xn", path, "true"])).toBe(1);
   first.close();
   expect(await exitCode("flock", ["-xn", path, "true"])).toBe(0);
-  expect(second.tryLock()).toBe(true);
+  expect(await second.tryLock()).toBe(true);
   second.close();
 });
 
-test("without the flock program a lock held by another process is still seen, with a warning", () => {
+test("without the flock program a lock held by another process is still seen", async () => {
   const path = join(directory, "f");
   const holder = disk.open(path, "create");
-  expect(holder.tryLock()).toBe(true);
+  expect(await holder.tryLock()).toBe(true);
   const other = disk.open(path, "create");
   const searchPath = process.env["PATH"];
   process.env["PATH"] = directory;
   try {
-    expect(other.tryLock()).toBe(false);
+    expect(await other.tryLock()).toBe(false);
     holder.close();
-    expect(other.tryLock()).toBe(true);
+    expect(await other.tryLock()).toBe(true);
   } finally {
     process.env["PATH"] = searchPath;
   }
-  expect(lines.join("")).toContain("flock is missing");
   other.close();
 });
 

@@ -2,11 +2,23 @@
 import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { promisify } from "node:util";
-import type { Disk, DiskFile, FileStatus, OpenMode, VolumeSpace } from "../disk.ts";
+import type {
+  DirectoryLock,
+  DirectoryLockOptions,
+  Disk,
+  DiskFile,
+  FileStatus,
+  OpenMode,
+  VolumeSpace,
+} from "../disk.ts";
 import type { Logger } from "../logger.ts";
-import { blocking, diskError, ignoring, inPool } from "./disk-calls.ts";
+import { tryLockDirectory } from "./directory-lock.ts";
+import { blocking, diskError, hasCode, ignoring, inPool } from "./disk-calls.ts";
 import { NodeFile } from "./disk-file.ts";
+import { isListedAsLocked } from "./flock.ts";
+import { InheritedOwners, unlessDenied } from "./inherited-owners.ts";
 
+const fchown = promisify(fs.fchown);
 const open = promisify(fs.open);
 const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL } = fs.constants;
 const OPEN_FLAGS: Readonly<Record<OpenMode, number>> = {
@@ -19,6 +31,7 @@ const OPEN_FLAGS: Readonly<Record<OpenMode, number>> = {
 export class NodeDisk implements Disk {
   readonly #log: Logger;
   readonly #usesThread: boolean;
+  readonly #owners = new InheritedOwners();
 
   /** @param usesThread - false: durable writes go the way of the pool, and no thread is left behind. */
   constructor(log: Logger, usesThread = true) {
@@ -27,13 +40,56 @@ export class NodeDisk implements Disk {
   }
 
   open(path: string, mode: OpenMode, permissions = 0o600): DiskFile {
-    const descriptor = blocking(path, () => fs.openSync(path, OPEN_FLAGS[mode], permissions));
-    return new NodeFile(path, descriptor, this.#log, this.#usesThread);
+    const owner = mode.startsWith("create") ? this.#owners.of(path) : undefined;
+    let descriptor;
+    try {
+      // O_EXCL proves that the file is new: only then does it change owner.
+      descriptor = fs.openSync(path, OPEN_FLAGS[owner === undefined ? mode : "createNew"], permissions);
+    } catch (error) {
+      if (mode === "create" && hasCode(error, "EEXIST")) return this.open(path, "write");
+      throw diskError(path, error);
+    }
+    const file = new NodeFile(path, descriptor, this.#log, this.#usesThread);
+    try {
+      if (owner !== undefined) changeOwner(() => fs.fchownSync(descriptor, owner.uid, owner.gid));
+    } catch (error) {
+      file.close();
+      throw diskError(path, error);
+    }
+    return file;
   }
 
   async openAsync(path: string, mode: OpenMode, permissions = 0o600): Promise<DiskFile> {
-    const descriptor = await inPool(path, () => open(path, OPEN_FLAGS[mode], permissions));
-    return new NodeFile(path, descriptor, this.#log, this.#usesThread);
+    const owner = mode.startsWith("create") ? this.#owners.of(path) : undefined;
+    let descriptor;
+    try {
+      descriptor = await inPool(path, () =>
+        open(path, OPEN_FLAGS[owner === undefined ? mode : "createNew"], permissions),
+      );
+    } catch (error) {
+      if (mode === "create" && hasCode(error, "EEXIST")) return this.openAsync(path, "write");
+      throw error;
+    }
+    const file = new NodeFile(path, descriptor, this.#log, this.#usesThread);
+    try {
+      if (owner !== undefined) await inPool(path, () => fchown(descriptor, owner.uid, owner.gid).catch(unlessDenied));
+    } catch (error) {
+      await file.closeAsync();
+      throw error;
+    }
+    return file;
+  }
+
+  tryLockDirectory(path: string, options: DirectoryLockOptions = {}): Promise<DirectoryLock | undefined> {
+    return tryLockDirectory(path, options, this.#log);
+  }
+
+  hasRecordLock(path: string): Promise<boolean> {
+    return isListedAsLocked(path, ["OFDLCK", "POSIX"]);
+  }
+
+  inheritOwner(model: string, roots: readonly string[]): () => void {
+    return this.#owners.add(model, roots);
   }
 
   exists(path: string): boolean {
@@ -73,7 +129,10 @@ export class NodeDisk implements Disk {
       } catch (error) {
         // It may be there by now: made by another process, or by this loop under another name (`a/.` is `a`).
         if (!this.exists(at) || !this.stat(at).isDirectory) throw diskError(at, error);
+        continue;
       }
+      const owner = this.#owners.of(at);
+      if (owner !== undefined) blocking(at, () => changeOwner(() => fs.lchownSync(at, owner.uid, owner.gid)));
     }
   }
 
@@ -81,6 +140,7 @@ export class NodeDisk implements Disk {
     if ((await this.statAsync(path)) !== undefined) return;
     if (path !== dirname(path)) await this.makeDirectoryAsync(dirname(path));
     await inPool(path, () => fs.promises.mkdir(path, 0o700).catch(ignoring("EEXIST")));
+    await this.#applyOwner(path);
   }
 
   rename(from: string, to: string): void {
@@ -96,6 +156,7 @@ export class NodeDisk implements Disk {
     await inPool(to, () => fs.promises.copyFile(from, to, mode));
     // It came with the permissions of the other one.
     await inPool(to, () => fs.promises.chmod(to, 0o600));
+    await this.#applyOwner(to);
   }
 
   link(from: string, to: string): void {
@@ -130,6 +191,20 @@ export class NodeDisk implements Disk {
     } finally {
       fs.closeSync(descriptor);
     }
+  }
+
+  async #applyOwner(path: string): Promise<void> {
+    const owner = this.#owners.of(path);
+    if (owner !== undefined)
+      await inPool(path, () => fs.promises.lchown(path, owner.uid, owner.gid).catch(unlessDenied));
+  }
+}
+
+function changeOwner(call: () => void): void {
+  try {
+    call();
+  } catch (error) {
+    unlessDenied(error);
   }
 }
 

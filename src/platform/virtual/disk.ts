@@ -1,11 +1,13 @@
 /** The `Disk` of one process on a {@link VirtualDrive}: takes virtual time, and dies with the process at a crash. */
 import type { Clock } from "../clock.ts";
 import {
+  type DirectoryLock,
   type Disk,
   DiskError,
   type DiskFile,
   type DurableWrite,
   type FileStatus,
+  type LinkStatus,
   type OpenMode,
   type VolumeSpace,
   type WriteTimes,
@@ -76,6 +78,22 @@ export class VirtualDisk implements Disk {
     const { capacity, allocated } = this.drive;
     if (capacity === Infinity) return Promise.resolve(undefined);
     return Promise.resolve({ freeBytes: Math.max(0, capacity - allocated), totalBytes: capacity });
+  }
+
+  tryLockDirectory(path: string): Promise<DirectoryLock | undefined> {
+    return attempt(() => {
+      const directory = this.open(path, "read");
+      return directory.tryLock().then((isLocked) => (isLocked ? { release: () => directory.close() } : undefined));
+    });
+  }
+
+  hasRecordLock(): Promise<boolean> {
+    return Promise.resolve(false);
+  }
+
+  /** Virtual files have no owner. */
+  inheritOwner(): () => void {
+    return () => undefined;
   }
 
   list(path: string): string[] {
@@ -322,11 +340,25 @@ class VirtualFile implements DiskFile {
     });
   }
 
-  tryLock(): boolean {
-    this.#disk.checkAlive();
-    if (this.#inode.lock !== undefined && this.#inode.lock !== this) return false;
-    this.#inode.lock = this;
-    return true;
+  tryLock(): Promise<boolean> {
+    return attempt(() => {
+      this.#disk.checkAlive();
+      this.#inode.lock ??= this;
+      return Promise.resolve(this.#inode.lock === this);
+    });
+  }
+
+  linkAt(path: string): Promise<LinkStatus> {
+    return attempt(() => {
+      const file = this.#file();
+      const named = file.links === 1 ? "only" : "shared";
+      return Promise.resolve(this.#disk.drive.find(path) === file ? named : "none");
+    });
+  }
+
+  /** Virtual files have no owner, and nothing changes their mode. */
+  copyOwnerAndMode(): Promise<void> {
+    return Promise.resolve();
   }
 
   closeAsync(): Promise<void> {

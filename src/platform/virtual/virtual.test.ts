@@ -180,18 +180,18 @@ test("the power fails at exactly the operation asked for; the dead process hears
   expect(drive.operationCount).toBe(3);
 });
 
-test("a lock is held by one open file until it closes or the power fails", () => {
+test("a lock is held by one open file until it closes or the power fails", async () => {
   const { drive, disk, scheduler } = setUp();
   disk.makeDirectory("/d");
   disk.syncDirectorySync("/");
   const first = disk.open("/d", "read");
   const second = disk.open("/d", "read");
-  expect(first.tryLock()).toBe(true);
-  expect(second.tryLock()).toBe(false);
+  expect(await first.tryLock()).toBe(true);
+  expect(await second.tryLock()).toBe(false);
   first.close();
-  expect(second.tryLock()).toBe(true);
+  expect(await second.tryLock()).toBe(true);
   drive.crash();
-  expect(new VirtualDisk(drive, new VirtualClock(scheduler)).open("/d", "read").tryLock()).toBe(true);
+  expect(await new VirtualDisk(drive, new VirtualClock(scheduler)).open("/d", "read").tryLock()).toBe(true);
 });
 
 test("connections carry bytes in order with a delay, through a cut link after it heals, and close on both sides", async () => {
@@ -354,14 +354,14 @@ test("a clock that runs fast, and one that jumps: only the wall clock jumps", as
   expect(clock.monotonic()).toBe(3_000);
 });
 
-test("a process that is killed leaves what it wrote, synced or not, and frees its locks", () => {
+test("a process that is killed leaves what it wrote, synced or not, and frees its locks", async () => {
   const { drive, disk, scheduler } = setUp();
   const file = disk.open("/f", "createNew");
   file.writeSync(text("written"), 0);
-  expect(file.tryLock()).toBe(true);
+  expect(await file.tryLock()).toBe(true);
   drive.killProcess();
   expect(() => file.size()).toThrow(CrashedError);
   const after = new VirtualDisk(drive, new VirtualClock(scheduler));
   expect(contentsOf(after, "/f")).toBe("written");
-  expect(after.open("/f", "write").tryLock()).toBe(true);
+  expect(await after.open("/f", "write").tryLock()).toBe(true);
 });

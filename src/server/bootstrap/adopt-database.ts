@@ -23,6 +23,7 @@ import type { MemberConfig } from "../contract/config.ts";
 import { MismatchedDataError } from "../contract/start-error.ts";
 import { WalMetrics } from "../contract/wal-metrics.ts";
 import { newestSnapshot } from "./bootstrap.ts";
+import { isWalInDataDirRoot } from "./data-dir.ts";
 import { behindDatabase, saveForced } from "./force-new-cluster.ts";
 
 export interface Adoption {
@@ -45,7 +46,14 @@ export async function adoptDatabase({ config, platform, log, received, aside }: 
   const walDir = config.walDir ?? join(config.dataDir, "member", "wal");
   const { snapshot, read } = newestSnapshot({ platform, log, dirs: { snapDir, walDir } });
   const from = snapshot?.metadata ?? { index: 0, term: 0 };
-  const options = { clock, log, noSync: config.unsafeNoFsync, observer: new WalMetrics(), failpoints };
+  const options = {
+    clock,
+    log,
+    noSync: config.unsafeNoFsync,
+    observer: new WalMetrics(),
+    failpoints,
+    isLocked: isWalInDataDirRoot(config),
+  };
   const { wal, metadata, hardState, entries } = await Wal.open(disk, walDir, from, options, read);
   try {
     const backend = await Backend.open(disk, clock, log, received, { readOnly: true });

@@ -22,6 +22,7 @@ import type { Platform } from "../../platform/platform.ts";
 import { MemoryStorage } from "../../raft/memory-storage.ts";
 import { Backend } from "../../storage/backend/backend.ts";
 import { readStorageVersion, readConsistentIndex } from "../../storage/backend/schema.ts";
+import type { DataDirLock } from "./data-dir-lock.ts";
 import { loadNewestSnapshot, newestSnapshotName, snapshotDatabaseName } from "../../storage/snap/snap-files.ts";
 import { type ReadWal, readValidSnapshots, tryReadWal } from "../../storage/wal/wal-reader.ts";
 import type { WalSnapshot } from "../../storage/wal/wal-snapshot.ts";
@@ -31,7 +32,7 @@ import type { Entry, HardState, Snapshot } from "../../wire/raft/types.ts";
 import type { Bootstrapped, DataDir } from "../contract/bootstrapped.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import { checkBackend, checkLog, checkOldKeys, membersAt } from "./bootstrap-checks.ts";
-import { openDataDir, refuseWithoutWal } from "./data-dir.ts";
+import { isWalInDataDirRoot, openDataDir, refuseWithoutWal } from "./data-dir.ts";
 import { type FoundHistory, type History, historyBehind, saveForced, SurvivingLog } from "./force-new-cluster.ts";
 import {
   checkAdvertised,
@@ -43,7 +44,7 @@ import {
 import { joinCluster, refuseBootstrapped } from "./join-cluster.ts";
 import { repairOverwrittenWal } from "./repair-overwritten-wal.ts";
 import { logRecoveredMembership } from "./recovered-membership.ts";
-import { LostDatabaseError, StartError } from "../contract/start-error.ts";
+import { LostDatabaseError, MemberLookupError, StartError } from "../contract/start-error.ts";
 import { WalMetrics } from "../contract/wal-metrics.ts";
 import { checkV2Entries } from "./v2-wal-check.ts";
 
@@ -55,6 +56,7 @@ interface Context {
   readonly platform: Platform;
   readonly log: Logger;
   readonly dirs: DataDir;
+  readonly lock: DataDirLock;
   readonly onFatal: (error: Error) => void;
   readonly walMetrics: WalMetrics;
 }
@@ -66,6 +68,7 @@ interface Context {
 export async function bootstrap(
   config: MemberConfig,
   platform: Platform,
+  lock: DataDirLock,
   onFatal: (error: Error) => void,
 ): Promise<Bootstrapped> {
   const log = platform.log.withCaller("server/bootstrap/bootstrap.ts");
@@ -78,7 +81,7 @@ export async function bootstrap(
     });
   }
   const dirs = await openDataDir(platform.disk, log, config);
-  const context = { config, platform, log, dirs, onFatal, walMetrics: new WalMetrics() };
+  const context = { config, platform, log, dirs, lock, onFatal, walMetrics: new WalMetrics() };
   if (!dirs.hasWal) return found(context);
   await repairOverwrittenWal(context);
   return restart(context);
@@ -137,7 +140,8 @@ async function lookUpMembers(config: MemberConfig): Promise<MemberConfig> {
     return { ...config, initialCluster: await discovery.members() };
   } catch (cause) {
     const reason = messageOf(cause);
-    throw new StartError(`error setting up initial cluster: ${reason}`, { cause });
+    const Failure = cause instanceof MemberLookupError ? MemberLookupError : StartError;
+    throw new Failure(`error setting up initial cluster: ${reason}`, { cause });
   }
 }
 
@@ -307,10 +311,12 @@ function memoryStorage(snapshot: Snapshot | undefined, hardState: HardState, ent
   return storage;
 }
 
-async function openBackend({ config, platform, dirs, onFatal }: Context): Promise<Backend> {
+async function openBackend({ config, platform, dirs, lock, onFatal }: Context): Promise<Backend> {
   const log = platform.log.withCaller("storage/backend/backend.ts");
   const startedMs = platform.clock.monotonic();
+  await lock.lockDatabase();
   const backend = await Backend.open(platform.disk, platform.clock, log, dirs.backendPath, {
+    lock,
     batchIntervalMs: config.backendBatchIntervalMs,
     batchLimit: config.backendBatchLimit,
     pageCacheBytes: config.memory.pageCacheBytes,
@@ -352,8 +358,9 @@ async function openBackendFor(context: Context, snapshot: Snapshot | undefined):
           "and the entries between them are gone; restore the member from a backup",
       );
     }
-    platform.disk.rename(received, dirs.backendPath);
+    await context.lock.replace(received);
     await platform.disk.syncDirectory(dirs.snapDir);
+    await context.lock.releaseReplaced();
     backend = await openBackend(context);
   }
   const { size, sizeInUse } = backend;
@@ -382,7 +389,14 @@ async function defragmentIfWorthIt(backend: Backend, thresholdMegabytes: number,
 function walOptions({ config, platform, walMetrics }: Context): WalOptions {
   const log = platform.log.withCaller("storage/wal/wal.ts");
   const { clock, failpoints = failpointsOff } = platform;
-  return { clock, log, noSync: config.unsafeNoFsync, observer: walMetrics, failpoints };
+  return {
+    clock,
+    log,
+    noSync: config.unsafeNoFsync,
+    observer: walMetrics,
+    failpoints,
+    isLocked: isWalInDataDirRoot(config),
+  };
 }
 
 function idFields(ids: { readonly memberId: bigint; readonly clusterId: bigint }): Record<string, string> {

@@ -5,10 +5,12 @@
  *     <data-dir>/member/snap/<term>-<index>.snap     raft snapshots
  *     <data-dir>/member/wal/                         the log, unless --wal-dir names another place
  */
-import { dirname, join } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { DiskError, type Disk } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
-import { tryRemove } from "../../platform/try-remove.ts";
+import type { Platform } from "../../platform/platform.ts";
+import { removeTemporaryCopies } from "../../storage/backend/defrag.ts";
+import { DataDirLock } from "./data-dir-lock.ts";
 import type { DataDir } from "../contract/bootstrapped.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import { finishRestore, refuseUnfinishedRestore } from "./interrupted-restore.ts";
@@ -17,23 +19,35 @@ import { MismatchedDataError, StartError } from "../contract/start-error.ts";
 const DIRECTORY_PERMISSIONS = 0o700;
 
 /**
- * Makes what is missing and removes the remains of interrupted copies.
+ * Creates the data directory if it is missing, and waits until no other process uses it.
+ * @throws {StartError} when it is not a writable directory.
+ */
+export function lockDataDir(
+  { dataDir, walDir, unsafeNoFsync }: MemberConfig,
+  platform: Platform,
+): Promise<DataDirLock> {
+  const { disk, clock } = platform;
+  const log = platform.log.withCaller("server/bootstrap/data-dir.ts");
+  const parents = missingLevels(disk, dataDir).slice(1);
+  prepare(disk, log, dataDir, "data directory");
+  if (!unsafeNoFsync) syncNames(disk, parents);
+  return DataDirLock.acquire({ disk, clock, log }, { dataDir, walDir });
+}
+
+/**
+ * Creates what is missing in a locked data directory and removes the remains of interrupted copies.
  * @throws {StartError} when a directory cannot be used, or holds something else than one member.
  */
 export async function openDataDir(disk: Disk, log: Logger, config: MemberConfig): Promise<DataDir> {
   const memberDir = join(config.dataDir, "member");
   const snapDir = join(memberDir, "snap");
   const walDir = config.walDir ?? join(memberDir, "wal");
-  const made = missingLevels(disk, config.dataDir);
-  prepare(disk, log, config.dataDir, "data directory");
   if (disk.exists(join(config.dataDir, "proxy")))
     throw new StartError("v2 http proxy has already been deprecated in 3.6");
   refuseUnfinishedRestore(disk, config.dataDir);
   prepare(disk, log, memberDir, "member directory");
   prepare(disk, log, snapDir, "snapshot directory");
-  for (const name of disk.list(snapDir)) {
-    if (name.startsWith("tmp") || name.startsWith("db.tmp.")) tryRemove(disk, join(snapDir, name), log);
-  }
+  removeTemporaryCopies(disk, snapDir, log);
   const backendPath = join(snapDir, "db");
   await finishRestore(disk, log, { walDir, backendPath });
   const hasWal = disk.exists(walDir) && disk.list(walDir).some((name) => name.endsWith(".wal"));
@@ -41,7 +55,7 @@ export async function openDataDir(disk: Disk, log: Logger, config: MemberConfig)
   if (hasWal) prepare(disk, log, walDir, "WAL directory");
   else if (disk.list(snapDir).some((name) => name.endsWith(".snap"))) refuseWithoutWal(snapDir, walDir);
   // A log whose every byte is synced is lost all the same when a directory above it is.
-  else if (!config.unsafeNoFsync) syncNames(disk, new Set([...made, config.dataDir, memberDir, snapDir]));
+  else if (!config.unsafeNoFsync) syncNames(disk, [config.dataDir, memberDir, snapDir]);
   return { memberDir, snapDir, walDir, backendPath, hasWal, hasBackend };
 }
 
@@ -56,6 +70,11 @@ export function refuseWithoutWal(remains: string, walDir: string): never {
     `${remains} holds data of a member but there is no log in ${walDir}; give the log's place with --wal-dir, ` +
       "restore the directory from a backup, or remove it to start an empty member",
   );
+}
+
+/** `--wal-dir` may name the data directory itself, whose lock then covers the WAL. */
+export function isWalInDataDirRoot({ dataDir, walDir }: MemberConfig): boolean {
+  return walDir !== undefined && relative(dataDir, walDir) === "";
 }
 
 /** The directories that have to be made for `path`, itself included. */
@@ -91,7 +110,8 @@ function prepare(disk: Disk, log: Logger, path: string, what: string): void {
     }
     const probe = join(path, ".touch");
     disk.open(probe, "create", 0o600).close();
-    disk.remove(probe);
+    // Another process may be probing too: this runs before the lock is taken.
+    disk.remove(probe, { recursive: true });
   } catch (cause) {
     if (!(cause instanceof DiskError)) throw cause;
     throw new StartError(`cannot access ${what}: ${cause.message}`, { cause });

@@ -43,7 +43,6 @@ export async function repairOverwrittenWal(mending: Mending): Promise<void> {
   const { disk, clock } = platform;
   if (!dirs.hasBackend || overwrittenSegments(disk, dirs.walDir).length === 0) return;
   try {
-    // Its lock keeps others away: a member that runs does not see that its log is overwritten.
     const backend = await Backend.open(disk, clock, log, dirs.backendPath);
     try {
       await mend(mending, backend);

@@ -6,6 +6,11 @@ export class StartError extends Error {
   override readonly name: string = "StartError";
 }
 
+/** DNS discovery did not return the initial members. */
+export class MemberLookupError extends StartError {
+  override readonly name = "MemberLookupError";
+}
+
 /** Each file is sound, but they do not belong together, or one is missing. Nothing in them has been changed. */
 export class MismatchedDataError extends StartError {
   override readonly name: string = "MismatchedDataError";

@@ -1,4 +1,5 @@
 import type { FailpointSlots } from "../../base/failpoints.ts";
+import type { DatabaseLock } from "./database-lock.ts";
 
 /** How a database is opened, and how its writes are collected. */
 export interface BackendOptions {
@@ -12,10 +13,10 @@ export interface BackendOptions {
   readonly bufferBytesMax?: number;
   /** `--unsafe-no-fsync`. */
   readonly noSync?: boolean;
-  /** Opens without lock, writing nothing: for tools. */
+  /** Writes nothing. */
   readonly readOnly?: boolean;
-  /** How long to wait for another process that has the database. Default 0: for ever. */
-  readonly lockTimeoutMs?: number;
+  /** Required for a database in a data directory. The caller holds it until the backend is closed. */
+  readonly lock?: DatabaseLock;
   /** A write or sync failed: what was not durable may never be. The process must stop. */
   readonly onFatal?: (error: Error) => void;
   readonly failpoints?: FailpointSlots;

@@ -35,10 +35,11 @@ import {
 } from "./bucket.ts";
 import { batchLimitDefault, Commits, sealedStagesMax } from "./commits.ts";
 import { snapshotImage, type SnapshotImage } from "./copy.ts";
+import { type DatabaseLock, withoutLock } from "./database-lock.ts";
 import { defragmentOnline } from "./defrag.ts";
 import { hashBuckets } from "./file-hash.ts";
 import { LayeredReader } from "./layered-reader.ts";
-import { boltOptions, createBuckets, openWaiting } from "./open-database.ts";
+import { boltOptions, createBuckets } from "./open-database.ts";
 import { BackendView } from "./pinned-view.ts";
 import type { WriteBuffer } from "./write-buffer.ts";
 import { type ShrinkOptions, Shrinking, type ShrinkPlan, type ShrinkStep } from "./shrink.ts";
@@ -58,6 +59,7 @@ export class Backend implements BackendReader {
   readonly #log: Logger;
   readonly #path: string;
   readonly #options: BackendOptions;
+  readonly #lock: DatabaseLock;
   readonly #batchLimit: number;
   readonly #file: { db: BoltDb };
   readonly metrics = new BackendMetrics();
@@ -75,6 +77,7 @@ export class Backend implements BackendReader {
     this.#log = log;
     this.#path = path;
     this.#options = options;
+    this.#lock = options.lock ?? withoutLock(disk, path);
     this.#batchLimit = options.batchLimit ?? batchLimitDefault;
     this.#file = { db };
     this.#stages = new WriteBuffers(new TreeReader(db.peek()));
@@ -85,10 +88,9 @@ export class Backend implements BackendReader {
   }
 
   /**
-   * Opens or creates `path`, with all buckets of a 3.6 database. Waits while another process holds its lock, for ever by default, as etcd does.
+   * Opens or creates `path`, with all buckets of a 3.6 database.
    *
    * @throws {CorruptionError} the file is damaged. @throws {DiskError}
-   * @throws {DatabaseLockedError} after `lockTimeoutMs`.
    */
   static async open(
     disk: Disk,
@@ -97,12 +99,7 @@ export class Backend implements BackendReader {
     path: string,
     options: BackendOptions = {},
   ): Promise<Backend> {
-    const db = await openWaiting(
-      { disk, clock, log },
-      path,
-      boltOptions(options, initialMmapSize),
-      options.lockTimeoutMs,
-    );
+    const db = BoltDb.open(disk, path, boltOptions(options, initialMmapSize));
     if (options.readOnly !== true) await createBuckets(db);
     return new Backend(disk, clock, log, path, options, db);
   }
@@ -329,8 +326,9 @@ export class Backend implements BackendReader {
       let prepared: T;
       try {
         prepared = await prepare(new LayeredReader([], new TreeReader(next.peek())));
-        this.#disk.rename(path, this.#path);
+        await this.#lock.replace(path);
         await this.#disk.syncDirectory(dirname(this.#path));
+        await this.#lock.releaseReplaced();
       } catch (error) {
         next.close();
         throw error;
@@ -364,6 +362,7 @@ export class Backend implements BackendReader {
         clock: this.#clock,
         log: this.#log,
         path: this.#path,
+        lock: this.#lock,
         options: boltOptions(this.#options, 0),
         failpoints: this.#options.failpoints ?? failpointsOff,
         failed: (error) => this.#commits.fail(error),

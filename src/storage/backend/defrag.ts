@@ -1,12 +1,13 @@
 /** Defragmentation: everything is copied into a new, dense file, which then takes the place of the old one and its lock. */
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
 import type { Failpoint, FailpointSlots } from "../../base/failpoints.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { type Disk, DiskError } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
-import { tryRemove } from "../../platform/try-remove.ts";
+import { tryRemove, tryRemoveAsync } from "../../platform/try-remove.ts";
 import { BoltDb, type BoltOptions } from "../bbolt/db.ts";
 import { copyDatabase } from "./copy.ts";
+import type { DatabaseLock } from "./database-lock.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 
 export interface DefragParts {
@@ -14,6 +15,7 @@ export interface DefragParts {
   readonly clock: Clock;
   readonly log: Logger;
   readonly path: string;
+  readonly lock: DatabaseLock;
   readonly options: BoltOptions;
   readonly failpoints: FailpointSlots;
   /** The old file has no name any more, and the new one's may be forgotten: nothing more can be stored safely. */
@@ -22,29 +24,36 @@ export interface DefragParts {
 
 /** @returns the copy, in use under `path`. */
 export async function defragmentOnline(db: BoltDb, parts: DefragParts): Promise<BoltDb> {
-  const { disk, clock, log, path, options, failed } = parts;
+  const { disk, clock, log, path, lock, options, failed } = parts;
   const { defragOpenFileError, defragBeforeCopy, defragdbFail, defragBeforeRename } = parts.failpoints;
   const temporary = temporaryPath(disk, path);
   await failAt(defragOpenFileError, temporary);
-  // Nothing needs to be durable before the copy is whole.
-  const copy = BoltDb.open(disk, temporary, { ...options, noSync: true });
+  let copy: BoltDb | undefined;
   try {
+    // Nothing needs to be durable before the copy is complete.
+    copy = BoltDb.open(disk, temporary, { ...options, noSync: true });
     await failAt(defragBeforeCopy, temporary);
     await failAt(defragdbFail, temporary);
     await copyDatabase(db, copy, slicerOf(clock).pace("defragmentation"), options.noSync !== true);
     if (options.noSync !== true) await copy.startSyncing();
     await failAt(defragBeforeRename, temporary);
-    disk.rename(temporary, path);
+    await lock.replace(temporary);
   } catch (error) {
-    copy.close();
-    tryRemove(disk, temporary, log);
+    copy?.retire();
+    await tryRemoveAsync(disk, temporary, log);
     throw error;
   }
-  await disk.syncDirectory(dirname(path)).catch(failed);
+  await disk.syncDirectory(dirname(path)).then(() => lock.releaseReplaced(), failed);
   return copy;
 }
 
-/** `db.tmp.N`; what an interrupted defragmentation left is removed at boot. */
+/** Removes the copies of interrupted defragmentations and downloads. The caller holds the lock on the data directory. */
+export function removeTemporaryCopies(disk: Disk, snapDir: string, log: Logger): void {
+  for (const name of disk.list(snapDir)) {
+    if (name.startsWith("tmp") || name.startsWith("db.tmp.")) tryRemove(disk, join(snapDir, name), log);
+  }
+}
+
 function temporaryPath(disk: Disk, path: string): string {
   for (let number = 0; ; number++) {
     const temporary = `${path}.tmp.${number}`;

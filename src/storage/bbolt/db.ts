@@ -1,6 +1,6 @@
 /**
- * A bbolt database file: opening, choosing the valid meta, reading pages (bounded cache, no mmap), the free list, growth
- * and the lock. See etcd-io/bbolt db.go.
+ * A bbolt database file: opening, choosing the valid meta, reading pages (bounded cache, no mmap), the free list and growth.
+ * It takes no lock: the caller locks the data directory. See etcd-io/bbolt db.go.
  */
 import { assert } from "../../base/assert.ts";
 import { runAtOnce, type Steps } from "../../base/steps.ts";
@@ -17,7 +17,7 @@ import type { TxHost } from "./tx-host.ts";
 import { Tx } from "./tx.ts";
 
 export interface BoltOptions {
-  /** For reading only: takes no lock, writes nothing. */
+  /** For reading only: writes nothing. */
   readonly readOnly?: boolean;
   /** Store the free list with every commit. Default false, as etcd on Linux; it is then found by walking the tree at open. */
   readonly storeFreelist?: boolean;
@@ -31,11 +31,6 @@ export interface BoltOptions {
   readonly initialMmapSize?: number;
   /** Permissions of a new file. Default 0o600. */
   readonly permissions?: number;
-}
-
-/** Another process holds the file. Try again. */
-export class DatabaseLockedError extends Error {
-  override readonly name = "DatabaseLockedError";
 }
 
 const pageCacheBytesDefault = 64 << 20;
@@ -87,7 +82,7 @@ export class BoltDb {
   /**
    * Opens a file, or creates it when it is missing or empty. Reads synchronously: with no stored free list, the whole file once.
    *
-   * @throws {DatabaseLockedError} another process holds the lock. @throws {CorruptionError} @throws {DiskError}
+   * @throws {CorruptionError} @throws {DiskError}
    */
   static open(disk: Disk, path: string, options: BoltOptions = {}): BoltDb {
     return runAtOnce(BoltDb.openInSteps(disk, path, options));
@@ -98,7 +93,6 @@ export class BoltDb {
     const readOnly = options.readOnly === true;
     const file = disk.open(path, readOnly ? "read" : "create", options.permissions ?? 0o600);
     try {
-      if (!readOnly && !file.tryLock()) throw new DatabaseLockedError(`${path} is locked by another process`);
       if (!readOnly && isBlank(file)) {
         file.writeSync(encodeNewFile(options.pageSize ?? defaultPageSize), 0);
         file.datasyncSync();
@@ -439,6 +433,13 @@ function readMeta(file: DiskFile): Meta {
     );
   }
   return typeof second === "string" || first.txid > second.txid ? first : second;
+}
+
+/** Makes every later open of the file fail. Open databases are unaffected, because they keep their meta in memory. */
+export async function invalidateMetaPages(file: DiskFile): Promise<void> {
+  const pageSize = findPageSize(file);
+  const magic = new Uint8Array(4);
+  for (const page of [0, 1]) await file.write(magic, page * pageSize + pageHeaderSize);
 }
 
 /** The page size is in the metas, and where the second one lies depends on it. */

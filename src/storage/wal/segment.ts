@@ -1,7 +1,7 @@
 /** Names of WAL segments: `<sequence>-<first index>.wal`, both 16 hexadecimal digits. */
 import { hex16 } from "../../base/hex.ts";
 import { CorruptionError } from "../../base/corruption.ts";
-import { type Disk, DiskError } from "../../platform/disk.ts";
+import { type Disk, DiskError, isLockSocket } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
 
 /**
@@ -48,7 +48,7 @@ export function listSegments(disk: Disk, directory: string, log?: Logger): Segme
   for (const name of disk.list(directory)) {
     const segment = parseSegmentName(name);
     if (segment !== undefined) segments.push(segment);
-    else if (!name.endsWith(".tmp")) log?.warn("ignored file in WAL directory", { path: name });
+    else if (!name.endsWith(".tmp") && !isLockSocket(name)) log?.warn("ignored file in WAL directory", { path: name });
   }
   if (segments.length === 0) throw new DiskError("ENOENT", directory, `${directory}: wal: file not found`);
   return segments;

@@ -4,6 +4,8 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 
 export interface WalOptions {
+  /** The caller has locked the directory already. */
+  readonly isLocked?: boolean;
   readonly clock: Clock;
   readonly log: Logger;
   /** Skip every sync (`--unsafe-no-fsync`). */

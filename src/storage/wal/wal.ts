@@ -23,7 +23,7 @@
 import { join } from "node:path";
 import { assert } from "../../base/assert.ts";
 import { emptyBytes } from "../../base/bytes.ts";
-import { type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
+import { type DirectoryLock, type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
 import { type Entry, type HardState, NONE } from "../../wire/raft/types.ts";
 import { isUnchanged, type WalContents, type ReadWal, readWal } from "./wal-reader.ts";
 import { makeFirstSegment } from "./first-segment.ts";
@@ -73,7 +73,7 @@ export class Wal {
   /** Segments that must not be purged, oldest first; the last one is the one being filled. */
   #held: SegmentName[];
   /** Holds the lock on the directory. */
-  readonly #lock: DiskFile;
+  readonly #lock: DirectoryLock | undefined;
 
   readonly #writer: SegmentWriter;
   /** Offset that the records encoded so far will reach in their segment. */
@@ -125,13 +125,13 @@ export class Wal {
     const remains = `${directory}.tmp`;
     if (disk.exists(remains)) disk.remove(remains, { recursive: true });
     if (!disk.exists(directory)) disk.makeDirectory(directory);
-    const lock = lockDirectory(disk, directory);
+    const lock = options.isLocked === true ? undefined : await lockDirectory(disk, directory);
     try {
       const segmentSize = options.segmentSize ?? SEGMENT_SIZE;
       const { segment, ...first } = await makeFirstSegment(disk, directory, metadata, segmentSize);
       return new Wal(disk, directory, metadata, options, { ...first, lock, segments: [segment], lastIndex: 0 });
     } catch (error) {
-      lock.close();
+      lock?.release();
       throw error;
     }
   }
@@ -152,7 +152,7 @@ export class Wal {
     options: WalOptions,
     before?: ReadWal,
   ): Promise<OpenedWal> {
-    const lock = lockDirectory(disk, directory);
+    const lock = options.isLocked === true ? undefined : await lockDirectory(disk, directory);
     try {
       const isKnown = before !== undefined && before.from.index === from.index && isUnchanged(disk, directory, before);
       const { contents, tail } = isKnown ? before : readWal(disk, directory, from, options.log);
@@ -169,7 +169,7 @@ export class Wal {
       wal.#hardState = hardState;
       return { wal, metadata, hardState, entries };
     } catch (error) {
-      lock.close();
+      lock?.release();
       throw error;
     }
   }
@@ -263,7 +263,7 @@ export class Wal {
       else this.#idle.push(resolve);
     });
     await this.#writer.close();
-    this.#lock.close();
+    this.#lock?.release();
   }
 
   #checkEntries(entries: readonly Entry[]): void {
@@ -395,7 +395,7 @@ export class Wal {
 }
 
 interface Tail {
-  readonly lock: DiskFile;
+  readonly lock: DirectoryLock | undefined;
   readonly file: DiskFile;
   readonly segments: readonly SegmentName[];
   readonly offset: number;

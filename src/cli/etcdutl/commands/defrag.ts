@@ -22,14 +22,14 @@ export const defragCommand: Command = {
     const log = new ConsoleLogger(terminal.error, "commands/defrag.ts");
     const hint = "To defrag a running etcd instance, use `etcdctl defrag` instead.";
     try {
-      const { backend } = await openStoppedMember(dataDir, terminal, log, {
+      const member = await openStoppedMember(dataDir, terminal, log, {
         hint,
         lockTimeoutMs: flags.duration("timeout"),
       });
       try {
-        await backend.defragment();
+        await member.backend.defragment();
       } finally {
-        await backend.close();
+        await member.close();
       }
     } catch (cause) {
       const reason = messageOf(cause);

@@ -44,7 +44,7 @@ export const migrateCommand: Command = {
     try {
       await migrate(member, target, flags.bool("force"));
     } finally {
-      await member.backend.close();
+      await member.close();
     }
   },
 };

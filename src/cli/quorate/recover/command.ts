@@ -33,6 +33,7 @@ import { parseRemotePath } from "../../../recovery/remote-path.ts";
 import { findingsToJson, planToJson } from "./report-json.ts";
 import { sendCommand } from "./send-command.ts";
 import { readTlsFlags } from "./tls-flags.ts";
+import { lockSource } from "../../../recovery/read-source.ts";
 import { Workspace } from "../../../recovery/workspace.ts";
 
 export const recoverCommand: Command = {
@@ -153,8 +154,8 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
 }
 
 /** `--describe`: the line says on which machine the disk is. */
-function describe(disk: Disk, sources: Sources, output: Sink): void {
-  for (const { source, release } of openSources(disk, sources)) {
+async function describe(disk: Disk, sources: Sources, output: Sink): Promise<void> {
+  for (const { source, release } of await openSources(disk, sources)) {
     const host = hostname();
     const home = { host, reach: defaultSshOptions, dataDir: source.name, walDir: dedicatedWalOf(source) };
     output.write(`${formatDiskDescriptor({ ...source, name: `${host}:${source.name}`, home })}\n`);
@@ -172,8 +173,17 @@ async function finish(
   const root = to || outputDirName;
   const below = disk.exists(root) ? disk.list(root).map((name) => join(root, name)) : [];
   const plan = unfinishedPlan(disk, [...from.filter((name) => !isDiskDescriptor(name)), ...below]);
-  if (plan === undefined || !(await resumeRecovery({ platform, adopt: adopterFor(disk, { from }) }, plan)))
-    return false;
+  if (plan === undefined) return false;
+  const releases: (() => void)[] = [];
+  try {
+    // A member may have been started on its old data since the interruption.
+    for (const { dataDir, walDir } of plan.members) {
+      if (disk.exists(dataDir)) releases.push(await lockSource(disk, dataDir, walDir));
+    }
+    if (!(await resumeRecovery({ platform, adopt: adopterFor(disk, { from }) }, plan))) return false;
+  } finally {
+    for (const release of releases) release();
+  }
   const text = `A recovery was interrupted here. It is finished now.\n\n${describeNext(plan, tlsFlags)}`;
   terminal.output.write(isJson ? `${JSON.stringify(planToJson(plan, { isMade: true, tlsFlags }))}\n` : text);
   return true;

@@ -36,7 +36,7 @@ async function send({ args, flags, terminal }: Invocation): Promise<void> {
     const to = parseRemotePath(disk, target);
     if (to === undefined) throw new Error(`${target} is no place on another machine: write [user@]host:/path`);
     // No member may start on it meanwhile.
-    const { source, release } = readDataDir(disk, dataDir);
+    const { source, release } = await readDataDir(disk, dataDir);
     try {
       if (source.clusterId === undefined) throw new Error(`${dataDir} is damaged: ${source.damage.join("; ")}`);
       const names = { newClusterId: formatId(source.clusterId) };

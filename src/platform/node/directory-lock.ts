@@ -1,0 +1,149 @@
+/**
+ * An exclusive lock on a directory that ends with its process. See docs/decisions/0004-file-lock.md.
+ *
+ *     Windows   a named pipe
+ *     Linux     an abstract socket, and for other network namespaces flock(2) or, without the `flock` program, a socket file
+ *     others    a socket file
+ *
+ * Linux avoids the socket file where it can, because programs that copy a directory by opening each entry fail on it.
+ */
+import * as fs from "node:fs";
+import { type } from "node:os";
+import { setTimeout as delay } from "node:timers/promises";
+import { messageOf } from "../../base/errors.ts";
+import { type DirectoryLock, type DirectoryLockOptions, DiskError, isLockSocket } from "../disk.ts";
+import type { Logger } from "../logger.ts";
+import { blocking, diskError } from "./disk-calls.ts";
+import { tryFlock } from "./flock.ts";
+import { bindKernelName, SocketFiles } from "./lock-sockets.ts";
+
+/** Time for a holder that uses flock to respond to a new socket file with its own. */
+const RESPONSE_MS = 1_000;
+
+/**
+ * @param system - as `os.type()`.
+ * @returns undefined when the directory is locked. @throws {DiskError}
+ */
+export async function tryLockDirectory(
+  path: string,
+  options: DirectoryLockOptions,
+  log: Logger,
+  system = type(),
+): Promise<DirectoryLock | undefined> {
+  const lock = new NodeDirectoryLock(path, log);
+  try {
+    if ((await lock.acquire(system, options)) && lock.isCurrent()) return lock;
+  } catch (error) {
+    lock.release();
+    throw diskError(path, error);
+  }
+  lock.release();
+  return undefined;
+}
+
+class NodeDirectoryLock implements DirectoryLock {
+  readonly #path: string;
+  readonly #log: Logger;
+  /** While the directory is open, no other directory can get its inode number. */
+  readonly #descriptor: number;
+  readonly #sockets: SocketFiles;
+  readonly #resources: { close(): unknown }[] = [];
+  #isReleased = false;
+
+  constructor(path: string, log: Logger) {
+    this.#path = path;
+    this.#log = log;
+    this.#descriptor = blocking(path, () => fs.openSync(path, "r"));
+    this.#sockets = new SocketFiles(path, this.#descriptor);
+  }
+
+  async acquire(system: string, options: DirectoryLockOptions): Promise<boolean> {
+    if (system === "Windows_NT") return this.#bindName(true);
+    const isAcquired = await (system === "Linux" ? this.#acquireOnLinux(options) : this.#acquireSocketFile(options, 0));
+    if (isAcquired && options.isReadOnly !== true) await this.#sockets.removeStale();
+    return isAcquired;
+  }
+
+  /** False when the directory was replaced while it was being locked. */
+  isCurrent(): boolean {
+    return idOf(fs.statSync(this.#path, { bigint: true })) === this.#id();
+  }
+
+  release(): void {
+    if (this.#isReleased) return;
+    this.#isReleased = true;
+    this.#sockets.close();
+    fs.closeSync(this.#descriptor);
+    for (const resource of this.#resources) resource.close();
+  }
+
+  async #acquireOnLinux(options: DirectoryLockOptions): Promise<boolean> {
+    // A sandbox may forbid abstract sockets. The locks below suffice then.
+    if (!(await this.#bindName(false).catch(() => true))) return false;
+    const flock = await tryFlock(this.#path, this.#descriptor);
+    if (flock === "busy") return false;
+    const isShared = options.mayBeShared === true;
+    if (flock === "unavailable") {
+      const hasData = isShared && !(await fs.promises.readdir(this.#path)).every(isLockSocket);
+      return this.#acquireSocketFile(options, hasData ? RESPONSE_MS : 0);
+    }
+    if (isShared) this.#respondToSocketFiles();
+    return !(await this.#sockets.isContended());
+  }
+
+  async #bindName(isWindows: boolean): Promise<boolean> {
+    const server = await bindKernelName(this.#id(), isWindows);
+    if (server !== undefined) this.#resources.push(server);
+    return server !== undefined;
+  }
+
+  async #acquireSocketFile({ isReadOnly }: DirectoryLockOptions, waitMs: number): Promise<boolean> {
+    if (await this.#sockets.isContended()) return false;
+    try {
+      await this.#sockets.publish();
+    } catch (error) {
+      // A reader may be given a read-only directory, and some file systems cannot hold sockets.
+      if (this.#resources.length > 0 || isReadOnly === true) {
+        if (isReadOnly !== true) this.#warnOfContainers(error);
+        return true;
+      }
+      throw new DiskError("ENOLCK", this.#path, `cannot lock ${this.#path}: ${messageOf(error)}`, { cause: error });
+    }
+    if (waitMs > 0) await delay(waitMs);
+    return !(await this.#sockets.isContended());
+  }
+
+  /** A contender in another container that lacks the `flock` program can see only a socket file. */
+  #respondToSocketFiles(): void {
+    const warn = (error: unknown): void => this.#warnOfContainers(error);
+    try {
+      const watcher = fs.watch(this.#path, { persistent: false }, (_event, name) => {
+        if (name === null || !isLockSocket(name)) return;
+        // The removal of a stale socket is an event too.
+        fs.lstat(`${this.#path}/${name}`, (error) => {
+          if (error !== null || this.#isReleased || !this.#resources.includes(watcher)) return;
+          this.#resources.splice(this.#resources.indexOf(watcher), 1);
+          watcher.close();
+          this.#sockets.publish().catch(warn);
+        });
+      });
+      this.#resources.push(watcher.on("error", warn));
+    } catch (error) {
+      warn(error);
+    }
+  }
+
+  #warnOfContainers(error: unknown): void {
+    const message = "the directory lock excludes a process in another container only if both have the flock program";
+    this.#log.warn(message, { path: this.#path, error });
+  }
+
+  #id(): string {
+    return idOf(fs.fstatSync(this.#descriptor, { bigint: true }));
+  }
+}
+
+/** The same for every path, symbolic link and bind mount that leads to the directory. */
+function idOf({ dev, ino }: fs.BigIntStats): string {
+  return `${dev.toString(16)}-${ino.toString(16)}`;
+}

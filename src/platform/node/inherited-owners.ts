@@ -1,0 +1,35 @@
+/** The owners that a process running as root gives to the files that it creates. See `Disk.inheritOwner`. */
+import * as fs from "node:fs";
+import { resolve, sep } from "node:path";
+import { blocking, hasCode } from "./disk-calls.ts";
+
+export interface Owner {
+  readonly uid: number;
+  readonly gid: number;
+}
+
+export class InheritedOwners {
+  readonly #rules = new Set<{ readonly owner: Owner; readonly roots: readonly string[] }>();
+
+  /** @returns a function that removes the rule. */
+  add(model: string, roots: readonly string[]): () => void {
+    if (process.geteuid?.() !== 0) return () => undefined;
+    const { uid, gid } = blocking(model, () => fs.statSync(model));
+    const rule = { owner: { uid, gid }, roots: roots.map((root) => resolve(root) + sep) };
+    if (uid !== 0) this.#rules.add(rule);
+    return () => void this.#rules.delete(rule);
+  }
+
+  /** The owner of a new path below a root, or of a new directory on the way to a root. */
+  of(path: string): Owner | undefined {
+    if (this.#rules.size === 0) return undefined;
+    const prefix = resolve(path) + sep;
+    const matches = (root: string): boolean => prefix.startsWith(root) || root.startsWith(prefix);
+    return [...this.#rules].find(({ roots }) => roots.some(matches))?.owner;
+  }
+}
+
+/** Rethrows unless this process, its user namespace or the file system does not allow the change of owner or mode. */
+export function unlessDenied(error: unknown): void {
+  if (!hasCode(error, "EPERM", "EACCES", "EINVAL", "ENOTSUP", "ENOSYS")) throw error;
+}

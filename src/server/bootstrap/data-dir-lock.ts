@@ -1,0 +1,197 @@
+/**
+ * Exclusive use of a data directory, held from before the first read until the last file is closed.
+ *
+ * The lock on the directory excludes quorate programs, whichever files are replaced below it. Upstream etcd respects only
+ * flock(2) on the database file, so that lock is held too, and moves to each file that replaces the database.
+ * See docs/decisions/0004-file-lock.md.
+ */
+import { join } from "node:path";
+import { formatDuration } from "../../base/duration.ts";
+import type { Clock } from "../../platform/clock.ts";
+import { type DirectoryLock, type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
+import type { Logger } from "../../platform/logger.ts";
+import type { DatabaseLock } from "../../storage/backend/database-lock.ts";
+import { invalidateMetaPages } from "../../storage/bbolt/db.ts";
+import { listSegments, walExists } from "../../storage/wal/segment.ts";
+
+const RETRY_MS = 50;
+/** An exiting process keeps its lock for less than this. */
+const WARNING_AFTER_MS = 1_000;
+/** As upstream. */
+const HINT_AFTER_MS = 10_000;
+
+export interface LockTarget {
+  /** Must exist. */
+  readonly dataDir: string;
+  /** Default: in the data directory. */
+  readonly walDir?: string | undefined;
+  /** For a reader: the directory may be read-only, and the database is never replaced. */
+  readonly isReadOnly?: boolean;
+}
+
+export class DataDirLockedError extends Error {
+  override readonly name = "DataDirLockedError";
+
+  constructor(path: string) {
+    super(`${path} is locked by another process`);
+  }
+}
+
+export class DataDirLock implements DatabaseLock {
+  readonly #disk: Disk;
+  readonly #path: string;
+  readonly #directory: DirectoryLock;
+  #stopInheriting: (() => void) | undefined;
+  #database: DiskFile | undefined;
+  /** Replaced databases that have no name left. */
+  readonly #unlinked: DiskFile[] = [];
+  /** Former databases that must stay intact. They stay locked instead. */
+  readonly #retained: DiskFile[] = [];
+
+  private constructor(disk: Disk, path: string, directory: DirectoryLock) {
+    this.#disk = disk;
+    this.#path = path;
+    this.#directory = directory;
+  }
+
+  /**
+   * Until {@link release}, files that root creates in the data and WAL directories get the owner of the member's files.
+   *
+   * @returns undefined while another process uses the directory. @throws {DiskError}
+   */
+  static async tryAcquire(disk: Disk, target: LockTarget): Promise<DataDirLock | undefined> {
+    const { dataDir, isReadOnly = false } = target;
+    const memberDir = join(dataDir, "member");
+    const walDir = target.walDir ?? join(memberDir, "wal");
+    if (await isWalLocked(disk, walDir)) return undefined;
+    const directory = await disk.tryLockDirectory(dataDir, { isReadOnly, mayBeShared: true });
+    if (directory === undefined) return undefined;
+    const lock = new DataDirLock(disk, databaseOf(dataDir), directory);
+    let isAcquired = false;
+    try {
+      if (disk.exists(lock.#path) && !(await lock.#tryLockDatabase(isReadOnly ? "read" : "write"))) return undefined;
+      if (!isReadOnly) {
+        lock.#stopInheriting = disk.inheritOwner(disk.exists(memberDir) ? memberDir : dataDir, [dataDir, walDir]);
+      }
+      isAcquired = true;
+      return lock;
+    } finally {
+      if (!isAcquired) lock.release();
+    }
+  }
+
+  /**
+   * Waits for the other process to exit.
+   *
+   * @param timeoutMs - 0 waits indefinitely, as upstream does.
+   * @throws {DataDirLockedError} after the timeout. @throws {DiskError}
+   */
+  static async acquire(
+    { disk, clock, log }: { readonly disk: Disk; readonly clock: Clock; readonly log: Logger },
+    target: LockTarget,
+    timeoutMs = 0,
+  ): Promise<DataDirLock> {
+    const path = databaseOf(target.dataDir);
+    const startedMs = clock.monotonic();
+    for (let previousMs = 0; ;) {
+      const lock = await DataDirLock.tryAcquire(disk, target);
+      if (lock !== undefined) return lock;
+      const tookMs = clock.monotonic() - startedMs;
+      if (timeoutMs > 0 && tookMs >= timeoutMs) throw new DataDirLockedError(path);
+      if (previousMs < WARNING_AFTER_MS && tookMs >= WARNING_AFTER_MS) {
+        const hint = "stop the other process, or give this member a --data-dir of its own";
+        log.warn("another process is using this data directory; waiting until it ends", { path, hint });
+      }
+      if (previousMs < HINT_AFTER_MS && tookMs >= HINT_AFTER_MS) {
+        log.info("db file is flocked by another process, or taking too long", { path, took: formatDuration(tookMs) });
+      }
+      previousMs = tookMs;
+      await new Promise<void>((resolve) => void clock.setTimer(resolve, RETRY_MS));
+    }
+  }
+
+  /**
+   * Creates and locks the database file if it is missing, or if the locked one was quarantined.
+   *
+   * @throws {DataDirLockedError} when upstream etcd locked it first.
+   */
+  async lockDatabase(): Promise<void> {
+    const previous = this.#database;
+    if (previous !== undefined && (await previous.linkAt(this.#path)) !== "none") return;
+    if (!(await this.#tryLockDatabase("create"))) throw new DataDirLockedError(this.#path);
+    if (previous === undefined) return;
+    this.#retained.push(previous);
+    await this.#database?.copyOwnerAndMode(previous, this.#path);
+  }
+
+  async replace(from: string): Promise<void> {
+    const previous = this.#database;
+    const next = await this.#disk.openAsync(from, "write");
+    try {
+      if (!(await next.tryLock())) throw new DataDirLockedError(from);
+      if (previous !== undefined) await next.copyOwnerAndMode(previous, from);
+      const losesLastName = (await previous?.linkAt(this.#path)) === "only";
+      await this.#disk.renameAsync(from, this.#path);
+      if (previous !== undefined) (losesLastName ? this.#unlinked : this.#retained).push(previous);
+      this.#database = next;
+    } catch (error) {
+      await next.closeAsync();
+      throw error;
+    }
+  }
+
+  /**
+   * A waiting upstream etcd opens the database once and polls the lock on that descriptor. It gets the lock on a replaced
+   * file as soon as that is closed here, and would then write to the WAL. Invalid meta pages make it exit instead.
+   */
+  async releaseReplaced(): Promise<void> {
+    for (const file of this.#unlinked.splice(0)) {
+      try {
+        await invalidateMetaPages(file);
+        await file.closeAsync();
+      } catch (error) {
+        if (!(error instanceof DiskError)) throw error;
+        this.#retained.push(file);
+      }
+    }
+  }
+
+  /** Idempotent. */
+  release(): void {
+    this.#stopInheriting?.();
+    const files = [...this.#unlinked.splice(0), ...this.#retained.splice(0), this.#database];
+    this.#database = undefined;
+    try {
+      for (const file of files) file?.close();
+    } finally {
+      this.#directory.release();
+    }
+  }
+
+  async #tryLockDatabase(mode: "read" | "write" | "create"): Promise<boolean> {
+    const file = this.#disk.open(this.#path, mode);
+    try {
+      // The previous holder may have replaced the file between the open and the lock.
+      if ((await file.tryLock()) && (await file.linkAt(this.#path)) !== "none") this.#database = file;
+      return this.#database === file;
+    } finally {
+      if (this.#database !== file) file.close();
+    }
+  }
+}
+
+function databaseOf(dataDir: string): string {
+  return join(dataDir, "member", "snap", "db");
+}
+
+/** Upstream etcd unlocks its database while it replaces the file. Only its locks on the WAL segments show that it runs. */
+async function isWalLocked(disk: Disk, walDir: string): Promise<boolean> {
+  let last;
+  try {
+    last = walExists(disk, walDir) ? listSegments(disk, walDir).at(-1) : undefined;
+  } catch {
+    // The code that reads the WAL reports this.
+    return false;
+  }
+  return last !== undefined && disk.hasRecordLock(join(walDir, last.name));
+}

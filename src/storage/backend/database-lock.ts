@@ -1,0 +1,14 @@
+/** How the backend replaces its file without letting another process in. */
+import type { Disk } from "../../platform/disk.ts";
+
+export interface DatabaseLock {
+  /** Locks `from`, gives it the owner and mode of the database, and renames it over the database. A rejection means no rename. */
+  replace(from: string): Promise<void>;
+  /** Unlocks the replaced files. Call it only after the rename is durable. Their data pages stay readable. */
+  releaseReplaced(): Promise<void>;
+}
+
+/** For a database that no other process knows about, such as a temporary copy. */
+export function withoutLock(disk: Disk, path: string): DatabaseLock {
+  return { replace: (from) => disk.renameAsync(from, path), releaseReplaced: () => Promise.resolve() };
+}

@@ -1,0 +1,121 @@
+/** Exclusion between quorate programs, and the files that they leave for a member that runs as another user. */
+import { chmodSync, chownSync, lstatSync, mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { methods } from "../../src/client/methods.ts";
+import { get, put, withClient } from "../support/client.ts";
+import { program, removeFolder, runBeside, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+
+const isRoot = process.getuid?.() === 0;
+const isolation = ["--net", "--pid", "--fork", "--kill-child", "--mount", "--mount-proc"];
+const canIsolate = isRoot && runToEnd("sh", ["-c", `unshare ${isolation.join(" ")} true`]).code === 0;
+
+const servers: ServerProcess[] = [];
+let folder: string;
+let dataDir: string;
+/** A PATH with `node` only. */
+let barePath: string;
+
+beforeEach(() => {
+  folder = temporaryFolder();
+  // Longer than a socket address.
+  dataDir = join(folder, "d".repeat(120));
+  barePath = join(folder, "bin");
+  mkdirSync(barePath);
+  symlinkSync(process.execPath, join(barePath, "node"));
+});
+afterEach(async () => {
+  for (const server of servers.splice(0)) await server.kill();
+  removeFolder(folder);
+});
+
+async function start(options: Partial<Parameters<typeof ServerProcess.start>[0]> = {}): Promise<ServerProcess> {
+  const server = await ServerProcess.start({ dataDir, ...options });
+  servers.push(server);
+  return server;
+}
+
+const entries = (path: string): string[] =>
+  readdirSync(path, { recursive: true }).map((name) => join(path, String(name)));
+
+test("without flock, a member excludes tools and members across a defragmentation, until kill -9", async () => {
+  const env = { PATH: barePath };
+  const first = await start({ env });
+  await withClient(first.endpoint, (client) => put(client, "key", "value"));
+  const download = join(dataDir, "member", "snap", "tmp123");
+  writeFileSync(download, "a snapshot that is being received");
+  const second = await ServerProcess.launch({ dataDir, env });
+  servers.push(second);
+  await withClient(first.endpoint, (client) => client.call(methods.defragment, {}));
+  const attempts = await Promise.all([
+    runBeside(program("etcdutl"), ["defrag", "--data-dir", dataDir, "--timeout=100ms"]),
+    runBeside(program("etcdutl"), ["migrate", "--data-dir", dataDir, "--target-version=3.5", "--timeout=100ms"], env),
+    runBeside(program("quorate"), ["recover", "--from", dataDir], env),
+  ]);
+  for (const { stderr } of attempts) expect(stderr).toMatch(/is locked by another process|is in use/);
+  expect(await second.waitForLine("another process is using this data directory")).toBe(true);
+  expect(statSync(download).size).toBeGreaterThan(0);
+  expect(runToEnd(program("etcdutl"), ["hashkv", join(dataDir, "member", "snap", "db")], { env }).code).toBe(0);
+
+  const copy = join(folder, "copy");
+  expect(runToEnd("cp", ["-a", dataDir, copy]).code).toBe(0);
+  expect(runToEnd(program("etcdutl"), ["defrag", "--data-dir", copy, "--timeout=1ms"]).code).toBe(0);
+
+  await first.kill();
+  expect(await second.becomesReady()).toBe(true);
+  expect(await withClient(second.endpoint, (client) => get(client, "key"))).toBe("value");
+  await second.stop();
+  expect(entries(dataDir).filter((path) => lstatSync(path).isSocket())).toEqual([]);
+});
+
+describe.runIf(canIsolate)("from other network and PID namespaces without /proc", () => {
+  const defragment = (path: string): ReturnType<typeof runBeside> => {
+    const tool = [program("etcdutl"), "defrag", "--data-dir", dataDir, "--timeout=1ms"];
+    const script = 'mount -t tmpfs none /proc && PATH=$0 exec "$@"';
+    return runBeside("unshare", [...isolation, "sh", "-c", script, path, process.execPath, ...tool]);
+  };
+
+  test.each(["with", "without"])("a member %s flock excludes tools with and without it", async (kind) => {
+    const fullPath = process.env["PATH"] ?? "";
+    const server = await start({ env: { PATH: kind === "with" ? fullPath : barePath } });
+    // A program that copies by opening each entry fails on a socket.
+    if (kind === "with") expect(entries(dataDir).filter((path) => lstatSync(path).isSocket())).toEqual([]);
+    for (const path of [fullPath, barePath]) {
+      expect((await defragment(path)).stderr).toContain("is locked by another process");
+    }
+    await server.kill();
+    expect((await defragment(barePath)).code).toBe(0);
+    expect(readdirSync(dataDir)).toEqual(["member"]);
+  });
+});
+
+test.runIf(isRoot)("root leaves only files that belong to the owner of the data directory", async () => {
+  const owner = 65_534;
+  const foreign = (...roots: string[]): string[] =>
+    roots
+      .flatMap((root) => [root, ...entries(root)])
+      .filter((path) => lstatSync(path).uid !== owner || lstatSync(path).gid !== owner);
+  const [restored, snapshot, wals] = ["restored", "snapshot.db", "wals"].map((name) => join(folder, name));
+  for (const path of [dataDir, restored]) {
+    mkdirSync(path, 0o700);
+    chownSync(path, owner, owner);
+  }
+  const server = await start({ args: ["--snapshot-count=2", "--peer-auto-tls"] });
+  const database = join(dataDir, "member", "snap", "db");
+  chmodSync(database, 0o640);
+  await withClient(server.endpoint, async (client) => {
+    for (let count = 0; count < 5; count++) await put(client, "key", "value");
+    await client.call(methods.defragment, {});
+  });
+  expect(runToEnd(program("etcdctl"), ["--endpoints", server.endpoint, "snapshot", "save", snapshot]).code).toBe(0);
+  await server.stop();
+  expect(entries(dataDir).some((path) => path.endsWith(".snap"))).toBe(true);
+  expect(runToEnd(program("etcdutl"), ["defrag", "--data-dir", dataDir]).code).toBe(0);
+  expect(foreign(dataDir)).toEqual([]);
+  expect(statSync(database).mode & 0o777).toBe(0o640);
+
+  const restore = ["snapshot", "restore", snapshot, "--data-dir", restored, "--wal-dir", join(wals, "wal")];
+  expect(runToEnd(program("etcdutl"), restore).code).toBe(0);
+  expect(foreign(restored, wals)).toEqual([]);
+  expect(statSync(folder).uid).toBe(0);
+});
