@@ -9,6 +9,7 @@
  */
 import * as fs from "node:fs";
 import { type } from "node:os";
+import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { messageOf } from "../../base/errors.ts";
 import { type DirectoryLock, type DirectoryLockOptions, DiskError, isLockSocket } from "../disk.ts";
@@ -116,16 +117,17 @@ class NodeDirectoryLock implements DirectoryLock {
   /** A contender in another container that lacks the `flock` program can see only a socket file. */
   #respondToSocketFiles(): void {
     const warn = (error: unknown): void => this.#warnOfContainers(error);
+    let hasResponded = false;
+    const respond = async (name: string): Promise<void> => {
+      // The removal of a stale socket is an event too.
+      const status = await fs.promises.lstat(join(this.#path, name)).catch(() => undefined);
+      if (status === undefined || hasResponded || this.#isReleased) return;
+      hasResponded = true;
+      await this.#sockets.publish();
+    };
     try {
       const watcher = fs.watch(this.#path, { persistent: false }, (_event, name) => {
-        if (name === null || !isLockSocket(name)) return;
-        // The removal of a stale socket is an event too.
-        fs.lstat(`${this.#path}/${name}`, (error) => {
-          if (error !== null || this.#isReleased || !this.#resources.includes(watcher)) return;
-          this.#resources.splice(this.#resources.indexOf(watcher), 1);
-          watcher.close();
-          this.#sockets.publish().catch(warn);
-        });
+        if (name !== null && isLockSocket(name)) respond(name).catch(warn);
       });
       this.#resources.push(watcher.on("error", warn));
     } catch (error) {
