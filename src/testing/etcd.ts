@@ -8,15 +8,13 @@
  *
  * It keeps no process alive: a test that forgets to close it ends all the same.
  */
-import { join } from "node:path";
 import { parseArguments } from "../embed/settings/parse.ts";
 import { resolveSettings, type Settings } from "../embed/settings/settings.ts";
 import { createNodePlatform, createStderrLogger, ProcessHold } from "../platform/node/index.ts";
-import type { Disk } from "../platform/disk.ts";
 import type { LogLevel } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
 import { VirtualDrive } from "../platform/virtual/index.ts";
-import { DataDirLock } from "../server/bootstrap/data-dir-lock.ts";
+import { isDataDirInUse } from "../embed/data-dir-in-use.ts";
 import { KeptPorts } from "./kept-ports.ts";
 import { MemberProcess, startMsMax } from "./member-process.ts";
 import { memoryDisk } from "../platform/virtual/memory-disk.ts";
@@ -170,19 +168,12 @@ export class TestEtcd implements AsyncDisposable {
 /** A member waits for its database for as long as another one has it; a test wants to know that. */
 async function untilFree(dataDir: string, { disk, clock }: Platform): Promise<void> {
   const deadline = clock.monotonic() + otherEtcdMsMax;
-  while (await isInUse(dataDir, disk)) {
+  while (await isDataDirInUse(disk, dataDir)) {
     if (clock.monotonic() >= deadline) {
       throw new Error(`Cannot start an etcd in ${dataDir}: another one runs there; close it, or take another dataDir`);
     }
     await new Promise<void>((resolve) => void clock.setTimer(resolve, lookMs));
   }
-}
-
-async function isInUse(dataDir: string, disk: Disk): Promise<boolean> {
-  if (!disk.exists(join(dataDir, "member"))) return false;
-  const lock = await DataDirLock.tryAcquire(disk, { dataDir, isReadOnly: true });
-  lock?.release();
-  return lock === undefined;
 }
 
 /**
