@@ -1,8 +1,8 @@
 import { normalize, parse, sep } from "node:path";
 
 /**
- * A file's path in its shortest spelling, without a slash at the end, as Go's `filepath.Clean` gives it. Only such a path can be
- * compared with those that `join` makes, or get a suffix to name its neighbour.
+ * Normalizes a file path like Go's `filepath.Clean`, without a trailing slash. Only a normalized path can be compared
+ * with the result of `join`, or given a suffix to name a sibling.
  */
 export function normalizeFilePath(path: string): string {
   const normal = normalize(path);

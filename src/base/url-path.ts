@@ -1,4 +1,4 @@
-/** A path without empty and dot segments, as Go's router wants it; a slash at the end stays. */
+/** Removes empty and dot segments from a URL path, as Go's router does. A trailing slash is kept. */
 export function normalizeUrlPath(path: string): string {
   const kept: string[] = [];
   const segments = path.split("/").slice(1);

@@ -1,13 +1,13 @@
-/** Watches over work that goes on by itself: tells when it stands still, and gives it up when that lasts. */
+/** Detects when background work stalls, reports it periodically and eventually gives up. */
 import type { Clock, Timer } from "../platform/clock.ts";
 
-/** How long nothing may happen until it is told, and after how long again. */
-const toldSeconds = 10;
-/** A member that defragments a large database answers nobody meanwhile. */
+/** Seconds without progress before the first report, and between reports. */
+const reportSeconds = 10;
+/** An upstream member serves no requests while it defragments a large database. */
 export const stallSecondsMax = 600;
 
 export interface StallEvents {
-  /** Nothing has happened for so long. */
+  /** There has been no progress for this long. */
   quiet(seconds: number): void;
   /** Called once, after {@link stallSecondsMax}. */
   givenUp(): void;
@@ -21,11 +21,11 @@ export class StallDetector {
     this.#ticker = clock.setTicker(() => {
       this.#seconds++;
       if (this.#seconds === stallSecondsMax) events.givenUp();
-      else if (this.#seconds < stallSecondsMax && this.#seconds % toldSeconds === 0) events.quiet(this.#seconds);
+      else if (this.#seconds < stallSecondsMax && this.#seconds % reportSeconds === 0) events.quiet(this.#seconds);
     }, 1_000);
   }
 
-  /** Something has happened. */
+  /** Call on progress. */
   moved(): void {
     this.#seconds = 0;
   }

@@ -1,11 +1,11 @@
-/** How streams that are no gRPC calls leave the gRPC server, for whoever has pages to show on the same connection. */
+/** The interface through which the gRPC server passes non-gRPC streams to HTTP handlers on the same connection. */
 import type { HeaderList } from "../http2/hpack-decoder.ts";
 import type { HeaderPair } from "../http2/hpack-encoder.ts";
 import type { Http2Session } from "../http2/session.ts";
 import type { Clock } from "../platform/clock.ts";
 
 export interface HttpStreams {
-  /** A new stream: registers one of its own in the session. */
+  /** Handles a new stream; the implementation registers its stream object with the session. */
   open(start: HttpStreamStart): void;
 }
 
@@ -19,8 +19,8 @@ export interface HttpStreamStart {
   /** Valid until `open` returns. */
   readonly list: HeaderList;
   readonly clock: Clock;
-  /** The memory held for this stream beside its queue changed by so many bytes. */
+  /** Reports a change, in bytes, of the memory held for this stream outside its send queue. */
   held(change: number): void;
-  /** Sends the head of the answer. @param fields - names in lower case. */
+  /** Sends the response headers. @param fields - names in lower case. */
   sendHeaders(status: number, fields: readonly HeaderPair[]): void;
 }

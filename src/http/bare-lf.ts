@@ -4,21 +4,21 @@
  *     printf 'GET /health HTTP/1.0\n\n' | nc localhost 2379
  *     echo -e 'GET /health HTTP/1.0\r\n' > /dev/tcp/localhost/2379
  *
- * Go reads them, as RFC 9112 allows (section 2.2); Node's parser does not. So the first head of a connection gets what its lines
- * lack before Node sees it.
+ * Go reads them, as RFC 9112 allows (section 2.2); Node's parser does not. The missing CRs are therefore added to a
+ * connection's first request head before Node parses it.
  */
 import type { Duplex } from "node:stream";
 
-/** More than anybody writes by hand: the rest of a longer head is not waited for. */
+/** Longer than any hand-written head. A longer head is passed on without waiting for its end. */
 const headBytesMax = 8 * 1024;
 const lineFeed = 0x0a;
 const carriageReturn = 0x0d;
 
 /**
- * Hands a connection on with its first head complete: at once, or when its writer has finished it.
+ * Passes a connection on once its first request head is complete.
  *
- * @param firstBytes - what was read of it; the bytes are kept.
- * @param ready - takes the socket, with all that was read pushed back into it.
+ * @param firstBytes - the bytes read so far; they are retained.
+ * @param ready - called when the bytes have been pushed back into the socket.
  */
 export function completeHead(socket: Duplex, firstBytes: Uint8Array, ready: () => void): void {
   let read = firstBytes;
@@ -28,7 +28,7 @@ export function completeHead(socket: Duplex, firstBytes: Uint8Array, ready: () =
   };
   const complete = withLineEnds(read);
   if (complete !== undefined) return handOn(complete);
-  const onError = (): void => undefined; // the socket closes, and whoever keeps it hears of that
+  const onError = (): void => undefined; // the socket closes, and its owner is notified
   const onData = (chunk: Buffer): void => {
     read = Buffer.concat([read, chunk]);
     const head = withLineEnds(read);
@@ -42,7 +42,7 @@ export function completeHead(socket: Duplex, firstBytes: Uint8Array, ready: () =
   socket.resume();
 }
 
-/** The same with CRLF at the end of each line of the head; undefined while there is more to come of it. */
+/** The bytes with CRLF at the end of each header line; undefined if the head is incomplete. */
 function withLineEnds(bytes: Uint8Array): Uint8Array | undefined {
   const lacking: number[] = [];
   let lineStart = 0;

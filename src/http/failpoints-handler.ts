@@ -1,7 +1,7 @@
 /**
- * Control of failpoints over HTTP, as gofail's runtime offers it: `GET /` lists them, `GET /name` shows one,
- * `GET /name/count` how often it acted, `PUT /name` sets its terms, `PUT /failpoints` those of several, `DELETE /name`
- * switches it off.
+ * Control of failpoints over HTTP, as gofail's runtime offers it: `GET /` lists them, `GET /name` shows one, `GET
+ * /name/count` its hit count, `PUT /name` sets its terms, `PUT /failpoints` those of several, `DELETE /name` switches
+ * it off.
  */
 import { type Failpoints, FailpointSyntaxError, isFailpointName } from "../base/failpoints.ts";
 import type { Handler, HandlerRequest, HandlerResponse } from "./handler.ts";

@@ -1,13 +1,15 @@
 /**
- * What a page needs of a request and of its answer. Those of node:http fit as they are (HTTP/1.1); http2-handlers.ts has
- * those of an HTTP/2 stream.
+ * The request and response interfaces of an HTTP handler. node:http's objects satisfy them for HTTP/1.1;
+ * http2-handlers.ts implements them for HTTP/2 streams.
  */
 import type { IncomingHttpHeaders } from "node:http";
 
 export type Handler = (request: HandlerRequest, response: HandlerResponse, url: URL) => void;
 
 export interface HandlerRequest {
-  /** Of HTTP/1; undefined for a stream of HTTP/2, whose body is dropped unless the page listens at once. */
+  /**
+   * The HTTP/1 version. Undefined for an HTTP/2 stream, whose body is dropped unless the handler listens immediately.
+   */
   readonly httpVersion?: string | undefined;
   readonly method?: string | undefined;
   /** The target as it was sent. */
@@ -15,7 +17,7 @@ export interface HandlerRequest {
   /** Names in lower case; `host` is there under HTTP/2 too. */
   readonly headers: IncomingHttpHeaders;
   readonly socket: { readonly remoteAddress?: string | undefined; readonly remotePort?: number | undefined };
-  /** @param listener - gets pieces of the body, which are its own; without one the body is dropped. */
+  /** @param listener - receives and owns the chunks of the body; without one the body is dropped. */
   on(event: "data", listener: (chunk: Buffer) => void): unknown;
   on(event: "end", listener: () => void): unknown;
   /** Applies backpressure to the client. Data in flight may still be delivered. */
@@ -26,15 +28,15 @@ export interface HandlerRequest {
 export interface HandlerResponse {
   setHeader(name: string, value: string): unknown;
   writeHead(status: number, headers?: Record<string, string | number>): unknown;
-  /** @returns false when the client takes no more for now: `drain` follows. */
+  /** @returns false under backpressure; `drain` follows. */
   write(body: string | Uint8Array): boolean;
   end(body?: string | Uint8Array): unknown;
-  /** Ends the answer in the middle. */
+  /** Aborts the response. */
   destroy(error?: Error): unknown;
   /** Bytes that wait for the client. */
   readonly writableLength: number;
   /** @param event - `close`: complete, or the client is gone. Once. */
   on(event: "drain" | "close", listener: () => void): unknown;
-  /** Where several requests share a connection: how much the page holds of a request or of its answer for it, bytes. */
+  /** On a multiplexed connection, reports the bytes that the handler holds for this request and its response. */
   holds?(bytes: number): void;
 }

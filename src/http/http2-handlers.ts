@@ -1,9 +1,9 @@
 /**
- * Pages over HTTP/2: a stream that is no gRPC call becomes the request and the answer that a page knows. Only under TLS,
- * where ALPN chooses HTTP/2 for browsers, probes and load balancers too; as in Go, clear text with prior knowledge is gRPC's.
+ * HTTP handlers over HTTP/2: adapts a non-gRPC stream to a handler's request and response. This applies only with TLS,
+ * where ALPN also selects HTTP/2 for browsers, probes and load balancers. As in etcd, cleartext HTTP/2 is always gRPC.
  *
- * A connection carries many requests at once, so what each makes us hold is put on the connection's account
- * (`HttpStreamStart.held`), whose limits are those of gRPC calls.
+ * A connection carries many concurrent requests, so the memory of each is charged to the connection
+ * (`HttpStreamStart.held`), with the same limits as gRPC calls.
  */
 import type { IncomingHttpHeaders } from "node:http";
 import { Buffer } from "node:buffer";
@@ -16,15 +16,15 @@ import type { Timer } from "../platform/clock.ts";
 import type { HandlerRequest, HandlerResponse } from "./handler.ts";
 import type { HttpServer } from "./server.ts";
 
-/** `write` says stop when more than this waits in the stream. */
+/** `write` returns false when more than this is queued on the stream. */
 const waitingBytesHigh = 64 * 1024;
 /**
- * An answer may be complete before its request. The rest of it has so long to arrive before the stream is reset: clients
- * (curl) take a reset that comes with the answer for a failure.
+ * A response may complete before its request. The rest of the request has this long to arrive before the stream is
+ * reset, because clients such as curl treat a reset that arrives with the response as a failure.
  */
 const lingerMs = 1000;
 
-/** @returns what gives the streams of a connection to this server's pages. */
+/** @returns an adapter that routes a connection's streams to this server's handlers. */
 export function http2Handlers(server: HttpServer): HttpStreams {
   return {
     open(start: HttpStreamStart): void {
@@ -39,7 +39,7 @@ export function http2Handlers(server: HttpServer): HttpStreams {
   };
 }
 
-/** A request: its head, and whoever listens to its body. */
+/** A request's headers and the listeners for its body. */
 class Http2Request implements HandlerRequest {
   readonly method: string;
   readonly url: string;
@@ -96,7 +96,7 @@ class Http2Request implements HandlerRequest {
   }
 }
 
-/** The stream, and the answer on it. */
+/** An HTTP/2 stream that carries a response. */
 class HttpStream extends Http2Stream implements HandlerResponse {
   readonly request: Http2Request;
   readonly #start: HttpStreamStart;
@@ -104,9 +104,9 @@ class HttpStream extends Http2Stream implements HandlerResponse {
   /** Names in lower case. */
   readonly #headers = new Map<string, string>();
   #isHeadSent = false;
-  /** The page has given all of its answer. */
+  /** The handler has ended its response. */
   #isEnded = false;
-  /** Complete, or cut off. */
+  /** The response is complete or aborted. */
   #isOver = false;
   #needsDrain = false;
   #lingering: Timer | undefined;
@@ -124,7 +124,7 @@ class HttpStream extends Http2Stream implements HandlerResponse {
     this.#headBytes = sizeOf(start.list);
   }
 
-  // ---- What the page does ----------------------------------------------------------------------------------------
+  // ---- Called by the handler-------------------------------------------------------------------------------------
 
   setHeader(name: string, value: string): void {
     this.#headers.set(name.toLowerCase(), value);
@@ -184,7 +184,7 @@ class HttpStream extends Http2Stream implements HandlerResponse {
     if (change !== 0) this.#start.held(change);
   }
 
-  // ---- What the session tells ------------------------------------------------------------------------------------
+  // ---- Called by the session ------------------------------------------------------------------------------------
 
   onData(bytes: Uint8Array, start: number, end: number, endStream: boolean): void {
     this.request.consumed(end - start);
@@ -193,7 +193,7 @@ class HttpStream extends Http2Stream implements HandlerResponse {
     if (endStream) this.onHeaders();
   }
 
-  /** The request is complete; trailers mean nothing to a page. */
+  /** The request is complete; trailers are ignored. */
   onHeaders(): void {
     this.#lingering?.cancel();
     if (!this.#isOver) this.request.finish();

@@ -1,13 +1,13 @@
 /**
- * How often the peer did what costs us more than it: each kind of frame against its rate in `limits.ts`. One too many ends
- * the connection with ENHANCE_YOUR_CALM.
+ * Rate limits for frames that cost the receiver more than the sender, as configured in `limits.ts`. Exceeding one
+ * closes the connection with ENHANCE_YOUR_CALM.
  */
 import { ConnectionError, ErrorCode } from "./error-code.ts";
 import { type Http2Limits, RateMeter } from "./limits.ts";
 
-/** A DATA frame of ours explains an update of its stream's window and of the connection's, in parts. */
+/** WINDOW_UPDATE frames allowed per DATA frame sent: for the stream and the connection, each possibly in parts. */
 const windowUpdatesPerFrame = 16;
-/** What was sent long ago explains no more than this. */
+/** Maximum accumulated allowance. */
 const windowUpdatesDueMax = 100_000;
 
 export class FrameRateLimits {
@@ -16,7 +16,7 @@ export class FrameRateLimits {
   readonly #pings: RateMeter;
   readonly #emptyData: RateMeter;
   readonly #idleFrames: RateMeter;
-  /** WINDOW_UPDATE frames that what we sent explains, and how much of that was counted. */
+  /** The remaining WINDOW_UPDATE allowance, and the number of sent frames already credited to it. */
   #windowUpdatesDue = 0;
   #framesSentSeen = 0;
 
@@ -28,7 +28,7 @@ export class FrameRateLimits {
     this.#idleFrames = new RateMeter(limits.idleFrames);
   }
 
-  /** RST_STREAM, and what makes us send one. */
+  /** Counts an RST_STREAM, or a frame that causes one to be sent. */
   reset(nowMs: number, message: string): void {
     count(this.#resets, nowMs, message);
   }
@@ -50,7 +50,7 @@ export class FrameRateLimits {
     count(this.#idleFrames, nowMs, message);
   }
 
-  /** What we send gives the peer reason to speak of windows; more than that it does for nothing. */
+  /** Counts a WINDOW_UPDATE. Only those beyond the allowance for sent frames count against the rate limit. */
   windowUpdate(nowMs: number, framesSent: number): void {
     if (framesSent !== this.#framesSentSeen) {
       const reasons = (framesSent - this.#framesSentSeen) * windowUpdatesPerFrame;

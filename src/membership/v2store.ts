@@ -1,6 +1,6 @@
 /**
- * The old (v2) key store, as far as it still exists: the payload of `.snap` files. etcd 3.5 and 3.6 load the members as of
- * the snapshot from it and replay the log on top, so it must be exactly the membership at the snapshot's index.
+ * What remains of the v2 store: the payload of `.snap` files. etcd 3.5 and 3.6 load the members as of the snapshot from
+ * it and replay the WAL on top, so it must be exactly the membership at the snapshot's index.
  *
  *     /0/members/<hex id>/raftAttributes   {"peerURLs":["..."],"isLearner":true}
  *     /0/members/<hex id>/attributes       {"name":"..","clientURLs":[".."]}     once published

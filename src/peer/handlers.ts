@@ -1,5 +1,5 @@
 /**
- * What members ask each other besides raft: who the members are, versions, leases of the leader, hashes, promotions.
+ * The peer HTTP endpoints other than Raft: members, versions, forwarded lease requests, hashes and learner promotion.
  * Source: etcd server/etcdserver/api/etcdhttp/peer.go, lease/leasehttp/http.go, etcdserver/{corrupt,server}.go.
  */
 import { formatId, memberToJson, type ClusterMember } from "../membership/member.ts";
@@ -26,7 +26,7 @@ export interface LeaseRemaining {
 
 /** The hash of the keys at one revision. */
 export interface RevisionHash {
-  /** Current revision of the member that answers. */
+  /** Current revision of the responding member. */
   readonly currentRevision: number;
   readonly hash: number;
   readonly compactRevision: number;
@@ -38,7 +38,7 @@ export interface MemberVersions {
   readonly server: string;
   /** `not_decided` until the members have agreed. */
   readonly cluster: string;
-  /** `unknown` when the store does not say; empty from members before 3.6. */
+  /** `unknown` if the database has no storage version; empty from members before 3.6. */
   readonly storage: string;
 }
 
@@ -62,7 +62,10 @@ export interface PeerServices {
    * @returns the TTL in seconds. @throws `leaseNotFound`, `timeoutWaitAppliedIndex`; anything else becomes status 400.
    */
   renewLease(leaseId: bigint): Promise<number>;
-  /** Waits alike. @throws `leaseNotFound`, `timeoutWaitAppliedIndex`; anything else (no longer leader) becomes status 500. */
+  /**
+   * Waits for applied entries in the same way. @throws `leaseNotFound`, `timeoutWaitAppliedIndex`; anything else (no
+   * longer leader) becomes status 500.
+   */
   leaseTimeToLive(leaseId: bigint, withKeys: boolean): Promise<LeaseRemaining>;
   /** @param revision - 0 is the current one. @throws `compacted`, `futureRevision`. */
   hashKv(revision: number): Promise<RevisionHash>;
@@ -136,7 +139,7 @@ class Pages {
     );
   }
 
-  /** Reads the body of a forwarded lease request and answers with what `ask` makes of it. */
+  /** Reads the body of a forwarded lease request and responds with the result of `ask`. */
   leases(exchange: Exchange, ask: LeaseQuestion): void {
     if (exchange.method !== "POST") return respondError(exchange, 405, "Method Not Allowed");
     readWhole(exchange, leaseRequestBytesMax, (body, tooLarge) => {
@@ -194,7 +197,7 @@ class Pages {
   }
 }
 
-/** @throws {EtcdError} `unmarshalling`, at once, when the body is not the request. */
+/** @throws {EtcdError} `unmarshalling`, synchronously, when the body is not the request. */
 type LeaseQuestion = (services: PeerServices, body: Uint8Array) => Promise<Uint8Array>;
 
 const renew: LeaseQuestion = (services, body) => {
@@ -232,7 +235,7 @@ function reasonOf(error: unknown): string {
   return error instanceof EtcdError ? error.reason : "";
 }
 
-/** `{"revision":24}`; undefined for anything that Go would not take. */
+/** `{"revision":24}`; undefined for anything that upstream would reject. */
 function requestedRevision(body: Uint8Array): number | undefined {
   try {
     const parsed: unknown = JSON.parse(Buffer.from(body).toString("utf8"));
@@ -244,7 +247,7 @@ function requestedRevision(body: Uint8Array): number | undefined {
   }
 }
 
-/** Go leaves out what is zero. */
+/** Upstream omits zero values. */
 function hashToJson({ currentRevision, hash, compactRevision, hashRevision }: RevisionHash): string {
   const some = (name: string, value: number): Record<string, number> => (value === 0 ? {} : { [name]: value });
   return JSON.stringify({

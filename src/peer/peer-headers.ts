@@ -1,6 +1,6 @@
 /**
- * How members introduce themselves in every request to another's raft endpoints, and how they check each other before
- * anything else. Source: etcd rafthttp/{http,util}.go.
+ * The headers that identify a member in every Raft request, and the cluster ID and version checks on them. Source: etcd
+ * rafthttp/{http,util}.go.
  */
 import { formatId, parseId } from "../membership/member.ts";
 import { parsePeerUrls } from "../membership/peer-urls.ts";
@@ -13,7 +13,7 @@ import type { LocalMember } from "./types.ts";
 
 type Field = readonly [string, string];
 
-/** Texts of status 412; the caller tells the cases apart by them. */
+/** Bodies of a 412 response, by which the sender distinguishes the cases. */
 export const incompatibleVersionText = "incompatible version";
 export const clusterIdMismatchText = "cluster ID mismatch";
 
@@ -28,12 +28,12 @@ export function introduction(local: LocalMember): Field[] {
   ];
 }
 
-/** Which version of etcd the sender is, as it cannot choose it: undefined for a member of this program. */
+/** The etcd version of an upstream sender. Undefined for a quorate member, which can choose its version. */
 export function foreignVersion(exchange: Exchange): Version | undefined {
   return exchange.field("user-agent") === userAgent ? undefined : announcedVersion(exchange.field("x-server-version"));
 }
 
-/** Who asks, as far as it says so. */
+/** The identity that the sender claims. */
 export interface PeerIdentity {
   readonly from: bigint | undefined;
   readonly peerUrls: readonly string[];
@@ -60,7 +60,7 @@ export function announcedVersion(text: string | undefined): Version | undefined 
   return text === undefined || text === "" ? unannounced : parseVersion(text);
 }
 
-/** The text to answer with status 412, or undefined when the sender fits to us. */
+/** The body for a 412 response, or undefined if the sender is compatible. */
 export function incompatibility(
   exchange: Exchange,
   local: LocalMember,
@@ -104,7 +104,7 @@ function versionProblem(exchange: Exchange, local: LocalMember): string | undefi
 const firstWithStreams: Version = { major: 2, minor: 1, patch: 0 };
 const lastKnown: Version = { major: 3, minor: 7, patch: 0 };
 
-/** False for a responder that is older than we are and has no streams that we know. */
+/** False for an older peer that supports none of the known stream types. */
 export function hasStreams(responder: Version, local: LocalMember): boolean {
   const own = parseVersion(local.serverVersion) ?? lastKnown;
   if (!isOlderMinor(responder, own)) return true;

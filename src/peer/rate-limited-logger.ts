@@ -1,4 +1,4 @@
-/** Keeps the log readable: what a peer repeats ten times a second is said once a minute. */
+/** Suppresses repeated log lines: an error that a peer causes ten times a second is logged once a minute. */
 import type { Clock } from "../platform/clock.ts";
 
 /** The same cause is logged again after this long. */
@@ -8,7 +8,7 @@ const causesMax = 256;
 
 export class RateLimitedLogger {
   readonly #clock: Clock;
-  readonly #saidMs = new Map<string, number>();
+  readonly #loggedMs = new Map<string, number>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -17,21 +17,21 @@ export class RateLimitedLogger {
   /** True when `cause` is to be logged now. */
   isNews(cause: string): boolean {
     const nowMs = this.#clock.monotonic();
-    const saidMs = this.#saidMs.get(cause);
-    if (saidMs !== undefined && nowMs - saidMs < repeatMs) return false;
-    this.#saidMs.delete(cause);
-    this.#saidMs.set(cause, nowMs);
-    if (this.#saidMs.size > causesMax) {
-      for (const oldest of this.#saidMs.keys()) {
-        this.#saidMs.delete(oldest);
+    const loggedMs = this.#loggedMs.get(cause);
+    if (loggedMs !== undefined && nowMs - loggedMs < repeatMs) return false;
+    this.#loggedMs.delete(cause);
+    this.#loggedMs.set(cause, nowMs);
+    if (this.#loggedMs.size > causesMax) {
+      for (const oldest of this.#loggedMs.keys()) {
+        this.#loggedMs.delete(oldest);
         break;
       }
     }
     return true;
   }
 
-  /** All is well again: the next trouble is news. */
+  /** Call on recovery, so that the next error is logged immediately. */
   clear(): void {
-    this.#saidMs.clear();
+    this.#loggedMs.clear();
   }
 }

@@ -1,6 +1,6 @@
 /**
- * `/quorate/space` on the peer port, which Go's etcd does not have: what a member knows of its space (GET), and the order to
- * give its free pages back to the file system now (POST).
+ * `/quorate/space` on the peer port, a quorate extension. GET reports the member's space usage; POST also makes it
+ * return its free pages to the file system.
  */
 import { asObject, asString } from "../membership/json.ts";
 import { formatId } from "../membership/member.ts";
@@ -22,30 +22,30 @@ export interface SpaceReport {
   readonly size: number;
   /** Bytes without free pages. */
   readonly inUse: number;
-  /** What the file may become, by the quota and by the room on its volume; undefined: no limit is known. */
+  /** Maximum file size allowed by the quota and the free space on the volume; undefined: no limit is known. */
   readonly limit: number | undefined;
   readonly reclaim: ReclaimState;
-  /** A revision that was the newest one the configured history ago; 0 when this member does not know one. */
+  /** The revision that was current one retention period ago; 0 if this member does not know it. */
   readonly oldRevision: number;
 }
 
 export interface SpaceHandlerParts {
   readonly clusterId: bigint;
   readonly report: () => SpaceReport;
-  /** Begins it; a member that has nothing to give back, or is at it, does nothing. */
+  /** Starts reclaiming. A no-op if there is nothing to reclaim or it is already in progress. */
   readonly reclaim: () => void;
 }
 
 export function registerSpaceHandler(server: PeerServer, { clusterId, report, reclaim }: SpaceHandlerParts): void {
   const fields = [["X-Etcd-Cluster-Id", formatId(clusterId)]] as const;
-  const answer = (exchange: Exchange): void =>
+  const respond = (exchange: Exchange): void =>
     exchange.respond(200, [...fields, ["Content-Type", "application/json"]], Buffer.from(JSON.stringify(report())));
   server.route(path, (exchange) => {
     if (exchange.field("x-etcd-cluster-id") !== fields[0][1]) respondError(exchange, 412, clusterIdMismatchText);
-    else if (exchange.method === "GET") answer(exchange);
+    else if (exchange.method === "GET") respond(exchange);
     else if (exchange.method === "POST") {
       reclaim();
-      answer(exchange);
+      respond(exchange);
     } else respondError(exchange, 405, "Method Not Allowed");
   });
 }
@@ -53,14 +53,14 @@ export function registerSpaceHandler(server: PeerServer, { clusterId, report, re
 export interface SpaceQuestion {
   readonly url: string;
   readonly clusterId: bigint;
-  /** GET asks, POST also gives the order. */
+  /** GET reports; POST also starts reclaiming. */
   readonly method: "GET" | "POST";
   readonly timeoutMs: number;
 }
 
 /**
- * @returns undefined when the member has no such page: it is Go's etcd.
- * @throws by rejection: NetworkError, HttpSyntaxError, SyntaxError for an answer that is none.
+ * @returns undefined if the member lacks this endpoint, which means that it runs upstream etcd.
+ * @throws by rejection: NetworkError, HttpSyntaxError, or SyntaxError for a malformed response.
  */
 export async function askForSpace(dialer: HttpDialer, question: SpaceQuestion): Promise<SpaceReport | undefined> {
   const { url, clusterId, method, timeoutMs } = question;

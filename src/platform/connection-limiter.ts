@@ -1,25 +1,25 @@
 /**
- * How many accepted connections may be open at a time. Files and sockets share one limit of the process: without room kept
- * free, clients that only connect would keep the member from opening its next log segment.
+ * Limits the number of open accepted connections. Files and sockets share the process's descriptor limit, so without a
+ * reserve, idle clients could prevent the member from opening its next WAL segment.
  *
  * @see etcd server/embed/etcd.go, `reservedInternalFDNum` and `LimitListener`. Go's listener leaves the client in the
- *   kernel's queue; here it is closed at once, which a client library answers with the next endpoint.
+ *   kernel's queue; here it is closed immediately, so that a client library tries its next endpoint.
  */
 import { assert } from "../base/assert.ts";
 
-/** Refusals are told of again once so much is free. */
-const calmShare = 0.9;
+/** Rejections are reported again once usage has fallen below this fraction of the limit. */
+const rearmShare = 0.9;
 
 export class ConnectionLimiter {
   readonly #max: number;
   readonly #onFull: () => void;
   /** Invariant: 0 <= taken <= max. */
   #taken = 0;
-  #isToldOf = false;
+  #isReported = false;
 
-  /** @param onFull - called for the first connection that finds no place, and again only after many have left. */
+  /** @param onFull - called for the first connection that is rejected, and again only after usage has fallen. */
   constructor(max: number, onFull: () => void) {
-    assert(max > 0, "nobody could connect");
+    assert(max > 0, "the connection limit is positive");
     this.#max = max;
     this.#onFull = onFull;
   }
@@ -28,22 +28,22 @@ export class ConnectionLimiter {
     return this.#taken;
   }
 
-  /** False when there is no place; else {@link free} must be called once. */
+  /** Returns false at the limit. Otherwise the caller must call {@link free} once. */
   take(): boolean {
     if (this.#taken < this.#max) {
       this.#taken++;
       return true;
     }
-    if (!this.#isToldOf) {
-      this.#isToldOf = true;
+    if (!this.#isReported) {
+      this.#isReported = true;
       this.#onFull();
     }
     return false;
   }
 
   free(): void {
-    assert(this.#taken > 0, "a place is given back once");
+    assert(this.#taken > 0, "a connection is released once");
     this.#taken--;
-    if (this.#taken < this.#max * calmShare) this.#isToldOf = false;
+    if (this.#taken < this.#max * rearmShare) this.#isReported = false;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Damaged files are renamed, never deleted: `db.20261225T101112Z.broken`. The time in the name is also what remembers the last
- * repair, as a member that is damaged again and again needs a new disk and not another copy.
+ * Corrupt files are renamed, never deleted: `db.20261225T101112Z.broken`. The timestamp also records the last repair,
+ * because a member that is corrupted repeatedly needs a new disk, not another copy.
  */
 import type { Clock } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
@@ -12,7 +12,7 @@ export function brokenName(name: string, clock: Clock): string {
   return `${name}.${new Date(clock.now()).toISOString().replace(/[-:]|\.\d+/g, "")}.broken`;
 }
 
-/** @returns what was set aside within a day, if there is something. */
+/** @returns a file that was quarantined within the last day, if any. */
 export function quarantinedToday(disk: Disk, directory: string, name: string, clock: Clock): string | undefined {
   if (!disk.exists(directory)) return undefined;
   return disk.list(directory).find((entry) => {

@@ -1,6 +1,6 @@
 /**
- * What the commands have to say, as data: one entry per kind of answer, printed by the printer of the chosen format.
- * `response` is the server's message; the rest is what the text forms need besides it.
+ * The results of the commands, one entry per kind of response, for the printer of the chosen format. `response` is the
+ * server's message; the other fields are needed by the text formats.
  */
 import type {
   AlarmResponse,
@@ -76,7 +76,7 @@ export interface EndpointHash {
   readonly hash: HashKVResponse;
 }
 
-/** Kind of answer → its data. */
+/** Kind of response → its data. */
 export interface Responses {
   get: Plain<EncodedRange>;
   put: Plain<PutResponse>;

@@ -1,24 +1,24 @@
-/** How the process's file descriptors are shared out between its own files, clients and peers. */
+/** Divides the process's file descriptors among its own files, clients and peers. */
 import { ConnectionLimiter } from "../../platform/connection-limiter.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { ListenError } from "./listeners.ts";
 
-/** For the log, the database, snapshots, connections to peers. etcd: `reservedInternalFDNum`. */
+/** For the WAL, the database, snapshots, connections to peers. etcd: `reservedInternalFDNum`. */
 const reservedFiles = 150;
 /** Connections that peers may open; a cluster of seven needs about fifty. */
 const peersMax = 4096;
-/** ... and no more than this part of all descriptors. */
+/** Peers also get at most this fraction of all descriptors. */
 const peersShare = 1 / 8;
 
 export interface ListenerLimits {
-  /** Of all listeners but the peers'. */
+  /** Shared by all listeners except the peer listeners. */
   readonly clients: ConnectionLimiter;
   readonly peers: ConnectionLimiter;
 }
 
 /**
  * @param fileLimit - `RLIMIT_NOFILE`; not positive when there is none, or it is unknown.
- * @throws {ListenError} when the limit leaves no room for clients, as etcd refuses to start then.
+ * @throws {ListenError} when the limit leaves no descriptors for clients; etcd also refuses to start then.
  */
 export function listenerLimits(fileLimit: number, log: Logger): ListenerLimits {
   const limit = fileLimit > 0 ? fileLimit : Number.MAX_SAFE_INTEGER;

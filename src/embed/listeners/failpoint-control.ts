@@ -1,4 +1,4 @@
-/** `GOFAIL_HTTP=host:port`: the door through which a test switches the failpoints of this process. */
+/** `GOFAIL_HTTP=host:port`: the HTTP listener through which a test controls the failpoints of this process. */
 import type { Failpoints } from "../../base/failpoints.ts";
 import { failpointsHandler } from "../../http/failpoints-handler.ts";
 import { HttpServer } from "../../http/server.ts";
@@ -11,8 +11,8 @@ const connectionsMax = 64;
 
 /** Serves until the process ends. @throws {ListenError} by rejection. */
 export async function serveFailpoints(failpoints: Failpoints, address: string, platform: Platform): Promise<void> {
-  const places = new ConnectionLimiter(connectionsMax, () => undefined);
-  const listeners = new Listeners(platform, places);
+  const limiter = new ConnectionLimiter(connectionsMax, () => undefined);
+  const listeners = new Listeners(platform, limiter);
   await listeners.bind(`http://${address}`);
   const { clock } = platform;
   listeners.serve({

@@ -1,18 +1,18 @@
-/** Warns when file descriptors run short, while there is time to do something about it. Source: etcd server/etcdserver/metrics.go. */
+/** Warns when file descriptors run low. Source: etcd server/etcdserver/metrics.go. */
 import { openDescriptors, openFileLimit } from "../../http/metrics/runtime-metrics.ts";
 import type { Timer } from "../../platform/clock.ts";
 import type { Platform } from "../../platform/platform.ts";
 
-const lookEveryMs = 600_000;
-/** Of the limit. */
+const checkIntervalMs = 600_000;
+/** Fraction of the limit at which to warn. */
 const scarceFrom = 0.8;
 
-/** Looks now and then, until the timer is cancelled. */
+/** Checks periodically until the returned timer is cancelled. */
 export function monitorFileDescriptors({ clock, disk, log }: Pick<Platform, "clock" | "disk" | "log">): Timer {
-  const look = (): void => {
+  const check = (): void => {
     const [used, limit] = [openDescriptors(disk), openFileLimit(disk)];
     if (limit > 0 && used >= limit * scarceFrom) log.warn("80% of file descriptors are used", { used, limit });
   };
-  look();
-  return clock.setTicker(look, lookEveryMs);
+  check();
+  return clock.setTicker(check, checkIntervalMs);
 }

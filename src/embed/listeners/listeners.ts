@@ -1,6 +1,6 @@
 /**
- * The member's sockets: listen URLs become bound listeners; what they accept waits until the member is ready and is
- * then sniffed and handed to gRPC or HTTP.
+ * Binds the listen URLs. Accepted connections wait until the member is ready; their protocol is then detected and they
+ * are passed to the gRPC or HTTP server.
  */
 import { messageOf } from "../../base/errors.ts";
 import { type HostPortError, joinHostPort, parsePort } from "../../base/host-port.ts";
@@ -19,56 +19,56 @@ import type { ServerTls } from "../../platform/tls.ts";
 import { isSecureUrl } from "../settings/tls-settings.ts";
 import { PendingConnections } from "./pending-connections.ts";
 
-/** Most connections that wait for the member to become ready; more are closed at once. */
+/** Maximum number of connections that wait for the member to become ready; further ones are closed immediately. */
 const waitingConnectionsMax = 4096;
 
-/** A port that cannot be had; the text is Go's. */
+/** A port cannot be bound. The message matches Go's. */
 export class ListenError extends Error {
   override readonly name = "ListenError";
 }
 
 /**
- * What a listener serves. In clear text HTTP/2 is gRPC's and HTTP/1.1 the pages'; under TLS the pages are there by both.
- * A client whose protocol has nothing to serve it is closed.
+ * What a listener serves. Without TLS, HTTP/2 goes to gRPC and HTTP/1.1 to the HTTP handlers. With TLS, the handlers
+ * are available over both. A connection whose protocol has no server is closed.
  */
 export interface Service {
   /** Owner of all HTTP/2 connections. */
   readonly grpc?: GrpcServer | undefined;
   readonly http?: HttpServer | undefined;
-  /** False: this listener has pages only. Default true. */
+  /** False: this listener has HTTP handlers only. Default true. */
   readonly takesCalls?: boolean | undefined;
   /**
-   * True: the next {@link Listeners.serve} is for calls too, and clients of HTTP/2 wait for it; under TLS those who ask
-   * for a page that is there do not. Default false.
+   * If true, HTTP/2 clients wait for the next {@link Listeners.serve}, which enables gRPC. With TLS, requests for an
+   * existing HTTP route do not wait. Default false.
    */
   readonly callsWait?: boolean | undefined;
-  /** Takes HTTP/1.1 clients in place of `http`: what members ask each other. */
+  /** Serves the peer protocol to HTTP/1.1 clients instead of `http`. */
   readonly peers?: PeerServer | undefined;
 }
 
 /** Bound sockets of one kind (client, peer, metrics). Owner of the listeners and of connections that still wait. */
 export class Listeners {
   readonly #platform: Platform;
-  /** With the schemes of each: secure, not secure, or both. */
+  /** Each listener with its schemes: secure, plain or both. */
   readonly #listeners = new Map<Listener, ReadonlySet<boolean>>();
   readonly #waiting: Connection[] = [];
-  readonly #places: ConnectionLimiter;
+  readonly #limiter: ConnectionLimiter;
   readonly #reusesPort: boolean;
-  readonly #callers = new PendingConnections();
+  readonly #pending = new PendingConnections();
   #service: Service | undefined;
 
-  /** @param places - may be shared with others. @param options - `reusesPort`: other processes may listen there too. */
-  constructor(platform: Platform, places: ConnectionLimiter, { reusesPort = false } = {}) {
+  /** @param limiter - may be shared with other listeners. @param options - `reusesPort`: set SO_REUSEPORT. */
+  constructor(platform: Platform, limiter: ConnectionLimiter, { reusesPort = false } = {}) {
     this.#platform = platform;
-    this.#places = places;
+    this.#limiter = limiter;
     this.#reusesPort = reusesPort;
   }
 
   /**
-   * Binds URLs, each address once: where some are secure and some are not, clients may come either way. Accepted
-   * connections wait for {@link serve}.
+   * Binds URLs, each address once: an address with both secure and plain URLs accepts both. Accepted connections wait
+   * for {@link serve}.
    *
-   * @param tls - for URLs that are secure; left aside for others.
+   * @param tls - for URLs that are secure; ignored for the rest.
    * @throws {ListenError} `listen tcp 127.0.0.1:2379: bind: address already in use`.
    */
   async bindAll(urls: readonly string[], tls?: ServerTls): Promise<void> {
@@ -96,7 +96,7 @@ export class Listeners {
       const listener = await this.#platform.network.listen(address, accept, {
         tls: schemes.has(true) ? tls : undefined,
         takesClearText: schemes.has(false),
-        places: this.#places,
+        places: this.#limiter,
         reusesPort: this.#reusesPort,
       });
       this.#listeners.set(listener, schemes);
@@ -106,40 +106,40 @@ export class Listeners {
     }
   }
 
-  /** Starts serving what waits and what comes. */
+  /** Starts serving the waiting connections and all new ones. */
   serve(service: Service): void {
     this.#service = service;
-    for (const connection of this.#waiting.splice(0)) this.#hand(connection, service);
-    if (service.callsWait !== true) this.#callers.release((caller, bytes) => serveHttp2(caller, bytes, service));
+    for (const connection of this.#waiting.splice(0)) this.#dispatch(connection, service);
+    if (service.callsWait !== true) this.#pending.release((client, bytes) => serveHttp2(client, bytes, service));
   }
 
   get addresses(): Address[] {
     return [...this.#listeners.keys()].map(({ address }) => address);
   }
 
-  /** Their addresses, and whether they are under TLS; one that takes clients either way is there twice. */
+  /** The bound addresses and whether each uses TLS. An address that accepts both is listed twice. */
   get doors(): { readonly address: Address; readonly isSecure: boolean }[] {
     return [...this.#listeners].flatMap(([{ address }, schemes]) =>
       [false, true].filter((isSecure) => schemes.has(isSecure)).map((isSecure) => ({ address, isSecure })),
     );
   }
 
-  /** Stops accepting; connections live on in their servers. */
+  /** Stops accepting; connections stay open in their servers. */
   async close(): Promise<void> {
     for (const connection of this.#waiting.splice(0)) connection.destroy();
-    this.#callers.close();
+    this.#pending.close();
     const listeners = [...this.#listeners.keys()];
     this.#listeners.clear();
     await Promise.all(listeners.map((listener) => listener.close()));
   }
 
   #accept(connection: Connection): void {
-    if (this.#service !== undefined) this.#hand(connection, this.#service);
+    if (this.#service !== undefined) this.#dispatch(connection, this.#service);
     else if (this.#waiting.length < waitingConnectionsMax) this.#waiting.push(connection);
     else connection.destroy();
   }
 
-  #hand(connection: Connection, service: Service): void {
+  #dispatch(connection: Connection, service: Service): void {
     const { http, peers, callsWait = false } = service;
     sniffConnection(connection, this.#platform.clock, {
       http2: (accepted, firstBytes) => {
@@ -160,15 +160,15 @@ export class Listeners {
     });
   }
 
-  #await(caller: Connection, firstBytes: Uint8Array, service: Service): void {
-    // The member may have become ready while the first bytes were on their way.
+  #await(client: Connection, firstBytes: Uint8Array, service: Service): void {
+    // The member may have become ready while the first bytes were in flight.
     if (this.#service !== undefined && this.#service !== service) {
-      serveHttp2(caller, firstBytes, this.#service);
+      serveHttp2(client, firstBytes, this.#service);
       return;
     }
-    const isPage = ({ target, contentType }: FirstRequest): boolean =>
-      caller.tls !== undefined && !contentType.includes("application/grpc") && service.http?.hasPage(target) === true;
-    this.#callers.add(caller, firstBytes, isPage, (connection, bytes) => serveHttp2(connection, bytes, service));
+    const isHttpRoute = ({ target, contentType }: FirstRequest): boolean =>
+      client.tls !== undefined && !contentType.includes("application/grpc") && service.http?.hasPage(target) === true;
+    this.#pending.add(client, firstBytes, isHttpRoute, (connection, bytes) => serveHttp2(connection, bytes, service));
   }
 }
 
@@ -189,7 +189,7 @@ function toAddress(text: string): Address {
   }
 }
 
-/** `listen tcp 127.0.0.1:2379: bind: address already in use`, Go's words. */
+/** `listen tcp 127.0.0.1:2379: bind: address already in use`, as in Go. */
 export function listenErrorText(address: Address, cause: unknown): string {
   return `${describe(address)}: ${reason(cause)}`;
 }

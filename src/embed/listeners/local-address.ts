@@ -1,6 +1,6 @@
 /**
- * `--feature-gates=SetMemberLocalAddr=true`: the address that others are dialled from, so that a member with several
- * addresses is known by the one that it advertises and that its certificate is for.
+ * `--feature-gates=SetMemberLocalAddr=true`: the source address for connections to peers, so that a member with several
+ * addresses uses the one that it advertises and that its certificate covers.
  *
  * @see etcd server/embed/config.go, `InferLocalAddr`
  */
@@ -9,14 +9,14 @@ import { Url } from "../../base/url.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { FlagValues } from "../settings/flags.ts";
 
-/** Addresses that say nothing of how others reach this machine. */
+/** Addresses that peers cannot use to reach this machine. */
 const unsuitable = new BlockList();
 unsuitable.addSubnet("127.0.0.0", 8);
 unsuitable.addAddress("0.0.0.0");
 unsuitable.addAddress("::1", "ipv6");
 unsuitable.addAddress("::", "ipv6");
 
-/** The first IP address among the URLs that peers are told; undefined, with a warning, when there is none. */
+/** The first IP address among the advertised peer URLs; undefined, with a warning, when there is none. */
 export function peerLocalAddressOf(
   { "initial-advertise-peer-urls": urls }: Pick<FlagValues, "initial-advertise-peer-urls">,
   log: Logger,

@@ -1,52 +1,55 @@
 /**
- * Clients of gRPC that connect before the member can serve them. They hear nothing until then, as from etcd: to them the
- * member is not there yet, and those who know others go there.
+ * gRPC clients that connect before the member is ready. As with etcd, they receive nothing until then, so a client with
+ * several endpoints uses another member.
  */
 import { emptyBytes } from "../../base/bytes.ts";
 import { firstRequest, type FirstRequest } from "../../http2/first-request.ts";
 import type { Connection } from "../../platform/network.ts";
 
-/** Most connections that wait; more are closed at once. */
-const callersMax = 4096;
-/** So much of one is read while it waits. A client that waits for our SETTINGS has sent less than 200 bytes. */
+/** Maximum number of pending connections; further ones are closed immediately. */
+const connectionsMax = 4096;
+/**
+ * Maximum bytes read from a pending connection. A client that waits for the server's SETTINGS has sent less than 200
+ * bytes.
+ */
 const readBytesMax = 16 * 1024;
-/** ... and so much of all together; whoever sends more then is closed. */
+/** Maximum bytes held for all pending connections. A connection that exceeds it is closed. */
 const heldBytesMax = 16 * 1024 * 1024;
 
-/** Takes a connection with all that it has sent. */
+/** Takes a connection and the bytes read from it so far. */
 export type AcceptConnection = (connection: Connection, firstBytes: Uint8Array) => void;
 
 export class PendingConnections {
-  readonly #callers = new Map<Connection, Uint8Array>();
+  readonly #pending = new Map<Connection, Uint8Array>();
   #heldBytes = 0;
 
   get count(): number {
-    return this.#callers.size;
+    return this.#pending.size;
   }
 
   /**
    * @param firstBytes - owned.
-   * @param takesAtOnce - whether this request need not wait; `take` gets its connection then.
+   * @param needsNoWait - whether this request need not wait; `take` gets its connection then.
    */
   add(
     connection: Connection,
     firstBytes: Uint8Array,
-    takesAtOnce: (request: FirstRequest) => boolean,
+    needsNoWait: (request: FirstRequest) => boolean,
     take: AcceptConnection,
   ): void {
-    if (this.#callers.size >= callersMax) {
+    if (this.#pending.size >= connectionsMax) {
       connection.destroy();
       return;
     }
-    this.#callers.set(connection, emptyBytes);
+    this.#pending.set(connection, emptyBytes);
     const received = (chunk: Uint8Array): void => {
-      const held = this.#callers.get(connection);
+      const held = this.#pending.get(connection);
       if (held === undefined) return;
       const bytes = held.length === 0 ? Uint8Array.from(chunk) : Buffer.concat([held, chunk]);
-      this.#callers.set(connection, bytes);
+      this.#pending.set(connection, bytes);
       this.#heldBytes += chunk.length;
       const request = firstRequest(bytes);
-      if (request !== undefined && takesAtOnce(request)) {
+      if (request !== undefined && needsNoWait(request)) {
         this.#remove(connection);
         take(connection, bytes);
       } else if (this.#heldBytes > heldBytesMax) {
@@ -64,12 +67,12 @@ export class PendingConnections {
     received(firstBytes);
   }
 
-  /** Nobody waits any longer: `take` gets them all. */
+  /** Passes all pending connections to `take`. */
   release(take: AcceptConnection): void {
-    const callers = [...this.#callers];
-    this.#callers.clear();
+    const pending = [...this.#pending];
+    this.#pending.clear();
     this.#heldBytes = 0;
-    for (const [connection, bytes] of callers) {
+    for (const [connection, bytes] of pending) {
       take(connection, bytes);
       if (bytes.length > readBytesMax) connection.resume();
     }
@@ -80,7 +83,7 @@ export class PendingConnections {
   }
 
   #remove(connection: Connection): void {
-    this.#heldBytes -= this.#callers.get(connection)?.length ?? 0;
-    this.#callers.delete(connection);
+    this.#heldBytes -= this.#pending.get(connection)?.length ?? 0;
+    this.#pending.delete(connection);
   }
 }

@@ -1,4 +1,4 @@
-/** All sockets of a member, and the servers behind them: clients, their pages, metrics, other members. */
+/** The listeners of a member and the servers on them: gRPC, client HTTP, metrics and peers. */
 import type { GrpcServer } from "../../grpc/server.ts";
 import { openFileLimit } from "../../http/metrics/runtime-metrics.ts";
 import type { HttpServer } from "../../http/server.ts";
@@ -24,8 +24,8 @@ export class Servers {
   readonly #httpServers: HttpServer[] = [];
   readonly #peerServer: PeerServer;
   readonly #descriptors: Timer;
-  /** `--listen-client-http-urls`: the client port has calls alone. */
-  readonly #hasHttpApart: boolean;
+  /** With `--listen-client-http-urls`, the client port serves only gRPC. */
+  readonly #hasSeparateHttp: boolean;
 
   constructor(platform: Platform, values: FlagValues, log: Logger) {
     const { clients, peers } = listenerLimits(openFileLimit(platform.disk), log);
@@ -36,7 +36,7 @@ export class Servers {
     this.#peer = new Listeners(platform, peers, options);
     this.#peerServer = new PeerServer(platform);
     this.#descriptors = monitorFileDescriptors(platform);
-    this.#hasHttpApart = values["listen-client-http-urls"].length > 0;
+    this.#hasSeparateHttp = values["listen-client-http-urls"].length > 0;
   }
 
   async bind({ values }: Settings, { client: tls, peer: peerTls }: MemberTls, log: Logger): Promise<void> {
@@ -92,18 +92,18 @@ export class Servers {
     for (const address of this.#peer.addresses) log.info("serving peer traffic", { address: addressText(address) });
   }
 
-  /** Pages are there before the member is, and calls wait until {@link openClients}. */
+  /** Starts serving HTTP before the member is ready. gRPC calls wait until {@link openClients}. */
   openPages({ client, metrics }: HttpRoutes, grpc: GrpcServer, log: Logger): void {
     this.#httpServers.push(client, metrics);
-    this.#client.serve({ grpc, http: this.#hasHttpApart ? undefined : client, callsWait: true });
+    this.#client.serve({ grpc, http: this.#hasSeparateHttp ? undefined : client, callsWait: true });
     this.#clientHttp.serve({ grpc, http: client, takesCalls: false });
     this.#metrics.serve({ grpc, http: metrics, takesCalls: false });
     for (const address of this.#metrics.addresses) log.info("serving metrics", { address: addressText(address) });
   }
 
   openClients({ client }: HttpRoutes, grpc: GrpcServer, log: Logger): void {
-    this.#client.serve({ grpc, http: this.#hasHttpApart ? undefined : client });
-    announce(this.#client, this.#hasHttpApart ? "grpc" : "grpc+http", log);
+    this.#client.serve({ grpc, http: this.#hasSeparateHttp ? undefined : client });
+    announce(this.#client, this.#hasSeparateHttp ? "grpc" : "grpc+http", log);
     announce(this.#clientHttp, "http", log);
   }
 
@@ -113,7 +113,7 @@ export class Servers {
     await Promise.all([this.#client.close(), this.#clientHttp.close(), this.#metrics.close()]);
   }
 
-  /** Ends what is still open. The peers were served to the last: leadership is handed over while the member stops. */
+  /** Closes all remaining connections. Peers are served until now, because shutdown includes a leadership transfer. */
   destroy(): void {
     this.#descriptors.cancel();
     void this.#peer.close();

@@ -1,11 +1,11 @@
 /**
- * Settings that etcd has and this version does not act on. They are refused, with the reason, rather than accepted
- * and ignored: a member that silently runs without TLS is worse than one that does not start.
+ * Rejects settings that etcd has and this version does not implement. Accepting and ignoring them would be worse than
+ * failing to start.
  */
 import type { FlagValues } from "./flags.ts";
 
 /**
- * What stands in the way of starting with these settings, or undefined.
+ * The reason why the member cannot start with these settings, or undefined.
  *
  * @param runtime - version of Node.js, as `process.versions.node`.
  */

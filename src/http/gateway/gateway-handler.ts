@@ -3,7 +3,7 @@ import type { Address } from "../../platform/address.ts";
 import type { Handler, HandlerRequest, HandlerResponse } from "../handler.ts";
 import { GatewayExchange, type GatewayContext, type GatewayOutput } from "./exchange.ts";
 
-/** Bytes that may wait for a client before it is said to be slow. */
+/** Queued bytes above which a client counts as slow and backpressure applies. */
 const waitingBytesMax = 64 * 1024;
 
 export function gatewayHandler(context: GatewayContext): Handler {

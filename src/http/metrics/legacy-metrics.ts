@@ -1,6 +1,6 @@
 /**
- * What real members show and this one has nothing of: the store of etcd's version 2, the gRPC proxy (whose numbers the
- * server's binary shows as well). Dashboards ask for some of these names, so they are here, and say that nothing happened.
+ * Metrics that upstream exports for features that a quorate member lacks: the v2 store and the gRPC proxy. Dashboards
+ * query some of these names, so they are exported as zero.
  */
 import type { MetricsRegistry } from "./registry.ts";
 

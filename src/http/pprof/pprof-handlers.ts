@@ -1,6 +1,6 @@
 /**
- * `--enable-pprof`: `/debug/pprof/` with what this runtime can honestly say where Go's has a profile. CPU and heap are
- * real profiles; what has no counterpart (goroutines, threads, locks) says what there is instead.
+ * `--enable-pprof`: `/debug/pprof/` with Node.js equivalents of Go's profiles. The CPU and heap profiles are real.
+ * Profiles without a counterpart (goroutines, threads, locks) return a substitute or are empty.
  *
  * @see etcd pkg/debugutil/pprof.go, Go net/http/pprof
  */
@@ -14,7 +14,7 @@ import { Profiler, ProfilerBusyError } from "./profiler.ts";
 export const pprofPrefix = "/debug/pprof/";
 
 const defaultSeconds = 30;
-/** Of a profile of allocations: who asks Go for it has it at once. */
+/** Default duration of an allocation profile. Go returns that profile immediately. */
 const defaultAllocationSeconds = 5;
 /** Longest CPU profile: its samples are held in memory. */
 const secondsMax = 600;
@@ -31,7 +31,7 @@ const profiles: Readonly<Record<string, string>> = {
   threadcreate: "Stacks that created threads; always empty in Node.js",
 };
 
-/** The page for all paths below {@link pprofPrefix}. Starts to sample the heap. */
+/** The handler for all paths below {@link pprofPrefix}. Starts to sample the heap. */
 export async function pprofHandler(clock: Clock): Promise<Handler> {
   const profiler = await Profiler.start(clock);
   return (_request, response, url) => {

@@ -1,5 +1,6 @@
 /**
- * The proxy's pages: `/metrics` and `/health` of the members, `/proxy/metrics` and `/proxy/health` of the proxy.
+ * The proxy's HTTP handlers: `/metrics` and `/health` of the members, `/proxy/metrics` and `/proxy/health` of the
+ * proxy.
  *
  * @see etcd server/proxy/grpcproxy/health.go, metrics.go
  */
@@ -18,7 +19,7 @@ export interface ProxyHandlersOptions {
   readonly grpc: GrpcCounters;
   /** Wall clock of the process' start, milliseconds. */
   readonly startedAt: number;
-  /** The metrics of a member. Rejects when it does not answer. */
+  /** The metrics of a member. Rejects when it does not respond. */
   readonly memberMetrics: () => Promise<Uint8Array>;
   /** What is wrong with the proxy as clients see it; undefined: nothing. */
   readonly ownProblem: () => Promise<string | undefined>;

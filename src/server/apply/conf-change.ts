@@ -1,8 +1,8 @@
 /**
- * Changes of the group, carried out on the members that the database holds, and told in etcd's words:
+ * Applies ConfChange entries to the membership in the database, with etcd's log messages:
  *
- *     new entry                 ──► the database follows                          `added member`, ...
- *     one read again at a start ──► the database has it already, and is repaired  `ignore already added member`, ...
+ *     new entry           ──► the database is updated                       `added member`, ...
+ *     replayed at startup ──► the database already has it, or is repaired   `ignore already added member`, ...
  *
  * Source: etcd server/etcdserver/api/membership/cluster.go.
  */
@@ -22,7 +22,7 @@ export class ConfChangeApplier {
     this.#log = log;
   }
 
-  /** Carries out a valid change. @returns the member as it is now; undefined when it was removed. */
+  /** Applies a valid change. @returns the member as it is now; undefined when it was removed. */
   apply(change: ConfChange): ClusterMember | undefined {
     const { membership } = this.#group;
     const before = membership.member(change.nodeId);
@@ -35,7 +35,7 @@ export class ConfChangeApplier {
     return member;
   }
 
-  /** Follows a valid change that the database holds already. */
+  /** Replays a valid change that the database already contains. */
   replay(change: ConfChange): void {
     const { replayTable } = this.#group;
     const before = replayTable.get(change.nodeId);
@@ -48,7 +48,10 @@ export class ConfChangeApplier {
     else this.#log.info("ignore already added member", this.#addedFields(change, member));
   }
 
-  /** etcd 3.5 could lose a promotion on the way to the database (etcd issue 19557), which left a learner among voters. */
+  /**
+   * etcd 3.5 could fail to write a promotion to the database (etcd-io/etcd#19557), which left a voter marked as a
+   * learner.
+   */
   #promoteAgain(change: ConfChange): void {
     const { membership } = this.#group;
     const member = membership.member(change.nodeId);

@@ -1,11 +1,11 @@
 /**
- * Compaction without being asked. `periodic` keeps the history of the last so many hours, `revision` the last so many
- * revisions. Only the leader proposes; the others keep sampling so that they can take over.
+ * Automatic compaction. `periodic` retains history for a duration, `revision` retains a number of revisions. Only the
+ * leader proposes; followers keep sampling so that they can take over.
  *
  * Periodic, with retention r: sample the revision every min(r, 1 h) / 10; once r has passed since the start, and then
  * every min(r, 1 h), compact at the sample taken r ago. A failed attempt is repeated at the next sample. "Already
- * compacted" counts as success. Revision: every 5 minutes compact at current - retention.
- * Source: etcd server/etcdserver/api/v3compactor.
+ * compacted" counts as success. Revision: every 5 minutes compact at current - retention. Source: etcd
+ * server/etcdserver/api/v3compactor.
  */
 import { formatDuration } from "../../base/duration.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";

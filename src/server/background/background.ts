@@ -1,4 +1,4 @@
-/** What a member does besides answering: each part on its own timer, all stopped together. */
+/** A member's background tasks. Each has its own timer, and all are stopped together. */
 import { type Caller, rootUser } from "../../auth/caller.ts";
 import { failpointsOff } from "../../base/failpoints.ts";
 import type { Timer } from "../../platform/clock.ts";
@@ -14,9 +14,9 @@ import { UsageMonitor } from "./usage-monitor.ts";
 export interface BackgroundParts {
   readonly base: MemberContext;
   readonly state: MemberState;
-  /** Snapshots on their way to others, whose receivers go on from the log. */
+  /** Outgoing snapshots, whose receivers need the Raft log after them. */
   readonly snapshotSource: { readonly holdsLog: boolean };
-  /** Renewals at the leader, wherever it is. */
+  /** Forwards lease renewals to the leader. */
   readonly leaseRequests: { renew(id: bigint, renewHere: () => Promise<number>): Promise<number> };
 }
 
@@ -89,7 +89,7 @@ export class Background {
     this.snapshotter.stop();
   }
 
-  /** Resolves when a raft snapshot that is being saved is saved. */
+  /** Resolves when a Raft snapshot in progress has been saved. */
   settled(): Promise<void> {
     return this.snapshotter.settled();
   }

@@ -1,6 +1,6 @@
 /**
- * Carries out the store's compactions in the background: a slice a turn of the loop, and a pause after each batch, so
- * that requests and commits get their turn (`--compaction-sleep-interval`).
+ * Runs the store's compactions in the background, one slice per event loop iteration. It pauses after each batch
+ * (`--compaction-sleep-interval`), so that requests and commits can run.
  */
 import { slicerOf } from "../../platform/slicer.ts";
 import { formatDuration } from "../../base/duration.ts";
@@ -11,15 +11,15 @@ import type { Logger } from "../../platform/logger.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { CompactionMetrics } from "../contract/compaction-metrics.ts";
 
-/** How long a slice may hold the loop; the next one looks at fewer keys or rows when it was longer, at more when shorter. */
+/** Target duration of a slice. The slice size adapts to it. */
 const SLICE_MS = 1;
 const UNITS_PER_SLICE_MIN = 32;
 const UNITS_PER_SLICE_MAX = 2_000;
-/** When others had work for longer than that since the last slice, they get time for more before the next one. */
+/** If other work took longer than this since the last slice, the compaction pauses before the next slice. */
 const OTHERS_MS = 0.1;
-/** So many times as long as a slice has taken. */
+/** The pause, as a multiple of the slice's duration. */
 const REST_FACTOR = 2;
-/** A compaction that takes no longer is over before anybody asks what it has done. */
+/** A compaction does not pause until it has worked for this long. */
 const RESTLESS_MS = 5;
 
 export interface CompactionLoopOptions {
@@ -40,13 +40,13 @@ export class CompactionLoop {
   #isScheduled = false;
   #isStopped = false;
   #timer: Timer | undefined;
-  /** Of the last slice. */
+  /** Duration of the last slice. */
   #tookMs = 0;
-  /** Of all slices of this compaction. */
+  /** Total duration of this compaction's slices. */
   #workedMs = 0;
-  /** Monotonic time since which the next slice has waited for others. */
+  /** Monotonic time at which the next slice began waiting. */
   #waitsSinceMs = 0;
-  /** Left to others since the last pause between batches. */
+  /** Time yielded to other work since the last pause between batches. */
   #restedMs = 0;
   /** Monotonic time of the first slice; undefined while there is nothing to do. */
   #startedMs: number | undefined;
@@ -146,7 +146,7 @@ export class CompactionLoop {
     return result;
   }
 
-  /** Rows are of any size, and what is not in the cache is read. */
+  /** Adapts the slice size, because rows vary in size and may have to be read from disk. */
   #adapt(tookMs: number): void {
     if (tookMs > SLICE_MS) this.#unitsPerSlice = Math.max(this.#unitsPerSlice >>> 1, UNITS_PER_SLICE_MIN);
     else if (tookMs < SLICE_MS / 2) this.#unitsPerSlice = Math.min(this.#unitsPerSlice * 2, UNITS_PER_SLICE_MAX);

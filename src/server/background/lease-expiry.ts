@@ -1,9 +1,9 @@
 /**
- * The primary's side of leases: revokes those that have run out, checkpoints long ones, renews what clients keep alive.
- * Expiry is decided here and takes effect through the log; renewals stay local and cost no entry.
+ * The primary lessor's work: revokes expired leases, checkpoints long ones and handles renewals. Expiry is decided here
+ * and takes effect through Raft; renewals are local and need no log entry.
  *
- * A leader that was paused must not confirm a renewal of a lease that its successor revokes. It asks its peers only when its
- * leader lease (leader-lease.ts) has lapsed, as there may be hundreds of thousands of renewals a second.
+ * A leader that was paused must not confirm a renewal of a lease that its successor revokes. It asks its peers only
+ * when its leader lease (leader-lease.ts) has lapsed, as there may be hundreds of thousands of renewals a second.
  * Source: etcd server/lease/lessor.go and `revokeExpiredLeases`, `LeaseRenew` in server/etcdserver.
  */
 import { promised } from "../../base/promised.ts";
@@ -22,18 +22,18 @@ const CHECKPOINTS_PER_ENTRY = 1_000;
 interface Renewal {
   readonly id: bigint;
   readonly callback: RenewCallback;
-  /** Another member is the primary, or has become it. */
+  /** Called if another member is, or becomes, the primary. */
   readonly elsewhere: () => void;
 }
 
 export interface LeaseExpiryParts extends LeaseRevokerParts {
   readonly checkpoints: boolean;
   readonly failpoints: FailpointSlots;
-  /** Renews at the primary, wherever it is. @param renewHere - once it is here. */
+  /** Renews on the primary. @param renewHere - called if this member becomes the primary. */
   readonly forward: (id: bigint, renewHere: () => Promise<number>) => Promise<number>;
-  /** Whether this member leads, whatever is applied here. */
+  /** Confirms leadership with a quorum, regardless of the applied index. */
   readonly confirmLeader: (callback: ReadCallback) => void;
-  /** What that would find out; false when the others must be asked. */
+  /** Whether the leader lease is valid; if false, a quorum must confirm leadership. */
   readonly isSureToLead: () => boolean;
   /** Feature gate `FastLeaseKeepAlive`. Without it each renewal waits until all that is committed is applied. */
   readonly isFast: boolean;
@@ -49,7 +49,7 @@ export class LeaseExpiry {
   #isScheduling = false;
   #isCheckpointing = false;
   #isStopped = false;
-  /** Renewals of leases that are over and not revoked yet. */
+  /** Renewals of leases that have expired and are not revoked yet. */
   readonly #waitingForRevoke = new Map<bigint, (() => void)[]>();
 
   constructor(parts: LeaseExpiryParts) {
@@ -70,13 +70,13 @@ export class LeaseExpiry {
     this.demoted();
   }
 
-  /** This member is no longer the primary: who waits for a revocation looks for another one. */
+  /** Call when this member stops being the primary. Renewals that wait for a revocation retry on the new primary. */
   demoted(): void {
     this.#revoker.dropBatch();
     for (const id of this.#waitingForRevoke.keys()) this.#wake(id);
   }
 
-  /** The fast way: no object, no callback, no turn of the loop. @see Member.renewLeaseAtOnce */
+  /** The fast path: synchronous and without allocation. @see Member.renewLeaseAtOnce */
   renewAtOnce(id: bigint): number | undefined {
     const { lessor, clock, checkpoints, isSureToLead } = this.#parts;
     if (this.#isStopped || !lessor.isPrimary || !isSureToLead()) return undefined;
@@ -93,7 +93,7 @@ export class LeaseExpiry {
     this.#renew({ id, callback, elsewhere: () => void this.#forward(id, callback) });
   }
 
-  /** For another member, which takes this one for the primary. Also `notPrimaryLessor`: it looks for the right one. */
+  /** Handles a renewal forwarded by a peer. Fails with `notPrimaryLessor` if the peer must find the current primary. */
   renewForOther(id: bigint, callback: RenewCallback): void {
     this.#renew({ id, callback, elsewhere: () => callback(new EtcdError("notPrimaryLessor"), 0) });
   }
@@ -104,7 +104,7 @@ export class LeaseExpiry {
     if (this.#isStopped) return callback(new EtcdError("stopped"), 0);
     if (!lessor.isPrimary) return elsewhere();
     if (this.#parts.isSureToLead()) return this.#renewAsLeader(renewal);
-    // A primary that was cut off or stopped does not know yet that another one counts the time of its leases.
+    // A primary that was partitioned or paused may not know yet that another member now manages its leases.
     confirmLeader((error) => {
       if (this.#isStopped) return callback(new EtcdError("stopped"), 0);
       if (!lessor.isPrimary) return elsewhere();
@@ -129,7 +129,7 @@ export class LeaseExpiry {
     else renewal.elsewhere();
   }
 
-  /** A lease that is not known may be among the entries that are committed and wait to be applied. */
+  /** An unknown lease may be granted by a committed entry that is not applied yet. */
   #mustCatchUp(lease: Lease | undefined): boolean {
     const { isFast, isCaughtUp } = this.#parts;
     return (lease === undefined || !isFast) && !isCaughtUp();
@@ -148,8 +148,8 @@ export class LeaseExpiry {
   #renewKnown(known: Lease, renewal: Renewal): void {
     const { id, callback, elsewhere } = renewal;
     if (known.remainingTtlSeconds === 0 || !this.#parts.checkpoints) return this.#renewInMemory(renewal);
-    // A renewal gives what was left at the last checkpoint. To give the whole time, here and under the next leader, the
-    // checkpoint is taken back first.
+    // A renewal restores only the TTL that remained at the last checkpoint. Clear the checkpoint first, so that the
+    // lease gets its full TTL here and under the next leader.
     this.#proposeCheckpoints([{ ID: id, remainingTTL: 0n }], (error) => {
       if (error !== undefined) return callback(error, 0);
       if (!this.#parts.lessor.isPrimary) return elsewhere();
@@ -185,7 +185,7 @@ export class LeaseExpiry {
     const waiting = this.#waitingForRevoke.get(id);
     if (waiting === undefined) return;
     this.#waitingForRevoke.delete(id);
-    // Not at once: this runs while an entry is applied, or on the way down.
+    // Defer the retries, because this runs while an entry is being applied or during shutdown.
     this.#parts.clock.nextTurn(() => {
       for (const retry of waiting) retry();
     });

@@ -1,18 +1,17 @@
 /**
- * Keeps the log short. Every `--snapshot-count` applied entries a raft snapshot goes to disk, in an order that leaves a
- * loadable directory after a crash at any step:
+ * Takes Raft snapshots and truncates the Raft log and the WAL. Every `--snapshot-count` applied entries a snapshot is
+ * saved, in an order that leaves a loadable directory after a crash at any step:
  *
  *     backend commit          the database is at least as new as the snapshot's index
  *     <term>-<index>.snap     membership at that index
  *     WAL snapshot record     from here on a start loads the snapshot
- *     release, purge          segments and snapshots that nobody needs any more
+ *     release, purge          segments and snapshots that are no longer needed
  *
- * Membership, configuration and index are taken in one piece between two entries; applying goes on meanwhile. In
- * memory the log is cut more often, keeping `--snapshot-catchup-entries` behind the newest snapshot.
+ * Membership, configuration and index are captured atomically between two entries; applying continues during the save.
+ * The in-memory log is compacted more often, retaining `--snapshot-catchup-entries` entries before the newest snapshot.
  *
- * Both also have a limit in bytes, which etcd has not: with values of a megabyte ten thousand entries are ten gigabytes, in
- * memory, and to be read at a start.
- * Source: etcd server/etcdserver/server.go (`snapshotIfNeededAndCompactRaftLog`).
+ * Unlike in etcd, both also have a byte limit: 10,000 entries with 1 MB values would take 10 GB of memory and would
+ * have to be replayed at startup. Source: etcd server/etcdserver/server.go (`snapshotIfNeededAndCompactRaftLog`).
  */
 import { join } from "node:path";
 import { promised } from "../../base/promised.ts";
@@ -34,7 +33,10 @@ import type { ConsistentIndex } from "../apply/consistent-index.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import type { DataDir } from "../contract/bootstrapped.ts";
 
-/** Entries applied between two cuts of the log in memory. etcd: 100; each costs a copy of the list that is kept. */
+/**
+ * Entries applied between two compactions of the in-memory log. etcd uses 100; here each compaction copies the retained
+ * entries.
+ */
 const MEMORY_CUT_ENTRIES = 1_000;
 /** The in-memory log is also cut whenever this share of its budget was appended. */
 const MEMORY_CUT_SHARE = 1 / 4;
@@ -55,10 +57,10 @@ export interface SnapshotterParts {
   readonly membership: Membership;
   readonly consistentIndex: ConsistentIndex;
   readonly applied: Applied;
-  /** True while a member that got a snapshot goes on from the log in memory. */
+  /** True while a follower that received a snapshot still needs the in-memory log. */
   readonly holdsLog: () => boolean;
   readonly failpoints: FailpointSlots;
-  /** A snapshot cannot be saved: the member cannot go on. */
+  /** Called if a snapshot cannot be saved, which is fatal. */
   readonly fatal: (error: Error) => void;
 }
 
@@ -67,7 +69,7 @@ export class Snapshotter {
   readonly #purgeTimer: Timer;
   #diskIndex: number;
   #memoryIndex: number;
-  /** Of the log's appended bytes: how many there were at the last snapshot on disk, cut and purge. */
+  /** The Raft log's `appendedBytes` at the last disk snapshot, in-memory compaction and purge. */
   #diskBytes = 0;
   #memoryBytes = 0;
   #purgeBytes = 0;
@@ -90,17 +92,17 @@ export class Snapshotter {
     }, PURGE_INTERVAL_MS);
   }
 
-  /** Asks for a snapshot on disk at the next chance, whatever the count. */
+  /** Requests a disk snapshot at the next opportunity, regardless of the entry count. */
   force(): void {
     this.#isForced = true;
   }
 
-  /** One that was asked for is not on disk yet. */
+  /** Whether a requested snapshot is not yet on disk. */
   get isDue(): boolean {
     return this.#isForced || this.#saving !== undefined;
   }
 
-  /** The state was replaced by that of a received snapshot, which is on disk. */
+  /** Call when a received snapshot, which is already on disk, has been installed. */
   installed(index: number): void {
     this.#diskIndex = index;
     this.#memoryIndex = index;
@@ -133,7 +135,7 @@ export class Snapshotter {
     this.#saving = this.#save(snapshot, this.#parts.backend.commit(), isForced).then((isSaved) => {
       this.#saving = undefined;
       if (!isSaved) return;
-      // Asked for meanwhile: no entry may come for long.
+      // Handle a request made during the save now, because the next entry may be far off.
       if (this.#isForced) this.afterApply();
       this.onSaved();
     });
@@ -165,7 +167,7 @@ export class Snapshotter {
     if (index >= storage.firstIndex()) storage.compact(index);
   }
 
-  /** @returns false when the member cannot go on. */
+  /** @returns false after a fatal error. */
   async #save(snapshot: Snapshot, committed: Promise<void>, isForced: boolean): Promise<boolean> {
     const { config, dirs, disk, clock, log, wal, failpoints, fatal } = this.#parts;
     const { index, term, confState } = snapshot.metadata;

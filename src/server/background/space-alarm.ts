@@ -1,6 +1,6 @@
 /**
- * Raises this member's NOSPACE alarm through the log, once, however many requests ask for it at a time. Each full member has an
- * alarm of its own, and the cluster takes writes again when the last one is disarmed.
+ * Raises this member's NOSPACE alarm through Raft, once, however many concurrent requests trigger it. Each full member
+ * has its own alarm, and the cluster accepts writes again when the last is disarmed.
  */
 import { type AlarmStore, AlarmType } from "../../alarm/alarm-store.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -23,13 +23,15 @@ export class SpaceAlarm {
     this.#parts = parts;
   }
 
-  /** As {@link raise}; at once when any member has raised one: for what the log brings, which every member sees. */
+  /**
+   * Like {@link raise}, but a no-op if any member has raised the alarm. For applied entries, which every member sees.
+   */
   raiseFirst(callback: () => void): void {
     if (this.#parts.alarms.isRaised(AlarmType.NoSpace)) callback();
     else this.raise(callback);
   }
 
-  /** Calls back when the alarm is raised, or could not be; at once when it is raised already. */
+  /** Calls back when the alarm is raised or the proposal fails; immediately if it is already raised. */
   raise(callback: () => void): void {
     const { memberId, alarms, quotaBytes, log, consensus } = this.#parts;
     if (alarms.isRaisedBy(memberId, AlarmType.NoSpace)) return callback();

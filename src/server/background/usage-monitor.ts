@@ -1,4 +1,4 @@
-/** Looks every few seconds at what fills the database, so that growth is known when somebody asks. */
+/** Samples database usage periodically, so that growth rates are available on request. */
 import { type UsageSummary, whatFills } from "../../mvcc/usage/summary.ts";
 import { Growth } from "../../mvcc/usage/growth.ts";
 import type { UsageReport } from "../../mvcc/usage/usage.ts";
@@ -8,9 +8,9 @@ import { slicerOf } from "../../platform/slicer.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import type { SpaceUse } from "../contract/member.ts";
 
-const lookIntervalMs = 10_000;
-/** Who asks all the time does not push the older figures out. */
-const noteIntervalMinMs = lookIntervalMs / 2;
+const sampleIntervalMs = 10_000;
+/** Minimum interval between samples, so that frequent requests do not evict older samples. */
+const noteIntervalMinMs = sampleIntervalMs / 2;
 
 export interface UsageMonitorParts {
   readonly store: Pick<Store, "largestPrefixes">;
@@ -29,7 +29,7 @@ export class UsageMonitor implements SpaceUse {
 
   constructor(parts: UsageMonitorParts) {
     this.#parts = parts;
-    this.#ticker = parts.clock.setTicker(() => void this.look(), lookIntervalMs);
+    this.#ticker = parts.clock.setTicker(() => void this.look(), sampleIntervalMs);
     parts.clock.nextTurn(() => void this.look());
   }
 

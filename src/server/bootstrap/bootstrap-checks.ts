@@ -1,6 +1,6 @@
 /**
- * What a data directory must fulfil before a member may run on it. Each check refuses with what was found, where, and
- * what a person can do.
+ * Checks that a data directory must pass before a member starts. Each error states what was found, where, and the
+ * remedy.
  */
 import { join } from "node:path";
 import { hex16 } from "../../base/hex.ts";
@@ -20,22 +20,22 @@ import type { DataDir } from "../contract/bootstrapped.ts";
 import { MismatchedDataError, StartError } from "../contract/start-error.ts";
 import { storageVersion } from "../cluster/version-monitor.ts";
 
-/** Members as of a snapshot; none without one. @throws {CorruptionError} when its payload is not an old store. */
+/** Members as of a snapshot; none without one. @throws {CorruptionError} when its payload is not a v2 store. */
 export function membersAt(snapshot: Snapshot | undefined, snapDir: string): MemberTable {
-  return snapshot === undefined ? new MemberTable() : oldStoreOf(snapshot, snapDir).table;
+  return snapshot === undefined ? new MemberTable() : v2StoreOf(snapshot, snapDir).table;
 }
 
 /**
- * Keys that were written with the API of version 2 exist nowhere else, and are gone with the next snapshot.
+ * Keys written through the v2 API exist nowhere else and would be lost at the next snapshot.
  *
- * @param options.skips - `--v2-deprecation=write-only-skip-check`: they may go.
+ * @param options.skips - `--v2-deprecation=write-only-skip-check`: discard them.
  * @throws {StartError} when there are such keys.
  */
 export function checkOldKeys(
   snapshot: Snapshot,
   { snapDir, log, skips }: { readonly snapDir: string; readonly log: Logger; readonly skips: boolean },
 ): void {
-  const [first] = oldStoreOf(snapshot, snapDir).foreignPaths;
+  const [first] = v2StoreOf(snapshot, snapDir).foreignPaths;
   if (first === undefined) return;
   if (skips) {
     log.warn(
@@ -52,7 +52,7 @@ export function checkOldKeys(
   );
 }
 
-function oldStoreOf(snapshot: Snapshot, snapDir: string): V2Store {
+function v2StoreOf(snapshot: Snapshot, snapDir: string): V2Store {
   try {
     return decodeV2Store(snapshot.data);
   } catch (cause) {
@@ -82,7 +82,7 @@ export function checkBackend(
   refuseForeignDowngrade(membership, askedVersion);
 }
 
-/** A downgrade that leads below the version before this one: this program is not what the cluster waits for. */
+/** Rejects a downgrade target that is more than one minor version below this server's. */
 function refuseForeignDowngrade({ downgrade }: Membership, askedVersion: Version): void {
   const target = downgrade.enabled ? parseVersion(downgrade.targetVersion) : undefined;
   if (target === undefined || target.minor >= askedVersion.minor - 1) return;
@@ -102,7 +102,7 @@ export interface LogToCheck {
   readonly maxLearners: number;
 }
 
-/** @throws {StartError} when the log and the database do not fit, or when this program cannot carry the log on. */
+/** @throws {StartError} if the WAL and the database are inconsistent, or if this version cannot continue the WAL. */
 export function checkLog(log: LogToCheck): void {
   const { snapshot, entries, hardState, backend, dirs } = log;
   const consistentIndex = readConsistentIndex(backend);
@@ -130,7 +130,7 @@ export function checkLog(log: LogToCheck): void {
   refuseRemoved(table, log.memberId);
 }
 
-/** Carries out the changes of members among the entries. */
+/** Applies the ConfChange entries to the table. */
 export function applyChanges(table: MemberTable, entries: readonly Entry[], maxLearners: number): void {
   for (const entry of entries) {
     if (entry.type !== EntryType.ConfChange) continue;
@@ -139,7 +139,7 @@ export function applyChanges(table: MemberTable, entries: readonly Entry[], maxL
   }
 }
 
-/** What is not committed may never be, so only a removal that is committed is final. */
+/** Only a committed removal is final; an uncommitted one may be overwritten. */
 function refuseRemoved(table: MemberTable, memberId: bigint): void {
   if (!table.isRemoved(memberId)) return;
   throw new StartError(

@@ -1,16 +1,16 @@
 /**
- * `--force-new-cluster`: makes one member's data a cluster of its own, when the others are lost.
+ * `--force-new-cluster`: turns one member's data into a one-member cluster after quorum loss.
  *
- *     log        1 ─────── committed ─────── last │ promote itself, remove everybody else
+ *     WAL        1 ─────── committed ─────── last │ promote this member, remove all others
  *                                    ▲            ▲
- *                     etcd drops what is here     all of it is committed
+ *                etcd drops the entries here      quorate commits all of them
  *
- * A member notes late what was committed, so behind that lie entries that clients have an answer for. Nobody is left who could
- * replace them: they stay. Where the database is ahead of the log (volumes that were copied one after the other) the log goes
- * on behind a raft snapshot of the database, as after one that a leader sends.
+ * A member learns the commit index late, so entries after it may have been acknowledged to clients. No member remains
+ * that could overwrite them, so they are kept. If the database is ahead of the WAL, as with volumes copied at different
+ * times, the WAL continues after a Raft snapshot of the database, as it does after a snapshot from a leader.
  *
- * Nothing is written before the member has passed all checks of its start, and then it appears as a whole, or can be done again.
- * Source: etcd server/etcdserver/bootstrap.go and server/storage/util.go.
+ * Nothing is written until all startup checks have passed. The write is then atomic or can be repeated. Source: etcd
+ * server/etcdserver/bootstrap.go and server/storage/util.go.
  */
 import { confChangeContextToJson, formatId, memberToJson } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
@@ -35,10 +35,10 @@ import {
 } from "../../wire/raft/types.ts";
 import { MismatchedDataError } from "../contract/start-error.ts";
 
-/** What etcd takes for the peer URL of a member that its own log does not know. */
+/** The peer URL that etcd assumes for a member that is missing from its own WAL. */
 const PEER_URL_FALLBACK = "http://localhost:2380";
 
-/** What a member has on disk: its newest raft snapshot, and the log behind it. */
+/** A member's newest Raft snapshot and the WAL after it. */
 export interface History {
   readonly snapshot: Snapshot | undefined;
   readonly entries: readonly Entry[];
@@ -46,24 +46,24 @@ export interface History {
 }
 
 export interface FoundHistory extends History {
-  /** Where the log was read from: its snapshot, if that is there. */
+  /** The snapshot record from which the WAL was read. */
   readonly from: WalSnapshot;
 }
 
 export interface ForcedHistory extends History {
-  /** The entries that are not on disk yet. The first may replace one that is, with all behind it. */
+  /** The entries that are not on disk yet. The first may overwrite an existing entry and all after it. */
   readonly added: readonly Entry[];
 }
 
 export interface LogToForce extends History {
   readonly memberId: bigint;
-  /** Entries up to here were applied, so they were committed, even if the log does not say so. */
+  /** Entries up to here were applied, so they were committed, even if the HardState's commit index is lower. */
   readonly consistentIndex: number;
 }
 
-/** The log of the only member that is left. */
+/** The Raft log of the surviving member. */
 export class SurvivingLog {
-  /** Up to here entries were committed for sure. */
+  /** Entries up to this index are known to be committed. */
   readonly committed: number;
   readonly #log: LogToForce;
 
@@ -72,7 +72,7 @@ export class SurvivingLog {
     this.committed = Math.max(log.hardState.commit, log.consistentIndex);
   }
 
-  /** All of them; but a removal of the member itself, which nobody has confirmed, is empty. */
+  /** All entries, with an uncommitted removal of this member replaced by an empty entry. */
   kept(): readonly Entry[] {
     const { entries, memberId } = this.#log;
     return entries.map((entry) =>
@@ -80,7 +80,7 @@ export class SurvivingLog {
     );
   }
 
-  /** What the log becomes: all that is kept, and behind it the changes that make a cluster of this member alone. */
+  /** The new log: the kept entries, followed by the changes that leave this member as the only voter. */
   force(): ForcedHistory {
     const { memberId, snapshot, hardState } = this.#log;
     const entries = this.kept();
@@ -103,10 +103,10 @@ export class SurvivingLog {
 }
 
 /**
- * A history that goes to the end. Where the database is ahead of the log, or the file of the snapshot is missing that the log
- * begins behind, a snapshot of the database stands for all that is in it.
+ * Completes the history. If the database is ahead of the WAL, or the file of the WAL's starting snapshot is missing, a
+ * snapshot of the database replaces the entries that it covers.
  *
- * @throws {MismatchedDataError} when the database is not one of this member's cluster.
+ * @throws {MismatchedDataError} if the database belongs to another cluster.
  */
 export function historyBehind(
   found: FoundHistory,
@@ -125,7 +125,7 @@ export function historyBehind(
   return behindDatabase(found, { backend, membership });
 }
 
-/** A snapshot of the database, and what of the log lies behind it. */
+/** A snapshot of the database, and the entries after it. */
 export function behindDatabase(
   found: History,
   { backend, membership }: { readonly backend: BackendReader; readonly membership: Membership },
@@ -164,7 +164,7 @@ export async function saveForced(
   const newSnapshot = snapshot === before.snapshot ? undefined : snapshot;
   if (newSnapshot !== undefined) await saveSnapshot(disk, snapDir, newSnapshot);
   const isAppended = newSnapshot === undefined && (added.length === 0 || added[0].index > lastIndexOf(before));
-  // What replaces a part of the log has to appear as a whole.
+  // Overwriting entries must be atomic, so start a new segment.
   if (!isAppended) wal.cut();
   await new Promise<void>((resolve, reject) => {
     const done = (error?: Error): void => (error === undefined ? resolve() : reject(error));
@@ -177,7 +177,7 @@ function lastIndexOf({ snapshot, entries }: Pick<History, "snapshot" | "entries"
   return entries.at(-1)?.index ?? snapshot?.metadata.index ?? 0;
 }
 
-/** A removal that nobody has confirmed, of the only member that is left. */
+/** Whether the entry removes this member. */
 function removes(entry: Entry, memberId: bigint): boolean {
   if (entry.type !== EntryType.ConfChange) return false;
   const { type, nodeId } = decodeConfChange(entry.data);
@@ -188,7 +188,7 @@ function emptyEntry({ term, index }: Entry): Entry {
   return { type: EntryType.Normal, term, index, data: new Uint8Array(0) };
 }
 
-/** Itself first: at no time may the group be without a voter. */
+/** Add or promote this member first, so that the configuration always has a voter. */
 function changesTo(memberId: bigint, members: ReadonlyMap<bigint, { readonly isLearner: boolean }>): ConfChange[] {
   const changes: ConfChange[] = [];
   const itself = members.get(memberId);

@@ -1,8 +1,7 @@
 /**
- * A cluster that does not exist yet: checks of what the command line says about it, the ids derived from it, and the log
- * every founding member begins with. That log is one entry a member, sorted by id, which adds it; it is already
- * committed, at term 1, and equal on all founders. Sources: etcd server/config/config.go (`VerifyBootstrap`),
- * server/etcdserver/bootstrap.go, etcd-io/raft bootstrap.go.
+ * Bootstrap of a new cluster: validates the flags, derives the IDs and builds the initial Raft log. That log has one
+ * ConfChange per member, sorted by ID. It is already committed, at term 1, and identical on all initial members.
+ * Sources: etcd server/config/config.go (`VerifyBootstrap`), server/etcdserver/bootstrap.go, etcd-io/raft bootstrap.go.
  */
 import { type ClusterMember, memberToJson } from "../../membership/member.ts";
 import { formatUrlsMap, type NamedUrls } from "../../membership/peer-urls.ts";
@@ -51,7 +50,7 @@ function foundingEntry(member: ClusterMember, index: number): Entry {
 /**
  * This member's part of `--initial-cluster`.
  *
- * @throws {StartError} when it is not there, or when a URL stands twice.
+ * @throws {StartError} when it is not there, or when a URL appears twice.
  */
 export function ownMember({ name, initialCluster: cluster }: MemberConfig): NamedUrls {
   const own = cluster.find((member) => member.name === name);
@@ -70,7 +69,10 @@ export function refuseDuplicates(cluster: readonly NamedUrls[], kind: "initial" 
   throw new StartError(`${kind === "initial" ? "initial cluster" : "discovery cluster"} ${text} has duplicate url`);
 }
 
-/** What a founder says of itself twice must be the same place. @throws {StartError} by rejection. */
+/**
+ * Checks that the advertised peer URLs match this member's entry in `--initial-cluster`. @throws {StartError} by
+ * rejection.
+ */
 export async function checkAdvertised(
   config: Pick<MemberConfig, "name" | "initialAdvertisePeerUrls" | "initialCluster">,
   parts: UrlEqualityParts,

@@ -1,12 +1,12 @@
 /**
- * A restore (`etcdutl snapshot restore`) that was cut off, as a start finds it. All of a restored member is built under
- * other names and synced; then, in this order:
+ * Handles an interrupted `etcdutl snapshot restore` at startup. A restore builds and fsyncs the member under temporary
+ * names, then renames in this order:
  *
- *     <data-dir>/member.restoring ──► <data-dir>/member     from here on there is a member
- *     <wal-dir>.restoring ──────────► <wal-dir>             only when the log has a place of its own
+ *     <data-dir>/member.restoring ──► <data-dir>/member     the member exists from here on
+ *     <wal-dir>.restoring ──────────► <wal-dir>             only with a dedicated WAL directory
  *
- * Before the first renaming there is no member, and a start must not found an empty cluster in its place. Between the two
- * the log is complete and lacks its name only: the start gives it.
+ * Before the first rename there is no member, and startup must not bootstrap an empty cluster in its place. Between the
+ * two renames the WAL is complete, and startup performs the second.
  */
 import { dirname, join } from "node:path";
 import type { Disk } from "../../platform/disk.ts";
@@ -16,12 +16,12 @@ import { StartError } from "../contract/start-error.ts";
 /** Where a restore builds the member, below the data directory. */
 export const unfinishedMember = "member.restoring";
 
-/** Where a restore builds a log outside of the data directory. */
+/** Where a restore builds a WAL outside the data directory. */
 export function unfinishedWalDir(walDir: string): string {
   return `${walDir}.restoring`;
 }
 
-/** Gives the log of a restored member its name; durable when the promise resolves. */
+/** Renames the restored WAL directory to its final name; durable when the promise resolves. */
 export async function nameRestoredLog(disk: Disk, walDir: string): Promise<void> {
   disk.rename(unfinishedWalDir(walDir), walDir);
   await disk.syncDirectory(dirname(walDir));
@@ -37,7 +37,7 @@ export function refuseUnfinishedRestore(disk: Disk, dataDir: string): void {
   );
 }
 
-/** Finishes a restore that was cut off between its two renamings. */
+/** Finishes a restore that was interrupted between its two renames. */
 export async function finishRestore(
   disk: Disk,
   log: Logger,

@@ -1,9 +1,10 @@
 /**
- * Entering a cluster that runs already. The cluster was told before (MemberAdd) and has given this member its id, so the
- * other members are asked who belongs to it, and the answer must fit what the command line says. Likewise a member that is
- * to found a cluster asks whether it has been there before: its data is lost then, and it must not vote again.
+ * Joins a running cluster. MemberAdd has already assigned this member's ID, so it fetches the member list from its
+ * peers and checks it against the flags. A member that is about to bootstrap a cluster also asks whether it has run
+ * before; if so, its data is lost and it must not vote again.
  *
- * Source: etcd server/etcdserver/bootstrap.go, cluster_util.go, api/membership/cluster.go (`ValidateClusterAndAssignIDs`).
+ * Source: etcd server/etcdserver/bootstrap.go, cluster_util.go, api/membership/cluster.go
+ * (`ValidateClusterAndAssignIDs`).
  */
 import { peerDial } from "../cluster/peer-dial.ts";
 import { formatId, type ClusterMember } from "../../membership/member.ts";
@@ -29,8 +30,8 @@ import { peerDialTimeoutMs } from "../cluster/peers.ts";
 import { StartError } from "../contract/start-error.ts";
 import { areSameTexts, UrlEquality } from "./url-equality.ts";
 
-/** How long a founder looks for an earlier self; who cannot be reached counts as not founded. */
-const FOUNDED_TIMEOUT_MS = 1_000;
+/** Timeout for asking peers whether this member has run before. An unreachable peer counts as not bootstrapped. */
+const BOOTSTRAP_CHECK_TIMEOUT_MS = 1_000;
 const MEMBERS_TIMEOUT_MS = 10_000;
 
 interface Asking {
@@ -40,7 +41,7 @@ interface Asking {
   readonly log: Logger;
 }
 
-/** @throws {StartError} when the running cluster and the flags do not fit, or nobody answers. */
+/** @throws {StartError} when the running cluster and the flags do not match, or no peer responds. */
 export async function joinCluster(
   config: MemberConfig,
   platform: Platform,
@@ -69,10 +70,12 @@ export async function joinCluster(
 /** @throws {StartError} when the cluster knows this member as one that has run. */
 export async function refuseBootstrapped(config: MemberConfig, platform: Platform, memberId: bigint): Promise<void> {
   const { client } = askingFor(config, platform);
-  // All at once: founders that start together accept each other's connections and answer later.
-  const answers = peerUrlsOfOthers(config).map((url) => client.members(url, FOUNDED_TIMEOUT_MS).catch(() => undefined));
-  for (const answer of answers) {
-    const cluster = await answer;
+  // Ask concurrently: initial members that start together accept each other's connections but respond later.
+  const responses = remotePeerUrls(config).map((url) =>
+    client.members(url, BOOTSTRAP_CHECK_TIMEOUT_MS).catch(() => undefined),
+  );
+  for (const response of responses) {
+    const cluster = await response;
     if (cluster === undefined || cluster.members.length === 0) continue;
     const own = cluster.members.find((member) => member.id === memberId);
     if (own === undefined || own.clientUrls.length === 0) return;
@@ -89,17 +92,17 @@ function askingFor(config: MemberConfig, platform: Platform): Asking {
   return { config, platform, client, log: platform.log.withCaller("server/bootstrap/join-cluster.ts") };
 }
 
-function peerUrlsOfOthers(config: MemberConfig): string[] {
+function remotePeerUrls(config: MemberConfig): string[] {
   return config.initialCluster
     .filter(({ name }) => name !== config.name)
     .flatMap(({ peerUrls }) => peerUrls)
     .sort();
 }
 
-/** The first answer counts. */
+/** Uses the first response. */
 async function fetchCluster({ config, client, log }: Asking): Promise<ClusterMembers> {
   const refuse = (text: string): StartError => new StartError(`cannot fetch cluster info from peer urls: ${text}`);
-  for (const url of peerUrlsOfOthers(config)) {
+  for (const url of remotePeerUrls(config)) {
     try {
       const cluster = await client.members(url, MEMBERS_TIMEOUT_MS);
       if (cluster.members.length > 0) return cluster;
@@ -124,7 +127,7 @@ async function matchMembers({ config, platform, log }: Asking, cluster: ClusterM
     new StartError(`error validating peerURLs ${describeCluster(cluster)}: ${text}`);
   if (members.length !== config.initialCluster.length) throw refuse("member count is unequal");
   const equality = new UrlEquality({ resolver: platform.resolver, clock: platform.clock, log });
-  // By id, as etcd: what is said of a mismatch depends on the order.
+  // Sort by ID, as etcd does, because the error message for a mismatch depends on the order.
   const configured = sortById(config.initialCluster, ({ peerUrls }) =>
     deriveMemberId(peerUrls, config.initialClusterToken),
   );

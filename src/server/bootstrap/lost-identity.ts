@@ -1,7 +1,7 @@
 /**
- * Who a member is, when its log does not say it any more. Its own id stands in the list of members, beside its peer URLs. That of the
- * cluster does not: it is made of the ids of the founders, and theirs of their peer URLs. Where all members that there ever were
- * are known to be founders it is made again; else another member says it.
+ * Recovers a member's identity when the WAL metadata is lost. The member ID is found in the member list by peer URL.
+ * The cluster ID is derived from the IDs of the initial members, and those from their peer URLs. If every member that
+ * ever existed is an initial member, the cluster ID is recomputed; otherwise it is fetched from a peer.
  */
 import { messageOf } from "../../base/errors.ts";
 import type { MemberTable } from "../../membership/member-table.ts";
@@ -20,7 +20,7 @@ export interface Identity {
   readonly clusterId: bigint;
 }
 
-/** @throws {Error} by rejection, with what is to be done, when it cannot be found out. */
+/** @throws {Error} by rejection, with advice, if the identity cannot be determined. */
 export async function lostIdentity(config: MemberConfig, platform: Platform, table: MemberTable): Promise<Identity> {
   const members = table.list();
   const own = ownAmong(members, config);
@@ -32,7 +32,7 @@ export async function lostIdentity(config: MemberConfig, platform: Platform, tab
     );
   }
   const clusterId =
-    foundersId(config, members, table.removedIds()) ?? (await askedClusterId(config, platform, own, members));
+    derivedClusterId(config, members, table.removedIds()) ?? (await askedClusterId(config, platform, own, members));
   return { memberId: own.id, clusterId };
 }
 
@@ -44,17 +44,17 @@ function ownAmong(members: readonly ClusterMember[], config: MemberConfig): Clus
   return candidates.length === 1 ? candidates[0] : undefined;
 }
 
-/** Who came later has the time of that moment in its id, so that it cannot be made of the URLs alone. */
-function foundersId(
+/** The ID of a member added later includes the time of its addition, so it cannot be derived from the URLs. */
+function derivedClusterId(
   { initialCluster, initialClusterToken }: MemberConfig,
   members: readonly ClusterMember[],
   removed: readonly bigint[],
 ): bigint | undefined {
-  const founders = new Set(
+  const initialIds = new Set(
     [...members, ...initialCluster].map(({ peerUrls }) => deriveMemberId(peerUrls, initialClusterToken)),
   );
   const all = [...members.map(({ id }) => id), ...removed];
-  return all.every((id) => founders.has(id)) ? deriveClusterId(all) : undefined;
+  return all.every((id) => initialIds.has(id)) ? deriveClusterId(all) : undefined;
 }
 
 async function askedClusterId(

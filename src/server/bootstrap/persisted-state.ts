@@ -1,7 +1,7 @@
 /**
- * Whether what a stopped member left on its disk fits together (`ETCD_VERIFY`): the log is sound, the database does not run
- * ahead of what is committed nor behind the snapshot, and its tree of pages is whole. Nothing is changed.
- * Source: etcd server/verify/verify.go. The check of the tree is ours.
+ * Verifies a stopped member's files (`ETCD_VERIFY`): the WAL is valid, the consistent index is between the snapshot
+ * index and the commit index, and the B+tree is consistent. It changes nothing. Source: etcd server/verify/verify.go;
+ * the tree check is an addition.
  */
 import { join } from "node:path";
 import { InvariantError, isVerified } from "../../base/assert.ts";
@@ -23,7 +23,9 @@ export interface PersistedState {
   readonly isExact?: boolean;
 }
 
-/** Looks only when `ETCD_VERIFY` asks for it. @throws {InvariantError} with what does not fit, which is logged too. */
+/**
+ * Runs only if `ETCD_VERIFY` enables it. @throws {InvariantError} describing the inconsistency, which is also logged.
+ */
 export function verifyPersistedState(state: PersistedState): void {
   if (!isVerified("storage_wal")) return;
   const { disk, log, dataDir } = state;
@@ -56,7 +58,7 @@ function check({ disk, log, dataDir, walDir = join(dataDir, "member", "wal"), is
   if (isExact && term !== hardState.term) refuse("Term", term, "expected ==", ofLog, hardState.term);
   if (index > hardState.commit) refuse("ConsistentIndex", index, "must be <=", commit, hardState.commit);
   if (term > hardState.term) refuse("Term", term, "must be <=", ofLog, hardState.term);
-  // A database that a leader sent lies beside until it is taken into use.
+  // A database received from the leader stays in a separate file until it is installed.
   if (index < snapshot.index && !disk.exists(join(snapDir, snapshotDatabaseName(snapshot.index))))
     refuse("ConsistentIndex", index, "must be >=", "last snapshot index", snapshot.index);
   if (faults.length > 0) throw new Error(`the database is corrupt: ${faults.join("; ")}`);

@@ -1,4 +1,4 @@
-/** What a member that starts again tells of its cluster, as its database has it. In etcd's words. */
+/** Logs the membership recovered from the database at a restart, with etcd's messages. */
 import { formatId } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
 import { formatMinor, formatVersion, releaseFor, type Version } from "../../membership/version.ts";

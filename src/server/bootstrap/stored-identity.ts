@@ -1,4 +1,4 @@
-/** What a data directory says of the member that ran on it, without opening it for one. */
+/** Reads the identity of the member that owns a data directory, without starting the member. */
 import { join } from "node:path";
 import { CorruptionError } from "../../base/corruption.ts";
 import { type ClusterMember, formatId, parseMember } from "../../membership/member.ts";
@@ -12,11 +12,11 @@ import { Metadata } from "../../wire/gen/etcdserverpb/etcdserver.ts";
 export interface StoredIdentity {
   readonly id: bigint;
   readonly clusterId: bigint;
-  /** As it has published itself; undefined when it has not come so far, or the database cannot be read. */
+  /** The member's published attributes; undefined if it never published them or the database is unreadable. */
   readonly member: ClusterMember | undefined;
 }
 
-/** @returns undefined when no member has run there, or its log is damaged: the start finds out more. */
+/** @returns undefined when no member has run there, or its WAL is corrupt, which startup then reports. */
 export function storedIdentity(disk: Disk, dataDir: string, walDir?: string): StoredIdentity | undefined {
   if (!hasWal(disk, dataDir, walDir)) return undefined;
   const directory = walDir ?? join(dataDir, "member", "wal");

@@ -1,8 +1,8 @@
 /**
- * Whether two lists name the same places: `http://m1.example.com:2380` and `http://10.0.0.1:2380` do when the name
- * resolves to the address, and `http://[fd00:0::1]:2380` is `http://[fd00::1]:2380`. Of a name with several addresses any
- * one counts: which of them a resolver gives first changes. A name that does not resolve (yet) is tried again for a while,
- * since DNS is often set up at the moment in which members start.
+ * Whether two lists refer to the same endpoints: `http://m1.example.com:2380` and `http://10.0.0.1:2380` do when the
+ * name resolves to the address, and `http://[fd00:0::1]:2380` is `http://[fd00::1]:2380`. Of a name with several
+ * addresses any one counts: which of them a resolver gives first changes. A name that does not resolve (yet) is tried
+ * again for a while, since DNS is often set up at the moment in which members start.
  *
  * Source: etcd pkg/netutil/netutil.go (`URLStringsEqual`).
  */
@@ -24,7 +24,7 @@ export interface UrlEqualityParts {
   readonly log: Logger;
 }
 
-/** Every way to say one URL with an address in place of its name; the first is what messages show. */
+/** Every spelling of a URL with an address in place of its host name; messages show the first. */
 type Places = readonly string[];
 
 /** One check of several lists; its names are resolved once, in one span of time. */
@@ -38,7 +38,7 @@ export class UrlEquality {
     this.#deadlineMs = parts.clock.monotonic() + RESOLVE_TIMEOUT_MS;
   }
 
-  /** @returns undefined when they are equal, else why they are not, in etcd's words. */
+  /** @returns undefined when they are equal, else why they are not, with etcd's message. */
   async difference(a: readonly string[], b: readonly string[]): Promise<string | undefined> {
     if (a.length !== b.length) return `len(${quoteList(a)}) != len(${quoteList(b)})`;
     if (areSameTexts(a, b)) return undefined;
@@ -55,7 +55,7 @@ export class UrlEquality {
   }
 
   async #resolveAll(urls: readonly string[]): Promise<Places[]> {
-    // All at once: a name that is slow to resolve must not use up the time of the others.
+    // Resolve concurrently, so that one slow name does not use up the shared timeout.
     return Promise.all(
       urls.map((url) => {
         let pending = this.#resolved.get(url);
@@ -94,7 +94,7 @@ export class UrlEquality {
   }
 }
 
-/** Whether each URL finds one of the others for itself. Those with few addresses choose first. */
+/** Whether the URLs can be paired one to one. URLs with fewer addresses are matched first. */
 function areSamePlaces(left: readonly Places[], right: readonly Places[]): boolean {
   const free = [...right];
   return [...left]

@@ -1,6 +1,6 @@
 /**
- * What a member has because it is not alone: ways to the others, requests to the leader, changes of the group, snapshots on
- * their way out, and versions that all agree on.
+ * Constructs the components that deal with peers: the transport, requests to the leader, reconfiguration, outgoing
+ * snapshots and version agreement.
  */
 import { failpointsOff } from "../../base/failpoints.ts";
 import { PeerClient } from "../../peer/client.ts";
@@ -150,12 +150,12 @@ export class ClusterComponents {
     });
   }
 
-  /** Dials the members, and those of the cluster that is being joined; begins to compare data with them. */
+  /** Dials the members, and those of the cluster that is being joined; starts the corruption checks. */
   start(): void {
     const { config, bootstrapped, consensus } = this.#parts.base;
     const { state } = this.#parts;
-    const isFounder = state.membership.members().length === 0;
-    this.peers.start(isFounder ? membersOfLog(bootstrapped.storage, bootstrapped.memberId) : undefined);
+    const isBootstrapping = state.membership.members().length === 0;
+    this.peers.start(isBootstrapping ? membersOfLog(bootstrapped.storage, bootstrapped.memberId) : undefined);
     this.peers.addRemotes(bootstrapped.remotes);
     this.#verifier.start();
     this.corruption.watch({

@@ -1,6 +1,7 @@
 /**
- * The other members as the log names them while nothing of it is applied yet: a founder's log begins with one entry for
- * each. They are dialed and known from the first moment, or the quickest of them would be turned away as strangers.
+ * The peers named in the Raft log before any entry is applied; a bootstrapped log has one entry per initial member.
+ * They are added to the transport immediately, because otherwise the first peer to connect would be rejected as
+ * unknown.
  */
 import { type ClusterMember, parseMember } from "../../membership/member.ts";
 import type { MemoryStorage } from "../../raft/memory-storage.ts";

@@ -1,10 +1,10 @@
 /**
- * Changes of the cluster's members: the checks that protect a running cluster before a change is proposed, and the
- * proposals. What all members check alike when they apply one is in membership/member-table.ts.
+ * Membership changes: the reconfiguration check that protects a running cluster, and the proposals. The checks that
+ * every member performs at apply time are in membership/member-table.ts.
  *
- * With strict checks on (the default) a change is refused when it could cost the quorum: when too few members have ever
- * been started, or when too few could be reached all the last five seconds.
- * Source: etcd server/etcdserver/server.go and server/etcdserver/api/membership/cluster.go (`IsReadyTo...`).
+ * With `--strict-reconfig-check` (the default), a change is rejected if it could cause quorum loss: too few members
+ * have ever started, or too few have been connected for the last five seconds. Source: etcd server/etcdserver/server.go
+ * and server/etcdserver/api/membership/cluster.go (`IsReadyTo...`).
  */
 import { confChangeContextToJson, formatId, type ClusterMember, memberToJson } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
@@ -20,16 +20,16 @@ import type { LeaderRequests } from "./leader-requests.ts";
 import type { MembershipChanges, ProposalCallback } from "../contract/member.ts";
 import type { Peers } from "./peers.ts";
 
-/** Who could be reached for so long counts as connected. */
+/** A peer counts as connected once it has been reachable for this long. */
 const HEALTHY_MS = 5_000;
-/** A learner may vote when it has this part of the leader's log. */
+/** A learner may be promoted once it has this fraction of the leader's log. */
 const LEARNER_READY_PART = 0.9;
 
 /** What raft knows of the members. */
 export interface RaftMembers {
   readonly id: bigint;
   readonly isLeader: boolean;
-  /** Of all members on the leader, of nobody elsewhere. */
+  /** On the leader, the progress of all members; empty on other members. */
   status(): { readonly progress: ReadonlyMap<bigint, Pick<Progress, "match">> };
 }
 
@@ -52,9 +52,9 @@ export interface ReconfigurationParts {
 
 /** All reject with an EtcdError; the reasons of applying are those of `ConfChangeRefusal`. */
 export class Reconfiguration implements MembershipChanges {
-  /** Learners made voters here, as the leader. */
+  /** Number of learners that this member promoted as the leader. */
   promoted = 0;
-  /** Why others were not: texts of errors and how often. */
+  /** Counts of failed promotions, by error message. */
   readonly promotionFailures = new Map<string, number>();
   readonly #parts: ReconfigurationParts;
 
@@ -87,8 +87,8 @@ export class Reconfiguration implements MembershipChanges {
   }
 
   /**
-   * Makes a learner a voter; asks the leader, which alone knows how far the learner is.
-   * @returns all members as the leader knows them: this one may not have applied it yet.
+   * Promotes a learner through the leader, which alone knows the learner's progress.
+   * @returns the leader's member list, because this member may not have applied the change yet.
    */
   promote(id: bigint, token: string | undefined): Promise<readonly ClusterMember[]> {
     const { node, client, leaderRequests, requestTimeoutMs } = this.#parts;
@@ -125,7 +125,7 @@ export class Reconfiguration implements MembershipChanges {
     const { membership, peers, log, memberId } = this.#parts;
     const voters = membership.voters();
     const fields = { "local-member-id": formatId(memberId), "requested-member-add": memberToJson(member) };
-    // A group of one may always grow.
+    // A one-member cluster may always grow.
     const isAlone = voters.length === 1 && started(voters) === 1;
     if (
       !member.isLearner &&
@@ -157,7 +157,7 @@ export class Reconfiguration implements MembershipChanges {
       log.warn("rejecting member remove request; not enough healthy members", fields);
       throw new EtcdError("notEnoughStartedMembers");
     }
-    // One that is down may always go: it is not part of the active quorum.
+    // A member that is down may always be removed, because it is not part of the active quorum.
     if (id !== memberId && peers.activeSince(id) === undefined) return;
     const connected = peers.countConnectedSince(voters, this.#healthySince());
     if (connected - 1 < 1 + Math.floor((voters.length - 1) / 2)) {
@@ -193,7 +193,7 @@ export class Reconfiguration implements MembershipChanges {
     }
   }
 
-  /** Whether those who have ever run would be no quorum after a change; then the log gets the figures. */
+  /** Whether the started members would fall short of a quorum after the change. If so, logs the numbers. */
   #tooFewStarted(change: "add" | "remove" | "promote", after: { voters: number; started: number }): boolean {
     if (after.started >= quorum(after.voters)) return false;
     const { log, clusterId, memberId } = this.#parts;

@@ -1,6 +1,6 @@
 /**
- * Where a member stands between its start and its end, and whom it tells. It is made before all other parts, which ask it
- * whether they may go on, and tell it when they cannot.
+ * The lifecycle state of a member and its callbacks. It is constructed before all other components, which check it
+ * before continuing and report fatal errors to it.
  *
  *     starting ──► ready ──► stopping
  *         └───────────────────►┘
@@ -9,24 +9,24 @@ import type { Clock, Timer } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { EtcdError } from "../../wire/errors.ts";
 
-/** Time in which answers about its own removal leave a member, before it stops. */
+/** Delay between applying its own removal and stopping, so that the member can send the pending responses. */
 const REMOVED_STOP_DELAY_MS = 1_000;
 
-type Stage = "starting" | "ready" | "stopping";
+type State = "starting" | "ready" | "stopping";
 
 export class MemberLifecycle {
-  /** Set by the program around the member; called at most once. The member has already stopped serving. */
+  /** Set by the embedding program; called at most once. The member has already stopped serving. */
   onFatal: ((error: Error) => void) | undefined = undefined;
-  /** Set by the program around the member; called once when the cluster has removed this member: it must be stopped. */
+  /** Set by the embedding program; called once when the cluster has removed this member: it must be stopped. */
   onRemoved: (() => void) | undefined = undefined;
-  /** Set by the services: more writes wait than the disk takes, or no longer. Clients should send less, or as they like. */
+  /** Set by the services; called when write backpressure starts or ends. */
   onCongested: ((isCongested: boolean) => void) | undefined = undefined;
   /**
-   * Set by the services: the store was reloaded from a snapshot, with changes that nobody was told of. `revision` is the one
-   * that the store had before.
+   * Set by the services; called when a snapshot has replaced the store, without watch events for its changes.
+   * `revision` is the store's previous revision.
    */
   onReloaded: ((revision: number) => void) | undefined = undefined;
-  /** Set by the member: stops all its parts at once. */
+  /** Set by the member: stops all its parts immediately. */
   onEnd: () => void = () => undefined;
 
   readonly #clock: Clock;
@@ -35,7 +35,7 @@ export class MemberLifecycle {
   readonly #ready: Promise<void>;
   #resolveReady: () => void = () => undefined;
   #rejectReady: (error: EtcdError) => void = () => undefined;
-  #stage: Stage = "starting";
+  #state: State = "starting";
   #isRemoved = false;
   #hasFailed = false;
 
@@ -46,16 +46,16 @@ export class MemberLifecycle {
       this.#resolveReady = resolve;
       this.#rejectReady = reject;
     });
-    // A member that stops before it is ready need not have anybody waiting for it.
+    // Avoid an unhandled rejection if the member stops before it is ready and no caller is waiting.
     this.#ready.catch(() => undefined);
   }
 
   get isReady(): boolean {
-    return this.#stage === "ready";
+    return this.#state === "ready";
   }
 
   get isStopping(): boolean {
-    return this.#stage === "stopping";
+    return this.#state === "stopping";
   }
 
   get hasFailed(): boolean {
@@ -68,16 +68,16 @@ export class MemberLifecycle {
   }
 
   becomeReady(): void {
-    this.#stage = "ready";
+    this.#state = "ready";
     this.#resolveReady();
   }
 
-  /** New requests are refused from here on. */
+  /** New requests are rejected from here on. */
   beginStop(): void {
-    this.#stage = "stopping";
+    this.#state = "stopping";
   }
 
-  /** Does something later, unless the member stops first. */
+  /** Runs `action` after a delay, unless the member stops first. */
   after(ms: number, action: () => void): void {
     const timer = this.#clock.setTimer(() => {
       this.#timers.delete(timer);
@@ -86,12 +86,12 @@ export class MemberLifecycle {
     this.#timers.add(timer);
   }
 
-  /** Does something in the next turn of the loop, unless the member stops first. */
+  /** Runs `action` in the next event loop iteration, unless the member stops first. */
   nextTurn(action: () => void): void {
     this.#clock.nextTurn(() => this.unlessStopping(action));
   }
 
-  /** Does something regularly until the member has stopped. */
+  /** Runs `action` periodically until the member has stopped. */
   every(ms: number, action: () => void): void {
     this.#timers.add(this.#clock.setTicker(action, ms));
   }
@@ -100,16 +100,16 @@ export class MemberLifecycle {
     if (!this.isStopping) action();
   }
 
-  /** No timer runs and nobody waits after this. */
+  /** Cancels all timers and fails all waiters. */
   end(): void {
-    this.#stage = "stopping";
+    this.#state = "stopping";
     for (const timer of this.#timers) timer.cancel();
     this.#timers.clear();
     this.onEnd();
     this.#rejectReady(new EtcdError("stopped"));
   }
 
-  /** The member cannot go on: nothing that is not durable may be answered any more. */
+  /** Stops the member after a fatal error. No further request may be acknowledged. */
   fail(error: Error): void {
     if (this.#hasFailed) return;
     this.#hasFailed = true;
@@ -118,7 +118,7 @@ export class MemberLifecycle {
     this.onFatal?.(error);
   }
 
-  /** The cluster has removed this member; etcd stops then, and so does the program around it. */
+  /** Call when the cluster has removed this member. As in etcd, the member then stops. */
   removed(delayMs = REMOVED_STOP_DELAY_MS): void {
     if (this.#isRemoved) return;
     this.#isRemoved = true;

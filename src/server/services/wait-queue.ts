@@ -1,6 +1,6 @@
 /**
- * The line that Lock and Election stand in: a key `<name>/<lease in hex>` for each candidate, first come, first served by
- * create revision. Who is not first waits until the one before is gone.
+ * The wait queue of the Lock and Election services. Each waiter has a key `<name>/<lease in hex>`, and waiters are
+ * ordered by create revision. Each waits until its predecessor's key is deleted.
  *
  * @see etcd client/v3/concurrency/{mutex,election,key}.go
  */
@@ -21,16 +21,16 @@ export interface Waiter {
   readonly key: Uint8Array;
   readonly createRevision: number;
   readonly revision: number;
-  /** The candidate's own pair when it already stood in line. */
+  /** The waiter's existing pair, if it was already in the queue. */
   readonly existing: KeyValue | undefined;
 }
 
-/** `name/`: where the candidates of a line stand. */
+/** `name/`: the prefix of the waiters' keys. */
 export function queuePrefix(name: Uint8Array): Uint8Array {
   return Buffer.concat([name, Buffer.from("/")]);
 }
 
-/** First come of the line. */
+/** The request for the first waiter in the queue. */
 export function firstOf(prefix: Uint8Array): Parameters<typeof get>[0] {
   return rangeOf(prefix, {
     rangeEnd: prefixEnd(prefix),
@@ -40,7 +40,7 @@ export function firstOf(prefix: Uint8Array): Parameters<typeof get>[0] {
   });
 }
 
-/** Takes a place at the end of the line, or finds the one that this lease already has. */
+/** Joins the end of the queue, or finds this lease's existing key. */
 export async function enter(
   client: LocalClient,
   prefix: Uint8Array,
@@ -64,7 +64,7 @@ export async function enter(
 }
 
 /**
- * Waits until nobody stands in front of `createRevision`.
+ * Waits until no waiter precedes `createRevision`.
  *
  * @throws {CallerGone}
  */
@@ -90,7 +90,7 @@ export async function waitForTurn(
   }
 }
 
-/** Gives the place up. */
+/** Leaves the queue. */
 export async function leave(client: LocalClient, key: Uint8Array): Promise<void> {
   await client.delete(key);
 }

@@ -1,8 +1,9 @@
 /**
- * The answers that bring events to watchers: a head and the events, encoded.
+ * Encodes WatchResponse messages as a header followed by the encoded events.
  *
- * Watchers of one range get the same events, and as every API server opens a stream a watch, most of them under the same
- * watch id: their answers are equal byte for byte. The last one is kept, and laid out to be shared when a second one asks.
+ * Watchers of one range get the same events. API servers open one stream per watch, so most watchers also have the same
+ * watch ID, and their responses are byte-identical. The last response is cached, and is framed for sharing when a
+ * second watcher needs it.
  */
 import type { StreamCall } from "../../grpc/calls.ts";
 import { SharedMessage, sharedMessageMax } from "../../grpc/shared-message.ts";

@@ -48,7 +48,7 @@ export class Headroom {
     this.#parts = parts;
   }
 
-  /** What the file may become by ordinary writes; Infinity without a limit. */
+  /** Maximum file size for ordinary writes; Infinity without a limit. */
   get openLimit(): number {
     const { backend, volume } = this.#parts;
     const byVolume = backend.size < SIZE_FOR_VOLUME_MIN ? Infinity : backend.size + volume.roomBytes;

@@ -1,4 +1,7 @@
-/** The other members' space, as they tell it: ours at their peer URLs, Go's etcd at its client URLs while the alarm is raised. */
+/**
+ * Polls the space usage of peers: quorate members at their peer URLs, and upstream members at their client URLs while
+ * the alarm is raised.
+ */
 import type { HttpDialer } from "../../http1/client.ts";
 import { formatId, type ClusterMember } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
@@ -19,7 +22,7 @@ export interface PeerUsageParts {
   readonly membership: Pick<Membership, "members">;
   readonly dialer: HttpDialer;
   readonly goMembers: UpstreamMemberParts;
-  /** Whether Go's members are defragmented; ours decide for themselves. */
+  /** Whether to defragment upstream members; quorate members decide for themselves. */
   readonly reclaims: boolean;
   /** What the same data take in this member's file. */
   readonly own: { readonly backend: Pick<Backend, "sizeNeeded">; readonly store: Pick<Store, "compactRevision"> };
@@ -27,76 +30,76 @@ export interface PeerUsageParts {
   readonly log: Logger;
 }
 
-/** What is remembered of a member between two looks. */
-interface Memory {
+/** State retained for a member between polls. */
+interface PeerState {
   kind: KnownMember["kind"];
-  /** When it last told its size, or did not have to. */
-  toldMs: number;
+  /** When it last reported its size, or was not required to. */
+  reportedMs: number;
   isReclaiming: boolean;
   last: LastReclamation | undefined;
-  /** Up to where the store was compacted when the member was last defragmented. */
+  /** The store's compact revision when the member was last defragmented. */
   compactRevision: number;
 }
 
 export class PeerUsage {
   readonly #parts: PeerUsageParts;
-  readonly #memories = new Map<bigint, Memory>();
+  readonly #states = new Map<bigint, PeerState>();
 
   constructor(parts: PeerUsageParts) {
     this.#parts = parts;
   }
 
-  /** Whether this one runs Go's etcd; what was known last when it does not answer. */
+  /** Whether the member runs upstream etcd; the last known result if it does not respond. */
   async isGo(id: bigint): Promise<boolean> {
     const member = this.#parts.membership.members().find((one) => one.id === id);
     if (member === undefined) return false;
-    const memory = this.#memoryOf(id);
-    await this.#ask(member, memory, "GET");
-    return memory.kind === "go";
+    const state = this.#stateOf(id);
+    await this.#ask(member, state, "GET");
+    return state.kind === "go";
   }
 
-  /** All but this member. */
+  /** Polls all peers. */
   look(isArmed: boolean): Promise<KnownMember[]> {
     const { membership, memberId } = this.#parts;
     const others = membership.members().filter(({ id }) => id !== memberId);
-    for (const id of this.#memories.keys()) if (!others.some((one) => one.id === id)) this.#memories.delete(id);
+    for (const id of this.#states.keys()) if (!others.some((one) => one.id === id)) this.#states.delete(id);
     return Promise.all(others.map((member) => this.#lookAt(member, isArmed)));
   }
 
-  /** Tells a member to give its free pages back; does not wait for the end. */
+  /** Asks a member to reclaim its free pages, without waiting for completion. */
   async reclaim(id: bigint): Promise<void> {
     const member = this.#parts.membership.members().find((one) => one.id === id);
     if (member === undefined) return;
-    const memory = this.#memoryOf(id);
-    if (memory.kind === "go") void this.#defragment(member, memory);
-    else await this.#ask(member, memory, "POST");
+    const state = this.#stateOf(id);
+    if (state.kind === "go") void this.#defragment(member, state);
+    else await this.#ask(member, state, "POST");
   }
 
   async #lookAt(member: ClusterMember, isArmed: boolean): Promise<KnownMember> {
     const { clock, log } = this.#parts;
-    const memory = this.#memoryOf(member.id);
-    let space = await this.#ask(member, memory, "GET");
-    if (space === undefined && memory.kind === "go" && !isArmed) memory.toldMs = clock.monotonic();
-    if (memory.kind === "go" && isArmed) {
+    const state = this.#stateOf(member.id);
+    let space = await this.#ask(member, state, "GET");
+    if (space === undefined && state.kind === "go" && !isArmed) state.reportedMs = clock.monotonic();
+    if (state.kind === "go" && isArmed) {
       try {
-        space = this.#reportOf(await sizeOfUpstreamMember(this.#parts.goMembers, member), memory);
-        memory.toldMs = clock.monotonic();
+        space = this.#reportOf(await sizeOfUpstreamMember(this.#parts.goMembers, member), state);
+        state.reportedMs = clock.monotonic();
       } catch (error) {
         log.debug("failed to get the database size of a peer", { "remote-member-id": formatId(member.id), error });
       }
     }
-    const silentMs = space === undefined ? clock.monotonic() - memory.toldMs : 0;
-    return { id: member.id, kind: memory.kind, space, silentMs };
+    const silentMs = space === undefined ? clock.monotonic() - state.reportedMs : 0;
+    return { id: member.id, kind: state.kind, space, silentMs };
   }
 
-  /** Any of its URLs. Undefined when none answers, or it is not one of ours. */
-  async #ask(member: ClusterMember, memory: Memory, method: "GET" | "POST"): Promise<SpaceReport | undefined> {
+  /** Tries each peer URL. Undefined if none responds or the member is not quorate. */
+  async #ask(member: ClusterMember, state: PeerState, method: "GET" | "POST"): Promise<SpaceReport | undefined> {
     const { dialer, clusterId, clock, log } = this.#parts;
     for (const url of member.peerUrls) {
       try {
         const report = await askForSpace(dialer, { url, clusterId, method, timeoutMs: TIMEOUT_MS });
-        memory.kind = report === undefined ? "go" : "ours";
-        if (report !== undefined) memory.toldMs = clock.monotonic();
+        state.kind = report === undefined ? "go" : "ours";
+        if (report !== undefined) state.reportedMs = clock.monotonic();
         return report;
       } catch (error) {
         log.debug("failed to get the space usage of a peer", { "remote-member-id": formatId(member.id), url, error });
@@ -105,49 +108,49 @@ export class PeerUsage {
     return undefined;
   }
 
-  #reportOf(known: { size: number; inUse: number; limit: number | undefined }, memory: Memory): SpaceReport {
+  #reportOf(known: { size: number; inUse: number; limit: number | undefined }, state: PeerState): SpaceReport {
     const { size, limit = Infinity } = known;
     const { own } = this.#parts;
-    // Go's etcd counts as free what a compaction has left only after the next write, and nobody can write now.
-    const isOutdated = own.store.compactRevision > memory.compactRevision;
+    // Upstream counts pages freed by a compaction only after the next write, and the alarm blocks writes.
+    const isOutdated = own.store.compactRevision > state.compactRevision;
     const inUse = isOutdated ? Math.min(known.inUse, own.backend.sizeNeeded) : known.inUse;
-    const need = { nowMs: this.#parts.clock.monotonic(), size, inUse, limit, isArmed: true, last: memory.last };
+    const need = { nowMs: this.#parts.clock.monotonic(), size, inUse, limit, isArmed: true, last: state.last };
     const idle = this.#parts.reclaims && wantsToReclaim(need) ? "wanted" : "none";
-    return { size, inUse, limit: known.limit, reclaim: memory.isReclaiming ? "running" : idle, oldRevision: 0 };
+    return { size, inUse, limit: known.limit, reclaim: state.isReclaiming ? "running" : idle, oldRevision: 0 };
   }
 
-  async #defragment(member: ClusterMember, memory: Memory): Promise<void> {
+  async #defragment(member: ClusterMember, state: PeerState): Promise<void> {
     const { clock, log, goMembers } = this.#parts;
     const fields = { "remote-member-id": formatId(member.id) };
-    memory.isReclaiming = true;
-    memory.compactRevision = this.#parts.own.store.compactRevision;
+    state.isReclaiming = true;
+    state.compactRevision = this.#parts.own.store.compactRevision;
     const startedMs = clock.monotonic();
     let failures = 0;
     try {
       log.info("defragmenting a member, as the space alarm is raised", fields);
       await defragmentUpstreamMember(goMembers, member);
     } catch (error) {
-      failures = (memory.last?.failures ?? 0) + 1;
+      failures = (state.last?.failures ?? 0) + 1;
       const advice = "defragment this member manually: etcdctl defrag";
       log.warn("failed to defragment a member", { ...fields, error, advice });
     }
-    memory.isReclaiming = false;
+    state.isReclaiming = false;
     const endedMs = clock.monotonic();
-    memory.last = { way: "copy", endedMs, tookMs: endedMs - startedMs, failures };
+    state.last = { way: "copy", endedMs, tookMs: endedMs - startedMs, failures };
   }
 
-  #memoryOf(id: bigint): Memory {
-    let memory = this.#memories.get(id);
-    if (memory === undefined) {
-      memory = {
+  #stateOf(id: bigint): PeerState {
+    let state = this.#states.get(id);
+    if (state === undefined) {
+      state = {
         kind: "away",
-        toldMs: this.#parts.clock.monotonic(),
+        reportedMs: this.#parts.clock.monotonic(),
         isReclaiming: false,
         last: undefined,
         compactRevision: 0,
       };
-      this.#memories.set(id, memory);
+      this.#states.set(id, state);
     }
-    return memory;
+    return state;
   }
 }

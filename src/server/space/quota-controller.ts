@@ -1,12 +1,12 @@
 /**
- * Looks after the space of the cluster. Every member knows its own; one of them, normally the leader, asks the others, and
- * does one thing after the other until there is room again:
+ * Coordinates the cluster's response to the quota. One member, normally the leader, polls its peers and takes these
+ * steps in order until there is free space:
  *
  *     a member's data nears its limit, or the alarm is raised ► compact old revisions
- *     files have free pages                                   ► give them back, one member at a time, the leader last
+ *     files have free pages                                   ► reclaim them, one member at a time, the leader last
  *     all files are well below their limits for a while       ► disarm
  *
- * What to do is decided by the pure files beside this one.
+ * The decisions are made by the pure `*-rule.ts` modules in this folder.
  */
 import { type AlarmStore, AlarmType } from "../../alarm/alarm-store.ts";
 import { humanSize } from "../../base/human-size.ts";
@@ -32,9 +32,9 @@ import { nextToReclaim } from "./reclaim-rule.ts";
 import type { Reclaimer } from "./reclaimer.ts";
 import type { RevisionHistory } from "./revision-history.ts";
 
-/** How often the others are asked while nothing is wrong. */
+/** Polling interval while space is plentiful. */
 const CALM_ROUND_MS = 10_000;
-/** How often a raised alarm that cannot end is explained. */
+/** Interval between log messages about an alarm that cannot be disarmed. */
 const EXPLAIN_MS = 300_000;
 
 export interface QuotaControllerParts {
@@ -48,7 +48,7 @@ export interface QuotaControllerParts {
   readonly history: RevisionHistory;
   readonly others: Pick<PeerUsage, "isGo" | "look" | "reclaim">;
   readonly reclaimer: Pick<Reclaimer, "run">;
-  /** This member's own. */
+  /** This member's space report. */
   readonly report: () => SpaceReport;
   /** This member rejects writes that a compaction would let in. */
   readonly isFullOfHistory: () => boolean;
@@ -69,7 +69,7 @@ export class QuotaController {
     this.#parts = parts;
   }
 
-  /** Call it every second. Does nothing while the last round goes on. */
+  /** Call every second. A no-op while the previous round is in progress. */
   async tick(): Promise<void> {
     const { clock, report, consensus } = this.#parts;
     const nowMs = clock.monotonic();
@@ -95,13 +95,13 @@ export class QuotaController {
     const known = await others.look(this.#isArmed);
     const members: KnownMember[] = [...known, { id: memberId, kind: "ours", space: report(), silentMs: 0 }];
     if (node.lead === 0n || keeperOf(members, node.lead) !== memberId) return;
-    // What a compaction frees is known a moment later; a file that is copied before would have to be copied again.
+    // The space that a compaction frees is known only later; reclaiming before that would have to be repeated.
     if (await this.#compactIfNeeded(members)) return;
     await this.#reclaimNext(members);
     await this.#disarmIfOver(members);
   }
 
-  /** @returns whether it did. */
+  /** @returns whether it proposed a compaction. */
   async #compactIfNeeded(members: readonly KnownMember[]): Promise<boolean> {
     const { config, store, history, clock, log, use, describe } = this.#parts;
     if (!config.space.compacts || store.pendingCompactions > 0) return false;
@@ -126,7 +126,7 @@ export class QuotaController {
     return error === undefined;
   }
 
-  /** As a client's request would. @returns what it failed with. */
+  /** Proposes a compaction as a client would. @returns the error, if any. */
   compact(revision: number): Promise<EtcdError | undefined> {
     const request = CompactionRequest.encode({ revision: BigInt(revision), physical: false }).finish();
     return outcome((done) => this.#parts.consensus.propose("compaction", request, done));
@@ -156,7 +156,7 @@ export class QuotaController {
     this.#disarmRule.disarmed(clock.monotonic());
   }
 
-  /** Another member that has less room than this one; the rest of a line speaks of this one. */
+  /** Log fields for a peer that is fuller than this member; the line's other fields describe this member. */
   #fullest(members: readonly KnownMember[]): Record<string, unknown> {
     const shareOf = ({ space }: KnownMember): number => (space === undefined ? 0 : fileShare(space));
     const fullest = members.reduce((one, other) => (shareOf(other) > shareOf(one) ? other : one));
@@ -166,7 +166,7 @@ export class QuotaController {
     return { "fullest-member-id": formatId(id), "fullest-member-size": size };
   }
 
-  /** Why an alarm stays. */
+  /** Logs why the alarm is still raised. */
   #explain(members: readonly KnownMember[]): void {
     const { clock, log, describe } = this.#parts;
     const nowMs = clock.monotonic();

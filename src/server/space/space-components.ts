@@ -1,4 +1,4 @@
-/** What a member has to look after its space: puts the parts of this folder together, and runs them every second. */
+/** Constructs the space management components of this folder and runs them every second. */
 import { humanSize } from "../../base/human-size.ts";
 import { addressOf, HttpDialer } from "../../http1/client.ts";
 import { registerSpaceHandler, type SpaceReport } from "../../peer/space-handler.ts";
@@ -185,7 +185,7 @@ export class SpaceComponents {
       size: backend.size,
       inUse: backend.sizeNeeded,
       limit: openLimit === Infinity ? undefined : Math.floor(openLimit),
-      // What a compaction still frees is worth waiting for.
+      // Wait for pending compactions, which free more pages.
       reclaim: store.pendingCompactions > 0 ? "none" : this.#reclaimer.state(openLimit, isArmed),
       oldRevision: this.#history.oldRevision(base.platform.clock.monotonic()),
     };

@@ -1,4 +1,7 @@
-/** Asks a member that runs Go's etcd for its size, and to give free pages back, at its client URLs and with this member's certificate. */
+/**
+ * Sends Status and Defragment requests to an upstream etcd member, at its client URLs and with this member's
+ * certificate.
+ */
 import { GrpcClient } from "../../grpc/client.ts";
 import type { Url } from "../../base/url.ts";
 import type { ClusterMember } from "../../membership/member.ts";
@@ -8,9 +11,9 @@ import type { Connection } from "../../platform/network.ts";
 import { StatusRequest, StatusResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 
 const TIMEOUT_MS = 5_000;
-/** A file of 8 GiB takes Go's etcd minutes. */
+/** A file of 8 GiB takes upstream etcd minutes. */
 const DEFRAGMENT_TIMEOUT_MS = 900_000;
-/** etcd's default, for members that do not tell theirs (before 3.6). */
+/** etcd's default, for members that do not report their quota (before 3.6). */
 const QUOTA_DEFAULT_BYTES = 2 * 2 ** 30;
 
 export interface UpstreamMemberSize {
@@ -30,13 +33,13 @@ export async function sizeOfUpstreamMember(
   parts: UpstreamMemberParts,
   member: ClusterMember,
 ): Promise<UpstreamMemberSize> {
-  const answer = await call(parts, member, "Status", StatusRequest.encode({}).finish(), TIMEOUT_MS);
-  const { dbSize, dbSizeInUse, dbSizeQuota } = StatusResponse.decode(answer);
+  const response = await call(parts, member, "Status", StatusRequest.encode({}).finish(), TIMEOUT_MS);
+  const { dbSize, dbSizeInUse, dbSizeQuota } = StatusResponse.decode(response);
   const quota = Number(dbSizeQuota) === 0 ? QUOTA_DEFAULT_BYTES : Number(dbSizeQuota);
   return { size: Number(dbSize), inUse: Number(dbSizeInUse), limit: quota < 0 ? undefined : quota };
 }
 
-/** It answers nobody meanwhile. @throws by rejection, as above. */
+/** The member serves no requests meanwhile. @throws by rejection, as above. */
 export async function defragmentUpstreamMember(parts: UpstreamMemberParts, member: ClusterMember): Promise<void> {
   await call(parts, member, "Defragment", new Uint8Array(0), DEFRAGMENT_TIMEOUT_MS);
 }

@@ -1,10 +1,10 @@
-/** How much room the file system of the data has, as of a few seconds ago. */
+/** Polls the free space of the data volume. */
 import { type Disk, DiskError, type VolumeSpace } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
 
-/** Two segments of the log: the next one is made in advance. */
+/** Two WAL segments, because the next one is preallocated. */
 const RESERVE_BYTES = 128 << 20;
-/** Of a small volume. */
+/** The reserve on a small volume, as a fraction of its size. */
 const RESERVE_SHARE = 0.05;
 
 export class VolumeMonitor {
@@ -24,7 +24,7 @@ export class VolumeMonitor {
     this.#configuredBytes = configuredBytes;
   }
 
-  /** Undefined when the system does not say. */
+  /** Undefined when the system does not report it. */
   get freeBytes(): number | undefined {
     return this.#space?.freeBytes;
   }
