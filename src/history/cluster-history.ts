@@ -7,7 +7,7 @@ import type { Timer } from "../platform/clock.ts";
 import { Code } from "../wire/errors.ts";
 import type { WatchResponse } from "../wire/gen/etcdserverpb/rpc.ts";
 import { Event_EventType, type KeyValue } from "../wire/gen/mvccpb/kv.ts";
-import type { Change, History, KeyRange } from "./history.ts";
+import type { Change, History, KeyRange, ReadOptions } from "./history.ts";
 
 const pageKeys = 200n;
 /** A member ignores a progress request until the watcher has caught up, so the request is repeated. */
@@ -46,7 +46,24 @@ export class ClusterHistory implements History {
     return new ClusterHistory(client, timeoutMs, header, compactRevision);
   }
 
-  async *read({ key, rangeEnd }: KeyRange, revision: bigint, keysOnly = false): AsyncIterable<KeyValue> {
+  async *read(range: KeyRange, revision: bigint, options: ReadOptions = {}): AsyncIterable<KeyValue> {
+    const { filter, keysOnly = false } = options;
+    if (filter === undefined) return yield* this.#pages(range, revision, keysOnly);
+    // Lists the keys, and reads the values of each run of selected keys as one range.
+    let runStart: Uint8Array | undefined;
+    for await (const kv of this.#pages(range, revision, true)) {
+      const isSelected = filter(kv.key);
+      if (isSelected && keysOnly) yield kv;
+      else if (isSelected) runStart ??= kv.key;
+      else if (runStart !== undefined) {
+        yield* this.#pages({ key: runStart, rangeEnd: kv.key }, revision, false);
+        runStart = undefined;
+      }
+    }
+    if (runStart !== undefined) yield* this.#pages({ key: runStart, rangeEnd: range.rangeEnd }, revision, false);
+  }
+
+  async *#pages({ key, rangeEnd }: KeyRange, revision: bigint, keysOnly: boolean): AsyncIterable<KeyValue> {
     for (let start = key; ;) {
       const request = { key: start, rangeEnd, revision, keysOnly, limit: keysOnly ? 50n * pageKeys : pageKeys };
       const { kvs, more } = await this.#client.call(methods.range, request, { timeoutMs: this.#timeoutMs });

@@ -3,7 +3,7 @@ import { emptyBytes } from "../base/bytes.ts";
 import type { Client } from "../client/client.ts";
 import type { KeyValue } from "../wire/gen/mvccpb/kv.ts";
 import { ClusterHistory } from "./cluster-history.ts";
-import { type History, ownedKeyValue } from "./history.ts";
+import { type Archive, type History, ownedKeyValue } from "./history.ts";
 
 export interface KeyVersion {
   readonly revision: bigint;
@@ -50,12 +50,7 @@ export async function readKeyHistory(client: Client, key: Uint8Array, options: K
 }
 
 /** The last `limit` versions up to a revision, newest first. */
-export async function replayVersions(
-  history: History,
-  key: Uint8Array,
-  until: bigint,
-  limit: number,
-): Promise<KeyVersion[]> {
+async function replayVersions(history: History, key: Uint8Array, until: bigint, limit: number): Promise<KeyVersion[]> {
   const first = await valueAt(history, key, history.oldest);
   const versions: KeyVersion[] = first === undefined ? [] : [{ revision: first.modRevision, kv: first }];
   await history.replay({ key, rangeEnd: emptyBytes }, history.oldest, until, ({ revision, kv }) => {
@@ -67,4 +62,29 @@ export async function replayVersions(
 async function valueAt(history: History, key: Uint8Array, revision: bigint): Promise<KeyValue | undefined> {
   for await (const kv of history.read({ key, rangeEnd: emptyBytes }, revision)) return ownedKeyValue(kv);
   return undefined;
+}
+
+/**
+ * Continues a key's history with the versions that compaction has removed from the cluster.
+ *
+ * @returns up to `limit` versions, and the oldest revision that was searched.
+ */
+export async function extendKeyHistory(
+  recent: KeyHistory,
+  archive: Archive,
+  key: Uint8Array,
+  { limit, before }: Pick<KeyHistoryOptions, "limit" | "before">,
+): Promise<KeyHistory> {
+  const versions = [...recent.versions];
+  let oldest = recent.compactRevision;
+  while (!recent.more && versions.length <= limit && oldest > 1n) {
+    const history = await archive.historyUpTo(before !== undefined && before <= oldest ? before - 1n : oldest);
+    if (history === undefined || history.oldest >= oldest) break;
+    const known = versions.at(-1)?.revision ?? before;
+    const older = await replayVersions(history, key, history.newest, limit + 2 - versions.length);
+    versions.push(...older.filter(({ revision }) => known === undefined || revision < known));
+    oldest = history.oldest;
+  }
+  const more = recent.more || versions.length > limit;
+  return { ...recent, versions: versions.slice(0, limit), more, compactRevision: oldest > 1n ? oldest : 0n };
 }

@@ -4,17 +4,30 @@ import type { Program } from "../shared/command.ts";
 import { apiVersion, etcdVersion } from "../shared/version.ts";
 import { backupCommand } from "./backup/command.ts";
 import { defragCommand } from "./defrag/command.ts";
+import { getCommand } from "./get/command.ts";
+import { historyCommand } from "./history/command.ts";
 import { memberCommand } from "./member/command.ts";
 import { preflightCommand } from "./preflight/command.ts";
 import { recoverCommand } from "./recover/command.ts";
 import { spaceCommand } from "./space/command.ts";
+import { undeleteCommand } from "./undelete/command.ts";
 
 export const program: Program = {
   root: {
     name: "quorate",
     summary: "Operations tools for quorate, a reimplementation of etcd in TypeScript.",
     sharedFlags: globalFlags,
-    commands: [backupCommand, defragCommand, memberCommand, preflightCommand, recoverCommand, spaceCommand],
+    commands: [
+      backupCommand,
+      defragCommand,
+      getCommand,
+      historyCommand,
+      memberCommand,
+      preflightCommand,
+      recoverCommand,
+      spaceCommand,
+      undeleteCommand,
+    ],
   },
   version: etcdVersion,
   apiVersion,

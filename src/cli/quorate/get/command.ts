@@ -1,0 +1,20 @@
+/** `quorate get`. The decoder is loaded only when the command runs. */
+import type { Command } from "../../shared/command.ts";
+import { valueFlags } from "./value-flags.ts";
+
+export const getCommand: Command = {
+  name: "get",
+  synopsis: "<key>",
+  summary: "Shows a value from a cluster or a snapshot file, with Kubernetes objects decoded to YAML",
+  example: `  quorate get /registry/pods/default/web
+  quorate get --prefix --keys-only /registry/deployments/ --snapshot backup.db`,
+  flags: [
+    { name: "snapshot", type: "string", initial: "", usage: "read this snapshot or database file, not a cluster" },
+    { name: "rev", type: "unsigned", initial: 0n, usage: "revision to read (default: the latest)" },
+    { name: "prefix", type: "bool", initial: false, usage: "show every key that starts with <key>" },
+    { name: "keys-only", type: "bool", initial: false, usage: "show keys without values" },
+    { name: "limit", type: "unsigned", initial: 0n, usage: "maximum number of keys (default: all)" },
+    ...valueFlags,
+  ],
+  run: async (invocation) => (await import("./run.ts")).runGet(invocation),
+};

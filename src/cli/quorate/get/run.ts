@@ -1,0 +1,69 @@
+/** Reads and prints the keys of `quorate get`, one at a time. */
+import { emptyBytes } from "../../../base/bytes.ts";
+import { terminalText } from "../../../base/terminal-text.ts";
+import { ClusterHistory } from "../../../history/cluster-history.ts";
+import { type History, type KeyRange, prefixRange } from "../../../history/history.ts";
+import { jsonText } from "../../../kubernetes/json.ts";
+import { type ValueView, viewValue } from "../../../kubernetes/view.ts";
+import type { KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
+import { openContext } from "../../etcdctl/connect.ts";
+import { bytesOf } from "../../shared/argument-bytes.ts";
+import type { Invocation } from "../../shared/command.ts";
+import { badArguments } from "../../shared/failure.ts";
+import { openSnapshotFile } from "./snapshot-file.ts";
+import { keyFields, shownKey, viewOptions, wantsJson } from "./value-flags.ts";
+import { valueFields } from "./value-json.ts";
+
+const textFormats = ["simple", "yaml"];
+
+export async function runGet(invocation: Invocation): Promise<void> {
+  const { args, flags, terminal } = invocation;
+  const isPrefix = flags.bool("prefix");
+  if (args.length !== 1 || (args[0] === "" && !isPrefix)) throw badArguments("get takes one key");
+  const key = bytesOf(args[0]);
+  const range = isPrefix ? prefixRange(key) : { key, rangeEnd: emptyBytes };
+  if (flags.changed("snapshot")) {
+    const file = openSnapshotFile(flags.text("snapshot"), terminal);
+    return print(file.history, range, invocation).finally(() => file.close());
+  }
+  const { connect, timeoutMs } = await openContext(invocation, { isQuiet: true });
+  await print(await ClusterHistory.open(await connect(), range.key, timeoutMs), range, invocation);
+}
+
+async function print(history: History, range: KeyRange, { args, flags, terminal }: Invocation): Promise<void> {
+  const isJson = wantsJson(flags, textFormats);
+  const revision = flags.integer("rev") || history.newest;
+  if (revision < history.oldest || revision > history.newest) {
+    throw new Error(`revision ${revision} is not available; the history has ${history.oldest} to ${history.newest}`);
+  }
+  const keysOnly = flags.bool("keys-only");
+  const limit = Number(flags.integer("limit")) || Infinity;
+  let count = 0;
+  let more = false;
+  for await (const kv of history.read(range, revision, { keysOnly })) {
+    if ((more = count >= limit)) break;
+    const view = keysOnly ? undefined : viewValue(kv, viewOptions(flags));
+    if (isJson) {
+      const fields = jsonText({ ...keyFields(kv.key), ...(view && valueFields(kv, view)) });
+      terminal.output.write(count === 0 ? `{"revision":${revision},"kvs":[${fields}` : `,${fields}`);
+    } else if (view === undefined) terminal.output.write(`${shownKey(kv.key)}\n`);
+    else terminal.output.write(`${count === 0 ? "" : "---\n"}${valueText(kv, view)}`);
+    count++;
+  }
+  if (isJson) terminal.output.write(`${count === 0 ? `{"revision":${revision},"kvs":[` : ""}],"more":${more}}\n`);
+  else if (more) terminal.error.write("More keys exist; raise --limit to see them.\n");
+  if (count === 0 && !flags.bool("prefix")) {
+    const advice = '--prefix shows the keys below it, and "quorate history" its earlier versions';
+    throw new Error(`${shownKey(bytesOf(args[0]))} does not exist at revision ${revision}; ${advice}`);
+  }
+}
+
+function valueText(kv: KeyValue, { label, kind, text, isMasked, problem }: ValueView): string {
+  const comments = [
+    `${shownKey(kv.key)} (${label}), revision ${kv.modRevision}${kind === undefined ? "" : ", as stored"}`,
+    ...(problem === undefined ? [] : [`Cannot be decoded: ${problem}`]),
+    ...(isMasked ? ["Masked; --show-secrets reveals it."] : []),
+  ];
+  const head = comments.map((comment) => `# ${comment.replaceAll("\n", " ")}\n`).join("");
+  return terminalText(head + text + (text === "" || text.endsWith("\n") ? "" : "\n"));
+}

@@ -1,0 +1,40 @@
+/** Flags and output shared by the commands that show stored keys and values. */
+import { asBuffer } from "../../../base/bytes.ts";
+import { printableKey } from "../../../base/printable-key.ts";
+import type { ViewOptions } from "../../../kubernetes/view.ts";
+import { CommandFailure, ExitCode } from "../../shared/failure.ts";
+import type { FlagSet, FlagSpec } from "../../shared/flags.ts";
+
+export const valueFlags: readonly FlagSpec[] = [
+  { name: "show-secrets", type: "bool", initial: false, usage: "show the contents of Kubernetes Secrets" },
+  { name: "show-managed-fields", type: "bool", initial: false, usage: "show metadata.managedFields" },
+];
+
+export function viewOptions(flags: FlagSet): ViewOptions {
+  return { revealSecrets: flags.bool("show-secrets"), showManagedFields: flags.bool("show-managed-fields") };
+}
+
+/** @param textFormats - the values of `--write-out` that select text. @throws {CommandFailure} for other formats. */
+export function wantsJson(flags: FlagSet, textFormats: readonly string[] = ["simple"]): boolean {
+  const format = flags.text("write-out");
+  if (format === "json" || textFormats.includes(format)) return format === "json";
+  const message = `${format} is not supported as output format; use ${textFormats.join(", ")} or json`;
+  throw new CommandFailure(ExitCode.BadFeature, message);
+}
+
+const keyCharactersMax = 1000;
+
+/** A key for a terminal: quoted unless it consists of visible ASCII characters. */
+export function shownKey(key: Uint8Array): string {
+  return printableKey(key, keyCharactersMax);
+}
+
+/** A key in JSON output: as text, and exact. */
+export function keyFields(key: Uint8Array): { key: string; keyBase64: string } {
+  return { key: asBuffer(key).toString("utf8"), keyBase64: asBuffer(key).toString("base64") };
+}
+
+/** `1 key`, `2 keys`. */
+export function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? "" : "s"}`;
+}

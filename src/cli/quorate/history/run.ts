@@ -1,0 +1,76 @@
+/** Reads and prints the versions of `quorate history`. */
+import { terminalText } from "../../../base/terminal-text.ts";
+import { type KeyHistory, type KeyVersion, readKeyHistory } from "../../../history/key-history.ts";
+import { diffValues, formatDiff } from "../../../kubernetes/diff.ts";
+import { jsonText } from "../../../kubernetes/json.ts";
+import { type ViewOptions, viewValue } from "../../../kubernetes/view.ts";
+import { openContext } from "../../etcdctl/connect.ts";
+import { bytesOf } from "../../shared/argument-bytes.ts";
+import type { Invocation } from "../../shared/command.ts";
+import { badArguments } from "../../shared/failure.ts";
+import { keyFields, shownKey, viewOptions, wantsJson } from "../get/value-flags.ts";
+import { valueFields } from "../get/value-json.ts";
+
+/** All listed versions are held in memory. */
+const limitMax = 1000;
+
+export async function runHistory(invocation: Invocation): Promise<void> {
+  const { args, flags, terminal } = invocation;
+  if (args.length !== 1 || args[0] === "") throw badArguments("history takes one key");
+  const limit = Number(flags.integer("limit"));
+  if (limit < 1 || limit > limitMax) throw badArguments(`--limit must be from 1 to ${limitMax}`);
+  const key = bytesOf(args[0]);
+  const { connect, timeoutMs } = await openContext(invocation, { isQuiet: true });
+  const isJson = wantsJson(flags);
+  // One more version, as the base of the last diff.
+  const options = { limit: limit + 1, timeoutMs, before: flags.integer("before") || undefined };
+  const history = await readKeyHistory(await connect(), key, options);
+
+  const { versions, compactRevision, revision } = history;
+  const described = versions
+    .slice(0, limit)
+    .map((version, at) => describe(version, versions.at(at + 1), viewOptions(flags)));
+  const more = versions.length > limit;
+  if (isJson) {
+    const result = {
+      ...keyFields(key),
+      revision,
+      compactRevision,
+      more,
+      versions: described.map(({ fields }) => fields),
+    };
+    terminal.output.write(`${jsonText(result)}\n`);
+  } else if (versions.length > 0) {
+    terminal.output.write(terminalText([...described.map(({ text }) => text), ...footer(history, limit)].join("\n")));
+  }
+  if (versions.length === 0) {
+    throw new Error(
+      `${shownKey(key)} has no versions${compactRevision > 0n ? ` since revision ${compactRevision}, where history begins` : ""}`,
+    );
+  }
+}
+
+function describe({ revision, kv }: KeyVersion, previous: KeyVersion | undefined, options: ViewOptions) {
+  if (kv === undefined) return { fields: { revision, type: "deleted" }, text: `revision ${revision}: deleted\n` };
+  const type = kv.version === 1n ? "created" : "modified";
+  const isAdjacent = previous?.kv?.createRevision === kv.createRevision && previous.kv.version === kv.version - 1n;
+  const base = isAdjacent ? previous.kv : undefined;
+  const view = viewValue(kv, options);
+  const diff = formatDiff(diffValues(base, kv, options));
+  const notes = [
+    `version ${kv.version}`,
+    view.label.replaceAll("\n", " "),
+    ...(kv.lease === 0n ? [] : [`lease ${kv.lease.toString(16)}`]),
+    ...(type === "modified" && base === undefined ? ["the previous version is compacted"] : []),
+  ];
+  const body = diff === "" && base !== undefined ? "(no visible change)\n" : diff;
+  return {
+    fields: { revision, type, ...valueFields(kv, view), diff },
+    text: `revision ${revision}: ${type} (${notes.join(", ")})\n${body}`,
+  };
+}
+
+function footer({ versions, compactRevision }: KeyHistory, limit: number): string[] {
+  if (versions.length > limit) return [`Older versions: --before ${versions[limit - 1].revision}\n`];
+  return compactRevision > 0n ? [`History before revision ${compactRevision} is compacted.\n`] : [];
+}

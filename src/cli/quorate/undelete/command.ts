@@ -1,0 +1,43 @@
+/** `quorate undelete`. The decoder is loaded only when the command runs. */
+import type { Command } from "../../shared/command.ts";
+
+export const undeleteCommand: Command = {
+  name: "undelete",
+  synopsis: "<prefix> | --namespace <name>",
+  summary: "Restores deleted keys or a Kubernetes namespace while the cluster runs",
+  description: `Restores the keys that existed just before the latest deletion and are absent now. Prints a plan and asks for
+confirmation. Never overwrites a key, and can be repeated after an interruption.`,
+  example: `  quorate undelete --namespace shop
+  quorate undelete /config/ --rev 4711 --dry-run`,
+  flags: [
+    { name: "namespace", shorthand: "n", type: "string", initial: "", usage: "Kubernetes namespace to restore" },
+    { name: "etcd-prefix", type: "string", initial: "", usage: "the API server's --etcd-prefix (default: detected)" },
+    {
+      name: "rev",
+      type: "unsigned",
+      initial: 0n,
+      usage: "restore the keys of this revision (default: the one before the latest deletion)",
+    },
+    { name: "dry-run", type: "bool", initial: false, usage: "print the plan and change nothing" },
+    { name: "yes", shorthand: "y", type: "bool", initial: false, usage: "do not ask for confirmation" },
+    {
+      name: "keep-uids",
+      type: "bool",
+      initial: false,
+      usage: "keep the UIDs of Kubernetes owners; requires a restart of the controller manager",
+    },
+    {
+      name: "detach-leases",
+      type: "bool",
+      initial: false,
+      usage: "restore keys whose lease has expired, without a lease",
+    },
+    {
+      name: "max-txn-ops",
+      type: "unsigned",
+      initial: 128n,
+      usage: "keys in one transaction; raise it if the members allow more",
+    },
+  ],
+  run: async (invocation) => (await import("./run.ts")).runUndelete(invocation),
+};

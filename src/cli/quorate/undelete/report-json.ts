@@ -1,0 +1,39 @@
+/** The plan and the outcome of an undelete, as JSON. It contains no values. */
+import type { Deletion } from "../../../undelete/deletions.ts";
+import { keyBytes } from "../../../undelete/scope.ts";
+import { keyFields } from "../get/value-flags.ts";
+import { type Outcome, type Report, restartStep } from "./report.ts";
+
+/** @param outcome - undefined if nothing was written. */
+export function reportJson(report: Report, outcome: Outcome | undefined): object {
+  const { scope, choice, plan, batches, warnings } = report;
+  const fields = (key: string): ReturnType<typeof keyFields> => keyFields(keyBytes(key));
+  const deletionFields = ({ began, ended, keyCount, firstKey }: Deletion): object => ({
+    began,
+    ended,
+    keyCount,
+    firstKey: fields(firstKey).key,
+  });
+  return {
+    revision: choice.revision,
+    source: report.isFromRepository ? "repository" : "history",
+    namespace: scope.namespace?.name,
+    deletion: choice.deletion && deletionFields(choice.deletion),
+    otherDeletions: choice.others.map(deletionFields),
+    transactions: batches.contents.length + batches.namespaces.length,
+    keys: plan.restored.map((candidate) => {
+      const newUid = plan.uids.get(candidate.facts?.uid ?? "");
+      const uids = newUid === undefined ? {} : { oldUid: candidate.facts?.uid, newUid };
+      return { ...fields(candidate.key), ...uids, isRestored: outcome?.written.has(candidate) === true };
+    }),
+    skipped: [...plan.skipped, ...(outcome?.skipped ?? [])].map(({ candidate, reason, detail }) => ({
+      ...fields(candidate.key),
+      reason,
+      detail,
+    })),
+    warnings: warnings.map((warning) => ({ ...warning, keys: warning.keys.map((key) => fields(key).key) })),
+    requiredStep: report.needsRestart ? restartStep : undefined,
+    restored: outcome?.written.size ?? 0,
+    error: outcome?.error,
+  };
+}

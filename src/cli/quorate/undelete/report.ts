@@ -1,0 +1,139 @@
+/** The plan and the outcome of an undelete, as text. */
+import { terminalText } from "../../../base/terminal-text.ts";
+import type { Warning } from "../../../undelete/advice.ts";
+import type { Batches } from "../../../undelete/batches.ts";
+import type { Candidate } from "../../../undelete/candidates.ts";
+import type { Choice } from "../../../undelete/choose-revision.ts";
+import type { Deletion } from "../../../undelete/deletions.ts";
+import type { Plan, Skipped, SkipReason } from "../../../undelete/plan.ts";
+import { keyBytes, type Scope } from "../../../undelete/scope.ts";
+import { counted, shownKey } from "../get/value-flags.ts";
+
+export interface Report {
+  readonly scope: Scope;
+  readonly choice: Choice;
+  readonly isFromRepository: boolean;
+  readonly plan: Plan;
+  readonly batches: Batches;
+  readonly warnings: readonly Warning[];
+  readonly needsRestart: boolean;
+}
+
+export interface Outcome {
+  readonly written: ReadonlySet<Candidate>;
+  /** Planned keys that could no longer be restored. */
+  readonly skipped: readonly Skipped[];
+  readonly error?: string;
+}
+
+const listedKeysMax = 20;
+const listedDeletionsMax = 5;
+
+const explanations: Readonly<Record<SkipReason, string>> = {
+  exists: "the key exists again, and is never overwritten",
+  event: "Events are not restored",
+  allocation: "the API server maintains addresses and its own leases",
+  "lease-expired": "the lease has expired; --detach-leases restores the key without one",
+  terminating: "the object was already being deleted at this revision",
+  "namespace-terminating": "the namespace is terminating",
+  "address-taken": 'another Service has the address; create the Service again from "quorate get KEY --rev REVISION"',
+  "claim-gone": "the volume's claim is gone, so Kubernetes would delete its storage; undelete the claim first",
+  "owner-gone": "the owner is gone, so the garbage collector would delete the object; undelete both with --namespace",
+  "owner-recreated": "the owner was recreated and manages its own objects",
+};
+
+export const restartStep =
+  "Some owners keep their UIDs, which Kubernetes' garbage collector may have cached as absent; it would then delete their " +
+  "dependents. Restart the active kube-controller-manager, preferably before the undelete. If you restart it afterwards, " +
+  "repeat this command to restore anything that was collected in between.";
+
+export function planText(report: Report): string {
+  const { choice, plan, warnings } = report;
+  const sections = [
+    [sourceLine(report)],
+    plan.restored.length === 0 ? ["Nothing to restore."] : restoredLines(report),
+    skippedLines(plan.skipped, choice.revision),
+    ...warnings.map(({ message, keys }) => [`Warning: ${message}`, ...listed(keys.map(shown))]),
+    otherDeletionLines(choice.others),
+    report.needsRestart ? [`Required step: ${restartStep}`] : [],
+  ];
+  return sectionsText(sections);
+}
+
+export function outcomeText({ choice, needsRestart }: Report, { written, skipped }: Outcome): string {
+  const summary = `Restored ${counted(written.size, "key")} from revision ${choice.revision}.`;
+  const step = needsRestart
+    ? ["Unless you just did so, restart kube-controller-manager now, then repeat this command."]
+    : [];
+  return `\n${sectionsText([skippedLines(skipped, choice.revision), [summary, ...step]])}`;
+}
+
+function sectionsText(sections: readonly (readonly string[])[]): string {
+  const texts = sections.map((lines) => lines.map((line) => `${line.replaceAll("\n", " ")}\n`).join(""));
+  return terminalText(texts.filter((text) => text !== "").join("\n"));
+}
+
+function sourceLine({ scope, choice: { revision, deletion }, isFromRepository }: Report): string {
+  const source = `Source: revision ${revision} in ${isFromRepository ? "the backup repository" : "the cluster's history"}`;
+  if (deletion === undefined) return `${source}.`;
+  const what = deletion.isNamespace ? `the deletion of namespace ${scope.namespace?.name}` : "the latest deletion";
+  return `${source}, the last before ${what} (${span(deletion)}).`;
+}
+
+function restoredLines({ plan, batches }: Report): string[] {
+  const { restored, uids } = plan;
+  const counts = new Map<string, number>();
+  for (const { facts } of restored) {
+    const resource = facts?.resource ?? "other keys";
+    counts.set(resource, (counts.get(resource) ?? 0) + 1);
+  }
+  const isSummarized = restored.length > listedKeysMax && restored.some(({ facts }) => facts !== undefined);
+  const renewed = restored.filter(({ facts }) => facts !== undefined && uids.has(facts.uid)).length;
+  const transactions = counted(batches.contents.length + batches.namespaces.length, "transaction");
+  return [
+    `Restore ${counted(restored.length, "key")} in ${transactions}:`,
+    ...(isSummarized
+      ? [...counts].map(([resource, count]) => `${String(count).padStart(8)}  ${shown(resource)}`)
+      : listed(restored.map(({ key }) => shown(key)))),
+    ...(renewed === 0
+      ? []
+      : [`New UIDs protect ${counted(renewed, "owner")} from the garbage collector's cache; references are updated.`]),
+    ...(batches.splitTrees === 0
+      ? []
+      : [`Too large for one transaction and written owners first: ${counted(batches.splitTrees, "owner tree")}.`]),
+  ];
+}
+
+function skippedLines(skipped: readonly Skipped[], revision: bigint): string[] {
+  return Object.entries(explanations).flatMap(([reason, explanation]) => {
+    const keys = skipped
+      .filter((each) => each.reason === reason)
+      .map(({ candidate, detail }) => shown(candidate.key) + (detail === undefined ? "" : ` (${detail})`));
+    if (keys.length === 0) return [];
+    const head = `Skip ${counted(keys.length, "key")}: ${explanation.replace("REVISION", String(revision))}.`;
+    return reason === "event" ? [head] : [head, ...listed(keys)];
+  });
+}
+
+function otherDeletionLines(others: readonly Deletion[]): string[] {
+  if (others.length === 0) return [];
+  const lines = others.map((deletion) => {
+    const { began, keyCount, firstKey } = deletion;
+    const keys = shown(firstKey) + (keyCount > 1 ? ` and ${keyCount - 1} more` : "");
+    return `--rev ${began - 1n}: ${keys} (${span(deletion)})`;
+  });
+  return ["Other deletions, and the revision before each:", ...listed(lines, listedDeletionsMax)];
+}
+
+function listed(lines: readonly string[], max = listedKeysMax): string[] {
+  const rest = lines.length > max ? [`and ${lines.length - max} more; -w json lists all`] : [];
+  return [...lines.slice(0, max), ...rest].map((line) => `  ${line}`);
+}
+
+function span({ began, ended }: Deletion): string {
+  return began === ended ? `revision ${began}` : `revisions ${began} to ${ended}`;
+}
+
+function shown(key: string): string {
+  return shownKey(keyBytes(key));
+}

@@ -1,0 +1,89 @@
+/** What a plan cannot restore or check, and what the operator has to do. */
+import type { Candidate } from "./candidates.ts";
+import type { Choice } from "./choose-revision.ts";
+import type { LiveState } from "./live-state.ts";
+import type { ObjectFacts } from "./object-facts.ts";
+import type { Plan } from "./plan.ts";
+import type { Scope } from "./scope.ts";
+
+export interface Warning {
+  readonly code: string;
+  readonly message: string;
+  /** The keys concerned. */
+  readonly keys: readonly string[];
+}
+
+const workloads = new Set([
+  "deployments",
+  "replicasets",
+  "statefulsets",
+  "daemonsets",
+  "cronjobs",
+  "jobs",
+  "controllers",
+]);
+
+const isCustom = ({ resource }: ObjectFacts): boolean => resource.includes(".") && !/^api\w+\.k8s\.io\//.test(resource);
+
+export function warningsOf(plan: Plan, live: LiveState, choice: Choice): Warning[] {
+  const restoredKeys = new Set(plan.restored.map(({ key }) => key));
+  const isMissing = (path: string): boolean =>
+    !live.objects.has(`${live.etcdPrefix}/${path}`) && !restoredKeys.has(`${live.etcdPrefix}/${path}`);
+  const where = (test: (facts: ObjectFacts) => boolean): string[] =>
+    plan.restored.flatMap(({ key, facts }) => (facts !== undefined && test(facts) ? key : []));
+  const isVolumeLost = ({ resource, volumeName, uid, isReclaimed }: ObjectFacts): boolean => {
+    if (resource === "persistentvolumes") return isReclaimed;
+    if (resource !== "persistentvolumeclaims" || volumeName === "") return false;
+    const volume = live.objects.get(`${live.etcdPrefix}/persistentvolumes/${volumeName}`);
+    if (volume === undefined) return isMissing(`persistentvolumes/${volumeName}`);
+    return volume.isTerminating || (volume.claimUid !== "" && volume.claimUid !== uid);
+  };
+  const definitionOf = ({ resource }: ObjectFacts): string =>
+    `apiextensions.k8s.io/customresourcedefinitions/${resource.split("/").reverse().join(".")}`;
+  const warnings: Warning[] = [
+    {
+      code: "volume-lost",
+      message:
+        "The contents of deleted volumes cannot be restored. The storage of these objects was or may have been deleted or " +
+        "reassigned; a claim without its volume has the status Lost. Restore the data from a backup of the volume.",
+      keys: where(isVolumeLost),
+    },
+    {
+      code: "encrypted",
+      message:
+        "These values are encrypted at rest. They are restored unchanged, and their owners, addresses and deletion state " +
+        "cannot be inspected. The API server must still have their encryption key.",
+      keys: where(({ isEncrypted }) => isEncrypted),
+    },
+    {
+      code: "namespace-missing",
+      message: "The namespace of these objects does not exist. Restore it with --namespace.",
+      keys: where(({ namespace }) => namespace !== "" && isMissing(`namespaces/${namespace}`)),
+    },
+    {
+      code: "definition-missing",
+      message: `The API server does not serve these objects until their CustomResourceDefinition exists. Undelete it from ${live.etcdPrefix}/apiextensions.k8s.io/customresourcedefinitions/.`,
+      keys: where((facts) => isCustom(facts) && isMissing(definitionOf(facts))),
+    },
+    {
+      code: "cluster-scoped",
+      message: "These cluster-scoped objects were deleted while the namespace was terminating. They are not restored.",
+      keys: choice.clusterScoped.filter((key) => !live.objects.has(key)),
+    },
+  ].filter(({ keys }) => keys.length > 0);
+  if (choice.deletion?.start !== "uncertain") return warnings;
+  const message = `The deletion may have begun before revision ${choice.history.oldest}, where the available history begins.`;
+  return [...warnings, { code: "history-incomplete", message, keys: [] }];
+}
+
+/** Whether an object keeps a UID that the garbage collector may have cached as that of an absent owner. */
+export function needsControllerRestart({ restored, keptOwners, uids }: Plan, { namespace }: Scope): boolean {
+  const mayOwn = ({ facts }: Candidate): boolean => {
+    if (facts === undefined || uids.has(facts.uid)) return false;
+    // Within a namespace the dependents of an owner are known, unless they are encrypted.
+    const hasUnknownDependents = namespace === undefined || hasEncrypted;
+    return hasUnknownDependents && (workloads.has(facts.resource) || isCustom(facts));
+  };
+  const hasEncrypted = restored.some(({ facts }) => facts?.isEncrypted === true);
+  return keptOwners.length > 0 || restored.some(mayOwn);
+}

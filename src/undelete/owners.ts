@@ -1,0 +1,64 @@
+/** Resolves owner references the way Kubernetes' garbage collector will, once the plan is carried out. */
+import type { Candidate } from "./candidates.ts";
+import type { LiveState } from "./live-state.ts";
+import type { ObjectFacts, OwnerReference } from "./object-facts.ts";
+import { isUuid } from "./uids.ts";
+
+export type Owner =
+  /** It exists. Its UID differs from the reference's if it was recreated, or restored by an earlier run. */
+  | { readonly state: "live"; readonly uid: string }
+  | { readonly state: "restored"; readonly candidate: Candidate }
+  | { readonly state: "gone" | "recreated" };
+
+/** The controller of a recreated owner has made its own objects of these resources; the old ones would be surplus. */
+export const generatedResources: readonly string[] = [
+  "controllerrevisions",
+  "endpointslices",
+  "jobs",
+  "replicasets",
+  "pods",
+];
+
+const identity = (namespace: string, { group, kind, name }: OwnerReference): string =>
+  `${namespace}/${group}/${kind}/${name}`;
+
+export class Owners {
+  readonly #live = new Map<string, ObjectFacts>();
+  readonly #candidates = new Map<string, Candidate>();
+  readonly #restored: ReadonlySet<Candidate>;
+
+  /** @param restored - may shrink between calls of `resolve`. */
+  constructor(candidates: readonly Candidate[], restored: ReadonlySet<Candidate>, live: LiveState) {
+    this.#restored = restored;
+    for (const facts of live.objects.values()) {
+      if (facts !== undefined && !facts.isTerminating) this.#live.set(identity(facts.namespace, facts), facts);
+    }
+    for (const candidate of candidates) {
+      const { facts } = candidate;
+      if (facts !== undefined) this.#candidates.set(identity(facts.namespace, facts), candidate);
+    }
+  }
+
+  resolve(dependent: Candidate, reference: OwnerReference): Owner {
+    const { namespace = "", resource = "" } = dependent.facts ?? {};
+    const find = <Value>(map: ReadonlyMap<string, Value>, wanted: OwnerReference): Value | undefined =>
+      map.get(identity(namespace, wanted)) ?? map.get(identity("", wanted));
+    const [live, candidate] = [find(this.#live, reference), find(this.#candidates, reference)];
+    const wasOwner = candidate?.facts?.uid === reference.uid;
+    if (wasOwner && this.#restored.has(candidate)) return { state: "restored", candidate };
+    if (live?.uid === reference.uid) return { state: "live", uid: live.uid };
+    if (live !== undefined) {
+      const wasRestored = wasOwner && candidate.facts?.created === live.created;
+      const canRewrite = isUuid(reference.uid) && isUuid(live.uid) && !dependent.pinnedUids.has(reference.uid);
+      const isWanted = wasRestored || !generatedResources.includes(resource);
+      return canRewrite && isWanted ? { state: "live", uid: live.uid } : { state: "recreated" };
+    }
+    // Only the name of an encrypted object is known. It is taken for the owner.
+    const encrypted = { ...reference, group: "", kind: "" };
+    const encryptedCandidate = find(this.#candidates, encrypted);
+    if (encryptedCandidate !== undefined && this.#restored.has(encryptedCandidate)) {
+      return { state: "restored", candidate: encryptedCandidate };
+    }
+    return find(this.#live, encrypted) === undefined ? { state: "gone" } : { state: "live", uid: reference.uid };
+  }
+}

@@ -1,0 +1,387 @@
+/** `quorate get`, `history` and `undelete` against one member, which may be quorate's or upstream's. */
+import { randomUUID } from "node:crypto";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { prefixEnd } from "../../src/base/bytes.ts";
+import { closeClients } from "../../src/cli/etcdctl/connect.ts";
+import { program as quorateProgram } from "../../src/cli/quorate/program.ts";
+import type { Client } from "../../src/client/client.ts";
+import { methods } from "../../src/client/methods.ts";
+import { bytes, connect, get, put } from "./client.ts";
+import { runHere } from "./command-line.ts";
+import { message, protobufObject } from "./kubernetes-values.ts";
+import { program, removeFolder, runBeside, ServerProcess, temporaryFolder } from "./process.ts";
+
+export interface UndeleteJson {
+  readonly revision: number;
+  readonly source: string;
+  readonly restored: number;
+  readonly transactions: number;
+  readonly keys: readonly { key: string; newUid?: string }[];
+  readonly skipped: readonly { key: string; reason: string; detail?: string }[];
+  readonly warnings: readonly { code: string; keys: string[] }[];
+  readonly otherDeletions: readonly { began: number; firstKey: string }[];
+  readonly requiredStep?: string;
+}
+
+interface Manifest {
+  readonly apiVersion: string;
+  readonly kind: string;
+  readonly metadata: {
+    readonly name: string;
+    readonly uid: string;
+    readonly ownerReferences: readonly { uid: string }[];
+  };
+}
+
+function manifest(
+  kind: string,
+  name: string,
+  { owner, ...fields }: { owner?: Manifest; [field: string]: unknown } = {},
+): Manifest {
+  const ownerReferences =
+    owner === undefined ? [] : [{ ...owner.metadata, ownerReferences: undefined, apiVersion: "v1", kind: owner.kind }];
+  const metadata = { name, uid: randomUUID(), creationTimestamp: randomUUID().slice(0, 8), ownerReferences };
+  return { apiVersion: "v1", kind, metadata, ...fields };
+}
+
+function terminating(object: Manifest): object {
+  return { ...object, metadata: { ...object.metadata, deletionTimestamp: "2026-01-01T00:00:00Z" } };
+}
+
+export function undeleteCases(command: () => string): void {
+  const folder = temporaryFolder();
+  let server: ServerProcess;
+  let client: Client;
+
+  beforeAll(async () => {
+    const args = ["--unsafe-no-fsync", "--max-txn-ops=100", "--max-request-bytes=600000"];
+    server = await ServerProcess.start({ command: command(), dataDir: join(folder, "data"), args });
+    client = connect(server.endpoint);
+  });
+
+  afterAll(async () => {
+    client?.close();
+    await server?.kill();
+    removeFolder(folder);
+  });
+
+  async function quorate(
+    args: readonly string[],
+    input = "",
+  ): Promise<{ exit: number; stdout: string; stderr: string }> {
+    const connection = [`--endpoints=${server.endpoint}`, "--command-timeout=60s"];
+    const { exit, stdout, stderr } = await runHere(quorateProgram, [...args, ...connection], { input: bytes(input) });
+    closeClients();
+    return { exit, stdout: stdout.toString(), stderr: stderr.toString() };
+  }
+
+  async function undelete(...args: string[]): Promise<UndeleteJson> {
+    const { stdout, stderr } = await quorate(["undelete", "--yes", "-w", "json", ...args]);
+    expect(stderr).toBe("");
+    return JSON.parse(stdout) as UndeleteJson;
+  }
+
+  async function remove(key: string): Promise<bigint> {
+    const range = key.endsWith("/") ? { rangeEnd: prefixEnd(bytes(key)) } : {};
+    return (await client.call(methods.deleteRange, { key: bytes(key), ...range })).header?.revision ?? 0n;
+  }
+
+  async function pairs(prefix: string): Promise<Record<string, string>> {
+    const { kvs } = await client.call(methods.range, { key: bytes(prefix), rangeEnd: prefixEnd(bytes(prefix)) });
+    return Object.fromEntries(
+      kvs.map(({ key, value }) => [String(Buffer.from(key)).slice(prefix.length), String(Buffer.from(value))]),
+    );
+  }
+
+  const store = (key: string, object: object): Promise<number> => put(client, key, JSON.stringify(object));
+  const load = async (key: string): Promise<Manifest> => JSON.parse((await get(client, key)) ?? "null") as Manifest;
+  const reasons = ({ skipped }: UndeleteJson): object =>
+    Object.fromEntries(skipped.map(({ key, reason }) => [key.split("/").at(-1), reason]));
+
+  describe("get", () => {
+    test("prints YAML from the cluster, from an earlier revision and from a snapshot file", async () => {
+      const key = "/get/secrets/shop/db";
+      const secret = (name: string): Buffer =>
+        protobufObject("v1", "Secret", [1, message([1, name])], [2, message([1, "a"], [2, "hunter2"])]);
+      const first = await put(client, key, secret("first"));
+      await put(client, key, secret("second"));
+      await put(client, "/get/\x1b[2J", "a\x1b[31mb");
+      const file = join(folder, "snapshot.db");
+      await runBeside(program("etcdctl"), ["snapshot", "save", file, `--endpoints=${server.endpoint}`]);
+      for (const source of [[], ["--snapshot", file]]) {
+        const { stdout } = await quorate(["get", key, ...source]);
+        expect(stdout).toContain('data:\n  a: "***"\nkind: Secret\nmetadata:\n  name: second\n');
+        expect((await quorate(["get", key, `--rev=${first}`, "--show-secrets", ...source])).stdout).toMatch(
+          /aHVudGVyMg==[^]*first/,
+        );
+        const all = await quorate(["get", "--prefix", "/get/", ...source]);
+        expect(all.stdout).toMatch(/^[ -~\n]+$/);
+        expect(all.stdout).toContain("a\\u001b[31mb\n---\n");
+        const json = await quorate(["get", "--prefix", "/get/", "-w", "json", ...source]);
+        expect(JSON.parse(json.stdout)).toMatchObject({
+          kvs: [{ text: "a\x1b[31mb" }, { object: { data: { a: "***" } } }],
+          more: false,
+        });
+        expect(await quorate(["get", "/get/none", ...source])).toMatchObject({ exit: 1, stdout: "" });
+      }
+      expect((await quorate(["get", key, "--snapshot", import.meta.filename])).stderr).toMatch(
+        /cannot read .* as a snapshot/,
+      );
+    });
+  });
+
+  describe("history", () => {
+    test("lists versions across a deletion, with diffs, in pages", async () => {
+      const first = await put(client, "/history/a", "one\ntwo");
+      await put(client, "/history/a", "one\nthree");
+      await remove("/history/a");
+      await put(client, "/history/a", "again");
+      expect((await quorate(["history", "/history/a"])).stdout)
+        .toBe(`revision ${first + 3}: created (version 1, text, 5 B)
+@@ -0,0 +1,1 @@
++again
+
+revision ${first + 2}: deleted
+
+revision ${first + 1}: modified (version 2, text, 9 B)
+@@ -1,2 +1,2 @@
+ one
+-two
++three
+
+revision ${first}: created (version 1, text, 7 B)
+@@ -0,0 +1,2 @@
++one
++two
+`);
+      const page = await quorate(["history", "/history/a", "--limit=2", `--before=${first + 3}`, "-w", "json"]);
+      expect(JSON.parse(page.stdout)).toMatchObject({
+        more: true,
+        versions: [
+          { type: "deleted" },
+          { revision: first + 1, text: "one\nthree", diff: expect.stringContaining("-two") },
+        ],
+      });
+      expect((await quorate(["history", "/history/none"])).exit).toBe(1);
+    });
+  });
+
+  describe("undelete PREFIX", () => {
+    test("asks first, restores only the latest deletion, overwrites nothing and is repeatable", async () => {
+      for (const name of ["a", "b", "old"]) await put(client, `/app/${name}`, name);
+      const earlier = await remove("/app/old");
+      await remove("/app/");
+      await put(client, "/app/b", "newer");
+      expect(await quorate(["undelete", "/app/"])).toMatchObject({ exit: 1 });
+      expect(await quorate(["undelete", "/app/"], "n\n")).toMatchObject({ exit: 1 });
+      expect(await quorate(["undelete", "/app/", "-w", "json"], "y\n")).toMatchObject({ exit: 1 });
+      expect((await quorate(["undelete", "/app/", "--dry-run", "--yes"])).stdout).toContain(
+        `--rev ${earlier - 1n}: /app/old`,
+      );
+      expect(await pairs("/app/")).toEqual({ b: "newer" });
+      expect((await quorate(["undelete", "/app/"], "y\n")).stdout).toContain("Restored 1 key");
+      expect(await undelete("/app/")).toMatchObject({ restored: 0 });
+      expect(await pairs("/app/")).toEqual({ a: "a", b: "newer" });
+      await undelete("/app/", `--rev=${earlier - 1n}`);
+      expect(await pairs("/app/")).toEqual({ a: "a", b: "newer", old: "old" });
+    });
+
+    test("keys deleted one by one are one deletion, which an earlier write ends and lease expiry does not", async () => {
+      for (const name of ["a", "b", "old"]) await put(client, `/loop/${name}`, name);
+      await remove("/loop/old");
+      await put(client, "/loop/a", "latest");
+      await remove("/loop/a");
+      await put(client, "/elsewhere", "x");
+      await remove("/loop/b");
+      const { ID } = await client.call(methods.leaseGrant, { TTL: 600n });
+      await put(client, "/loop/lock", "x", ID);
+      await client.call(methods.leaseRevoke, { ID });
+      await undelete("/loop/");
+      expect(await pairs("/loop/")).toEqual({ a: "latest", b: "b" });
+    });
+
+    test("a key gets its lease back; without the lease it is skipped unless detached", async () => {
+      const [alive, revoked] = await Promise.all([0, 1].map(() => client.call(methods.leaseGrant, { TTL: 600n })));
+      await put(client, "/leased/alive", "x", alive.ID);
+      await put(client, "/leased/revoked", "x", revoked.ID);
+      await remove("/leased/");
+      await client.call(methods.leaseRevoke, { ID: revoked.ID });
+      expect(reasons(await undelete("/leased/"))).toEqual({ revoked: "lease-expired" });
+      await undelete("/leased/", "--detach-leases");
+      await client.call(methods.leaseRevoke, { ID: alive.ID });
+      expect(await pairs("/leased/")).toEqual({ revoked: "x" });
+    });
+
+    test("adapts to a server with lower transaction limits", async () => {
+      await Promise.all(Array.from({ length: 250 }, (_, index) => put(client, `/many/${index}`, String(index))));
+      for (const name of ["x", "y", "z"]) await put(client, `/many/${name}`, name.repeat(400_000));
+      const before = await pairs("/many/");
+      await remove("/many/");
+      expect(await undelete("/many/")).toMatchObject({ restored: 253 });
+      expect(await pairs("/many/")).toEqual(before);
+    });
+
+    test.each([[[]], [[""]], [["/a", "--namespace=b"]], [["--namespace=a/b"]], [["/a", "--rev=0"]]])(
+      "rejects %j",
+      async (args) => {
+        expect((await quorate(["undelete", ...args])).exit).toBe(128);
+      },
+    );
+  });
+
+  describe("undelete of Kubernetes objects", () => {
+    beforeAll(async () => void (await store("/k8s/namespaces/kube-system", manifest("Namespace", "kube-system"))));
+
+    test("a namespace comes back as it was before it began to terminate, and only when it is gone", async () => {
+      const namespace = manifest("Namespace", "shop");
+      const widget = manifest("Widget", "w");
+      await store("/k8s/namespaces/shop", namespace);
+      await store("/k8s/example.com/widgets/shop/w", widget);
+      await store("/k8s/example.com/gadgets/shop", manifest("Gadget", "shop"));
+      await store("/k8s/events/shop/e", manifest("Event", "e"));
+      await store("/k8s/configmaps/shop/old", manifest("ConfigMap", "old"));
+      await store("/k8s/configmaps/shop/leaving", terminating(manifest("ConfigMap", "leaving")));
+      await store("/k8s/configmaps/shop-2/other", manifest("ConfigMap", "other"));
+      await store(
+        "/k8s/services/specs/shop/web",
+        manifest("Service", "web", { spec: { clusterIP: "10.0.0.1", ports: [{ nodePort: 30001 }] } }),
+      );
+      await store(
+        "/k8s/persistentvolumeclaims/shop/data",
+        manifest("PersistentVolumeClaim", "data", { spec: { volumeName: "gone" } }),
+      );
+      await remove("/k8s/configmaps/shop/old");
+      const marked = await store("/k8s/namespaces/shop", terminating(namespace));
+      await store("/k8s/example.com/widgets/shop/w", terminating(widget));
+      for (const resource of ["events", "configmaps", "services/specs", "persistentvolumeclaims"])
+        await remove(`/k8s/${resource}/shop/`);
+      expect((await quorate(["undelete", "-n", "shop", "--yes"])).stderr).toContain("still terminating");
+      await store("/k8s/namespaces/shop", { ...terminating(namespace), status: {} });
+      for (const key of [
+        "example.com/widgets/shop/w",
+        "example.com/gadgets/shop",
+        "configmaps/shop-2/other",
+        "namespaces/shop",
+      ])
+        await remove(`/k8s/${key}`);
+      await store(
+        "/k8s/services/specs/other/taker",
+        manifest("Service", "taker", { spec: { ports: [{ nodePort: 30001 }] } }),
+      );
+      expect((await quorate(["undelete", "-n", "shop", `--rev=${marked}`])).stderr).toContain("already terminating");
+
+      const result = await undelete("--namespace=shop");
+      expect(result.revision).toBe(marked - 1);
+      expect(result.keys.map(({ key }) => key)).toEqual([
+        "/k8s/example.com/widgets/shop/w",
+        "/k8s/namespaces/shop",
+        "/k8s/persistentvolumeclaims/shop/data",
+      ]);
+      expect(reasons(result)).toEqual({ e: "event", leaving: "terminating", web: "address-taken" });
+      expect(result.warnings.map(({ code }) => code)).toEqual(["volume-lost", "definition-missing", "cluster-scoped"]);
+      expect(await load("/k8s/example.com/widgets/shop/w")).toEqual(widget);
+      expect(await load("/k8s/namespaces/shop")).toEqual(namespace);
+    });
+
+    async function deletedTree(
+      namespace: string,
+      pods: number,
+      more: (owner: Manifest) => Promise<unknown> = async () => {},
+    ) {
+      const deployment = manifest("Deployment", "web");
+      const replicaSet = manifest("ReplicaSet", "web-1", { owner: deployment });
+      await store(`/k8s/namespaces/${namespace}`, manifest("Namespace", namespace));
+      await store(`/k8s/deployments/${namespace}/web`, deployment);
+      await store(`/k8s/replicasets/${namespace}/web-1`, replicaSet);
+      await store(`/k8s/configmaps/${namespace}/owned`, manifest("ConfigMap", "owned", { owner: deployment }));
+      const names = Array.from({ length: pods }, (_, index) => `p${index}`);
+      await Promise.all(
+        names.map((name) => store(`/k8s/pods/${namespace}/${name}`, manifest("Pod", name, { owner: replicaSet }))),
+      );
+      await more(deployment);
+      await store(`/k8s/deployments/${namespace}/web`, terminating(deployment));
+      for (const resource of ["pods", "replicasets", "configmaps", "secrets", "deployments"])
+        await remove(`/k8s/${resource}/${namespace}/`);
+      return deployment;
+    }
+
+    const revisionOf = async (key: string): Promise<bigint> =>
+      (await client.call(methods.range, { key: bytes(key) })).kvs[0].modRevision;
+    const ownerOf = async (key: string): Promise<string> => (await load(key)).metadata.ownerReferences[0].uid;
+
+    test("an owner tree is written atomically, with new UIDs for its owners", async () => {
+      const old = await deletedTree("small", 3);
+      expect(await undelete("-n", "small")).toMatchObject({ restored: 6, transactions: 1 });
+      const { metadata } = await load("/k8s/deployments/small/web");
+      expect(metadata).toEqual({ ...old.metadata, uid: expect.not.stringContaining(old.metadata.uid) });
+      expect(await ownerOf("/k8s/replicasets/small/web-1")).toBe(metadata.uid);
+      expect(await revisionOf("/k8s/pods/small/p0")).toBe(await revisionOf("/k8s/deployments/small/web"));
+    });
+
+    test("a large tree is written owners first, and a second run completes an interrupted one", async () => {
+      await deletedTree("large", 150);
+      await undelete("-n", "large", "--max-txn-ops=1");
+      const revisions = await Promise.all(
+        ["deployments/large/web", "replicasets/large/web-1", "pods/large/p0"].map((key) => revisionOf(`/k8s/${key}`)),
+      );
+      expect(revisions[0] < revisions[1] && revisions[1] < revisions[2]).toBe(true);
+      await remove("/k8s/pods/large/");
+      expect(await undelete("-n", "large")).toMatchObject({ restored: 150 });
+      expect(await ownerOf("/k8s/pods/large/p149")).toBe((await load("/k8s/replicasets/large/web-1")).metadata.uid);
+    });
+
+    test("a recreated owner adopts its data but not its old Pods; without an owner nothing is restored", async () => {
+      await deletedTree("again", 1);
+      expect(reasons(await undelete("/k8s/pods/again/"))).toEqual({ p0: "owner-gone" });
+      const successor = manifest("Deployment", "web");
+      await store("/k8s/deployments/again/web", successor);
+      expect(reasons(await undelete("-n", "again"))).toEqual({
+        web: "exists",
+        "web-1": "owner-recreated",
+        p0: "owner-gone",
+      });
+      expect(await ownerOf("/k8s/configmaps/again/owned")).toBe(successor.metadata.uid);
+    });
+
+    test.each<[string, (owner: Manifest) => Promise<unknown>]>([
+      ["encrypted", () => put(client, "/k8s/secrets/encrypted/s", "k8s:enc:aescbc:v1:key1:\x01")],
+      [
+        "in-data",
+        ({ metadata }) =>
+          store("/k8s/configmaps/in-data/c", manifest("ConfigMap", "c", { data: { id: metadata.uid } })),
+      ],
+      ["surviving", (owner) => store("/k8s/roles/surviving/r", manifest("Role", "r", { owner }))],
+    ])("an owner keeps its UID if a reference cannot be rewritten: %s", async (namespace, more) => {
+      const old = await deletedTree(namespace, 1, more);
+      expect((await undelete("-n", namespace)).requiredStep).toContain("kube-controller-manager");
+      expect(await load(`/k8s/deployments/${namespace}/web`)).toEqual(old);
+    });
+
+    test("a volume that would be reclaimed is not restored without its claim", async () => {
+      const spec = { claimRef: { uid: randomUUID() }, persistentVolumeReclaimPolicy: "Delete" };
+      await store("/k8s/persistentvolumes/disk", manifest("PersistentVolume", "disk", { spec }));
+      await remove("/k8s/persistentvolumes/disk");
+      expect(reasons(await undelete("/k8s/persistentvolumes/"))).toEqual({ disk: "claim-gone" });
+    });
+  });
+
+  test("after compaction the commands say where history begins", async () => {
+    const namespace = manifest("Namespace", "late");
+    await store("/k8s/namespaces/late", namespace);
+    await put(client, "/late/a", "1");
+    await remove("/late/a");
+    const revision = BigInt(await store("/k8s/namespaces/late", terminating(namespace)));
+    await remove("/k8s/namespaces/late");
+    await client.call(methods.compact, { revision, physical: true });
+    for (const args of [["/late/"], ["-n", "late"], ["/late/", "--rev=2"]]) {
+      expect(await quorate(["undelete", "--yes", ...args])).toMatchObject({
+        exit: 1,
+        stderr: expect.stringContaining("compacted"),
+      });
+    }
+    expect((await quorate(["history", "/k8s/namespaces/late"])).stdout).toMatch(
+      /deleted\n[^]*previous version is compacted[^]*History before/,
+    );
+  });
+}
