@@ -68,9 +68,11 @@ export class ControlPlane {
     const command = built("kube-controller-manager");
     const manager = ServerProcess.spawn({ command, flags, env: {}, port: 0, peerUrl: "" });
     this.#controllerManager = manager;
-    if (!(await manager.waitForLine("Caches are synced"))) {
-      throw new Error(`the controller manager exited:\n${manager.lines.slice(-30).join("\n")}`);
-    }
+    let hasExited = false;
+    void manager.exit().then(() => (hasExited = true));
+    const isReady = (): boolean => manager.lines.some((line) => line.includes("Caches are synced"));
+    await patiently("the controller manager runs", () => hasExited || isReady());
+    if (hasExited) throw new Error(`the controller manager exited:\n${manager.lines.slice(-30).join("\n")}`);
   }
 
   async stopControllers(): Promise<void> {
