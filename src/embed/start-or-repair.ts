@@ -1,4 +1,4 @@
-/** Starts a member; one that cannot start because of its own files gets them back from the others first. */
+/** Starts a member. If its files are corrupt, repairs them from its peers first. */
 import { AlarmType } from "../alarm/alarm-store.ts";
 import { CorruptionError } from "../base/corruption.ts";
 import { asError } from "../base/errors.ts";
@@ -16,7 +16,7 @@ import type { DataDirLock } from "../server/bootstrap/data-dir-lock.ts";
 import { AlarmRequest, AlarmRequest_AlarmAction as AlarmAction } from "../wire/gen/etcdserverpb/rpc.ts";
 import type { FlagValues } from "./settings/flags.ts";
 
-/** Between two looks at the alarms. */
+/** Interval between alarm checks. */
 const alarmLookMs = 2_000;
 
 const limits = { dialTimeoutMs: 2_000, keepaliveTimeMs: 0, keepaliveTimeoutMs: 0, maxSendBytes: 0, maxReceiveBytes: 0 };
@@ -60,8 +60,8 @@ async function startOrRepairLocked(
 }
 
 /**
- * With `--quorate-repair`: when the alarm CORRUPT is raised, for whomever, a running member that a majority disagrees with has to be
- * started again, and repairs itself then. An alarm from before the start was looked at then.
+ * With `--quorate-repair`, reacts to a CORRUPT alarm for any member. If a majority disagrees with this member, it must
+ * restart, which repairs it. An alarm raised before the start was already checked at startup.
  */
 export function tellWhenOutvoted(member: Member, onOutvoted: (error: Error) => void): void {
   const { alarms, memberId, life, platform } = member;

@@ -1,10 +1,10 @@
-/** What we say we are. */
+/** The version information that the programs report. */
 import { etcdVersion } from "../membership/version.ts";
 
 /** The release of this project; that of package.json. */
 export const quorateVersion = "0.2.0";
 
-/** `etcd --version`, in etcd's form; the runtime stands where Go's version does. */
+/** `etcd --version`, in etcd's form; the Node.js version replaces the Go version. */
 export function versionText(prefix: string): string {
   return [
     `${prefix} Version: ${etcdVersion}`,

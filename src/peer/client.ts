@@ -1,6 +1,6 @@
 /**
- * Asks other members what `handlers.ts` answers. Every call goes to one URL; whoever has several goes through them, since
- * what a failure means differs. Needs no transport, so it serves a member that is only joining.
+ * The client for the peer endpoints in `handlers.ts`. Each call goes to one URL; the caller iterates over several,
+ * because the meaning of a failure differs by request. It needs no transport, so a joining member can use it.
  *
  * Source: etcd server/etcdserver/{cluster_util,corrupt}.go, lease/leasehttp/http.go.
  */
@@ -20,7 +20,7 @@ import { peerTexts, type LeaseRemaining, type MemberVersions, type RevisionHash 
 import type { Dial } from "../http1/client.ts";
 import { peerUrlOf } from "./url-picker.ts";
 
-/** A peer answered something that is no answer to the question. */
+/** A peer sent a malformed or unexpected response. */
 export class PeerAnswerError extends Error {
   override readonly name = "PeerAnswerError";
 }
@@ -31,15 +31,15 @@ export interface PeerClientOptions {
   readonly dial?: Dial | undefined;
 }
 
-/** What the members of a running cluster say about it. */
+/** The cluster ID and member list that a running member reports. */
 export interface ClusterMembers {
   readonly clusterId: bigint;
   readonly members: readonly ClusterMember[];
 }
 
 /**
- * All methods take a peer URL and the time they may take, and reject with a `NetworkError` when the peer cannot be
- * reached, a {@link PeerAnswerError} when it answers nonsense, and what their own description names.
+ * All methods take a peer URL and a timeout, and reject with a `NetworkError` when the peer cannot be reached, a
+ * {@link PeerAnswerError} when its response is malformed, and the errors that each method documents.
  */
 export class PeerClient {
   readonly #dialer: HttpDialer;
@@ -50,7 +50,7 @@ export class PeerClient {
     this.#slicer = slicerOf(options.platform.clock);
   }
 
-  /** Gives up what is under way, and the connections. */
+  /** Aborts in-flight requests and closes the connections. */
   close(): void {
     this.#dialer.close();
   }
@@ -203,7 +203,7 @@ function textOf(body: Uint8Array): string {
   return Buffer.from(body).toString("utf8");
 }
 
-/** What a peer answers is its own affair: any failure to read it is an operational error. */
+/** A peer's response is untrusted input, so any failure to parse it is an operational error. */
 function parsed<T>(parse: () => T): T {
   try {
     return parse();

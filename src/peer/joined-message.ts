@@ -1,14 +1,14 @@
 /**
- * Messages that wait for the same stream become one where nothing is lost by it.
+ * Merges messages queued for the same stream when that loses no information.
  *
  *     App 5..6   commit 4 ┐                          AppResp to 6 ┐
  *     App 7..7   commit 5 ├─► App 5..7  commit 7     AppResp to 7 ├─► AppResp to 7
  *     App (none) commit 7 ┘                          AppResp (no) ┘   AppResp (no)
  *
- * A turn of the leader's loop often makes several appends for a follower: new entries, those of a forwarded proposal, a
- * commit index. Each one costs the follower an answer, and each answer costs the leader a step. To the core of either side
- * it is as if the entries had been proposed together, or an answer had been overtaken by a later one: both are things that
- * it must cope with from any peer, also Go's.
+ * One turn of the leader's loop often produces several appends for a follower: new entries, forwarded proposals, a
+ * commit index. Each costs the follower a response, and each response costs the leader a step. To either Raft core, a
+ * merge looks as if the entries had been proposed together, or a response had been superseded by a later one. Raft
+ * tolerates both from any peer, including upstream etcd.
  */
 import { type Message, MessageType } from "../wire/raft/types.ts";
 
@@ -17,7 +17,7 @@ const JOINED_ENTRIES_MAX = 1024;
 /** As that, bytes of their data. */
 const JOINED_BYTES_MAX = 512 << 10;
 
-/** The message that says what both say, to be sent in place of `before`; undefined when there is none. */
+/** The merged message that replaces `before`; undefined if the two cannot be merged. */
 export function joinedMessage(before: Message, message: Message): Message | undefined {
   if (before.type !== message.type || before.term !== message.term || before.from !== message.from) return undefined;
   if (message.type === MessageType.App) return joinedAppend(before, message);
@@ -37,7 +37,7 @@ function joinedAppend(before: Message, message: Message): Message | undefined {
   return { ...before, entries: [...entries, ...message.entries], commit };
 }
 
-/** Whoever has the log up to a place has it up to every place before. */
+/** An acknowledgement of an index implies all earlier indexes. */
 function laterAcknowledgement(before: Message, message: Message): Message | undefined {
   return before.reject || message.reject || message.index < before.index ? undefined : message;
 }

@@ -6,18 +6,18 @@ import { assert } from "../base/assert.ts";
 import { connectionTimeoutMs } from "../http1/limits.ts";
 
 /**
- * A stream that was dialed and has no answer yet is broken after this long. The other side may be starting: it accepts, and takes
- * up what waits only when it is ready, in any order. A dial that we gave up meanwhile would then replace the good one, and what
- * is written to it is lost. etcd waits without limit; a start that asks a cluster without a leader takes seven seconds.
+ * Timeout for the response to a stream request. A starting peer accepts connections but handles them only when it is
+ * ready, in any order. A dial abandoned in the meantime would then replace the live one, and messages written to it
+ * would be lost. etcd has no timeout; startup against a leaderless cluster takes seven seconds.
  */
 export const streamAnswerMs = 10_000;
-/** A stream says at least this often that it lives. etcd: a third of the time limit. */
+/** Maximum interval between link heartbeats on a stream. etcd uses a third of the timeout. */
 export const linkHeartbeatMs = connectionTimeoutMs / 3;
 /** Shortest time between two attempts of one stream to connect. etcd: `DialRetryFrequency`, 10 a second. */
 export const redialMs = 100;
 /** Shortest time between two TLS connection attempts to a peer that does not complete them. */
 export const handshakeRetryMs = 1000;
-/** How often connections are checked for life; silence is noticed within one such period. */
+/** Interval between liveness checks of connections. */
 export const watchPeriodMs = 500;
 
 /** Messages that wait for one stream. etcd: `streamBufSize`. */
@@ -28,11 +28,11 @@ export const streamQueueBytesMax = 64 << 20;
 export const streamWriteBytesMax = 256 << 10;
 /** Messages that wait for the pipeline. etcd: `pipelineBufSize`. */
 export const pipelineQueueMax = 64;
-/** Requests of one pipeline under way at a time. etcd: `connPerPipeline`. */
+/** Maximum concurrent requests per pipeline. etcd: `connPerPipeline`. */
 export const pipelineConcurrency = 4;
 /** Larger pipeline messages get a new connection, because a request on a reused connection has a short timeout. */
 export const pipelineReuseBytesMax = 16 << 10;
-/** A pipeline request without an answer; etcd waits for ever and loses the worker until TCP gives up. */
+/** Timeout of a pipeline request. etcd has none and loses the worker until TCP times out. */
 export const pipelineTimeoutMs = 10_000;
 
 /** One message or entry on a stream or in a pipeline request. etcd: `readBytesLimit`. */
@@ -63,11 +63,13 @@ export const clockDriftMaxMs = 1000;
 
 /** Body of a forwarded lease request. etcd: `maxLeaseHTTPRequestSize`. */
 export const leaseRequestBytesMax = 64 << 10;
-/** Body of an answer to a lease request, which may list every key of a lease. etcd: `maxLeaseHTTPResponseSize`. */
+/**
+ * Maximum body of a response to a lease request, which may list every key of a lease. etcd: `maxLeaseHTTPResponseSize`.
+ */
 export const leaseResponseBytesMax = 100 << 20;
 /** Body of a request for hashes, a few bytes. etcd 3.7: `maxHashKVHTTPRequestSize`; 3.6 has no limit. */
 export const hashRequestBytesMax = 64 << 10;
-/** Body of any other answer. */
+/** Maximum body of any other response. */
 export const smallBodyBytesMax = 16 << 20;
 
 assert(probePeriodMs < connectionTimeoutMs, "a probe keeps its connection alive");

@@ -43,7 +43,7 @@ export class PeerStatus {
     this.#counters.disconnects++;
   }
 
-  /** The peer is no more; nobody failed. */
+  /** Marks a removed peer inactive without reporting a failure. */
   retire(): void {
     this.activeSinceMs = undefined;
     this.#counters.active = 0;

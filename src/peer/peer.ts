@@ -1,12 +1,12 @@
 /**
- * One other member, and the ways to it.
+ * One peer and the channels to it.
  *
  *     App                ─► append stream  ┐ the first that is attached,
  *     App, all others    ─► message stream ┘ else the pipeline
  *     Snap               ─► snapshot sender
  *
- * Every way has a bounded queue; what does not fit is dropped and the core told, so a peer that is slow or dead costs
- * no memory and holds up nobody. Source: etcd rafthttp/peer.go.
+ * Every channel has a bounded queue. Messages that do not fit are dropped and reported to the Raft core, so a slow or
+ * dead peer uses no extra memory and delays nothing. Source: etcd rafthttp/peer.go.
  */
 import type { Version } from "../membership/version.ts";
 import { formatId } from "../membership/member.ts";

@@ -54,7 +54,7 @@ export class Pipeline {
     return true;
   }
 
-  /** What is queued is dropped; what is under way ends unheard. */
+  /** Drops queued messages and ignores the results of in-flight requests. */
   stop(): void {
     this.#isStopped = true;
     this.#queue = [];

@@ -1,4 +1,4 @@
-/** What the answer to a posted raft message or snapshot means. Source: etcd rafthttp/util.go, `checkPostResponse`. */
+/** Interprets the response to a posted Raft message or snapshot. Source: etcd rafthttp/util.go, `checkPostResponse`. */
 import { formatId } from "../membership/member.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { RateLimitedLogger } from "./rate-limited-logger.ts";
@@ -6,7 +6,7 @@ import type { HttpResponse } from "../http1/fetch.ts";
 import { clusterIdMismatchText, incompatibleVersionText } from "./peer-headers.ts";
 import type { LocalMember } from "./types.ts";
 
-/** A peer refuses us because we are no longer a member. */
+/** A peer rejected the request because this member has been removed. */
 export class RemovedError extends Error {
   override readonly name = "RemovedError";
 }

@@ -1,6 +1,7 @@
 /**
- * A member that introduced itself before we knew of it: we are catching up, and it must hear our answers for that. It
- * is reached by the pipeline alone, and forgotten when it turns out to be a peer. Source: etcd rafthttp/remote.go.
+ * A peer that contacted this member before this member applied its addition. It needs responses so that this member can
+ * catch up. It is reached only through the pipeline, and is dropped once it becomes a regular peer. Source: etcd
+ * rafthttp/remote.go.
  */
 import type { Logger } from "../platform/logger.ts";
 import type { Message } from "../wire/raft/types.ts";

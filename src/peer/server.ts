@@ -1,6 +1,6 @@
 /**
  * The peer port: accepts connections, reads HTTP/1.1 requests and routes them by path. The transport registers the raft
- * endpoints, `handlers.ts` the others.
+ * endpoints, `handlers.ts` the rest.
  */
 import type { Connection } from "../platform/network.ts";
 import type { Platform } from "../platform/platform.ts";
@@ -8,7 +8,7 @@ import { emptyBytes, joinBytes } from "../base/bytes.ts";
 import { normalizeUrlPath } from "../base/url-path.ts";
 import { Http1Connection, type Exchange, type ExchangeHandler, type HeaderFields } from "../http1/server-connection.ts";
 
-/** Open connections; more are closed at once. A cluster of seven needs about fifty. */
+/** Maximum open connections; further ones are closed immediately. A cluster of seven needs about fifty. */
 const connectionsMax = 4096;
 
 export class PeerServer {
@@ -61,7 +61,7 @@ export class PeerServer {
   }
 }
 
-/** As Go's router sends a client to the path that it meant. */
+/** Redirects to the canonical path, as Go's router does. */
 function redirect(exchange: Exchange, path: string): void {
   const location = path + exchange.query;
   const escaped = location
@@ -84,7 +84,7 @@ export function respondError(exchange: Exchange, status: number, text: string, f
   );
 }
 
-/** False when the method is another one; it is answered then. */
+/** Responds with an error and returns false if the request uses another method. */
 export function onlyMethod(exchange: Exchange, method: "GET" | "POST"): boolean {
   if (exchange.method === method) return true;
   respondError(exchange, 405, "Method Not Allowed", [["Allow", method]]);
@@ -94,7 +94,7 @@ export function onlyMethod(exchange: Exchange, method: "GET" | "POST"): boolean 
 /**
  * Reads a whole body of at most `bytesMax` bytes.
  *
- * @param done - undefined when it is larger or the connection broke (an answer reaches nobody then).
+ * @param done - undefined when it is larger or the connection broke (no response can be sent then).
  */
 export function readWhole(
   exchange: Exchange,

@@ -12,7 +12,7 @@ import { snapshotDatabaseName } from "../storage/snap/snap-files.ts";
 import { snapshotWaitingBytesMax } from "./limits.ts";
 import type { ReceivedDatabaseMetrics } from "./metrics.ts";
 
-/** As Go's `os.CreateTemp`; the database inside is a member's secret like the one beside it. */
+/** The mode of Go's `os.CreateTemp`; the file is as sensitive as the member's database. */
 const permissions = 0o600;
 
 /** Names tried for the temporary file before giving up. */
@@ -55,7 +55,7 @@ export class SnapshotFile {
     return this.#waitingBytes > snapshotWaitingBytesMax;
   }
 
-  /** The disk refused; {@link finish} will say so too. */
+  /** The write error, if any; {@link finish} also reports it. */
   get error(): Error | undefined {
     return this.#error;
   }

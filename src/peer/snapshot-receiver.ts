@@ -1,10 +1,11 @@
 /**
- * Takes a snapshot that a leader posts: the message in front is kept, the database behind it goes to disk as it comes.
- * When that is durable under its name, raft hears of it; the answer tells the leader how it ended.
+ * Receives a snapshot from the leader. The Raft message at the start of the body is kept, and the database after it is
+ * streamed to disk. Once the file is durable under its final name, the message is passed to Raft. The response reports
+ * the outcome to the leader.
  *
- * A body that breaks off, or holds no whole database, leaves nothing behind; etcd notices the second when it opens it, and
- * ends. (What a crash leaves, `tmp*`, is removed at the next start, as in etcd.)
- * Source: etcd rafthttp/http.go, `snapshotHandler`.
+ * A truncated body or an incomplete database leaves no file. etcd detects the latter only when it opens the file, and
+ * exits. As in etcd, `tmp*` files left by a crash are removed at the next start. Source: etcd rafthttp/http.go,
+ * `snapshotHandler`.
  */
 import { copyBytes } from "../base/bytes.ts";
 import { formatId } from "../membership/member.ts";
@@ -30,9 +31,9 @@ export interface SnapshotReceiverParts {
   /** Throws when a received database cannot be used: see {@link PeerTransportOptions}. */
   readonly checkDatabase: (path: string, index: number, senderId: bigint) => void | Promise<void>;
   readonly metrics: PeerMetrics;
-  /** Answers for a refused message itself and returns false. */
+  /** If the message is rejected, sends the response and returns false. */
   readonly process: (exchange: Exchange, message: Message, dropped: (reason: string) => void) => boolean;
-  /** Fields of every answer. */
+  /** Headers of every response. */
   readonly fields: HeaderFields;
 }
 
@@ -52,7 +53,7 @@ export class SnapshotReceiver {
     this.#startedMs = parts.platform.clock.monotonic();
   }
 
-  /** Reads the body of the exchange, whose method and sender have been checked, and answers. */
+  /** Reads the body of the exchange, whose method and sender have been checked, and responds. */
   start(): void {
     this.#exchange.readBody({
       data: (view) => this.#data(view),
@@ -143,7 +144,7 @@ export class SnapshotReceiver {
     } catch (error) {
       return this.#notSaved(error as Error);
     }
-    if (this.#isOver) return; // the disk refused meanwhile
+    if (this.#isOver) return; // a disk write failed meanwhile
     this.#over();
     this.#counters.receivedBytes += file.size;
     const tookMs = platform.clock.monotonic() - this.#startedMs;

@@ -33,7 +33,7 @@ export class SnapshotSender {
     this.#parts = parts;
   }
 
-  /** Owns the image; tells the core how it ended. */
+  /** Takes ownership of the image and reports the outcome to the Raft core. */
   async send(message: Message, image: SnapshotImage): Promise<void> {
     const { local, peerId, dialer, log, causes, picker, status, counters, handlers } = this.#parts;
     const url = picker.pick();
@@ -77,7 +77,7 @@ export class SnapshotSender {
     counters.snapshotSendFailures++;
   }
 
-  /** Breaks off what is under way; nobody is told. */
+  /** Aborts in-flight transfers without reporting them. */
   stop(): void {
     for (const upload of this.#uploads) upload.abandon();
   }
@@ -124,7 +124,7 @@ class Upload {
     this.#exchange.fail(new Error("stopped"));
   }
 
-  /** Writes the body until it is complete, or the peer answers early, or the request is over. Never rejects. */
+  /** Writes the body until it is complete, or the peer responds early, or the request is over. Never rejects. */
   async #pump(connection: Connection): Promise<void> {
     try {
       const encoder = new MessageEncoder();

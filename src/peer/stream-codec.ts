@@ -6,7 +6,7 @@ import { createMessage, MessageType, NONE } from "../wire/raft/types.ts";
 export interface StreamEncoder {
   /** Bytes that {@link write} takes for this message, if it is the next one. */
   size(message: Message): number;
-  /** @returns the end; `target` has room from `offset` on. */
+  /** @returns the end; `target` has enough space from `offset` on. */
   write(message: Message, target: Uint8Array, offset: number): number;
 }
 
@@ -27,7 +27,7 @@ export class SizeLimitError extends Error {
   }
 }
 
-/** Says only that the stream lives. Raft never sends a message without sender and addressee. */
+/** The keepalive message of a stream. Raft never sends a message without sender and addressee. */
 export const linkHeartbeat: Message = createMessage(MessageType.Heartbeat, NONE);
 
 export function isLinkHeartbeat(message: Message): boolean {

@@ -1,6 +1,6 @@
 /**
- * The receiving half of a stream: we dial the peer and what it sends flows in the body of its answer, for ever. What
- * ends is dialed again, at most ten times a second, with the peer's next URL after a failure.
+ * The receiving half of a stream: this member dials the peer, which sends its messages in an endless response body. A
+ * stream that ends is redialed, at most ten times a second, with the peer's next URL after a failure.
  *
  *     GET /raft/stream/message/<own id>  ─►  200, chunked: messages, and a heartbeat of the link at least every 5/3 s
  *
@@ -33,7 +33,7 @@ import { isLinkHeartbeat, SizeLimitError, type StreamDecoder } from "./stream-co
 import type { LocalMember } from "./types.ts";
 import type { UrlPicker } from "./url-picker.ts";
 
-/** Longest text of a refusal that is read. */
+/** Maximum bytes read from an error response. */
 const refusalBytesMax = 1024;
 
 export interface StreamReaderParts {
@@ -110,7 +110,7 @@ export class StreamReader {
         data: (view) => {
           if (refusal === undefined) this.#receive(view);
           else if (refusalText.length < refusalBytesMax) refusalText += Buffer.from(view).toString("utf8");
-          // An older server may answer with a stream that never ends.
+          // An older server may respond with a stream that never ends.
           if (refusal?.status === 200) this.#exchange?.fail(new NetworkError("EPROTO", "unsupported stream type"));
         },
         ended: () => {
@@ -213,7 +213,7 @@ export class StreamReader {
     this.#redial = clock.setTimer(() => this.#dial(), waitMs);
   }
 
-  /** Covers a peer that accepts and says nothing as well as a stream that went silent. */
+  /** Detects both a peer that accepts but never responds and a stream that has gone silent. */
   readonly #checkLife = (): void => {
     const exchange = this.#exchange;
     if (exchange === undefined || exchange.isDialing) return;

@@ -1,11 +1,11 @@
 /**
- * The sending half of a stream: the peer has dialed, and what we send flows in the body of our answer. One writer per
- * peer and kind of stream; while no connection is attached the peer is told through other channels.
+ * The sending half of a stream: the peer has dialed, and this member sends its messages in the response body. There is
+ * one writer per peer and stream type. While no connection is attached, messages use other channels.
  *
- *     push* → flush: messages, joined where they can be, encoded behind each other into one chunk ─► one write per turn
+ *     push* → flush: messages, merged where possible, encoded into one chunk ─► one write per turn
  *
- * A connection that takes nothing leaves the messages in the queue; a full queue drops, which the core can live with.
- * Source: etcd rafthttp/stream.go, `streamWriter`.
+ * Under backpressure, messages stay in the queue. A full queue drops messages, which Raft tolerates. Source: etcd
+ * rafthttp/stream.go, `streamWriter`.
  */
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { Logger } from "../platform/logger.ts";
@@ -20,7 +20,7 @@ import type { PeerCounters } from "./metrics.ts";
 import type { PeerStatus } from "./peer-status.ts";
 import { linkHeartbeat, type StreamEncoder } from "./stream-codec.ts";
 
-/** Buffer that is used again while the socket takes what it is given at once. */
+/** Size of the buffer that is reused while the socket accepts writes immediately. */
 const bufferBytes = 64 << 10;
 
 export interface StreamWriterParts {
@@ -42,7 +42,7 @@ export class StreamWriter {
   #encoder: StreamEncoder;
   #ticker: Timer | undefined;
   #writtenBytes = 0;
-  /** Of those, what the system had taken when it was last seen to take something. */
+  /** Bytes that the kernel had accepted when progress was last observed. */
   #takenBytes = 0;
   #lastMovedMs = 0;
   /** The connection has more than enough waiting; `drained` clears it. */
@@ -154,7 +154,7 @@ export class StreamWriter {
     this.flush();
   }
 
-  /** Says that we live; and notices when the peer takes nothing any more. */
+  /** Sends a link heartbeat, and detects a peer that has stopped reading. */
   readonly #tick = (): void => {
     const connection = this.#connection;
     if (connection === undefined) return;

@@ -5,8 +5,8 @@
  *                    ├─ POST /raft ────────────────────►  network   ◄── POST /raft ─────────────┼─► receive
  *                    └─ POST /raft/snapshot ───────────►            ◄── POST /raft/snapshot ────┘
  *
- * Whoever receives dials: between two members there are four long-lived connections. Nothing here waits and nothing is
- * queued without limit; raft repeats what is lost. Source: etcd server/etcdserver/api/rafthttp.
+ * The receiver dials, so two members have four long-lived connections. Nothing here waits and nothing is queued without
+ * limit; Raft retransmits lost messages. Source: etcd server/etcdserver/api/rafthttp.
  */
 import { assert } from "../base/assert.ts";
 import { formatId } from "../membership/member.ts";
@@ -32,7 +32,7 @@ import { peerUrlOf } from "./url-picker.ts";
 
 const removedText = "cannot process message from removed member";
 
-/** Senders that are no members (yet) and get answers; a cluster that we join has a handful. */
+/** Maximum number of senders that are not known members yet and still get responses. */
 const remotesMax = 64;
 
 export class PeerTransport {
@@ -49,8 +49,8 @@ export class PeerTransport {
   readonly #peers = new Map<bigint, Peer>();
   readonly #remotes = new Map<bigint, Remote>();
   readonly #flushing: Peer[] = [];
-  /** Fields of every answer of the raft endpoints. */
-  readonly #answerFields: HeaderFields;
+  /** Headers of every response from the Raft endpoints. */
+  readonly #responseFields: HeaderFields;
   #isStopped = false;
 
   constructor(options: PeerTransportOptions) {
@@ -63,7 +63,7 @@ export class PeerTransport {
     this.#pacer = new DialPacer(options.platform.clock);
     this.#dialer = new HttpDialer({ ...options, dial: options.dial && this.#pacer.pace(options.dial) });
     this.#causes = new RateLimitedLogger(options.platform.clock);
-    this.#answerFields = [["X-Etcd-Cluster-Id", formatId(options.local.clusterId)]];
+    this.#responseFields = [["X-Etcd-Cluster-Id", formatId(options.local.clusterId)]];
   }
 
   /** Serves the raft endpoints on the peer port. */
@@ -89,7 +89,7 @@ export class PeerTransport {
     this.#log.info("added remote peer", this.#ids(peerId, { "remote-peer-urls": urls }));
   }
 
-  /** Lets answers go to a member that the cluster has and we do not know yet. */
+  /** Allows responses to a cluster member whose addition this member has not applied yet. */
   addRemote(peerId: bigint, urls: readonly string[]): void {
     if (this.#isStopped || urls.length === 0 || peerId === this.#local.memberId || peerId === NONE) return;
     if (this.#peers.has(peerId) || this.#remotes.has(peerId) || this.#remotes.size >= remotesMax) return;
@@ -162,8 +162,9 @@ export class PeerTransport {
   // --------------------------------------------------------------------------------------------------------- sending
 
   /**
-   * Sends what it can; the rest is dropped and reported as unreachable. Give all messages of a turn at once: each stream
-   * gets one write. Messages to unknown members and to {@link NONE} are ignored. Snapshots go by {@link sendSnapshot}.
+   * Sends what it can; the rest is dropped and reported as unreachable. Pass all messages of a turn in one call, so
+   * that each stream gets one write. Messages to unknown members and to {@link NONE} are ignored. Snapshots go by
+   * {@link sendSnapshot}.
    *
    * @param messages - and their entries are not changed afterwards.
    */
@@ -254,7 +255,7 @@ export class PeerTransport {
     }
     if (this.#handlers.receive(message)) return;
     this.metrics.of(message.from).receiveFailures++;
-    // Nobody leads now, or leadership is being handed over: the member that sent it tells its client.
+    // There is no leader, or a transfer is in progress. The forwarding member reports the failure to its client.
     if (message.type === MessageType.Prop) {
       if (!this.#causes.isNews(`proposal ${message.from}`)) return;
       return this.#log.warn("failed to process Raft message", { error: "raft proposal dropped" });
@@ -268,12 +269,12 @@ export class PeerTransport {
     });
   };
 
-  /** Hands a posted message on. Answers for one that is refused, and then returns false. */
+  /** Passes a posted message to Raft. If it is rejected, sends the response and returns false. */
   readonly #process = (exchange: Exchange, message: Message, dropped: (reason: string) => void): boolean => {
     const refusal = this.#isStopped ? "stopped" : this.#refusal(message);
     if (refusal === removedText) {
       // 403 makes the sender stop for good: only for this reason.
-      const fields: HeaderFields = [...this.#answerFields, ["Content-Type", "application/json"]];
+      const fields: HeaderFields = [...this.#responseFields, ["Content-Type", "application/json"]];
       exchange.respond(403, fields, Buffer.from(JSON.stringify({ message: refusal })));
       return false;
     }
@@ -305,7 +306,7 @@ export class PeerTransport {
   // ------------------------------------------------------------------------------------------------------- endpoints
 
   #servePipeline(exchange: Exchange): void {
-    if (!onlyMethod(exchange, "POST") || !this.#isCompatible(exchange, this.#answerFields)) return;
+    if (!onlyMethod(exchange, "POST") || !this.#isCompatible(exchange, this.#responseFields)) return;
     this.#noteSender(exchange);
     readWhole(exchange, messageBytesMax, (body) => {
       if (body === undefined) {
@@ -323,9 +324,9 @@ export class PeerTransport {
       this.metrics.of(message.from).receivedBytes += body.length;
       const dropped = (): void => {
         this.metrics.of(message.from).receiveFailures++;
-        respondError(exchange, 500, "error processing raft message", this.#answerFields);
+        respondError(exchange, 500, "error processing raft message", this.#responseFields);
       };
-      if (this.#process(exchange, message, dropped)) exchange.respond(204, this.#answerFields);
+      if (this.#process(exchange, message, dropped)) exchange.respond(204, this.#responseFields);
     });
   }
 
@@ -335,11 +336,11 @@ export class PeerTransport {
       this.#log.warn(log, { "local-member-id": formatId(this.#local.memberId), error: text });
     }
     this.metrics.of(from ?? NONE).receiveFailures++;
-    respondError(exchange, 400, text, this.#answerFields);
+    respondError(exchange, 400, text, this.#responseFields);
   }
 
   #serveSnapshot(exchange: Exchange): void {
-    if (!onlyMethod(exchange, "POST") || !this.#isCompatible(exchange, this.#answerFields)) return;
+    if (!onlyMethod(exchange, "POST") || !this.#isCompatible(exchange, this.#responseFields)) return;
     this.#noteSender(exchange);
     const receiver = new SnapshotReceiver(
       {
@@ -350,7 +351,7 @@ export class PeerTransport {
         checkDatabase: this.#checkDatabase,
         metrics: this.metrics,
         process: this.#process,
-        fields: this.#answerFields,
+        fields: this.#responseFields,
       },
       exchange,
     );
@@ -366,7 +367,7 @@ export class PeerTransport {
   /** A member asks for what we send to it. */
   #serveStream(exchange: Exchange): void {
     if (!onlyMethod(exchange, "GET")) return;
-    const fields: HeaderFields = [["X-Server-Version", this.#local.serverVersion], ...this.#answerFields];
+    const fields: HeaderFields = [["X-Server-Version", this.#local.serverVersion], ...this.#responseFields];
     if (!this.#isCompatible(exchange, fields)) return;
     const [, endpoint, fromText] = /^\/raft\/stream\/(.*?)\/?([^/]*)$/.exec(exchange.path) ?? [];
     const kind = streamKinds[endpoint ?? ""];
@@ -401,7 +402,7 @@ export class PeerTransport {
   }
 
   #refuseStream(message: string, fields: Record<string, unknown>): void {
-    // Who stops knows nobody any more, which is no news.
+    // During shutdown every peer is unknown, which is not worth logging.
     if (this.#isStopped || !this.#causes.isNews(`${message} ${JSON.stringify(fields)}`)) return;
     const localId = formatId(this.#local.memberId);
     this.#log.warn(message, { "local-member-id": localId, "remote-peer-id-stream-handler": localId, ...fields });

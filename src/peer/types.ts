@@ -1,9 +1,9 @@
-/** What the peer transport is given and what it tells; see `transport.ts`. */
+/** The inputs and callbacks of the peer transport; see `transport.ts`. */
 import type { Dial } from "../http1/client.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { Message } from "../wire/raft/types.ts";
 
-/** This member, as it introduces itself to the others. */
+/** The identity that this member sends to its peers. */
 export interface LocalMember {
   readonly memberId: bigint;
   readonly clusterId: bigint;
@@ -11,7 +11,7 @@ export interface LocalMember {
   readonly serverVersion: string;
   /** Oldest cluster version that this member can serve: `3.0.0`. */
   readonly minClusterVersion: string;
-  /** Own advertised peer URLs, by which a member that does not know us yet can answer. */
+  /** This member's advertised peer URLs, so that a peer that does not know it yet can respond. */
   readonly peerUrls: readonly string[];
 }
 
@@ -30,7 +30,7 @@ export interface PeerHandlers {
   reportUnreachable(memberId: bigint): void;
   /** The end of what {@link PeerTransport.sendSnapshot} began. */
   reportSnapshot(memberId: bigint, ok: boolean): void;
-  /** A peer says that this member was removed from the cluster: it must stop. May be called again. */
+  /** A peer reports that this member was removed from the cluster: it must stop. May be called again. */
   removedFromCluster(error: Error): void;
 }
 
@@ -41,8 +41,8 @@ export interface PeerTransportOptions {
   /** Where received databases go: `<data dir>/member/snap`. It exists. */
   readonly snapshotDirectory: string;
   /**
-   * Looks at a received database before raft hears of it; `index` is the snapshot's. Throws when it is none, or not whole:
-   * then it is refused, and nothing has changed. Default: anything is taken.
+   * Validates a received database before Raft sees the snapshot with index `index`. If it throws, the snapshot is
+   * rejected and nothing changes. By default every database is accepted.
    */
   readonly checkDatabase?: (path: string, index: number, senderId: bigint) => void | Promise<void>;
   /** etcd: one second more than the election timeout. */
@@ -57,6 +57,6 @@ export interface SnapshotImage {
   readonly size: number;
   /** Fills the start of `target` with bytes from `position` on; resolves to the count, short only at the end. */
   read(target: Uint8Array, position: number): Promise<number>;
-  /** `sent` tells whether the peer has taken it. */
+  /** @param sent - whether the peer accepted it. */
   close(sent: boolean): void;
 }

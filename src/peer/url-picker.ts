@@ -1,4 +1,4 @@
-/** The URL of a peer that is tried next. One that failed makes room for the next one of the peer's list. */
+/** Picks the peer URL to try. After a failure it moves on to the next URL in the list. */
 import { assert } from "../base/assert.ts";
 import { Url } from "../base/url.ts";
 
@@ -31,10 +31,10 @@ function parse(urls: readonly string[]): Url[] {
   return urls.map(peerUrlOf);
 }
 
-/** Nobody listens at port 0, and no name ends in `.invalid`. */
+/** An unreachable URL: port 0 has no listener, and `.invalid` never resolves. */
 const nowhere = Url.parse("http://nowhere.invalid:0");
 
-/** A member's URL is part of the log when it gets here: an older release may have taken one that cannot be read now. */
+/** The URL is already committed, and an older release may have accepted one that no longer parses. */
 export function peerUrlOf(text: string): Url {
   try {
     return Url.parse(text);

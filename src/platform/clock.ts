@@ -1,4 +1,4 @@
-/** Time, and the turns of the event loop. */
+/** Time and event loop scheduling. A turn is one iteration of the event loop. */
 export interface Clock {
   /** Wall clock, milliseconds since 1970, whole. May jump; never used to measure a duration. */
   now(): number;
@@ -12,7 +12,7 @@ export interface Clock {
   nextTurn(callback: () => void): void;
 }
 
-/** Owned by whoever set it; `cancel` is idempotent and safe after it fired. */
+/** Owned by the caller that set it; `cancel` is idempotent and safe after it fired. */
 export interface Timer {
   cancel(): void;
 }

@@ -33,7 +33,7 @@ export interface Disk {
   removeAsync(path: string, options?: { recursive?: boolean }): Promise<void>;
   syncDirectory(path: string): Promise<void>;
   syncDirectorySync(path: string): void;
-  /** Of the file system that holds `path`; undefined when it does not say. */
+  /** Space on the file system that holds `path`; undefined if it is not reported. */
   volume(path: string): Promise<VolumeSpace | undefined>;
   /** Takes an exclusive lock on a directory without waiting. Undefined when another quorate program, or this one, holds it. */
   tryLockDirectory(path: string, options?: DirectoryLockOptions): Promise<DirectoryLock | undefined>;
@@ -88,7 +88,7 @@ export interface FileStatus {
   readonly modifiedMs: number;
   /** Paths with the same number share their space. */
   readonly device: number;
-  /** Names that a file has, or has had: with more than one, its contents are somebody else's too. */
+  /** The number of hard links. With more than one, the contents are shared with another path. */
   readonly links: number;
 }
 

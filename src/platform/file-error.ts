@@ -1,4 +1,4 @@
-/** Failures of files, in the words in which Go's tools print them: `open backup.db: no such file or directory`. */
+/** Formats file errors as Go does: `open backup.db: no such file or directory`. */
 import { DiskError } from "./disk.ts";
 
 const reasons: Readonly<Record<string, string>> = {
@@ -19,7 +19,7 @@ const reasons: Readonly<Record<string, string>> = {
   EXDEV: "invalid cross-device link",
 };
 
-/** Runs `work`, turning the system's refusals into an error that says what was done to which file. */
+/** Runs `work`, wrapping a system error in one that names the operation and the file. */
 export function describingFailure<Value>(operation: string, path: string, work: () => Value): Value {
   try {
     return work();

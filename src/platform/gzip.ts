@@ -1,4 +1,4 @@
-/** gzip (RFC 1952) of what fits into memory, computed at once. */
+/** Synchronous gzip (RFC 1952) for data that fits in memory. */
 import { gunzipSync, gzipSync } from "node:zlib";
 import { messageOf } from "../base/errors.ts";
 
@@ -14,7 +14,7 @@ export function gzip(bytes: Uint8Array): Uint8Array {
   return gzipSync(bytes);
 }
 
-/** @param bytesMax - most that may come out. @returns owned bytes, or what is wrong, in the words of Go's reader. */
+/** @param bytesMax - maximum output size. @returns owned bytes, or the error, with the message of Go's reader. */
 export function gunzip(bytes: Uint8Array, bytesMax: number): Uint8Array | GunzipFault {
   if (bytes.length === 0) return { fault: "head", reason: "EOF" };
   if (bytes.length < headBytes) return { fault: "head", reason: "unexpected EOF" };

@@ -1,4 +1,4 @@
-/** What all sinks of the log share: one method a level, all of which go through `log`. */
+/** The base of all log sinks: one method per level, each of which calls `log`. */
 import type { LogFields, Logger, LogLevel } from "./logger.ts";
 
 /** Levels in rising order; `severityOf[a] >= severityOf[b]`: a line of level `a` is printed where `b` is the lowest. */

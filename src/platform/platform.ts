@@ -1,7 +1,8 @@
 /**
- * The one boundary between quorate and the world: clock and timers, chance, disk, network, names and logs. Production binds
- * it to Node (`src/platform/node/`), the simulator to virtual time, and to a disk and a network that fail as told
- * (`src/platform/virtual/`). Nothing above imports `node:fs`, `node:net`, `Date`, `Math.random` or timers.
+ * The one boundary between quorate and the world: clock and timers, randomness, disk, network, names and logs.
+ * Production binds it to Node (`src/platform/node/`), the simulator to virtual time, and to a disk and a network with
+ * injected faults (`src/platform/virtual/`). Nothing above imports `node:fs`, `node:net`, `Date`, `Math.random` or
+ * timers.
  */
 import type { FailpointSlots } from "../base/failpoints.ts";
 import type { Clock } from "./clock.ts";

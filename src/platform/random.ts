@@ -1,4 +1,4 @@
-/** Chance. The simulator gives a seeded generator, so a run replays from its seed. */
+/** Randomness. The simulator supplies a seeded generator, so a run replays from its seed. */
 export interface Random {
   /** Uniform in [0, 2^32). */
   uint32(): number;

@@ -2,7 +2,7 @@
 
 export interface Resolver {
   /**
-   * IP addresses of a host, IPv4 first; the text of an IP is its own answer. Never empty.
+   * IP addresses of a host, IPv4 first; an IP literal resolves to itself. Never empty.
    *
    * @throws {NetworkError} `ENOTFOUND`, ... with Go's text. By rejection.
    */

@@ -25,14 +25,16 @@ export interface TlsMaterial {
   readonly allowedNames?: readonly string[] | undefined;
   /** Host names or IPs of which the other end's certificate must be valid for one; empty = any. */
   readonly allowedHostnames?: readonly string[] | undefined;
-  /** Told of files that cannot be used any more (the former ones stay in use) and of a key that everybody can read. */
+  /**
+   * Receives warnings about files that became unusable (the previous ones stay in use) and about world-readable keys.
+   */
   readonly log: Logger;
 }
 
 export interface ServerTls extends TlsMaterial {
   readonly certFile: string;
   readonly keyFile: string;
-  /** Clients without a certificate that `caFile` verifies are refused. */
+  /** Clients without a certificate that `caFile` verifies are rejected. */
   readonly requiresClientCertificate: boolean;
   /** The certificate's IPs or host names, if it has any, must fit the address that the client comes from. */
   readonly checksClientAddress?: boolean | undefined;
@@ -47,7 +49,7 @@ export interface ServerTls extends TlsMaterial {
 export interface ClientTls extends TlsMaterial {
   /** Host name or IP for which the server's certificate must be valid. */
   readonly serverName: string;
-  /** False: whoever answers is taken for the server. */
+  /** If false, the server's certificate is not verified. */
   readonly verifiesServer: boolean;
   /** Protocols offered, best first. */
   readonly alpn: readonly string[];
@@ -58,7 +60,7 @@ export interface ClientTls extends TlsMaterial {
 /** A handshake that failed because of the other end's certificate. The text is Go's. */
 export class RefusedCertificate extends Error {
   override readonly name = "RefusedCertificate";
-  /** Which one: subject, issuer and dates, for the log. */
+  /** The certificate's subject, issuer and validity dates, for logging. */
   readonly fields: Readonly<Record<string, string>>;
 
   /** @param certificate - undefined when it could not be read. */

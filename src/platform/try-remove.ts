@@ -1,12 +1,12 @@
-/** Removing what nobody needs. */
+/** Best-effort removal of obsolete files. */
 import { type Disk, DiskError } from "./disk.ts";
 import type { Logger } from "./logger.ts";
 
 /**
- * Removes a file that is in nobody's way. That the system does not let us is a reason to tell the operator, and none to stop or
- * to call the work before it a failure.
+ * Removes a file that is no longer needed. A failure is logged, but neither stops the member nor fails the preceding
+ * work.
  *
- * @param log - absent: the work before it has failed already, and that is what is told.
+ * @param log - omit it if the preceding work has failed and that error is being reported instead.
  * @returns whether the file is gone.
  */
 export function tryRemove(disk: Disk, path: string, log?: Logger, options?: { readonly recursive: boolean }): boolean {

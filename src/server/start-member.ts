@@ -26,7 +26,7 @@ export async function startMember(config: MemberConfig, platform: Platform): Pro
 
 /** As {@link startMember}. The member releases `lock` when it stops; after a failed start the caller still holds it. */
 export async function startLockedMember(config: MemberConfig, platform: Platform, lock: DataDirLock): Promise<Member> {
-  // A backend that fails before the member exists has nobody to tell yet.
+  // Holds a backend failure that occurs before the member exists.
   const early: { member?: EtcdMember; error?: Error } = {};
   const bootstrapped = await bootstrap(config, platform, lock, (error) => {
     early.error ??= error;

@@ -1,4 +1,4 @@
-/** What the log says last: why the member does not start, or stops, and what an operator can do about it, where that is known. */
+/** The final log entry of a member that fails to start or stops, with advice for the operator where there is any. */
 import { InvariantError } from "../../base/assert.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import { DiskError } from "../../platform/disk.ts";

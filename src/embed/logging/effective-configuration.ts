@@ -1,4 +1,4 @@
-/** What the line `starting an etcd server` says: the configuration as it takes effect, under etcd's names. */
+/** The fields of the `starting an etcd server` log entry: the effective configuration, with etcd's field names. */
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { formatDuration } from "../../base/duration.ts";

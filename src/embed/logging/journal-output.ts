@@ -29,13 +29,13 @@ export class JournalOutput implements Output {
   /** @throws {Error} with etcd's text when there is no journal. */
   constructor(fallback: Output["write"], path: string = systemSocket) {
     if (statSync(path, { throwIfNoEntry: false }) === undefined) {
-      // etcd's words, and its socket, which lies beside ours.
+      // Use etcd's message, which names its socket in the same directory.
       const socket = join(dirname(path), "socket");
       throw new Error(`can't find journal (dial unixgram ${socket}: connect: no such file or directory)`);
     }
     this.#fallback = fallback;
     this.#socket = connect(path);
-    // The log alone does not keep the process alive.
+    // The journal socket does not keep the process alive.
     this.#socket.unref();
     this.#socket.on("connect", () => {
       this.#socket.write(head);

@@ -1,6 +1,6 @@
 /**
- * `--log-rotation-config-json`: what it says, checked, with the texts that Go's decoder has for mistakes. Names of fields
- * count in any case, unknown ones are ignored.
+ * Parses and validates `--log-rotation-config-json`, with the error messages of Go's JSON decoder. Field names are
+ * case-insensitive, and unknown fields are ignored.
  */
 import { oddCharacterHint } from "../../base/odd-characters.ts";
 import { JsonSplitter, JsonSyntaxError } from "../../http/gateway/json-splitter.ts";
@@ -37,7 +37,9 @@ export function checkRotationOutputs(outputs: readonly string[]): void {
   }
 }
 
-/** @throws {Error} with etcd's text, or ours for values that make no sense, which etcd accepts and then logs nothing. */
+/**
+ * @throws {Error} with etcd's text, or with quorate's for invalid values, which etcd accepts before logging nothing.
+ */
 export function parseLogRotation(json: string): LogRotation {
   const value = decode(json);
   if (value !== null && (typeof value !== "object" || Array.isArray(value))) {

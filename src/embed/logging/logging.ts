@@ -74,7 +74,7 @@ function lineWriter(format: LoggingOptions["format"], outputs: Outputs): WriteLi
   };
 }
 
-/** On one line, with a blank behind commas and colons. */
+/** On one line, with a space after commas and colons. */
 function spacedJson(value: unknown): string {
   return JSON.stringify(value, null, 1).replace(/,\n */g, ", ").replace(/\n */g, "");
 }

@@ -32,7 +32,7 @@ export class RotatingFile {
   readonly #rotation: LogRotation;
   readonly #clock: Clock;
   readonly #complain: (text: string) => void;
-  /** The one tidying under way, and whether another is to follow it. */
+  /** The cleanup in progress, and whether another must follow it. */
   #tidying: Promise<void> | undefined;
   #tidyAgain = false;
 

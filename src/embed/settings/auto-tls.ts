@@ -1,6 +1,6 @@
 /**
- * `--auto-tls` and `--peer-auto-tls`: a certificate that the member makes for itself, below the data directory. Made once;
- * later starts use what is there, however old it is.
+ * `--auto-tls` and `--peer-auto-tls`: a self-signed certificate in the data directory. It is generated once and reused
+ * at later starts, however old it is.
  *
  *     DATA/fixtures/client/{cert,key}.pem
  *     DATA/fixtures/peer/{cert,key}.pem
@@ -71,7 +71,7 @@ export async function autoTlsPair(
   return { certFile, keyFile };
 }
 
-/** A file that is there is complete. */
+/** Writes a file atomically. */
 function writeWhole(disk: Disk, path: string, text: string, mode: number): void {
   const temporary = `${path}.tmp`;
   if (disk.exists(temporary)) disk.remove(temporary);

@@ -1,7 +1,8 @@
 /**
- * `--config-file`: YAML with etcd's keys, in any capitals. When there is one, every other flag and variable is ignored
- * and a key that is absent takes its default. What Go etcd reads means the same here; where it refuses a value whose
- * meaning is plain, the value is taken (config-value.ts). Source: server/embed/config.go, `configFromFile`.
+ * `--config-file`: YAML with etcd's keys, matched case-insensitively. When there is one, every other flag and variable
+ * is ignored and a key that is absent takes its default. Any file that upstream accepts means the same here; some
+ * unambiguous values that it rejects are accepted too (config-value.ts). Source: server/embed/config.go,
+ * `configFromFile`.
  */
 import { faultOfText } from "../../base/odd-characters.ts";
 import { decodeSetting } from "./config-value.ts";
@@ -101,7 +102,9 @@ function notASection(node: YamlNode, prefix: string): string {
     : 'the file has no keys: each line is "key: value"';
 }
 
-/** A flag's name is no key where the file has a section for it: without this, TLS would be off and nobody would know. */
+/**
+ * Suggests the nested key for a flag name that belongs in a section. Without this warning, TLS could silently stay off.
+ */
 function adviceFor(key: string, prefix: string): string {
   const path = (flags as Partial<Record<string, Flag<unknown>>>)[key]?.file;
   if (path === null) return ": it is a flag, and cannot be set in a file";

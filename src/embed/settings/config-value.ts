@@ -1,7 +1,7 @@
 /**
- * A value of the configuration file as its setting takes it. Go etcd has one JSON type for each setting and refuses the
- * others. Here a value that can mean one thing only is taken in its other spellings too: a number as a text, `"yes"` in
- * quotes, `5s` for a duration, a list where commas are wanted. What could mean two things is refused.
+ * Converts a configuration file value to its setting's type. Upstream accepts one JSON type per setting. quorate also
+ * accepts other unambiguous spellings: a number as a string, `"yes"` in quotes, `5s` for a duration, and a list instead
+ * of a comma-separated string. Ambiguous values are rejected.
  */
 import { messageOf } from "../../base/errors.ts";
 import { parseDuration } from "../../base/duration.ts";
@@ -34,7 +34,7 @@ const urlLists: Partial<Record<FlagName, string>> = {
   "listen-client-urls": "listen-client-urls",
   "listen-client-http-urls": "listen-client-http-urls",
   "initial-advertise-peer-urls": "initial-advertise-peer-urls",
-  // etcd's message names the wrong key here; scripts may look for it.
+  // etcd's message names the wrong key here; scripts may match it.
   "advertise-client-urls": "advertise-peer-urls",
   "listen-metrics-urls": "listen-metrics-urls",
 };
@@ -48,7 +48,7 @@ const commaTexts = new Set<FlagName>([
   "feature-gates",
 ]);
 
-/** Numbers that count time, in milliseconds of one: `100ms` can be said too. */
+/** Numeric settings that are durations, with their unit in milliseconds. They also accept forms such as `100ms`. */
 const timeUnits: Partial<Record<FlagName, number>> = {
   "heartbeat-interval": 1,
   "election-timeout": 1,
@@ -179,7 +179,7 @@ function durationOf({ value, written }: YamlScalar): Decoded {
   try {
     if (typeof value === "string") return { setting: parseDuration(text) };
   } catch {
-    // Said below.
+    // Reported below.
   }
   const hint = /^\d+$/.test(text)
     ? `: write ${text}s for seconds, or without quotes for nanoseconds`

@@ -1,4 +1,4 @@
-/** `--initial-cluster` and the `--discovery-` flags as ways to find the other founders. */
+/** Converts `--initial-cluster` and the `--discovery-` flags into a way to find the initial members. */
 import { messageOf } from "../../base/errors.ts";
 import type { ClientSecurity } from "../../client/channel.ts";
 import { membersBySrv } from "../../discovery/dns-srv.ts";

@@ -6,7 +6,7 @@ import type { Logger } from "../../platform/logger.ts";
 import { flagNames, type FlagName } from "./flags.ts";
 import { parseValue } from "./parse.ts";
 
-/** A flag and its variable are both set: etcd refuses to guess. */
+/** A flag and its variable are both set: etcd rejects that. */
 export class ShadowedVariableError extends Error {
   override readonly name = "ShadowedVariableError";
   readonly variable: string;
@@ -55,7 +55,8 @@ export function addEnvironment(
     if (fromCommandLine.has(name)) throw new ShadowedVariableError(variable);
     const below = usedBelow[name];
     if (below !== undefined && value !== written && !exists(value + below) && exists(written + below)) {
-      // etcd takes quotes and returns for a part of the name: a member that it founded must not begin anew elsewhere.
+      // etcd treats quotes and carriage returns as part of the name, so a member that it created must keep that
+      // directory.
       log.warn("the name of this member's directory contains quotes or a carriage return, as the variable does", {
         "variable-name": variable,
         directory: written,

@@ -1,6 +1,6 @@
 /**
- * `--join`: a new member asks a running cluster for all that it would have to be told. At the first start that is the list at
- * the peer port of the others; from then on its own data says who it is, and nobody need be there.
+ * `--join`: derives a new member's settings from a running cluster. The first start fetches the member list from a peer
+ * port. Later starts read the identity from the data directory and need no running peer.
  */
 import { messageOf } from "../../base/errors.ts";
 import { Url } from "../../base/url.ts";
@@ -102,7 +102,7 @@ function impliedBy({ values }: Settings, { own, members, isHere }: Found): Impli
   };
 }
 
-/** Tools on the same machine look there. */
+/** Adds a loopback URL, which local tools use by default. */
 function loopbackFor(url: string): string[] {
   const { scheme, hostname, port } = Url.parse(url);
   const isCovered = ["0.0.0.0", "::", "localhost", "::1"].includes(hostname) || hostname.startsWith("127.");
@@ -134,7 +134,7 @@ async function askMembers({ values, member }: Settings, platform: Platform, log:
   throw new StartError(`--join: no member responds at ${values.join.join(",")}, which must be peer URLs: ${reason}`);
 }
 
-/** An address is one of this machine when somebody can listen there. */
+/** An address is local if this process can listen on it. */
 async function localUrls(urls: readonly string[], { network, resolver }: Platform): Promise<(url: string) => boolean> {
   const local = new Set<string>();
   const look = async (hostname: string): Promise<void> => {
@@ -145,7 +145,7 @@ async function localUrls(urls: readonly string[], { network, resolver }: Platfor
         local.add(hostname);
       }
     } catch {
-      // Another machine's, or a name that nobody knows here.
+      // The address is not local, or the name does not resolve.
     }
   };
   const hostnames = new Set(urls.map((url) => Url.parse(url).hostname).filter((name) => name !== ""));

@@ -1,6 +1,6 @@
 /**
- * Warns of a private key that every user of the machine can read. It is used all the same, as in etcd: keys mounted into
- * containers often have mode 0644, and nobody else is there to read them.
+ * Warns of a private key that every user of the machine can read. It is used all the same, as in etcd: keys mounted
+ * into containers often have mode 0644, and no other user exists there.
  */
 import type { Disk } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -13,7 +13,7 @@ const readableByOthers = 0o004;
 /** For the key that signs tokens; those of certificates are looked at where they are read (`platform/node/tls-files.ts`). */
 export function warnOfReadableTokenKey(values: FlagValues, disk: Disk, log: Logger): void {
   const path = jwtKey.exec(values["auth-token"])?.[1];
-  if (path === undefined || !disk.exists(path)) return; // whoever uses it says so
+  if (path === undefined || !disk.exists(path)) return; // the code that reads the file reports that
   const { permissions } = disk.stat(path);
   if ((permissions & readableByOthers) === 0) return;
   log.warn("the private key can be read by every user of this machine", { "key-file": path });

@@ -73,8 +73,8 @@ function parseFlag(name: FlagName, value: string, form: "switch" | "flag"): unkn
 }
 
 /**
- * The value of a flag from its text. One pasted from a letter or a web page, with quotes or blanks that only look like
- * those of a keyboard, is refused and named.
+ * Parses a flag's value. A value with typographic quotes or spaces, as pasted from a document, is rejected with an
+ * error that names the character.
  *
  * @throws {Error} whose message is the bare reason.
  */

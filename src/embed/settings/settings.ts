@@ -26,13 +26,13 @@ import { refuseBothNames, validate } from "./validate.ts";
 export interface Settings {
   readonly values: FlagValues;
   readonly gates: GateValues;
-  /** Those that were set, as the log shows them. */
+  /** The feature gates that were set, formatted for the server log. */
   readonly gatesText: string;
   readonly member: MemberConfig;
   readonly memoryLimit: MemoryLimit;
   /** Undefined: no scheduled backups. */
   readonly backup: BackupSettings | undefined;
-  /** About former names and lines of the file without effect, to be logged once the log is set up. */
+  /** Warnings about deprecated names and ignored lines of the file, to be logged once logging is set up. */
   readonly warnings: readonly string[];
   /** The file that the settings came from. */
   readonly file: string | undefined;
@@ -110,7 +110,9 @@ function withGiven(given: ReadonlyMap<FlagName, unknown>): FlagValues {
   return values;
 }
 
-/** With `--join` the cluster says what was not given (join-settings.ts); defaults would be wrong there. */
+/**
+ * With `--join`, settings that were not given come from the cluster (join-settings.ts), so their defaults are cleared.
+ */
 function leaveToCluster(values: FlagValues, given: ReadonlyMap<FlagName, unknown>): void {
   values["initial-cluster-state"] = "existing";
   const urlFlags = ["initial-advertise-peer-urls", "listen-peer-urls", "advertise-client-urls", "listen-client-urls"];
@@ -181,7 +183,7 @@ function toMemberConfig(values: FlagValues, gates: GateValues, memoryLimit: Memo
     maxTxnOps: values["max-txn-ops"],
     initialAdvertisePeerUrls: values["initial-advertise-peer-urls"],
     advertiseClientUrls: values["advertise-client-urls"],
-    initialCluster: foundersOf(values),
+    initialCluster: initialMembersOf(values),
     initialClusterState: values["initial-cluster-state"],
     initialClusterToken: values.discovery || values["discovery-token"] || values["initial-cluster-token"],
     strictReconfigCheck: values["strict-reconfig-check"],
@@ -212,10 +214,10 @@ function toMemberConfig(values: FlagValues, gates: GateValues, memoryLimit: Memo
 }
 
 /**
- * Who founds the cluster, as far as the flags say: with a registry only this member, with DNS nobody yet. A list that
- * cannot be read is none: it matters at the first start only, and is refused there (discovery-settings.ts).
+ * The initial members according to the flags: only this member with a discovery service, and none yet with DNS. A
+ * malformed list counts as empty here; it matters only at the first start, which rejects it (discovery-settings.ts).
  */
-function foundersOf(values: FlagValues): NamedUrls[] {
+function initialMembersOf(values: FlagValues): NamedUrls[] {
   if (values["discovery-srv"] !== "") return [];
   if (values.discovery !== "" || values["discovery-endpoints"].length > 0) {
     return [{ name: values.name, peerUrls: values["initial-advertise-peer-urls"] }];

@@ -1,6 +1,6 @@
 /**
- * Handshakes that failed, as the log tells of them: with the certificate that was refused, its dates and the reason. Who is
- * refused tries again, ten times a second: each reason is said once a minute for each host.
+ * Logs failed TLS handshakes with the rejected certificate, its validity dates and the reason. A rejected peer retries
+ * ten times a second, so each reason is logged once a minute per host.
  */
 import { RateLimitedLogger } from "../../peer/rate-limited-logger.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -8,7 +8,7 @@ import type { Logger } from "../../platform/logger.ts";
 import type { Address } from "../../platform/address.ts";
 import { type ClientTls, RefusedCertificate } from "../../platform/tls.ts";
 
-/** For a listener. @param message - etcd's, which says what listener it is. */
+/** For a listener. @param message - etcd's message, which identifies the listener. */
 export function rejectionLog(log: Logger, clock: Clock, message: string): (remote: Address, error: Error) => void {
   const causes = new RateLimitedLogger(clock);
   return (remote, error) => {
@@ -18,7 +18,7 @@ export function rejectionLog(log: Logger, clock: Clock, message: string): (remot
   };
 }
 
-/** For whoever dials. */
+/** For outgoing connections. */
 export function refusalLog(log: Logger, clock: Clock): NonNullable<ClientTls["refused"]> {
   const causes = new RateLimitedLogger(clock);
   return (serverName, error) => {

@@ -55,8 +55,7 @@ export interface MemberTls {
 }
 
 /**
- * Makes certificates where `--auto-tls` and `--peer-auto-tls` ask for them, and looks at the files that listeners do not
- * use.
+ * Generates certificates for `--auto-tls` and `--peer-auto-tls`, and validates the files that listeners do not use.
  *
  * @throws {Error} with etcd's text, by rejection.
  */
@@ -69,14 +68,17 @@ export async function memberTls(values: FlagValues, platform: Platform, log: Log
   const client = clientSideTls(await withClientPair(values, platform, log), platform.clock, log);
   if (client !== undefined) {
     announce("starting with client TLS", client, values["client-cert-file"], values, log);
-    // Go's gateway shows this pair to its own server; ours calls it directly. That it can be read is checked all the same.
+    // Upstream's gateway presents this pair to its own server; quorate's calls the server directly. Still check that it
+    // loads.
     const [certFile, keyFile] = [orNone(values["client-cert-file"]), orNone(values["client-key-file"])];
     if (certFile !== undefined) await platform.network.checkFiles({ certFile, keyFile, log });
   }
   return { client, peer, peerDial };
 }
 
-/** How the others are asked before this member knows its own URLs, and so before it can make a certificate for them. */
+/**
+ * TLS settings for contacting peers before this member knows its own URLs, and so before it can generate a certificate.
+ */
 export function joiningTls(values: FlagValues, clock: Clock, log: Logger): MemberTls["peerDial"] {
   const isSelfMade = values["peer-auto-tls"] && values["peer-cert-file"] === "" && values["peer-key-file"] === "";
   return peerDialTls(isSelfMade ? withoutProofs(values) : values, !isSelfMade, clock, log);

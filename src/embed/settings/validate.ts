@@ -132,10 +132,10 @@ function checkBootstrap(values: FlagValues, given: ReadonlyMap<FlagName, unknown
   }
 }
 
-/** Ways to say who the others are; one is enough. */
+/** Mutually exclusive ways to specify the other members. */
 const otherWaysIn = ["initial-cluster", "discovery", "discovery-srv", "discovery-endpoints"] as const;
 
-/** Ours, with words of our own. */
+/** Validates `--join`, a quorate extension. */
 function checkJoin(values: FlagValues, given: ReadonlyMap<FlagName, unknown>): void {
   if (values.join.length === 0) return;
   const other = otherWaysIn.find((name) => given.has(name) && String(given.get(name)) !== "");

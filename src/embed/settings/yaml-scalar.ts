@@ -37,7 +37,7 @@ export function resolveWord(word: string): ScalarValue {
     const value = parseGoInteger(plain);
     if (value !== undefined && value >= int64Min && value <= uint64Max) return value;
   }
-  // Digits with an 8 or 9 behind a zero are no octal number, and read as a decimal one.
+  // A number with a leading zero and an 8 or 9 is not octal, and is read as decimal.
   return decimal.test(plain) ? Number(plain) : word;
 }
 

@@ -1,4 +1,4 @@
-/** What is wrong with a YAML file, for people who do not know its grammar, and what the library is stricter in than Go's reader. */
+/** Explains YAML syntax errors in plain terms, and tolerates input that Go's parser accepts but the library rejects. */
 import type { LineCounter, YAMLParseError } from "yaml";
 import { oddCharacterHint } from "../../base/odd-characters.ts";
 
@@ -25,8 +25,8 @@ export function refuseControlCharacters(text: string): void {
 }
 
 /**
- * Tags are read by the tree. YAML keeps `@` and `%` for itself at the start of a word, and has no use for them. Go's reader
- * wants no blank between a quoted text and the comment behind it.
+ * Tags are read by the tree. YAML reserves `@` and `%` at the start of a word, and has no use for them. Go's reader
+ * needs no space between a quoted string and a following comment.
  */
 export function isHarmless({ code, pos }: YAMLParseError, text: string): boolean {
   const character = text[pos[0]] ?? "";

@@ -78,7 +78,7 @@ interface Composed {
 function compose(text: string): Composed {
   const lines = new LineCounter();
   const tokens = withoutBareStars(parseWithinLimits(text, lines));
-  // Every scalar stays text here: what it means is ours to say.
+  // Keep every scalar as a string; yaml-scalar.ts resolves its type.
   const composer = new Composer({ version: "1.1", schema: "failsafe", uniqueKeys: false, merge: false });
   const documents = composer.compose(tokens, true, text.length);
   const first = documents.next().value as Document.Parsed;
@@ -192,7 +192,7 @@ function atLine(node: YamlNode, line: number): YamlNode {
   return node.line === line ? node : { ...node, line };
 }
 
-/** Of a list of sections the first one wins. */
+/** In a list of merged sections, the first wins. */
 function mergedEntries(node: YamlNode): Iterable<[string, YamlNode]> {
   if (node.kind === "section") return node.entries;
   if (node.kind !== "list") throw new YamlSyntaxError(node.line, "<< needs a section, or a list of sections");

@@ -1,6 +1,6 @@
 /**
- * What the span of a call says of it, in the words of OpenTelemetry's otelgrpc: etcd 3.6 has version 0.59, and 3.7 has 0.68,
- * which follows later conventions.
+ * The span attributes of a gRPC call, named as in OpenTelemetry's otelgrpc. etcd 3.6 uses version 0.59; 3.7 uses 0.68,
+ * which follows newer conventions.
  */
 import type { HandledCall } from "../../grpc/calls.ts";
 import type { Address } from "../../platform/address.ts";
@@ -17,7 +17,7 @@ export function callAttributes({ method, remote }: HandledCall, code: number): A
   };
 }
 
-/** The same as etcd 3.7 says it. */
+/** The attributes as etcd 3.7 names them. */
 export function newCallAttributes({ method, local }: HandledCall, code: number): Attributes {
   return {
     "rpc.system.name": "grpc",

@@ -1,6 +1,6 @@
 /**
- * The spans inside that of a call which say what was asked, as etcd 3.7 has them: `range`, `put`, `txn` and so on, and on streams
- * `watch` and `lease_renew`. A request that was refused before it was looked at has none.
+ * The child spans that describe a request, as in etcd 3.7: `range`, `put`, `txn` and so on, and `watch` and
+ * `lease_renew` on streams. A request that was rejected before it was handled has none.
  *
  * @see etcd 3.7 server/etcdserver/v3_server.go
  */
@@ -20,7 +20,7 @@ import type { Attributes } from "./span-encoder.ts";
 export interface RequestSpan {
   readonly name: string;
   readonly attributes: Attributes;
-  /** It went through the log. */
+  /** The request was a Raft proposal. */
   readonly isProposal: boolean;
 }
 

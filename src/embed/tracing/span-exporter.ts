@@ -28,7 +28,7 @@ export class SpanExporter {
   readonly #ticker: Timer;
   #waiting: Uint8Array[] = [];
   #sending: Promise<void> | undefined;
-  /** Told of since the last success. */
+  /** A failure has been logged since the last success. */
   #isFailing = false;
   #dropped = 0;
 
@@ -66,7 +66,7 @@ export class SpanExporter {
   /** Sends what waits, for a short while. */
   async stop(): Promise<void> {
     this.#ticker.cancel();
-    // Whatever is under way fails when the channel closes.
+    // An export in flight fails when the channel closes.
     const timer = this.#platform.clock.setTimer(() => this.#channel.close(), farewellMs);
     await this.#sending;
     this.#flush(farewellMs);
@@ -94,7 +94,7 @@ export class SpanExporter {
         this.#isFailing = false;
       } catch (error) {
         if (!(error instanceof GrpcError)) throw error;
-        // Nobody there may mean not yet; what a collector refuses it will refuse again.
+        // An unreachable collector may come up later; a rejected export would be rejected again.
         const isPassing = error.code === Code.Unavailable || error.code === Code.DeadlineExceeded;
         if (!isPassing) this.#waiting.splice(0, batch.length);
         this.#tell(error);

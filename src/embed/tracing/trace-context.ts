@@ -1,5 +1,5 @@
 /**
- * The trace that a caller takes part in, as its `traceparent` header tells (W3C Trace Context):
+ * The caller's trace, from its `traceparent` header (W3C Trace Context):
  *
  *     00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01
  *     version, trace id, id of the caller's span, flags (bit 0: sampled)

@@ -11,7 +11,7 @@ const traceStateMax = 512;
 export type TracePlace = Pick<Span, "traceId" | "spanId" | "parentSpanId" | "traceState">;
 
 /**
- * Undefined when the call is not sampled: by its caller if that takes part in a trace, else by chance.
+ * Undefined when the call is not sampled. The caller's trace decides if there is one; otherwise sampling is random.
  *
  * @param rate - 0 to 1.
  */

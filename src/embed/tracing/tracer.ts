@@ -21,7 +21,7 @@ import { placeInside, type TracePlace, tracePlaceOf } from "./trace-place.ts";
 
 const ratePerWhole = 1_000_000;
 
-/** Codes that say that the server failed, not the caller. */
+/** Status codes that indicate a server error rather than a caller error. */
 const serverFaults: ReadonlySet<number> = new Set([
   Code.Unknown,
   Code.DeadlineExceeded,
@@ -56,7 +56,7 @@ export class Tracer implements StreamTracer {
     return new Tracer(platform, values["distributed-tracing-sampling-rate"] / ratePerWhole, exporter);
   }
 
-  /** To be called when the member is there: the spans of calls are those of the release that it says it is. */
+  /** Call once the member exists. Spans follow the conventions of the etcd version that it reports. */
   follow(member: Pick<Member, "serverVersion">): void {
     this.#member = member;
   }
@@ -127,7 +127,8 @@ export class Tracer implements StreamTracer {
     { name, attributes, isProposal }: RequestSpan,
     { startedAt, endedAt, code }: { startedAt: number; endedAt: number; code: number },
   ): void {
-    // A request is proposed in the turn of the loop in which it comes, and answered in that in which it is applied.
+    // A request is proposed in the event loop iteration in which it arrives, and gets its response in the one that
+    // applies it.
     const events = [
       { name: "Send raft proposal", at: startedAt },
       { name: "Receive raft result", at: endedAt },

@@ -1,6 +1,6 @@
 /**
- * What a trusted certificate must say besides: names that are allowed, the address that the client comes from, and not
- * being revoked. Texts are Go's, since operators search for them. Source: etcd client/pkg/transport/listener_tls.go.
+ * Additional checks on a trusted certificate: allowed names, the client's address and revocation. The messages are
+ * upstream's, since operators search for them. Source: etcd client/pkg/transport/listener_tls.go.
  */
 import { quote } from "../../base/quote.ts";
 import { messageOf } from "../../base/errors.ts";
@@ -57,9 +57,10 @@ export async function checkClientAddress(
 }
 
 /**
- * All questions are asked at once and the first good answer counts: a name that no server knows must not hold up a peer.
+ * All lookups run concurrently and the first match wins, so that an unresolvable name does not delay a peer.
  *
- * @returns undefined when a host has the address, or the address a host's name; else why that cannot be known, or nothing.
+ * @returns undefined when a host has the address, or the address a host's name; else why that cannot be known, or
+ *   nothing.
  */
 async function problemWithHosts(
   address: string,

@@ -1,6 +1,6 @@
 /**
- * Certificates and keys as people have them in files, read as Go reads them: RSA, ECDSA and Ed25519 keys in PKCS#1, PKCS#8
- * or SEC 1, whatever the block is called. What is handed on is written anew, so that OpenSSL sees what we saw.
+ * Reads certificate and key files as Go does: RSA, ECDSA and Ed25519 keys in PKCS#1, PKCS#8 or SEC 1, whatever the
+ * block is called. The result is re-encoded, so that OpenSSL sees exactly what was parsed.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readdirSync, readlinkSync } from "node:fs";
@@ -30,7 +30,7 @@ const systemRootFolders = ["/etc/ssl/certs", "/etc/pki/tls/certs"];
 export interface KeyPair {
   /** The one that the key belongs to. */
   readonly certificate: Certificate;
-  /** PEM, with its issuers behind. */
+  /** PEM, followed by its issuers. */
   readonly cert: string;
   /** PEM of PKCS#8. */
   readonly key: string;
@@ -42,7 +42,7 @@ export interface KeyPair {
 export function readKeyPair(certFile: string, keyFile: string): KeyPair {
   const written = certificatesOf(readFile(certFile));
   const key = privateKey(keyBlock(readFile(keyFile)));
-  // Go wants the certificate first, and its issuers behind. In files put together by hand it may be anywhere.
+  // Go requires the leaf certificate first, followed by its issuers. In hand-assembled files it may be anywhere.
   const own = written.find((bytes) => belongsTo(bytes, key));
   const certificate = attempt(() => parseCertificate(own ?? written[0]));
   if (own === undefined) throw unusable("tls: private key does not match public key");
@@ -69,7 +69,7 @@ export function checkCertificateFile(path: string): void {
   attempt(() => parseCertificate(first));
 }
 
-/** Whom a file says to trust. @throws {NetworkError} `ETLS` when there is nobody in it, or one that cannot be read. */
+/** The CA certificates in a file. @throws {NetworkError} `ETLS` if there is none, or one cannot be parsed. */
 export function readAuthorities(path: string): Certificate[] {
   const blocks = pemBlocks(readFile(path)).filter(({ type }) => type.endsWith("CERTIFICATE"));
   if (blocks.length === 0) throw unusable(`${path}: no certificate in this file`);
@@ -116,7 +116,7 @@ function attemptToRead(path: string): Buffer | undefined {
   }
 }
 
-/** Each once. One that cannot be read takes nothing away from the others. */
+/** The distinct roots in the files. Certificates that cannot be parsed are skipped. */
 function rootsIn(files: readonly Buffer[]): Certificate[] {
   const blocks = files.flatMap(pemBlocks).filter(({ type, headers }) => type === "CERTIFICATE" && headers === "");
   const unique = new Map(blocks.map(({ bytes }) => [Buffer.from(bytes).toString("latin1"), bytes]));
@@ -182,7 +182,7 @@ function privateKey({ type, headers, bytes }: PemBlock): KeyObject {
       const key = createPrivateKey({ key: Buffer.from(bytes), format: "der", type: form });
       if (["rsa", "ec", "ed25519"].includes(key.asymmetricKeyType ?? "")) return key;
     } catch {
-      continue; // another form, or none: said below
+      continue; // another format, or invalid: reported below
     }
     throw unusable("tls: found unknown private key type in PKCS#8 wrapping");
   }

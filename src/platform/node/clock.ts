@@ -1,7 +1,7 @@
 /** Time of the Node binding: the wall clock, the monotonic clock, and the timers of the event loop. */
 import type { Clock, Timer } from "../clock.ts";
 
-/** Longest delay Node's timers take; a longer one would fire at once (and warn), so it is waited for in parts. */
+/** Longest delay Node's timers take; a longer one would fire immediately (and warn), so it is waited for in parts. */
 const DELAY_MS_MAX = 0x7fff_ffff;
 
 export class NodeClock implements Clock {
@@ -30,7 +30,9 @@ export class NodeClock implements Clock {
     return { cancel: () => clearInterval(handle) };
   }
 
-  /** Holds the process for this one turn, also in the background: the loop would sleep over it else. */
+  /**
+   * Keeps the process alive for this iteration even in the background; otherwise the event loop would sleep through it.
+   */
   nextTurn(callback: () => void): void {
     setImmediate(callback);
   }

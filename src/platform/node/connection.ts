@@ -41,14 +41,14 @@ export class NodeConnection implements Connection {
   /** The socket hands out its chunks by events, and {@link detach} is possible. */
   #isOrdinary: boolean;
   #receivedBytes = 0;
-  /** The other end went before it said anything. */
+  /** The remote end closed before sending anything. */
   #isSilent = false;
   readonly #places: ConnectionLimiter | undefined;
   readonly #explainSilence: (() => NetworkError) | undefined;
 
   /**
-   * @param places - where this connection has taken one, given back when the socket closes, whoever owns it then.
-   * @param explainSilence - what to say when the other end closes before it has said anything.
+   * @param places - the limiter in which this connection holds a slot; it is released when the socket closes.
+   * @param explainSilence - the error to report if the remote end closes before sending anything.
    */
   constructor(
     socket: net.Socket,
@@ -92,8 +92,8 @@ export class NodeConnection implements Connection {
 
   write(bytes: Uint8Array): boolean {
     const socket = this.#socket;
-    if (socket.destroyed || socket.writableEnded) return true; // `closed` tells the owner; nothing will drain
-    // Under TLS nothing is taken before this returns: whoever lent the bytes must hear of it.
+    if (socket.destroyed || socket.writableEnded) return true; // `closed` notifies the owner; nothing will drain
+    // With TLS the write is always asynchronous, so the owner of the bytes must be notified when it completes.
     if (this.tls === undefined) socket.write(bytes);
     else socket.write(bytes, this.#onWritten);
     if (socket.writableLength <= WAITING_BYTES_HIGH) return true;
@@ -202,11 +202,11 @@ export class NodeConnection implements Connection {
   readonly #onEnd = (): void => {
     this.#isSilent = this.#explainSilence !== undefined && this.#receivedBytes === 0 && !this.#socket.writableEnded;
     if (!this.#isSilent) this.#handlers?.end();
-    // An alert of the other end, which says more than we know, is reported right behind the end.
+    // A TLS alert from the remote end, which explains the failure, is reported just after the end.
     else setImmediate(() => this.#socket.destroy());
   };
 
-  /** Node also emits `drain` after a write that went through at once; only a `write` that said false is answered. */
+  /** Node also emits `drain` after a write that completed immediately. Report it only after `write` returned false. */
   readonly #onDrain = (): void => {
     if (!this.#full) return;
     this.#full = false;
@@ -242,7 +242,7 @@ export function readInto(receive: (chunk: Uint8Array) => void): net.OnReadOpts {
     buffer: readBuffer,
     callback(length) {
       receive(readBuffer.subarray(0, length));
-      return true; // `pause` stops reading by itself
+      return true; // `pause` stops reading
     },
   };
 }

@@ -33,7 +33,7 @@ export class NodeDisk implements Disk {
   readonly #usesThread: boolean;
   readonly #owners = new InheritedOwners();
 
-  /** @param usesThread - false: durable writes go the way of the pool, and no thread is left behind. */
+  /** @param usesThread - false: durable writes use the libuv pool, and no thread is started. */
   constructor(log: Logger, usesThread = true) {
     this.#log = log;
     this.#usesThread = usesThread;
@@ -120,7 +120,7 @@ export class NodeDisk implements Disk {
   }
 
   makeDirectory(path: string, permissions = 0o700): void {
-    // Not Node's own recursion: it never returns where a parent exists and still ENOENT is the answer, as below /proc.
+    // Node's recursive mkdir never returns if a parent exists but mkdir still fails with ENOENT, as below /proc.
     const missing: string[] = [];
     for (let at = path; !fs.existsSync(at) && at !== dirname(at); at = dirname(at)) missing.push(at);
     for (const at of missing.reverse()) {

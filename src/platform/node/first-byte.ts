@@ -5,14 +5,14 @@
 import type { Socket } from "node:net";
 
 const handshakeRecord = 22;
-/** For who connects and says nothing; as long as the one who begins a protocol and does not go on. */
+/** Timeout for a client that connects and sends nothing; the same as for an incomplete protocol preface. */
 const silenceMsMax = 20_000;
 
 export interface FirstByteHandlers {
   /** The socket still holds all bytes that came. */
   tls(): void;
   clear(): void;
-  /** It closed before it said anything. */
+  /** The client closed before sending anything. */
   gone(): void;
 }
 

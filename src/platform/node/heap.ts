@@ -84,7 +84,8 @@ export function limitHeap({ semiSpaceBytes, garbageBytes }: HeapBudget): void {
 }
 
 /**
- * Buffers take little room in the heap, so V8 lets at least 32 MiB of dead ones accumulate before it starts a minor collection.
+ * Buffers take little space in the heap, so V8 lets at least 32 MiB of dead ones accumulate before it starts a minor
+ * collection.
  *
  * @returns a function to call often, which starts one when buffers have grown by `bytesMax`.
  */

@@ -7,7 +7,7 @@ import type { TlsAcceptor } from "./tls-acceptor.ts";
 
 /** Pending connections in the kernel; Linux cuts it to net.core.somaxconn, which is also what Go asks for. */
 const BACKLOG = 4096;
-/** What a system without IPv6, or without IPv4, says. */
+/** The error codes of a system without IPv6 or without IPv4. */
 const addressIsMissing = new Set(["EADDRNOTAVAIL", "EAFNOSUPPORT", "EINVAL"]);
 
 /** Listens at the first of these places that the machine has. @throws {NetworkError} by rejection. */

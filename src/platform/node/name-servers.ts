@@ -1,16 +1,18 @@
 /**
- * One look-up's questions to the name servers of a machine. A server that refuses, or has said nothing for a moment, is helped
- * out by the next; none is given up while there is time, so an answer from far away counts as well as one from near. That a
- * host does not exist is believed of the first servers before the later ones: a company's names are unknown outside of it.
+ * Sends the queries of one lookup to the system's name servers. If a server fails or is briefly silent, the next is
+ * queried too. No query is abandoned before the timeout, so a distant server's response still counts. For "no such
+ * host", earlier servers take precedence, because internal names are unknown to public servers.
  */
 import { promises as dns } from "node:dns";
 
-/** Nobody but the servers can say these; asking another one makes no sense. */
+/** Authoritative negative results; querying another server would not help. */
 export const unknownName: ReadonlySet<string> = new Set(["ENOTFOUND", "ENODATA"]);
 
 /** After this the next server is asked too. */
 const headStartMs = 300;
-/** After this a later server may say that there is no such host, and a question is asked again: datagrams get lost. */
+/**
+ * After this long, a later server's "no such host" is accepted and the query is resent, because datagrams can be lost.
+ */
 const silenceMs = 1000;
 
 interface Server {
@@ -34,7 +36,7 @@ export class NameServers {
   constructor({ servers, timeoutMs }: NameServersOptions) {
     this.#servers = servers.map((server) => {
       const resolver = new dns.Resolver({ timeout: timeoutMs, tries: 1 });
-      // Node drops the zone of `fe80::1%eth0`. What the resolver reads from resolv.conf by itself has it.
+      // Node drops the zone of `fe80::1%eth0`. The resolver keeps it when it reads resolv.conf itself.
       if (!server.includes("%")) resolver.setServers([server]);
       return { resolver, isSilent: false };
     });
@@ -86,13 +88,13 @@ export class NameServers {
     });
   }
 
-  /** Ends what is under way. */
+  /** Cancels the queries in flight. */
   close(): void {
     for (const { resolver } of this.#servers) resolver.cancel();
   }
 }
 
-/** The first answer or error to a question that is repeated while there is none. */
+/** Repeats a query until there is a response or an error. */
 function askAgain<T>(ask: () => Promise<T>, timers: NodeJS.Timeout[]): Promise<T> {
   return new Promise((resolve, reject) => {
     const begin = (): void => void ask().then(resolve, reject);

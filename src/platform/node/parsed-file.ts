@@ -1,4 +1,4 @@
-/** What a small system file says, read again when it has changed. */
+/** The parsed contents of a small system file, reread when it changes. */
 import { readFileSync, statSync } from "node:fs";
 
 export class ParsedFile<T> {
@@ -14,7 +14,7 @@ export class ParsedFile<T> {
     this.#value = parse("");
   }
 
-  /** Never throws: a file that cannot be read says nothing. Takes microseconds when nothing has changed, and no thread. */
+  /** Never throws: an unreadable file counts as empty. Takes microseconds when nothing has changed, and no thread. */
   get value(): T {
     const version = versionOf(this.#path);
     if (version !== this.#version) {

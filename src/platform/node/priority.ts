@@ -14,7 +14,7 @@ export function comeFirst(): void {
   // Elsewhere a priority is that of the whole process.
   if (process.platform !== "linux") return;
   const given = getPriority();
-  // Whoever starts a program with `nice` wants it so.
+  // Respect a priority that the operator lowered with `nice`.
   if (given > 0) return;
   const others = otherThreads();
   if (given === 0 && !trySetPriority(0, FIRST)) return;

@@ -1,6 +1,6 @@
 /**
- * Keeps the process alive while something is under way that Node cannot see. Node ends as soon as no socket and no timer
- * holds it, even when somebody awaits a promise; what runs in the background (see `createNodePlatform`) holds nothing.
+ * Keeps the process alive during work that Node cannot see. Node exits as soon as no socket and no timer holds it, even
+ * while a promise is being awaited; what runs in the background (see `createNodePlatform`) holds nothing.
  */
 export class ProcessHold {
   #timer: ReturnType<typeof setTimeout> | undefined;

@@ -1,4 +1,6 @@
-/** Chance of the Node binding: the system's generator, drawn in blocks because one call costs more than a block. */
+/**
+ * Randomness for the Node platform: the system's generator, drawn in blocks because one call costs more than a block.
+ */
 import { randomBytes, randomFillSync } from "node:crypto";
 import type { Random } from "../random.ts";
 

@@ -1,5 +1,5 @@
 /**
- * `/etc/resolv.conf`: whom to ask for names, and what to put behind short ones.
+ * `/etc/resolv.conf`: the name servers, and the search domains for short names.
  *
  *     nameserver 10.96.0.10
  *     search default.svc.cluster.local svc.cluster.local cluster.local
@@ -21,16 +21,16 @@ export interface ResolvConf {
   /** For one question to one server. */
   readonly timeoutMs: number;
   readonly attempts: number;
-  /** Questions go to all servers in turn. */
+  /** Queries rotate among the servers. */
   readonly rotates: boolean;
 }
 
 const serversMax = 3;
 const ndotsMax = 15;
-/** Of a name in a question, dots included (RFC 1035). */
+/** Maximum length of a queried name, including dots (RFC 1035). */
 const nameLengthMax = 253;
 
-/** @param domain - of this machine: what is searched when the file says nothing. */
+/** @param domain - this machine's domain, which is searched if the file has no search list. */
 export function parseResolvConf(text: string, domain = domainOf(hostname())): ResolvConf {
   const servers: string[] = [];
   let search = domain === "" ? [] : [domain];

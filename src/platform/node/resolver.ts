@@ -1,12 +1,12 @@
 /**
- * Names as Go finds them: first the hosts file, then the name servers of resolv.conf, short names with its search domains.
+ * Resolves names as Go does: first the hosts file, then the name servers in resolv.conf, with its search domains for
+ * short names.
  *
- * Node's own look-up asks the C library in one of few threads, which disks need too: four names that a silent server owes an
- * answer stop all others, and the log with them. Questions here go out on sockets and wait for nobody. The C library is
- * only asked for what other sources may know (mDNS, LDAP, ...), where the machine has some: one name at a time, and nobody
- * waits in line for it.
+ * Node's `dns.lookup` calls the C library on the small thread pool that disk I/O also uses, so four lookups to an
+ * unresponsive server would block all others and the WAL. Queries here use sockets instead. The C library is used only
+ * for other configured sources (mDNS, LDAP, ...), one name at a time and without a queue.
  *
- * Error texts are Go's, which people know from etcd's logs. Source: Go net/dnsclient_unix.go.
+ * Error messages match Go's, which operators know from etcd's logs. Source: Go net/dnsclient_unix.go.
  */
 import { promises as dns } from "node:dns";
 import { domainToASCII } from "node:url";
@@ -33,11 +33,11 @@ const texts: Readonly<Record<string, string>> = {
   ECONNREFUSED: "connection refused",
 };
 
-/** How long a name is asked for before its last answer is used. */
+/** How long to wait for a lookup before using the cached result. */
 const patienceMs = 300;
-/** How long one kind of address is waited for when the other is known: some servers never answer for IPv6. */
+/** How long to wait for one address family once the other has resolved; some servers never respond for IPv6. */
 const otherKindMs = 300;
-/** Names whose last answer is kept. */
+/** Maximum number of cached names. */
 const keptMax = 1000;
 
 export interface NodeResolverOptions {
@@ -51,7 +51,7 @@ export interface NodeResolverOptions {
   readonly nsswitch?: string;
 }
 
-/** A look-up under way. */
+/** A lookup in flight. */
 interface Pending {
   readonly answer: Promise<readonly string[]>;
   readonly begunMs: number;
@@ -64,7 +64,7 @@ export class NodeResolver implements Resolver {
   readonly #system: SystemLookup;
   /** Windows has no resolv.conf, and on macOS it omits VPN and mDNS domains. Go also calls getaddrinfo there. */
   readonly #usesSystemSettings: boolean;
-  /** What name servers said last, for when they say nothing. */
+  /** The last result for each name, used when the name servers do not respond. */
   readonly #answers = new Map<string, readonly string[]>();
   readonly #worked = new Map<string, string>();
   readonly #pending = new Map<string, Pending>();
@@ -94,9 +94,8 @@ export class NodeResolver implements Resolver {
   }
 
   /**
-   * As {@link lookupAddresses}, for somebody who wants to connect: where the servers are silent or broken, what they said last
-   * is better than nothing. The last address that worked comes first. An answer that comes after `timeoutMs` is there for the
-   * next time.
+   * Like {@link lookupAddresses}, for dialing. If the servers fail or do not respond, it uses their last result. The
+   * last address that worked comes first. A response that arrives after `timeoutMs` is cached for the next call.
    */
   async addressesToDial(host: string, timeoutMs: number): Promise<readonly string[]> {
     const name = asciiName(host) ?? host;
@@ -110,7 +109,7 @@ export class NodeResolver implements Resolver {
     return good === undefined || !found.includes(good) ? found : [good, ...found.filter((each) => each !== good)];
   }
 
-  /** Somebody answered there. */
+  /** Records that a connection to this address succeeded. */
   worked(host: string, address: string): void {
     keep(this.#worked, asciiName(host) ?? host, address);
   }
@@ -135,7 +134,9 @@ export class NodeResolver implements Resolver {
     return names.map((name) => name.replace(/\.$/, ""));
   }
 
-  /** `localhost` is this machine, whatever the file says, and both kinds of address where it says nothing. */
+  /**
+   * `localhost` is this machine, whatever the hosts file contains, and has both address families if the file omits it.
+   */
   #knownHere(host: string): readonly string[] {
     const found = ipv4First(this.hostsFile.addressesOf(host));
     return /^localhost\.?$/i.test(host) ? [...new Set([...found, "127.0.0.1", "::1"])] : found;
@@ -154,7 +155,7 @@ export class NodeResolver implements Resolver {
     return found;
   }
 
-  /** Asks for each name that `name` may stand for, until there is an answer. @throws {NetworkError} by rejection. */
+  /** Queries each candidate for `name` until one resolves. @throws {NetworkError} by rejection. */
   async #askInTurn<T>(name: string, ask: (resolver: dns.Resolver, name: string) => Promise<T>): Promise<T> {
     const conf = this.#conf.value;
     const servers = this.#serversInTurn(conf);
@@ -202,7 +203,7 @@ async function bothFamilies(resolver: dns.Resolver, name: string): Promise<reado
   const found = answers.flatMap((answer) => (answer.status === "fulfilled" ? answer.value : []));
   if (found.length > 0) return found;
   const reasons = answers.map((answer) => (answer as PromiseRejectedResult).reason as NodeJS.ErrnoException);
-  // "No such host" of one kind means nothing while the other has no answer.
+  // "No such host" for one address family is inconclusive if the other query failed.
   throw reasons.find(({ code }) => !unknownName.has(code ?? "")) ?? reasons[0];
 }
 

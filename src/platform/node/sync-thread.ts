@@ -1,19 +1,19 @@
 /**
- * A thread that makes bytes durable in one trip: `pwrite`, then `fdatasync`.
+ * A thread that makes bytes durable in one round trip: `pwrite`, then `fdatasync`.
  *
  *     loop    copy ─► wake ─────────────────────────────► message: times, or the error
  *     thread          └─► pwrite ─► pwrite zeros ─► fdatasync ─┘
  *
- * On libuv's pool they are two trips, and the second begins only when the loop comes round to the first one's end: under
- * load, after everything that came meanwhile was handled. The log had half of each of its rounds in that place (100
- * streams of puts: 0.30 ms until the write was seen to be done, 0.26 for the sync). Written in the loop the bytes would be as
- * soon under way, but a write can wait for the disk (a journal that commits, dirty pages beyond the limit), and the loop
- * must not. `O_DSYNC` would do with one call, but a sync is to be seen by whoever measures or delays it.
+ * On libuv's pool these are two round trips, and the second starts only when the event loop processes the first's
+ * completion, which under load is after all other pending work. That took half of each WAL write cycle (100 streams of
+ * puts: 0.30 ms until the write's completion was seen, 0.26 ms for the fsync). Writing on the event loop would start as
+ * early, but a write can block on the disk (a journal commit, the dirty page limit). `O_DSYNC` would need one call, but
+ * tools that measure or delay fsync must be able to see it.
  *
- * The thread starts when so much is written that it pays, keeps no process alive while it has nothing to do, and takes
- * one write at a time; whatever it does not take goes the way of the pool. There is one in a process: a thread waits until the
- * process ends, and a test run that starts hundreds of members would gather as many. Its program stands in a string: it must run
- * from sources, from the build and from a bundle alike.
+ * The thread starts once the write rate justifies it, does not keep the process alive while idle, and takes one write
+ * at a time; other writes use the pool. There is one per process, because a thread lives until the process exits and a
+ * test run may start hundreds of members. Its source is a string, so that it runs from the sources, the build and a
+ * bundle alike.
  */
 import { Worker } from "node:worker_threads";
 import type { DurableWrite, WriteTimes } from "../disk.ts";
@@ -21,7 +21,7 @@ import type { Logger } from "../logger.ts";
 
 /** Writes until the thread is started: a start, and tools, do without. */
 const STARTS_AFTER_WRITES = 64;
-/** Largest write that is taken, and zeros behind it. */
+/** Maximum size of a write, and of the zeros after it. */
 const BYTES_MAX = 1 << 20;
 const ZEROS_MAX = 1 << 20;
 
@@ -66,7 +66,7 @@ for (let turn = 0; ; ) {
 }
 `;
 
-/** What the system said, as far as it survives the way between threads. */
+/** The parts of a system error that can be passed between threads. */
 export type SystemFailure = Pick<NodeJS.ErrnoException, "code" | "errno" | "syscall" | "message">;
 
 interface Waiting {
@@ -145,7 +145,7 @@ class SyncThread {
     }
   }
 
-  /** Nobody knows how far a write came that was under way. */
+  /** The outcome of a write in flight is unknown. */
   #ended(error: Error | undefined): void {
     this.#isReady = false;
     const waiting = this.#waiting;

@@ -1,16 +1,16 @@
 /**
- * Names that neither the hosts file nor a name server knows, but another source of the machine may (mDNS, LDAP, the machine's
- * own name): `hosts:` in `/etc/nsswitch.conf` lists them. They can only be asked through the C library, which takes one of
- * the threads that disks need and may hold it for long. So one name is asked at a time, and who comes meanwhile is told that
- * nothing is known.
+ * Names that neither the hosts file nor a name server knows, but another source of the machine may (mDNS, LDAP, the
+ * machine's own name): `hosts:` in `/etc/nsswitch.conf` lists them. They can be queried only through the C library,
+ * which may block a pool thread that disk I/O needs. So one name is looked up at a time, and concurrent callers get an
+ * empty result.
  */
 import { lookup } from "node:dns/promises";
 import { ParsedFile } from "./parsed-file.ts";
 
-/** How long a name that nobody knew is not asked for again: members that are down are dialled ten times a second. */
+/** How long a negative result is cached, because members that are down are dialled ten times a second. */
 const unknownMs = 10_000;
 const unknownMax = 1000;
-/** How long an answer is waited for. */
+/** Timeout of a lookup. */
 const patienceMs = 10_000;
 
 /** What the resolver does itself. */
@@ -26,7 +26,7 @@ export class SystemLookup {
     this.#hasOthers = new ParsedFile(nsswitch, hasOtherSources);
   }
 
-  /** Empty when nothing is known, or nobody can be asked now. Never rejects. */
+  /** Empty if the name is unknown or no lookup is possible now. Never rejects. */
   async lookup(name: string): Promise<readonly string[]> {
     if (this.#isBusy || !this.#hasOthers.value || (this.#unknown.get(name) ?? 0) > performance.now()) return [];
     this.#isBusy = true;

@@ -1,8 +1,8 @@
 /**
- * Connects to a host that may have several addresses, some of them dead. As in Go, the other kind of address (IPv6 or IPv4) is
- * tried as well when the first takes longer than 300 ms or fails. Further ones follow so that each has its turn within the
- * time, and none is given up for the next: Go's members never get past a dead first address, and Node gives each 250 ms, in
- * which another continent does not answer.
+ * Connects to a host that may have several addresses, some of them dead. As in Go, the other address family (IPv6 or
+ * IPv4) is tried as well when the first takes longer than 300 ms or fails. Further addresses are tried at intervals
+ * that fit the timeout, and no attempt is abandoned for the next. Upstream members never get past a dead first address,
+ * and Node allows each only 250 ms, too little for an intercontinental round trip.
  *
  * @see Go net/dial.go, `dialParallel`; RFC 8305
  */

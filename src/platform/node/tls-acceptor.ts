@@ -1,9 +1,9 @@
 /**
  * The accepting side of TLS: sockets go in, and come out when the handshake is done and the client's certificate has
- * passed all checks. Handshakes under way are limited in number and in time.
+ * passed all checks. Concurrent handshakes are limited in number and in time.
  *
- * The sockets are made here and not by node:tls's server: that one refuses a client when OpenSSL's verdict is bad, or else
- * lets clients without any certificate in, whom OpenSSL can still tell why they are refused.
+ * The sockets are made here and not by node:tls's server: that server either rejects clients based on OpenSSL's
+ * verification, or admits clients without a certificate, to which OpenSSL could still send an explanatory alert.
  */
 import type { Socket } from "node:net";
 import { TLSSocket, type TlsOptions, type TLSSocketOptions } from "node:tls";
@@ -22,7 +22,7 @@ import { presentedCertificates, type Trust } from "./trust.ts";
 
 /** etcd's: all of a handshake, from the first byte on. */
 const handshakeTimeoutMs = 10_000;
-/** Handshakes under way on one listener; further clients are closed at once. Each holds some 50 KiB. */
+/** Maximum concurrent handshakes per listener; further clients are closed immediately. Each holds some 50 KiB. */
 const handshakesMax = 1024;
 
 const clock = new NodeClock();
@@ -84,12 +84,12 @@ export class TlsAcceptor {
     socket.once("secure", () => void this.#check(attempt));
   }
 
-  /** Ends the handshakes that are under way. */
+  /** Aborts the handshakes in progress. */
   close(): void {
     for (const { below } of this.#underWay) below.destroy();
   }
 
-  /** HTTP/2 for whoever can: calls and pages are both there. */
+  /** Prefers HTTP/2, which serves both gRPC and the HTTP handlers. */
   #protocolFor(offered: readonly string[]): string | undefined {
     if (this.#tls.offersHttp2 && offered.includes("h2")) return "h2";
     return offered.includes("http/1.1") ? "http/1.1" : undefined;
@@ -141,7 +141,7 @@ export class TlsAcceptor {
   }
 }
 
-/** Some clients leave without a word when our own certificate is not valid now; others say `bad certificate`. */
+/** If the local certificate is not currently valid, some clients close silently and others send `bad certificate`. */
 function ownFault(error: Error, own: Certificate | undefined): string {
   const nowMs = clock.now();
   if (own === undefined || error instanceof RefusedCertificate) return "";

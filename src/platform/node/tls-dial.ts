@@ -23,7 +23,7 @@ export interface SecureSocket {
   /** Not read from yet: reading begins with the first listener of its data. */
   readonly socket: TLSSocket;
   readonly identity: TlsIdentity;
-  /** What to say when the server closes the connection before it has said anything. */
+  /** The error to report if the server closes the connection before sending anything. */
   readonly explainSilence: () => NetworkError;
 }
 
@@ -43,7 +43,7 @@ export function dialTls(target: Target, tls: ClientTls, timeoutMs: number): Prom
       ...target,
       secureContext: context,
       ALPNProtocols: [...tls.alpn],
-      // The verdict is ours, below. Until then nothing is read and nothing is written.
+      // The certificate is verified below. Nothing is read or written before that.
       rejectUnauthorized: false,
       checkServerIdentity: () => undefined,
       ...(isIP(tls.serverName) === 0 && tls.serverName !== "" ? { servername: tls.serverName.replace(/\.$/, "") } : {}),
@@ -88,14 +88,14 @@ async function judge(socket: TLSSocket, tls: ClientTls, trust: Trust): Promise<C
   const role = { name: "server", host: tls.serverName } as const;
   const judged = tls.verifiesServer ? trust.judge(presented, role, clock.now()) : readWithoutTrust(presented, role);
   const [certificate] = await slicerOf(clock).run("certificate verification", judged);
-  // As in Go, a name that nobody vouches for is not an allowed one.
+  // As in Go, a name in an unverified certificate never counts as allowed.
   checkAllowed(tls.verifiesServer ? certificate : undefined, tls);
   return certificate;
 }
 
 /**
- * Under TLS 1.3 a server judges our certificate when the handshake is over for us, and not every server says why it does
- * not like it. What can be known is what we think of the certificate ourselves.
+ * With TLS 1.3 the server verifies the client certificate after the client's handshake has completed, and not every
+ * server sends an alert. So verify the local certificate here to find the likely cause.
  */
 function silenceError(trust: Trust, chain: readonly Uint8Array[]): NetworkError {
   if (chain.length === 0) return new NetworkError("EOF", "EOF: the server closed the connection without sending data");
@@ -120,7 +120,7 @@ function silenceError(trust: Trust, chain: readonly Uint8Array[]): NetworkError 
 
 const endedText = "EOF: the server closed the connection during the handshake";
 
-/** What Go's server says in an alert. */
+/** The alerts that a Go server sends. */
 const refusalTexts = {
   expired: "tls: expired certificate",
   unknownAuthority: "tls: unknown certificate authority",
@@ -135,7 +135,7 @@ function described(error: Error): NetworkError {
   if (code === "ERR_SSL_WRONG_VERSION_NUMBER" || code === "ERR_SSL_PACKET_LENGTH_TOO_LONG") {
     return handshakeError("tls: first record does not look like a TLS handshake", error);
   }
-  // Node's way to say that the other end closed the connection, as an etcd without TLS does.
+  // Node's message for the case that the other end closed the connection, as an etcd without TLS does.
   if (error.message.startsWith("Client network socket disconnected")) return handshakeError(endedText, error);
   if (code.startsWith("ERR_SSL_") || code === "EPROTO") return handshakeError(error.message, error);
   return networkError(error);

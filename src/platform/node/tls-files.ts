@@ -1,7 +1,7 @@
 /**
- * Certificate files as what OpenSSL needs, kept current: before each handshake the files are looked at, and read again
- * when one has changed. Looking costs some microseconds where the handshake costs a millisecond. Files that cannot be used
- * (half written, say) leave what was read before in use, and are tried again at the next handshake.
+ * Loads certificate files for OpenSSL and reloads them on change. The files are checked before each handshake, which
+ * costs microseconds compared with the handshake's millisecond. If they are unusable, for example half written, the
+ * previous contents stay in use and loading is retried at the next handshake.
  */
 import { constants } from "node:crypto";
 import { statSync } from "node:fs";
@@ -160,7 +160,7 @@ function prepare(material: TlsMaterial): Prepared {
   const authorities = caFile === undefined ? undefined : readAuthorities(caFile);
   const context = secureContext({
     ...(pair === undefined ? {} : { cert: pair.cert, key: pair.key }),
-    // Clients are told whose certificates we take. OpenSSL's own verdict with these is not asked for.
+    // The CA names sent to clients. OpenSSL's own verification result is ignored.
     ca: authorities?.map(({ raw }) => toPem(raw)) ?? [],
     minVersion: minVersion ?? "TLSv1.2",
     ...(maxVersion === undefined ? {} : { maxVersion }),
@@ -173,8 +173,9 @@ function prepare(material: TlsMaterial): Prepared {
 }
 
 /**
- * What OpenSSL demands of our own certificate, less and less: from Node.js 24 on RSA keys of 2048 bits, before of 1024, and
- * no signature with SHA-1. Go demands nothing here. Whoever is shown the certificate judges it.
+ * OpenSSL security levels for the local certificate, from strictest to weakest. Node.js 24 requires 2048-bit RSA keys,
+ * earlier versions 1024 bits, and SHA-1 signatures are rejected. Go has no such requirement and leaves the decision to
+ * the remote end.
  */
 const securityLevels = ["", ":@SECLEVEL=1", ":@SECLEVEL=0"];
 

@@ -1,4 +1,4 @@
-/** What OpenSSL and Node say of handshakes, in the words of Go's crypto/tls. */
+/** Translates OpenSSL's and Node's handshake errors into the messages of Go's crypto/tls. */
 
 /** What comes in an alert from the other end; OpenSSL puts the lowest version that has it into the name. */
 const alerts: Readonly<Record<string, string>> = {

@@ -1,10 +1,10 @@
 /**
- * Whether the certificates that the other end of a connection sent are to be trusted. OpenSSL makes the handshake and
- * delivers them; the verdict is ours, by Go's rules (`x509/verify.ts`), since the two differ on what a certificate may be
- * used for, on intermediate authorities as the only trusted ones, and on chains that are not in order.
+ * Verifies the remote end's certificate chain. OpenSSL performs the handshake, but verification follows Go's rules
+ * (`x509/verify.ts`), because the two differ on key usage, on intermediate CAs as the only trust anchors, and on
+ * unordered chains.
  *
- * A handshake is as much work for its signatures as for everything else here, and most clients come back. The verdict on
- * the same certificates is therefore kept as long as those of the chain are valid; with new files all begins anew.
+ * Signature checks are a large share of a handshake's cost, and most clients reconnect. The result is therefore cached
+ * while the chain is valid. Reloading the files clears the cache.
  */
 import { constants, createHash, createPublicKey, type KeyObject, verify as verifySignature } from "node:crypto";
 import type { TLSSocket } from "node:tls";
@@ -154,7 +154,7 @@ function* refuseWith<T>(prefix: string, certificate: Certificate | undefined, st
 
 function keyOf(presented: readonly Uint8Array[], { name, host = "" }: Role): string {
   const hash = createHash("sha256");
-  // Certificates say their length themselves: one after the other they are as different as apart.
+  // DER certificates are self-delimiting, so their concatenation is unambiguous.
   for (const bytes of presented) hash.update(bytes);
   return `${name} ${host} ${hash.digest("base64")}`;
 }

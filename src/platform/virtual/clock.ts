@@ -14,9 +14,11 @@ export class VirtualClock implements ProcessClock {
   readonly scheduler: Scheduler;
   /** Added to the wall clock: set it to let the clock jump. */
   wallOffsetMs = 0;
-  /** What every turn of the process costs; meanwhile the next waits. 0: a process of endless speed. */
+  /** Simulated duration of each event loop iteration. 0 means an infinitely fast process. */
   turnCostMs = 0;
-  /** What every look at the monotonic clock costs: long work, which looks at it to stop in time, gets the time it looks for. */
+  /**
+   * Simulated cost of reading the monotonic clock, so that sliced work, which polls the clock, reaches its deadline.
+   */
   lookCostMs = 0;
   /** An error that a turn did not handle: the end of a real process. Without it, it is thrown out of the scheduler. */
   onError: ((error: unknown) => void) | undefined;
@@ -26,7 +28,7 @@ export class VirtualClock implements ProcessClock {
   /** Turns that wait, since the process is paused or busy, in order. */
   readonly #held: (() => void)[] = [];
   #busyUntilMs = 0;
-  /** What the looks at the clock cost since the scheduler's time {@link #lookedAtMs}. */
+  /** Accumulated cost of clock reads since the scheduler time {@link #lookedAtMs}. */
   #lookedMs = 0;
   #lookedAtMs = 0;
   #isDraining = false;
@@ -119,7 +121,7 @@ export class VirtualClock implements ProcessClock {
     this.#held.length = 0;
   }
 
-  /** The process stands still; what would happen in it waits. Its clocks go on. */
+  /** Pauses the process. Its callbacks are queued while its clocks keep running. */
   pause(): void {
     this.#isPaused = true;
   }

@@ -58,7 +58,7 @@ export class ConnectionStream extends Duplex {
   }
 
   override _destroy(error: Error | null, done: WriteCallback): void {
-    // One that has ended on both sides closes by itself; anything else is a reset, which the other side would hear of.
+    // A stream that has ended in both directions closes automatically; anything else resets the connection.
     if (error !== null || !this.writableFinished || !this.readableEnded) this.#connection.destroy();
     this.#drained();
     done(error);

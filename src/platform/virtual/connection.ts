@@ -4,7 +4,7 @@ import { type Connection, type ConnectionHandlers, NetworkError } from "../netwo
 import { ConnectionStream } from "./connection-stream.ts";
 import type { ProcessClock, VirtualInternet } from "./network.ts";
 
-/** As on a real socket: `write` says false beyond it. */
+/** As on a real socket: `write` returns false beyond it. */
 const WAITING_BYTES_HIGH = 256 << 10;
 /** As the Node binding sets it: when a silent connection is asked whether it lives, and for how long. */
 const KEEP_ALIVE_MS = 30_000;
@@ -149,7 +149,7 @@ export class VirtualConnection implements Connection {
     });
   }
 
-  /** Lets something happen at the peer, behind everything sent before. */
+  /** Runs an action at the peer, after everything sent earlier. */
   #transmit(happen: (peer: VirtualConnection) => void): void {
     const { peer } = this;
     if (peer === undefined) return;
@@ -158,7 +158,7 @@ export class VirtualConnection implements Connection {
 
   #arrive(happen: () => void): void {
     if (this.#isClosed) {
-      // Nobody knows this connection here any more.
+      // This end no longer knows the connection.
       this.#sendReset();
       return;
     }
@@ -168,7 +168,7 @@ export class VirtualConnection implements Connection {
     });
   }
 
-  /** Tells the peer that there is no connection; once, and not again if that is lost. */
+  /** Sends a reset to the peer, once and without retransmission. */
   #sendReset(): void {
     const { peer } = this;
     if (peer === undefined) return;

@@ -63,7 +63,7 @@ export class FileInode {
     }
   }
 
-  /** The power fails: loses what the seed says. */
+  /** Simulates power failure; the seed decides what is lost. */
   crash(random: SeededRandom): void {
     const fate = random.below(3); // all lost, all kept, or each sector on its own
     const cuts = this.pending.filter((change) => change.kind === "truncate").length;
@@ -164,7 +164,7 @@ export class VirtualDrive {
   capacity: number;
   /** Operations begun since the drive was made. */
   operationCount = 0;
-  /** Counts the crashes; a mount of an earlier life is dead. */
+  /** Counts the crashes. A mount from before the last crash is dead. */
   life = 0;
   /** Called before each operation; throws a {@link DiskError} to let it fail. */
   fault: ((operation: Operation, path: string) => void) | undefined;
@@ -178,7 +178,9 @@ export class VirtualDrive {
     this.capacity = capacity;
   }
 
-  /** Crashes right after the operation number `operation` (from 1) has been handed to the drive, before it is answered. */
+  /**
+   * Crashes right after the operation number `operation` (from 1) has been handed to the drive, before it completes.
+   */
   crashAt(operation: number, onCrash: () => void): void {
     this.#crashAt = operation;
     this.#onCrash = onCrash;

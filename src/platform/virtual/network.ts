@@ -24,7 +24,7 @@ import type { VirtualNames } from "./resolver.ts";
 const FIRST_FREE_PORT = 40_000;
 /** First timeout after which TCP sends again; it doubles. */
 const RETRANSMIT_MS = 200;
-/** What Linux does by default when nobody answers a connect. */
+/** Linux's default timeout for a connect that gets no response. */
 const CONNECT_TIMEOUT_MS = 130_000;
 
 /** The clock of a process on the network: it lets what arrives happen in the process, and tells time without it. */
@@ -49,12 +49,12 @@ export interface Link {
 }
 
 export class VirtualInternet {
-  /** One way, in virtual milliseconds, of links that say nothing else. */
+  /** Default one-way delay of a link, in virtual milliseconds. */
   delayMs = 0.05;
   readonly listeners = new Map<string, VirtualListener>();
   /** What the DNS of this world knows. */
   readonly names: VirtualNames = { addresses: new Map(), services: new Map() };
-  /** Told of every piece that arrives. */
+  /** Called for every piece that arrives. */
   onArrival: ((from: string, to: string, bytes: Uint8Array) => void) | undefined;
   readonly #links = new Map<string, Link>();
   readonly #random: SeededRandom;
@@ -120,8 +120,8 @@ export class VirtualInternet {
   /**
    * The process on a host is gone; call it when its clock was stopped.
    *
-   * @param how - `killed`: the system closes its connections. `powerFailed`: nobody hears of it, and until the host joins
-   * again nobody answers there.
+   * @param how - `killed`: the system closes its connections. `powerFailed`: peers are not notified, and the host does
+   *   not respond until it rejoins.
    */
   leave(host: string, how: "killed" | "powerFailed"): void {
     for (const [key, listener] of this.listeners) if (listener.host === host) this.listeners.delete(key);
@@ -133,7 +133,7 @@ export class VirtualInternet {
     return this.#down.has(host);
   }
 
-  /** Delivers at once, or when the link is whole again and the host up. */
+  /** Delivers immediately, or once the link is healed and the host is up. */
   pass(from: string, to: string, deliver: () => void): void {
     if (this.#links.get(`${from} ${to}`)?.isCut === true || this.#down.has(to)) this.#held.push({ from, to, deliver });
     else deliver();

@@ -24,7 +24,7 @@ export class Scheduler {
   nowMs = 0;
   /** Events run so far. */
   eventCount = 0;
-  /** Called before each event; what it is told is the same in every run of one seed. */
+  /** Called before each event; its arguments are the same in every run of one seed. */
   onEvent: ((atMs: number, sequence: number) => void) | undefined;
   readonly #heap: Event[] = [];
   #sequence = 0;
@@ -46,7 +46,7 @@ export class Scheduler {
   /**
    * Runs events until `promise` settles, and gives its result.
    *
-   * @throws {Error} when no event is left and it has not settled: somebody waits for what never comes.
+   * @throws {Error} when no event is left and it has not settled: a deadlock.
    */
   async run<T>(promise: Promise<T>): Promise<T> {
     let isSettled = false;

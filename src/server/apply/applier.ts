@@ -1,12 +1,12 @@
 /**
- * Applies client requests from the log to the replicated state: the same request on the same state must have the same
- * effect on every member, errors included (compat: apply.md 4).
+ * Applies client requests from the Raft log to the replicated state: the same request on the same state must have the
+ * same effect on every member, errors included.
  *
  *     corrupt alarm ──► space alarm ──► permissions ──► quota ──► the state
  *
- * The alarms and the caller's permissions refuse before anything is done. The quota only colours the answer: what is in the log is written even
- * when it does not fit, and the error tells the proposer to raise the alarm, which then comes through the log as well.
- * Source: etcd server/etcdserver/apply.
+ * Alarms and permissions reject a request before it has any effect. The quota affects only the response: a committed
+ * write is applied even if it does not fit, and the error makes the proposer raise the alarm through Raft. Source: etcd
+ * server/etcdserver/apply.
  */
 import type { Steps } from "../../base/steps.ts";
 import { type AlarmMember, type AlarmStore, AlarmType } from "../../alarm/alarm-store.ts";
@@ -68,8 +68,8 @@ export class Applier {
   }
 
   /**
-   * @param isProposer - somebody here waits for the answer.
-   * @returns undefined for a request that only reads: nobody proposes those, and they change nothing.
+   * @param isProposer - a local client waits for the response.
+   * @returns undefined for a read-only request, which is never proposed and changes nothing.
    * @throws {EtcdError} the outcome for the proposer. With `noSpace` the request may have been carried out.
    */
   *apply(request: RaftRequest, isProposer: boolean): Steps<ApplyResult | undefined> {

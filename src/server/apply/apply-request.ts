@@ -11,7 +11,7 @@ export interface Appliers {
 }
 
 /**
- * @param isProposer - somebody here waits for the answer.
+ * @param isProposer - a local client waits for the response.
  * @throws {EtcdError} the outcome for the proposer, as {@link Applier.apply} has it.
  */
 export function* applyRequest(

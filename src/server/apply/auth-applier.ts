@@ -1,10 +1,11 @@
 /**
- * The link of the applier's chain that knows callers: what the caller of an entry may do, decided on the state as of that
- * entry and so alike on every member; and the requests about users and roles themselves.
+ * Checks the permissions of an entry's caller against the state at that entry, which is the same on every member, and
+ * applies the requests about users and roles.
  *
- * Of a transaction this member did not propose, etcd drops the ranges at the top before it looks at permissions (it has no
- * answer to give). So such a range may not decide here either whether the transaction is carried out: on the proposer,
- * one that is not permitted takes the answer away, not the writes. Source: etcd server/etcdserver/apply/apply_auth.go.
+ * On members that did not propose a transaction, etcd drops its top-level ranges before checking permissions, because
+ * no response is needed. Such a range therefore cannot decide whether the transaction is applied. On the proposer, a
+ * forbidden range replaces the response with an error but does not prevent the writes. Source: etcd
+ * server/etcdserver/apply/apply_auth.go.
  */
 import type { AuthStore } from "../../auth/auth-store.ts";
 import type { Caller } from "../../auth/caller.ts";
@@ -53,7 +54,7 @@ export class AuthApplier {
   /**
    * Whether the caller of an entry may do what it asks for. Requires {@link isEnabled}.
    *
-   * @throws {EtcdError} the refusal, the same on every member.
+   * @throws {EtcdError} the rejection, the same on every member.
    */
   *requirePermission(request: RaftRequest): Steps<void> {
     const caller = callerOf(request);
@@ -87,7 +88,7 @@ export class AuthApplier {
     }
   }
 
-  /** Why the proposer of a permitted transaction gets no answer; undefined when it gets one. */
+  /** The error that replaces the response to a permitted transaction; undefined if there is none. */
   topRangeRefusal(request: RaftRequest, txn: TxnRequest): EtcdError | undefined {
     if (!this.#auth.isEnabled) return undefined;
     try {
@@ -101,7 +102,8 @@ export class AuthApplier {
 
   /**
    * @param tokenIndex - what a token assigned by this entry names.
-   * @returns undefined for what only reads, where nobody waits for it. @throws {EtcdError} the outcome for the proposer.
+   * @returns undefined for a read-only request without a local client. @throws {EtcdError} the outcome for the
+   *   proposer.
    */
   *apply(request: AuthRequest, tokenIndex: number, isProposer: boolean): Steps<AuthOutcome | undefined> {
     const auth = this.#auth;

@@ -1,7 +1,7 @@
 /**
- * How far the backend is: index and term of the last log entry whose effect it holds. They go into the same transaction
- * as that effect, by the backend's pre-commit hook, so that after a crash the log goes on exactly behind it and no entry
- * is applied twice. The configuration of the raft group lies beside them. Source: etcd server/etcdserver/cindex.
+ * The consistent index: the index and term of the last entry whose effect is in the backend. The pre-commit hook writes
+ * them in the same transaction as that effect, so after a crash replay resumes exactly after it and no entry is applied
+ * twice. The ConfState is stored with them. Source: etcd server/etcdserver/cindex.
  */
 import { assert, verify } from "../../base/assert.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
@@ -36,7 +36,7 @@ export class ConsistentIndex {
     return this.#index;
   }
 
-  /** Term of the entry at {@link index}; 0 when the database does not say (before 3.5). */
+  /** Term of the entry at {@link index}; 0 when the database does not store it (before 3.5). */
   get term(): number {
     return this.#term;
   }

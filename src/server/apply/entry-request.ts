@@ -1,6 +1,6 @@
 /**
- * The request in a log entry: InternalRaftRequest, or what members before 3.6 wrote for their own bookkeeping, the bare
- * request of the old store. The two can be told apart because the old one does not parse as the new one.
+ * The request in a log entry: InternalRaftRequest, or a bare v2 request, which members before 3.6 wrote for membership
+ * and version updates. They can be distinguished because the v2 form does not parse as the other.
  */
 import { InvariantError } from "../../base/assert.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
@@ -10,7 +10,7 @@ import { decodeWideTxn } from "../../wire/hot/wide-txn.ts";
 
 export type EntryRequest = RaftRequest | { readonly id: bigint; readonly kind: "old"; readonly old: OldRequest };
 
-/** @throws {InvariantError} when the bytes are neither: the log passed its checksums, so a program wrote nonsense. */
+/** @throws {InvariantError} when the bytes are neither: the WAL's checksums passed, so a program wrote invalid data. */
 export function decodeEntryRequest(bytes: Uint8Array, readTxn?: TxnReader): EntryRequest {
   let request: RaftRequest;
   try {

@@ -1,7 +1,7 @@
 /**
- * Applies entries about members and versions. They stand outside the chain of client requests: no alarm holds them up.
- * Members of etcd 3.5 write two of them in the form of the old store's PUT requests. Source: etcd
- * server/etcdserver/apply/apply.go (`applierMembership`) and server/etcdserver/apply_v2.go.
+ * Applies entries about members and versions. They bypass the checks for client requests, so no alarm blocks them.
+ * Members of etcd 3.5 write two of them as v2 store PUT requests. Source: etcd server/etcdserver/apply/apply.go
+ * (`applierMembership`) and server/etcdserver/apply_v2.go.
  */
 import { InvariantError } from "../../base/assert.ts";
 import { asObject, asString, asStrings, parseJson } from "../../membership/json.ts";

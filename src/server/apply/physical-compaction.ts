@@ -9,7 +9,7 @@ export class PhysicalCompaction {
     this.#callbacks = [];
   };
 
-  /** Calls back once; at once when it is over already. */
+  /** Calls back once; immediately if the compaction is already complete. */
   whenDone(callback: () => void): void {
     if (this.#isDone) callback();
     else this.#callbacks.push(callback);

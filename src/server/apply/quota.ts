@@ -1,7 +1,7 @@
 /**
  * The backend's space quota: what a request would cost, and whether that still fits. The estimates are etcd's
- * (server/storage/quota.go): 256 bytes and the key and value for a put, 64 bytes for a lease, the dearer branch for a
- * transaction; deletes and reads are free, so that one can always make room.
+ * (server/storage/quota.go): 256 bytes and the key and value for a put, 64 bytes for a lease, the costlier branch for a
+ * transaction; deletes and reads are free, so that space can always be freed.
  */
 import { humanSize } from "../../base/human-size.ts";
 import type { Store } from "../../mvcc/store.ts";

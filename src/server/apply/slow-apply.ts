@@ -1,6 +1,7 @@
 /**
- * The warnings of entries that took long to apply, or failed, as etcd words them: with the request (values by their size only) and
- * the size of the answer. Source: etcd server/etcdserver/txn/util.go, api/etcdserverpb/raft_internal_stringer.go.
+ * etcd's warnings about entries that were slow to apply or failed. They include the request, with values replaced by
+ * their sizes, and the size of the response. Source: etcd server/etcdserver/txn/util.go,
+ * api/etcdserverpb/raft_internal_stringer.go.
  */
 import { hex16 } from "../../base/hex.ts";
 import { formatDuration } from "../../base/duration.ts";
@@ -84,12 +85,12 @@ function bodyText(request: EntryRequest): string {
     case "leaseRevoke":
       return `lease_revoke:<id:${hex16(request.leaseRevoke.ID)}>`;
     default:
-      // Small requests, some with secrets: the name says enough.
+      // Small requests, some with secrets: log only the name.
       return `${request.kind.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)}:<>`;
   }
 }
 
-/** Of the answer to a change of keys, whose header holds only a revision at this point. */
+/** Size of the response to a write, whose header holds only a revision at this point. */
 function sizeText(result: ApplyResult): string {
   switch (result.kind) {
     case "put":

@@ -1,11 +1,11 @@
 /**
- * JSON Web Tokens: signed by the member that is asked to authenticate, verified by any with the key. The claims say who,
- * at which auth revision, and until when; a token of an older revision is worth nothing.
+ * JSON Web Tokens: signed by the member that is asked to authenticate, verified by any with the key. The claims are the
+ * user name, the auth revision and the expiry time; a token with an older revision is invalid.
  *
  *     base64url({"alg":"RS256","typ":"JWT"}) . base64url({"exp":…,"revision":…,"username":…}) . base64url(signature)
  *
- * Verified tokens are remembered, so that a client pays for the signature once, not with every request.
- * Source: RFC 7519; etcd server/auth/jwt.go.
+ * Verified tokens are cached, so that a client pays for the signature once, not with every request. Source: RFC 7519;
+ * etcd server/auth/jwt.go.
  */
 import { constants, createHmac, type KeyObject, sign, timingSafeEqual, verify } from "node:crypto";
 import type { Caller } from "../../auth/caller.ts";
@@ -14,7 +14,7 @@ import { EtcdError } from "../../wire/errors.ts";
 
 /** Verified tokens remembered; more make the oldest be verified again. */
 const rememberedMax = 4_096;
-/** Longer ones are not ours: the claims are a name and two numbers. */
+/** A longer token cannot be valid: the claims are a name and two numbers. */
 const tokenLengthMax = 16 * 1024;
 
 /** The name of a method, such as `RS256`, taken apart. */
@@ -41,12 +41,12 @@ export interface JwtTokensOptions {
   readonly ttlMs: number;
   /** Milliseconds since 1970. */
   readonly now: () => number;
-  /** Told why a token is not believed, in etcd's words: members with different keys or clocks are found by them. */
+  /** Receives etcd's message for a rejected token, which helps to find members with different keys or clocks. */
   readonly refused: (reason: string) => void;
 }
 
 interface Verified extends Caller {
-  /** Since 1970; Infinity when the token says nothing. */
+  /** Unix time; Infinity if the token has no expiry. */
   readonly expiresMs: number;
 }
 
@@ -86,7 +86,7 @@ export class JwtTokens implements Tokens {
     return undefined;
   }
 
-  /** What the claims say does not change; a change of the user changes the auth revision. */
+  /** A no-op: changing a user changes the auth revision, which invalidates the token. */
   forgetUser(): void {
     return undefined;
   }
@@ -171,7 +171,7 @@ function decode(part: string): Readonly<Record<string, unknown>> | undefined {
   }
 }
 
-/** @returns the reason when they say nothing that counts now. */
+/** @returns the reason if the claims are invalid or expired. */
 function readClaims(claims: Readonly<Record<string, unknown>> | undefined, nowMs: number): Verified | string {
   const { username, revision, exp, nbf } = claims ?? {};
   const expiresMs = exp === undefined ? Infinity : toMs(exp);

@@ -1,10 +1,10 @@
 /**
- * Passwords: hashed and checked with bcrypt in a thread of their own, because one hash takes tens of milliseconds on purpose.
- * The thread starts with the first password and does not keep the process alive. Its program stands in a string, and is handed
- * bcrypt's text: it must run from sources, from a bundle with nothing beside it, and in a single executable alike.
+ * Passwords: hashed and checked with bcrypt in a thread of their own, because one hash takes tens of milliseconds on
+ * purpose. The thread starts with the first password and does not keep the process alive. Its source is a string that
+ * includes bcrypt's, so that it runs from the sources, a standalone bundle and a single executable alike.
  *
- * Logins with the same name and password that come together share one hash. Simple tokens do not outlive a member, so after a
- * restart all instances of a service log in at once; hashed one by one, they would run out of time and begin again for ever.
+ * Concurrent logins with the same name and password share one hash. Simple tokens do not outlive a member, so after a
+ * restart all instances of a service log in at once; hashed one by one, they would time out and retry indefinitely.
  */
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { createRequire } from "node:module";
@@ -18,7 +18,7 @@ const costMin = 4;
 const costMax = 31;
 const costDefault = 10;
 const saltBytes = 16;
-/** What bcrypt looks at; Go's refuses longer ones. */
+/** bcrypt's input limit; Go's implementation rejects longer passwords. */
 const passwordBytesMax = 72;
 /** Passwords that wait for the thread; a second's work is some twenty. */
 const waitingMax = 1_000;
@@ -87,8 +87,9 @@ export class Passwords {
   }
 
   /**
-   * @param hash - as stored; undefined takes the same time and is never right, so that nobody learns which users exist.
-   * @param name - of the user: two who do not exist share no hash either.
+   * @param hash - as stored; undefined takes the same time and never matches, so that timing does not reveal which
+   *   users exist.
+   * @param name - the user name, so that logins of different nonexistent users do not share a hash either.
    */
   async matches(password: string, hash: string | undefined, name: string): Promise<boolean> {
     const isHash = hash !== undefined && hashForm.test(hash);

@@ -88,7 +88,7 @@ function createJwt(options: ReadonlyMap<string, string>, platform: Platform, log
   return tokens;
 }
 
-/** A key too short for its method (RSA of 1024 bits and PS512) is refused here, not when the first user comes. */
+/** A key too short for its method (RSA of 1024 bits and PS512) is rejected at startup, not at the first login. */
 function trySigning(tokens: JwtTokens, { name }: SignMethod): void {
   try {
     tokens.assign({ username: "", revision: 0, prefix: "", index: 0, isProposer: true });

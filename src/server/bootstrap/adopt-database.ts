@@ -1,10 +1,10 @@
 /**
- * A database that another member gave takes the place of this one's, while the member does not run. Log, identity and vote stay:
+ * Replaces the database of a stopped member with one downloaded from a peer. The WAL, identity and vote are kept:
  *
- *     log      1 ──── snapshot ──────────────── index of the database ──────── last
- *                                               └ becomes a raft snapshot ┘ what lies behind is applied to it at the start
+ *     WAL      1 ──── snapshot ──────────────── index of the database ──────── last
+ *                                               └ becomes a Raft snapshot ┘ later entries are applied at startup
  *
- * On disk it is what a snapshot leaves that a leader sent, so that any etcd goes on from there, also after a crash in between.
+ * The files end up as after a snapshot from the leader, so any etcd can start from them, even after a crash midway.
  */
 import { join } from "node:path";
 import { failpointsOff } from "../../base/failpoints.ts";
@@ -32,13 +32,13 @@ export interface Adoption {
   readonly log: Logger;
   /** The new database, in the directory of the old one. */
   readonly received: string;
-  /** Where the old one goes. */
+  /** The path to which the old database is moved. */
   readonly aside: string;
 }
 
 /**
- * @throws {CorruptionError} by rejection: the log is damaged too, or what was received.
- * @throws {MismatchedDataError} by rejection: the database is not one for this member. Nothing is changed then.
+ * @throws {CorruptionError} by rejection: the WAL or the received database is corrupt.
+ * @throws {MismatchedDataError} by rejection: the database cannot be used for this member. Nothing is changed then.
  */
 export async function adoptDatabase({ config, platform, log, received, aside }: Adoption): Promise<{ index: number }> {
   const { disk, clock, failpoints = failpointsOff } = platform;
@@ -88,8 +88,8 @@ function refuseForeign(membership: Membership, memberId: bigint): void {
 }
 
 /**
- * Entries that nobody has confirmed may differ from the leader's. When the one at the database's index is the same, all before it
- * are, and what lies behind may stay.
+ * Uncommitted entries may differ from the leader's. If the entry at the database's index matches, so do all before it,
+ * and the later entries may stay.
  */
 function sharedEntries(entries: readonly Entry[], from: WalSnapshot, at: WalSnapshot): readonly Entry[] {
   if (at.index < from.index) {

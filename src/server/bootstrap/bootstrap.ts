@@ -1,13 +1,13 @@
 /**
- * From a data directory to everything the member runs on. A new directory gets a log that founds the cluster; an
- * existing one is read back:
+ * Opens a data directory and returns everything that the member runs on. A new directory gets a WAL that bootstraps the
+ * cluster. An existing one is recovered:
  *
- *     WAL snapshot records ──► newest .snap they know ──► WAL from there: ids, hard state, entries
+ *     WAL snapshot records ──► newest matching .snap ──► WAL from there: IDs, HardState, entries
  *                                     │                          │
- *     database: consistent index  ────┴── must fit together ─────┘
+ *     database: consistent index  ────┴── must be consistent ────┘
  *
- * From then on both are the same: raft starts with the snapshot's configuration, hands out every committed entry behind
- * it, and those beyond the consistent index are applied. Source: etcd server/etcdserver/bootstrap.go.
+ * In both cases Raft then starts with the snapshot's configuration and emits every committed entry after it, and the
+ * entries above the consistent index are applied. Source: etcd server/etcdserver/bootstrap.go.
  */
 import { join } from "node:path";
 import { formatDuration } from "../../base/duration.ts";
@@ -82,15 +82,15 @@ export async function bootstrap(
   }
   const dirs = await openDataDir(platform.disk, log, config);
   const context = { config, platform, log, dirs, lock, onFatal, walMetrics: new WalMetrics() };
-  if (!dirs.hasWal) return found(context);
+  if (!dirs.hasWal) return startNew(context);
   await repairOverwrittenWal(context);
   return restart(context);
 }
 
 /** Starts a member that has never run. */
-async function found(context: Context): Promise<Bootstrapped> {
+async function startNew(context: Context): Promise<Bootstrapped> {
   const { config, platform, log, dirs } = context;
-  const cluster = await theCluster(context);
+  const cluster = await clusterToEnter(context);
   const backend = await openBackend(context);
   try {
     if (readConsistentIndex(backend) > 0) refuseWithoutWal(dirs.backendPath, dirs.walDir);
@@ -122,8 +122,8 @@ interface ClusterToEnter extends InitialCluster {
   readonly remotes: readonly ClusterMember[];
 }
 
-/** A cluster to found, or one that runs already and waits for this member. */
-async function theCluster({ config, platform, log }: Context): Promise<ClusterToEnter> {
+/** The cluster to bootstrap, or a running cluster that expects this member. */
+async function clusterToEnter({ config, platform, log }: Context): Promise<ClusterToEnter> {
   const found = await lookUpMembers(config);
   if (found.initialClusterState === "existing") return joinCluster(found, platform);
   ownMember(found);
@@ -145,7 +145,7 @@ async function lookUpMembers(config: MemberConfig): Promise<MemberConfig> {
   }
 }
 
-/** Makes this member known, and waits until the others are. */
+/** Registers this member with the discovery service and waits for the other initial members. */
 async function register(config: MemberConfig, log: Logger): Promise<MemberConfig> {
   const { discovery } = config;
   if (discovery?.kind !== "registry") return config;
@@ -155,12 +155,12 @@ async function register(config: MemberConfig, log: Logger): Promise<MemberConfig
   const founders = await discovery.join(memberId, ownMember(config));
   refuseDuplicates(founders, "discovery");
   const found = { ...config, initialCluster: founders };
-  // Members of one name would be taken for one with the URLs of both.
+  // Members with the same name would be merged into one with the URLs of both.
   if (initialCluster(found).memberId === memberId) return found;
   throw new StartError(`another member registered as ${JSON.stringify(config.name)}; give each a --name of its own`);
 }
 
-/** Starts a member from what it has left on disk. */
+/** Restarts a member from its data directory. */
 async function restart(context: Context): Promise<Bootstrapped> {
   const { config, platform, log, dirs } = context;
   if (config.discovery?.kind === "registry") {
@@ -184,7 +184,7 @@ async function restart(context: Context): Promise<Bootstrapped> {
     wal = opened.wal;
     const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(opened.metadata);
     const ids = { memberId, clusterId };
-    const found = await completeFounding(context, opened, { snapshot: newest, backend, memberId });
+    const found = await completeBootstrap(context, opened, { snapshot: newest, backend, memberId });
     const forced = config.forceNewCluster
       ? force(context, wal, { ...found, from }, { ...ids, backend, membership })
       : undefined;
@@ -225,8 +225,8 @@ async function restart(context: Context): Promise<Bootstrapped> {
 }
 
 /**
- * The snapshot to start from, and the log behind it if it was read on the way. As a rule that is the newest file, and the
- * segments behind it are all that has to be read, once; only when that does not fit together is the whole log searched.
+ * The snapshot to start from, and the WAL after it if that was read too. Normally this is the newest snapshot file, and
+ * only the later segments are read, once. The whole WAL is searched only if they do not match.
  */
 export function newestSnapshot({
   platform,
@@ -235,7 +235,7 @@ export function newestSnapshot({
 }: Pick<Context, "platform" | "log"> & { readonly dirs: Pick<DataDir, "snapDir" | "walDir"> }): {
   readonly snapshot: Snapshot | undefined;
   readonly read: ReadWal | undefined;
-  /** The newest that the log knows of, when there is no file of any. */
+  /** The newest snapshot recorded in the WAL, if no snapshot file exists. */
   readonly recorded?: WalSnapshot | undefined;
 } {
   const { disk } = platform;
@@ -250,18 +250,18 @@ export function newestSnapshot({
 }
 
 /**
- * A first start may end between the creation of the log and the entries that found the cluster; they are written again,
- * as nobody can have seen them. etcd stays without a leader on such a directory.
+ * A first start may be interrupted between creating the WAL and writing the bootstrap entries. They are written again,
+ * which is safe because no peer has seen them. etcd never elects a leader from such a directory.
  */
-async function completeFounding(
+async function completeBootstrap(
   { config, log }: Context,
   { wal, hardState, entries }: OpenedWal,
   found: { readonly snapshot: Snapshot | undefined; readonly backend: Backend; readonly memberId: bigint },
 ): Promise<History> {
   const { snapshot } = found;
-  const isFounded = snapshot !== undefined || hardState.commit > 0 || readConsistentIndex(found.backend) > 0;
-  // One that joined a cluster waits for its log.
-  if (isFounded || config.initialClusterState === "existing") return { snapshot, hardState, entries };
+  const isBootstrapped = snapshot !== undefined || hardState.commit > 0 || readConsistentIndex(found.backend) > 0;
+  // A joining member gets its entries from the leader.
+  if (isBootstrapped || config.initialClusterState === "existing") return { snapshot, hardState, entries };
   const cluster = initialCluster(await register(await lookUpMembers(config), log));
   if (cluster.memberId !== found.memberId || entries.length > cluster.entries.length) {
     throw new StartError(
@@ -281,7 +281,7 @@ interface ForcedMember {
   readonly membership: Membership;
 }
 
-/** Makes the history of a cluster of one; nothing of it is written before `save`. */
+/** Builds the history of a one-member cluster; nothing is written before `save`. */
 function force(
   { platform: { disk }, log, dirs: { snapDir } }: Context,
   wal: Wal,
@@ -330,7 +330,7 @@ async function openBackend({ config, platform, dirs, lock, onFatal }: Context): 
   return backend;
 }
 
-/** Opens the database, or the newer one that a leader sent and that was not yet taken into use. */
+/** Opens the database, or the newer one that a leader sent and that was not yet installed. */
 async function openBackendFor(context: Context, snapshot: Snapshot | undefined): Promise<Backend> {
   const { dirs, platform, config, log } = context;
   const index = snapshot?.metadata.index ?? 0;

@@ -1,9 +1,9 @@
 /**
- * The data directory's shape: where things are, what may be there, and what shows that it is not ours to use.
+ * The layout of the data directory, and the checks that it is usable.
  *
  *     <data-dir>/member/snap/db                      the backend
  *     <data-dir>/member/snap/<term>-<index>.snap     raft snapshots
- *     <data-dir>/member/wal/                         the log, unless --wal-dir names another place
+ *     <data-dir>/member/wal/                         the WAL, unless --wal-dir is set
  */
 import { dirname, join, relative } from "node:path";
 import { DiskError, type Disk } from "../../platform/disk.ts";
@@ -54,14 +54,14 @@ export async function openDataDir(disk: Disk, log: Logger, config: MemberConfig)
   const hasBackend = disk.exists(backendPath);
   if (hasWal) prepare(disk, log, walDir, "WAL directory");
   else if (disk.list(snapDir).some((name) => name.endsWith(".snap"))) refuseWithoutWal(snapDir, walDir);
-  // A log whose every byte is synced is lost all the same when a directory above it is.
+  // A fully fsynced WAL is still lost if the entry of a parent directory is not durable.
   else if (!config.unsafeNoFsync) syncNames(disk, [config.dataDir, memberDir, snapDir]);
   return { memberDir, snapDir, walDir, backendPath, hasWal, hasBackend };
 }
 
 /**
- * Snapshots or a used database without a log are half of a member. etcd would found a new cluster around them and skip
- * its first entries.
+ * Rejects snapshots or a used database without a WAL. etcd would bootstrap a new cluster around them and skip its first
+ * entries.
  *
  * @throws {StartError} always.
  */
@@ -84,13 +84,13 @@ export function missingLevels(disk: Disk, path: string): string[] {
   return missing;
 }
 
-/** Makes the names of directories durable. An interrupted start may have made them and not come this far. */
+/** Makes directory entries durable. An interrupted start may have created the directories without syncing them. */
 export function syncNames(disk: Disk, directories: Iterable<string>): void {
   for (const directory of directories) {
     try {
       disk.syncDirectorySync(dirname(directory));
     } catch (error) {
-      // What is above the data directory may be another user's: then whoever made the directory answers for it.
+      // The parent of the data directory may belong to another user, who is then responsible for it.
       if (!(error instanceof DiskError) || error.code !== "EACCES") throw error;
     }
   }
@@ -118,7 +118,7 @@ function prepare(disk: Disk, log: Logger, path: string, what: string): void {
   }
 }
 
-/** `rwx------`, as Go writes modes: the special bits stand before the others. */
+/** `rwx------`, as Go writes modes: the special bits come before the others. */
 function modeText(permissions: number): string {
   const special = "ugt".replace(/./g, (letter, index: number) => (permissions & (0o4000 >> index) ? letter : ""));
   return (

@@ -1,13 +1,13 @@
 /**
- * Mends a log that an earlier version has overwritten at the beginning of a segment (see overwritten-wal-reader.ts), before anything else
- * reads it. What was overwritten is in the database; what lies behind that is read in the order in which it was written:
+ * Repairs a WAL in which an earlier version overwrote the start of a segment (see overwritten-wal-reader.ts), before
+ * anything else reads it. The overwritten entries are in the database; later entries are read in the order of writing:
  *
  *     database   ─────────────── its index │
- *     log        ####  pieces, out of place │ entries behind it, hard state
- *     new        a raft snapshot ───────────┘ and the same entries, in a segment of their own
+ *     WAL        ####  misplaced records    │ later entries, HardState
+ *     new        a Raft snapshot ───────────┘ and the same entries, in a new segment
  *
- * It is on disk what a snapshot leaves that a leader sent, so that any etcd starts on it. The member stays who it is, with its term
- * and its vote. Where anything is missing nothing is changed, and the start refuses the log as every damaged one.
+ * The files end up as after a snapshot from the leader, so any etcd can start from them. The member keeps its identity,
+ * term and vote. If anything is missing, nothing is changed and startup rejects the WAL as corrupt.
  */
 import { join } from "node:path";
 import { CorruptionError } from "../../base/corruption.ts";
@@ -30,48 +30,48 @@ import { applyChanges, membersAt } from "./bootstrap-checks.ts";
 import { behindDatabase, type History } from "./force-new-cluster.ts";
 import { lostIdentity } from "./lost-identity.ts";
 
-interface Mending {
+interface Repair {
   readonly config: MemberConfig;
   readonly platform: Platform;
   readonly log: Logger;
   readonly dirs: DataDir;
 }
 
-/** Does nothing to a log that is sound, or damaged in another way. */
-export async function repairOverwrittenWal(mending: Mending): Promise<void> {
-  const { platform, log, dirs } = mending;
+/** A no-op if the WAL is valid or corrupt in another way. */
+export async function repairOverwrittenWal(repair: Repair): Promise<void> {
+  const { platform, log, dirs } = repair;
   const { disk, clock } = platform;
   if (!dirs.hasBackend || overwrittenSegments(disk, dirs.walDir).length === 0) return;
   try {
     const backend = await Backend.open(disk, clock, log, dirs.backendPath);
     try {
-      await mend(mending, backend);
+      await repairWal(repair, backend);
     } finally {
       await backend.close();
     }
   } catch (error) {
-    // A damaged database is told of by the start itself.
-    if (!(error instanceof CorruptionError) && !(error instanceof CannotMendError)) throw error;
+    // Startup itself reports a corrupt database.
+    if (!(error instanceof CorruptionError) && !(error instanceof CannotRepairError)) throw error;
     log.error("the log was overwritten by an earlier version, and cannot be mended", { reason: error.message });
   }
 }
 
-class CannotMendError extends Error {
-  override readonly name = "CannotMendError";
+class CannotRepairError extends Error {
+  override readonly name = "CannotRepairError";
 }
 
-async function mend(mending: Mending, backend: Backend): Promise<void> {
-  const { platform, log, dirs } = mending;
+async function repairWal(repair: Repair, backend: Backend): Promise<void> {
+  const { platform, log, dirs } = repair;
   const { disk } = platform;
   const damaged = overwrittenSegments(disk, dirs.walDir);
-  const whole = wholePart(mending);
-  // A leader has sent a newer database, which the start takes into use. The next one finds the rest.
+  const whole = wholePart(repair);
+  // A newer database from the leader is waiting to be installed at this start. The next start completes the repair.
   if (whole !== undefined && readConsistentIndex(backend) < whole.snapshotIndex) return;
-  const first = whole?.first ?? (await writeAnew(mending, backend));
-  const aside = await quarantineSegmentsBefore(disk, dirs.walDir, first, damaged);
+  const first = whole?.first ?? (await rewriteWal(repair, backend));
+  const quarantined = await quarantineSegmentsBefore(disk, dirs.walDir, first, damaged);
   log.warn(
     "an earlier version had overwritten a part of the log; it is mended and nothing is lost. The old files may be removed",
-    { "set-aside": aside },
+    { "set-aside": quarantined },
   );
 }
 
@@ -80,8 +80,11 @@ interface WholePart {
   readonly snapshotIndex: number;
 }
 
-/** What a start from the newest snapshot needs, where that is whole: the damage is older, or a mending was interrupted. */
-function wholePart({ platform: { disk }, log, dirs }: Mending): WholePart | undefined {
+/**
+ * The segments needed to start from the newest snapshot, if they are intact: the corruption is older, or a repair was
+ * interrupted.
+ */
+function wholePart({ platform: { disk }, log, dirs }: Repair): WholePart | undefined {
   const newest = newestSnapshotName(disk, dirs.snapDir);
   if (newest === undefined || newest.index === 0) return undefined;
   const tail = tryReadWal(disk, dirs.walDir, newest)?.tail;
@@ -90,12 +93,12 @@ function wholePart({ platform: { disk }, log, dirs }: Mending): WholePart | unde
   return { first: tail.segments[0], snapshotIndex: newest.index };
 }
 
-async function writeAnew({ config, platform, log, dirs }: Mending, backend: Backend): Promise<SegmentName> {
+async function rewriteWal({ config, platform, log, dirs }: Repair, backend: Backend): Promise<SegmentName> {
   const { disk } = platform;
   const index = readConsistentIndex(backend);
   const found = index === 0 ? undefined : readOverwrittenWal(disk, dirs.walDir, index);
   if (found === undefined || found.hardState.term < readTerm(backend)) {
-    throw new CannotMendError(`the database goes up to index ${index}, and of the entries behind it some are lost`);
+    throw new CannotRepairError(`the database goes up to index ${index}, and of the entries behind it some are lost`);
   }
   const membership = Membership.open(backend, config.maxLearners);
   const history = behindDatabase({ ...found, snapshot: undefined }, { backend, membership });
@@ -125,6 +128,6 @@ async function metadataOf(
     const { memberId, clusterId } = await lostIdentity(config, platform, members);
     return Metadata.encode({ NodeID: memberId, ClusterID: clusterId }).finish();
   } catch (error) {
-    throw new CannotMendError(`it does not say any more whose it is; ${messageOf(error)}`, { cause: error });
+    throw new CannotRepairError(`it does not say any more whose it is; ${messageOf(error)}`, { cause: error });
   }
 }

@@ -47,7 +47,7 @@ export interface LeaderChecks {
   readonly proposeAlarm: (request: Uint8Array) => void;
 }
 
-/** A member with other data, and the lines that say so. */
+/** A member whose data differs, and the log entry that reports it. */
 interface Mismatch {
   readonly id: bigint;
   readonly message: string;
@@ -152,8 +152,8 @@ export class CorruptionCheck {
   }
 
   /**
-   * The alarm stops all writes, so what is found is looked at twice. A follower that has compacted since the leader was
-   * hashed answers with what the compaction remembers, which is made by slightly other rules; the second time the leader
+   * The alarm blocks all writes, so a mismatch is checked twice. A follower that compacted after the leader was hashed
+   * responds with the compaction's cached hash, which follows slightly different rules. By the second check the leader
    * has compacted too.
    */
   async #checkAll(checks: LeaderChecks): Promise<void> {
@@ -228,7 +228,7 @@ export class CorruptionCheck {
     log.info("finished compaction hash check", { "number-of-hashes-checked": checked });
   }
 
-  /** @returns whether older compactions need no look: all members have shown this one, or the alarm is raised. */
+  /** @returns whether older compactions need no check: all members have confirmed this one, or the alarm is raised. */
   async #checkCompaction(checks: LeaderChecks, own: KeyValueHash): Promise<boolean> {
     const { log } = this.#parts;
     const peers = await this.#peerHashes(own.revision);
@@ -257,7 +257,7 @@ export class CorruptionCheck {
     return true;
   }
 
-  /** Only hashes of one revision that were made behind the same compaction are of the same rows. */
+  /** Hashes are comparable only if they have the same revision and the same compact revision. */
   #vote(own: KeyValueHash, peers: readonly PeerHash[]): CompactionVote {
     const members = new Map<number, bigint[]>([[own.hash, [this.#parts.memberId]]]);
     let peersCompared = 0;
@@ -291,7 +291,7 @@ export class CorruptionCheck {
     });
   }
 
-  /** Whoever differs from a majority is wrong; without one nobody can tell, and the alarm is for the whole cluster. */
+  /** Reports the members that differ from a majority. Without a majority, the alarm is raised for the whole cluster. */
   #reportMinority(
     checks: LeaderChecks,
     own: KeyValueHash,
@@ -337,7 +337,7 @@ export function peersOf({ membership, memberId }: CorruptionCheckParts): Cluster
   return membership.members().filter(({ id }) => id !== memberId);
 }
 
-/** Whose data a majority of all members has. */
+/** Which side's data a majority of all members holds. */
 export function majorityOf(
   { membership, isVerified }: CorruptionCheckParts,
   { agreeing, differing }: HashComparison,
@@ -347,7 +347,7 @@ export function majorityOf(
   return differing.some((ids) => ids.length >= quorum) ? "peers" : "none";
 }
 
-/** What is wrong with a follower's answer, which it gave between the leader's two hashes. */
+/** The mismatches in a follower's hash, which it computed between the leader's two hashes. */
 function mismatchesOfFollower(id: bigint, hash: RevisionHash, before: RevisionHash, after: RevisionHash): Mismatch[] {
   const mismatches: Mismatch[] = [];
   const follower = { "follower-peer-id": formatId(id) };

@@ -1,7 +1,7 @@
 /**
- * Requests that only the leader can answer and that do not go through the log: lease renewals and times, promotions of
- * learners. A follower passes them on over the leader's peer URLs, and tries again while leadership moves.
- * Source: etcd server/etcdserver/v3_server.go (`LeaseRenew`, `waitLeader`), server/etcdserver/server.go (`PromoteMember`).
+ * Requests that only the leader can serve and that bypass the Raft log: lease renewals, lease TTL queries and learner
+ * promotion. A follower forwards them to the leader's peer URLs and retries during a leader change. Source: etcd
+ * server/etcdserver/v3_server.go (`LeaseRenew`, `waitLeader`), server/etcdserver/server.go (`PromoteMember`).
  */
 import type { Membership } from "../../membership/membership.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -24,9 +24,9 @@ export interface LeaderRequestsParts {
 export interface LeaderRequest<T> {
   /** Asks the leader at one of its peer URLs. */
   readonly ask: (url: string) => Promise<T>;
-  /** Whether an error is the leader's answer; any other is tried again. */
+  /** Whether an error is the leader's final response; any other error is retried. */
   readonly isAnswer: (error: EtcdError) => boolean;
-  /** Answers here, once this member can (it has become the leader); undefined while it cannot. */
+  /** Serves the request locally if this member has become the leader; otherwise returns undefined. */
   readonly answerHere: () => Promise<T> | undefined;
 }
 
@@ -37,7 +37,7 @@ export class LeaderRequests {
     this.#parts = parts;
   }
 
-  /** @throws {EtcdError} by rejection: the leader's answer, or `noLeader`, `timeout`, `stopped`. */
+  /** @throws {EtcdError} by rejection: the leader's error, or `noLeader`, `timeout`, `stopped`. */
   async send<T>({ ask, isAnswer, answerHere }: LeaderRequest<T>): Promise<T> {
     const { clock, timeoutMs } = this.#parts;
     const deadlineMs = clock.monotonic() + timeoutMs;

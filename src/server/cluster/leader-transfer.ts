@@ -64,8 +64,9 @@ export class LeaderTransfer {
   }
 
   /**
-   * On the way down: to the voter that has been reachable for the longest time. Never fails; the stop goes on, and at once when
-   * that voter goes too: all members may be stopping. (etcd waits for the whole of the time limit then.)
+   * Transfers leadership at shutdown to the voter that has been connected the longest. It never fails, and it returns
+   * immediately if that voter disconnects too, because all members may be stopping. etcd waits for the full timeout
+   * then.
    */
   async beforeStop(timeoutMs: number): Promise<void> {
     const { node, membership, peers, log } = this.#parts;

@@ -1,4 +1,4 @@
-/** What follows when leadership comes, goes, or begins a term: who keeps the time of leases, and who is told. */
+/** Reacts to leader changes and new terms: promotes or demotes the lessor and notifies listeners. */
 import type { Lessor } from "../../lease/lessor.ts";
 import type { ReasonName } from "../../wire/errors.ts";
 import { NONE } from "../../wire/raft/types.ts";
@@ -34,12 +34,12 @@ export class Leadership {
     return () => this.#callbacks.delete(callback);
   }
 
-  /** Tells all who wait for a change of leader or of readiness. */
+  /** Notifies the listeners for changes of leader or readiness. */
   tell(): void {
     for (const callback of this.#callbacks) callback();
   }
 
-  /** @param leaderId - `NONE` while nobody is known to lead. */
+  /** @param leaderId - `NONE` if no leader is known. */
   changed(leaderId: bigint): void {
     const { lessor, leases, base } = this.#parts;
     const { platform, bootstrapped, consensus, log } = base;
@@ -77,7 +77,7 @@ export class Leadership {
     return this.#wasConnectedSince(startedMs) ? "timeout" : "timeoutDueToConnectionLost";
   }
 
-  /** Whether the way to the leader, or from the leader to a quorum, was there all the time. Without a leader nobody knows. */
+  /** Whether this member stayed connected to the leader or, as the leader, to a quorum. Unknown without a leader. */
   #wasConnectedSince(sinceMs: number): boolean {
     const { peers, base } = this.#parts;
     const { memberId, membership } = base.bootstrapped;

@@ -1,4 +1,4 @@
-/** Renewals and times of leases, which the leader alone knows: asked for there, or answered here. */
+/** Lease renewals and TTL queries, which only the leader can serve. They are forwarded to it or served locally. */
 import { slicerOf } from "../../platform/slicer.ts";
 import type { Failpoint, FailpointSlots } from "../../base/failpoints.ts";
 import type { Lessor } from "../../lease/lessor.ts";

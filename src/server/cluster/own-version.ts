@@ -1,15 +1,15 @@
 /**
- * Which release of etcd this member says it is: to clients, to the other members, and in its logs and metrics. The cluster
- * version follows from what all members say, so this decides whether a cluster of ours is one of 3.6 or of 3.7.
+ * The etcd version that this member reports to clients and peers, and in its logs and metrics. The cluster version is
+ * derived from the versions of all members, so this decides whether a quorate cluster runs as 3.6 or 3.7.
  *
  *     asked for with --quorate-etcd-version                                           ─┐
  *     the cluster version                                                              │
  *     unless the cluster is on its way down (`etcdctl downgrade enable`):              ├─► the newest of them
  *       its own storage when it started (a restored snapshot, `etcdutl migrate`)       │
- *       what voting members say that are Go's etcd                                    ─┘
+ *       the versions of upstream voting members                                    ─┘
  *
- * Members of ours do not follow each other: what one says because of another would keep both there for ever, and an
- * upgrade would be over with the first member that was asked and not with the last.
+ * quorate members do not follow each other's versions. Otherwise two members would keep each other at a version
+ * forever, and an upgrade would complete with the first upgraded member instead of the last.
  */
 import { isOlderMinor, releaseFor, usualVersion, type Version } from "../../membership/version.ts";
 import type { Membership } from "../../membership/membership.ts";
@@ -17,10 +17,12 @@ import type { Membership } from "../../membership/membership.ts";
 export interface OwnVersionParts {
   /** `--quorate-etcd-version`. */
   readonly asked: Version;
-  /** Of the database as it was opened. */
+  /** The storage version of the database when it was opened. */
   readonly storage: Version | undefined;
   readonly membership: Pick<Membership, "clusterVersion" | "downgrade" | "members">;
-  /** What a member said about itself in its last connection; undefined for one of ours, or unheard of. */
+  /**
+   * The version that an upstream member reported in its last connection; undefined for a quorate member or if unknown.
+   */
   readonly foreignVersion: (memberId: bigint) => Version | undefined;
 }
 
@@ -49,7 +51,7 @@ export class OwnVersion {
     return releaseFor(wanted);
   }
 
-  /** True when the member stays newer than the target of the downgrade because it was told to be. */
+  /** True when the member stays newer than the target of the downgrade because of `--quorate-etcd-version`. */
   get holdsUpDowngrade(): boolean {
     const { asked, membership } = this.#parts;
     const { clusterVersion = asked, downgrade } = membership;

@@ -4,7 +4,7 @@ import type { Platform } from "../../platform/platform.ts";
 import type { ClientTls } from "../../platform/tls.ts";
 import type { MemberConfig } from "../contract/config.ts";
 
-/** As Go's members give: on a busy machine a handshake takes longer than it takes to see that nobody is there. */
+/** Upstream's timeout. On a busy machine a handshake takes longer than detecting that a host is down. */
 const handshakeTimeoutMs = 10_000;
 
 /** @throws nothing itself; the dial rejects when an https URL is dialled and no TLS is set up. */

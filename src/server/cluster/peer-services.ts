@@ -1,4 +1,4 @@
-/** What this member answers when another one asks it, on the peer port. */
+/** The implementation of this member's peer endpoints. */
 import { CorruptionError } from "../../base/corruption.ts";
 import { promised } from "../../base/promised.ts";
 import { nobody } from "../../auth/caller.ts";
@@ -50,7 +50,8 @@ export function peerServices(parts: PeerServicesParts): PeerServices {
       };
     },
     promoteMember: async (id, token) => {
-      // A learner has nobody's token. Who starts this member with the flag has allowed it to vote, when it keeps up.
+      // A learner has no token. By setting the flag, the operator allows the promotion of any learner that has caught
+      // up.
       const isAllowed = token === undefined && promotesOnRequest;
       if (auth.isEnabled && !isAllowed)
         auth.requireAdmin(token === undefined ? nobody : auth.callerOf(bareToken(token)));

@@ -78,7 +78,10 @@ export class Peers {
     for (const member of members) this.#transport.addPeer(member.id, member.peerUrls);
   }
 
-  /** Members of a cluster that is being joined: they can be answered, before our own log says that they exist. */
+  /**
+   * Adds the members of the cluster being joined, so that they get responses before their ConfChange entries are
+   * applied.
+   */
   addRemotes(members: readonly ClusterMember[]): void {
     for (const member of members) this.#transport.addRemote(member.id, member.peerUrls);
   }

@@ -1,4 +1,4 @@
-/** Tells the cluster this member's name and client URLs. Once that is applied the member serves clients. */
+/** Publishes this member's name and client URLs through Raft. Once that is applied the member serves clients. */
 import { formatDuration } from "../../base/duration.ts";
 import type { Membership } from "../../membership/membership.ts";
 import { formatId } from "../../membership/member.ts";
@@ -30,7 +30,7 @@ export class Publication {
   }
 
   /**
-   * Tries until it is applied, even while a long log is being applied again, which would refuse a client's request.
+   * Retries until it is applied, even during a long replay, when a client's request would be rejected.
    * @param onPublished - not called when the member stops before.
    */
   begin(onPublished: () => void): void {
@@ -62,7 +62,7 @@ export class Publication {
       if (error === undefined) return this.#end();
       if (attempt < this.#attempts) return;
       log.warn("failed to publish local member to cluster through raft", { ...this.#fields(), error });
-      // Never at once: the refusal may have come within the call, and would come again.
+      // Never retry immediately: the rejection may have been synchronous and would repeat.
       lifecycle.after(config.heartbeatIntervalMs, () => this.#onPublished !== undefined && this.#propose());
     });
   }

@@ -1,14 +1,14 @@
 /**
- * A snapshot that a leader sent: its database lies in the snapshot directory already (the transport put it there); it
- * becomes durable as a raft snapshot, and then the state of this member, while it runs.
+ * Installs a snapshot received from the leader. The transport has already written its database to the snapshot
+ * directory. It is persisted as a Raft snapshot and then replaces the running member's state.
  *
- *     database opened ──► leases, keys: index built beside the old one ─┬─► leases, keys, alarms, users, members
- *                         a step a turn of the loop                     └─► watches catch up, peers are dialed anew
+ *     database opened ──► leases, keys: index built concurrently ───────┬─► leases, keys, alarms, users, members
+ *                         a step a turn of the loop                     └─► watches catch up, peers are redialed
  *                                                                           all in one turn
  *
- * While the new index is built the old state answers reads, and ticks, probes and peers are served. Both indexes are in
- * memory then. The change itself takes one turn of the event loop, so that no read sees half of it.
- * Source: etcd server/etcdserver/server.go, `applySnapshot`.
+ * While the new index is built the old state serves reads, and ticks, probes and peers are served. Both indexes are in
+ * memory then. The change itself takes one turn of the event loop, so that no read sees half of it. Source: etcd
+ * server/etcdserver/server.go, `applySnapshot`.
  */
 import { join } from "node:path";
 import type { RoleAccess } from "../../auth/role-access.ts";
@@ -28,7 +28,7 @@ import type { Peers } from "./peers.ts";
 import type { Publication } from "./publication.ts";
 import type { MemberState } from "../apply/state.ts";
 
-/** What etcd's log says of the rest, which is taken over in one turn. */
+/** etcd's log messages for the remaining state, which is replaced in one step. */
 const restoredParts = [
   "restored lease store",
   "restored alarm store",
@@ -107,7 +107,7 @@ export class SnapshotInstall {
         state.membership.reload();
         for (const part of restoredParts) log.info(part);
         applied.restart(metadata);
-        this.#tell(metadata.index, revisionBefore);
+        this.#notify(metadata.index, revisionBefore);
       },
     );
     wal.releaseTo(metadata.index);
@@ -115,8 +115,10 @@ export class SnapshotInstall {
     log.info("applied snapshot", fields);
   }
 
-  /** In the turn in which the state has become that of the snapshot. @param revisionBefore - of the store until then. */
-  #tell(index: number, revisionBefore: number): void {
+  /**
+   * Call in the event loop iteration that installs the snapshot. @param revisionBefore - the store's previous revision.
+   */
+  #notify(index: number, revisionBefore: number): void {
     const { snapshotter, peers, publication, state, base } = this.#parts;
     const { lifecycle, consensus, applied, bootstrapped } = base;
     snapshotter.installed(index);
@@ -128,7 +130,7 @@ export class SnapshotInstall {
     if (state.membership.isRemoved(bootstrapped.memberId)) lifecycle.removed();
   }
 
-  /** Reads leases and keys of the new database, in steps, while the old state answers reads and peers are served. */
+  /** Reads leases and keys of the new database, in steps, while the old state serves reads and peers. */
   async #prepare(reader: BackendReader, path: string, index: number): Promise<Prepared> {
     const { state, base } = this.#parts;
     const { log, platform } = base;

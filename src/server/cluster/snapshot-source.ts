@@ -1,12 +1,12 @@
 /**
- * Snapshots on their way to members that have fallen behind the log. Raft only says that one is needed; what is sent is
- * put together here from one image of the database, so that all parts describe the same point:
+ * Sends snapshots to followers whose next entries have been compacted. Raft only requests a snapshot; it is assembled
+ * here from one image of the database, so that all parts describe the same index:
  *
  *     image ──┬─ consistent_index, term, members ────► the message's metadata
- *             ├─ members, cluster version ───────────► its payload (the old store)
- *             └─ all bytes ──────────────────────────► the body behind it
+ *             ├─ members, cluster version ───────────► its payload (the v2 store)
+ *             └─ all bytes ──────────────────────────► the body after it
  *
- * While one is on its way, and for a while after, the log in memory is not cut: the receiver goes on from there.
+ * During a transfer and briefly after it, the in-memory log is not compacted, because the receiver continues from it.
  * Source: etcd server/etcdserver/snapshot_merge.go, `sendMergedSnap`.
  */
 import { formatDuration } from "../../base/duration.ts";
@@ -40,7 +40,7 @@ export class SnapshotSource {
     this.#parts = parts;
   }
 
-  /** True while the log must stay as it is for a receiver. */
+  /** True while a receiver needs the in-memory log to stay uncompacted. */
   get holdsLog(): boolean {
     return this.#holds > 0;
   }
@@ -52,7 +52,7 @@ export class SnapshotSource {
     this.#holds++;
     this.#parts.backend.snapshot().then(
       (image) => this.#sendImage(message, image, transport),
-      // The backend has told the member that it cannot go on.
+      // The backend has already reported the fatal error to the member.
       () => this.#release(false),
     );
     return true;

@@ -34,7 +34,7 @@ export interface VersionMonitorParts {
   readonly clock: Clock;
   readonly log: Logger;
   readonly own: Pick<OwnVersion, "current" | "holdsUpDowngrade">;
-  /** 0 never looks. */
+  /** 0 disables the check. */
   readonly downgradeCheckTimeMs: number;
   readonly isLeader: () => boolean;
   /** Server versions of the other members; undefined for one that cannot be asked. */
@@ -47,7 +47,7 @@ export function storageVersionRow(version: Version): string | undefined {
   return compareVersions(version, firstMarkedVersion) < 0 ? undefined : formatVersion(toMinor(version));
 }
 
-/** What the rows say; undefined before the first commit of a new or very old database. */
+/** The stored storage version; undefined before the first commit of a new or very old database. */
 export function storageVersion(backend: Backend): Version | undefined {
   const text = readStorageVersion(backend);
   if (text !== undefined) return parseVersion(text);
@@ -76,7 +76,7 @@ export class VersionMonitor {
     for (const timer of this.#timers) timer.cancel();
   }
 
-  /** Call outside the application of an entry: it writes to the backend and to the log. */
+  /** Must not be called while an entry is being applied, because it writes to the backend and proposes entries. */
   check(): void {
     this.#withServerVersions((versions) => this.#checkCluster(versions && lowestOf(versions)));
     this.#checkStorage();

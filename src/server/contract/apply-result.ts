@@ -1,6 +1,6 @@
 /**
- * What applying an entry gives to the one who proposed it. `revision` is the value for the response header. Bytes are
- * views of what the store keeps, to be used before the loop turns.
+ * The result of applying an entry, for its proposer. `revision` is the value for the response header. Bytes are views
+ * of what the store keeps, valid only during the current event loop iteration.
  */
 import type { RowPin } from "../../mvcc/read-view.ts";
 import type { AlarmMember } from "../../alarm/alarm-store.ts";
@@ -43,7 +43,7 @@ export interface TxnResult {
 export interface CompactionResult {
   readonly kind: "compaction";
   readonly revision: number;
-  /** Calls back once the rows are gone from the backend and that is durable; `physical` requests answer then. */
+  /** Calls back once the rows are gone from the backend and that is durable; `physical` requests respond then. */
   whenPhysicallyDone(callback: () => void): void;
 }
 
@@ -66,12 +66,12 @@ export interface AlarmResult {
   readonly alarms: readonly AlarmMember[];
 }
 
-/** Of requests about users and roles. */
+/** The result of a request about users or roles. */
 export type AuthResult = AuthOutcome & { readonly revision: number };
 
 export type AuthOutcome =
   | { readonly kind: "authChange" }
-  /** The token is empty where nobody waits for it. */
+  /** The token is empty if no local client waits for it. */
   | { readonly kind: "authenticate"; readonly token: string }
   | { readonly kind: "authStatus"; readonly enabled: boolean; readonly authRevision: number }
   /** Users, roles, or the roles of a user. */

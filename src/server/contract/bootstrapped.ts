@@ -26,13 +26,13 @@ export interface Bootstrapped {
   readonly membership: Membership;
   readonly wal: Wal;
   readonly walMetrics: WalMetrics;
-  /** The log behind the snapshot, as raft reads it. */
+  /** The Raft log after the snapshot. */
   readonly storage: MemoryStorage;
   readonly hardState: HardState;
   /** Members as of the snapshot. */
   readonly replayTable: MemberTable;
-  /** Members of the cluster that is being joined, which the log does not name yet. */
+  /** Members of the cluster that is being joined, which are not in the local Raft log yet. */
   readonly remotes: readonly ClusterMember[];
-  /** Writes what a forced new cluster adds to the log. To be called when nothing else can refuse the start. */
+  /** Writes the entries of a forced new cluster to the WAL. Call it only after all startup checks have passed. */
   readonly saveForced?: (() => Promise<void>) | undefined;
 }

@@ -1,8 +1,9 @@
 /**
- * What one member is told at start: plain typed values, one for each server flag that the member itself needs.
- * The command line (`src/cli/etcd`) turns flags, environment and YAML into this; tests and the simulator build it
- * directly with {@link memberConfig}. Flags about listeners, logs and metrics are not here: they belong to the
- * programs around the member. Of TLS only what the member itself does is: how it dials others, and whether certificates are users. Defaults are etcd 3.6's and stand only in {@link memberConfigDefaults}.
+ * The configuration of a member: plain typed values, one for each server flag that the member itself needs. The command
+ * line (`src/cli/etcd`) turns flags, environment and YAML into this; tests and the simulator build it directly with
+ * {@link memberConfig}. Flags about listeners, logs and metrics are not here: they belong to the programs around the
+ * member. The only TLS settings are how the member dials peers and whether certificates identify users. Defaults are
+ * etcd 3.6's and are defined only in {@link memberConfigDefaults}.
  */
 import type { NamedUrls } from "../../membership/peer-urls.ts";
 import { toMinor, usualVersion, type Version } from "../../membership/version.ts";
@@ -16,17 +17,17 @@ export type AutoCompaction =
   | { readonly mode: "periodic"; readonly retentionMs: number }
   | { readonly mode: "revision"; readonly retentionRevisions: number };
 
-/** How a member that has never run learns who founds the cluster with it. */
+/** How a new member discovers the other initial members. */
 export type Discovery =
   /** All of them are known beforehand, this one too. @throws {Error} by rejection, with etcd's text. */
   | { readonly kind: "lookup"; readonly members: () => Promise<readonly NamedUrls[]> }
   /**
-   * This one registers, and waits for the others.
+   * The member registers and waits for the other initial members.
    * @throws {DiscoveryError} by rejection.
    */
   | {
       readonly kind: "registry";
-      /** Of the service. */
+      /** The discovery protocol version. */
       readonly version: 2 | 3;
       readonly join: (memberId: bigint, own: NamedUrls) => Promise<readonly NamedUrls[]>;
     };
@@ -42,7 +43,7 @@ export interface MemberConfig {
 
   /** `--snapshot-count`: applied entries between two raft snapshots on disk. */
   readonly snapshotCount: number;
-  /** `--snapshot-catchup-entries`: entries kept in memory behind a snapshot for slow followers; at least 1. */
+  /** `--snapshot-catchup-entries`: entries kept in memory before a snapshot's index for slow followers; at least 1. */
   readonly snapshotCatchUpEntries: number;
   /** `--max-snapshots`: `.snap` files kept; 0 keeps all. */
   readonly maxSnapshots: number;
@@ -59,7 +60,7 @@ export interface MemberConfig {
 
   /** `--quota-backend-bytes`: 0 means 2 GiB, negative means no quota. */
   readonly quotaBackendBytes: number;
-  /** Ours: what the member does before the quota is reached, and after. */
+  /** quorate's space management near and at the quota. */
   readonly space: SpaceConfig;
   /** `--backend-batch-interval`: longest time between two commits of the backend. */
   readonly backendBatchIntervalMs: number;
@@ -89,7 +90,7 @@ export interface MemberConfig {
   readonly initialClusterState: "new" | "existing";
   /** `--initial-cluster-token`. */
   readonly initialClusterToken: string;
-  /** `--strict-reconfig-check`: refuse changes of the group that could cost the quorum. */
+  /** `--strict-reconfig-check`: reject membership changes that could cause quorum loss. */
   readonly strictReconfigCheck: boolean;
   /** `--max-learners`. */
   readonly maxLearners: number;
@@ -114,13 +115,16 @@ export interface MemberConfig {
   /** `--compaction-sleep-interval`: the pause. */
   readonly compactionSleepIntervalMs: number;
 
-  /** Feature gate `LeaseCheckpoint`: the leader puts remaining TTLs into the log every 5 minutes. */
+  /** Feature gate `LeaseCheckpoint`: the leader replicates remaining TTLs every 5 minutes. */
   readonly leaseCheckpoint: boolean;
   /** Feature gate `LeaseCheckpointPersist`: remaining TTLs survive a restart also below cluster version 3.6. */
   readonly leaseCheckpointPersist: boolean;
   /** Feature gate `FastLeaseKeepAlive`: a lease that is known is renewed while entries still wait to be applied. */
   readonly fastLeaseKeepAlive: boolean;
-  /** Feature gate `PriorityRequest`: revocations of leases are accepted for longer than other writes when applying is behind. */
+  /**
+   * Feature gate `PriorityRequest`: revocations of leases are accepted for longer than other writes when the applied
+   * index lags.
+   */
   readonly priorityRequest: boolean;
 
   /** How members at https URLs are dialled, but for the name of the server: `--peer-cert-file` and so on. */
@@ -144,7 +148,7 @@ export interface MemberConfig {
   readonly corruptCheckTimeMs: number;
   /** `--compact-hash-check-time` with feature gate `CompactHashCheck`: the same with hashes of compactions; 0 never. */
   readonly compactHashCheckTimeMs: number;
-  /** `--downgrade-check-time`: how often the leader looks whether a downgrade has finished. */
+  /** `--downgrade-check-time`: how often the leader checks whether a downgrade has finished. */
   readonly downgradeCheckTimeMs: number;
   /** `--quorate-auto-promote`, `--quorate-repair`: while it leads, a learner that asks for its own vote needs no token. */
   readonly promotesOnRequest: boolean;

@@ -1,8 +1,8 @@
-/** How long requests took until they were answered, by their type: `etcd_server_request_duration_seconds`. */
+/** Request latency by type: `etcd_server_request_duration_seconds`. */
 import { exponentialBounds, Histogram } from "../../base/histogram.ts";
 import type { RequestKind } from "../../wire/hot/raft-request.ts";
 
-/** Those of the log, changes of the group apart, and transactions that only read. */
+/** Proposed requests other than ConfChanges, and read-only transactions. */
 export type RequestType = RequestKind | "readonlyTxn";
 
 const bounds = exponentialBounds(0.001, 2, 14);

@@ -2,17 +2,20 @@
 import type { EtcdError } from "../../wire/errors.ts";
 import type { PutRequest, TxnRequest } from "../../wire/hot/types.ts";
 
-/** What a member does for its space by itself; a flag `--quorate-space-…` each. */
+/** Automatic space management; each field corresponds to a `--quorate-space-…` flag. */
 export interface SpaceConfig {
   /** `reclaim`: free pages go back to the file system from 80 % of the quota on, and while the alarm is raised. */
   readonly reclaims: boolean;
-  /** `compact`: old revisions are compacted when nobody does and the quota is near. */
+  /** `compact`: old revisions are compacted when the quota is near and no client has compacted. */
   readonly compacts: boolean;
   /** `history`: the time whose revisions such a compaction leaves alone. */
   readonly historyMs: number;
-  /** `disarm`: the alarm ends when every member has room again. */
+  /** `disarm`: the alarm is disarmed when every member has free space again. */
   readonly disarms: boolean;
-  /** `reserve-bytes`: the last part of the quota, for what helps to make room; 0 is the usual size, negative none. */
+  /**
+   * `reserve-bytes`: the last part of the quota, for writes that help to free space; 0 is the default size, negative
+   * disables it.
+   */
   readonly reserveBytes: number;
   /** `volume-reserve-bytes`: what stays free on the file system of the data; 0 is the usual size, negative none. */
   readonly volumeReserveBytes: number;
@@ -76,7 +79,7 @@ export interface SpaceShortage {
   readonly command: string;
 }
 
-/** Asked before anything that stores data goes into the log; undefined lets it pass. */
+/** Consulted before proposing any request that stores data; undefined admits it. */
 export interface SpaceGate {
   refusalOfPut(request: PutRequest): SpaceRefusal | undefined;
   /** A transaction that stores nothing always passes. */
@@ -94,6 +97,6 @@ export interface SpaceCounters {
   readonly reclaimedBytes: number;
   readonly compactions: number;
   readonly disarmed: number;
-  /** Gauge: undefined when the system does not say. */
+  /** Gauge: undefined when the system does not report it. */
   readonly volumeFreeBytes: number | undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * The member cannot start with what it was told or found: a fifth cousin of the operational errors, for the operator
- * instead of a client. The program logs it at level `fatal` and exits with 1. Texts are etcd's where etcd has one.
+ * The member cannot start with its configuration or data. This is an operational error for the operator rather than a
+ * client. The program logs it at level `fatal` and exits with 1. Texts are etcd's where etcd has one.
  */
 export class StartError extends Error {
   override readonly name: string = "StartError";
@@ -11,20 +11,22 @@ export class MemberLookupError extends StartError {
   override readonly name = "MemberLookupError";
 }
 
-/** Each file is sound, but they do not belong together, or one is missing. Nothing in them has been changed. */
+/** Each file is valid, but they do not belong together, or one is missing. Nothing in them has been changed. */
 export class MismatchedDataError extends StartError {
   override readonly name: string = "MismatchedDataError";
 }
 
-/** The log is whole, but the database is missing, or too old for it. */
+/** The WAL is intact, but the database is missing or too old for it. */
 export class LostDatabaseError extends MismatchedDataError {
   override readonly name = "LostDatabaseError";
 }
 
-/** The keys and values of this member are not those of the others. */
+/** This member's keys and values differ from those of its peers. */
 export class DifferentDataError extends StartError {
   override readonly name = "DifferentDataError";
-  /** A majority of the cluster has equal data, so that this member's are wrong. Without one nobody can tell. */
+  /**
+   * A majority of the cluster has equal data, so this member's data is wrong. Without a majority that is undecidable.
+   */
   readonly isOutvoted: boolean;
 
   constructor(message: string, isOutvoted: boolean) {

@@ -1,4 +1,4 @@
-/** Told of what a client asks for on a stream, as a trace has a span for each of it and not only for the call. */
+/** Receives the requests on a stream, because a trace has a span for each of them and not only for the call. */
 import type { StreamCall } from "../../grpc/calls.ts";
 import type { WatchCreateRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 

@@ -1,6 +1,6 @@
 /**
- * `etcdserverpb.Auth`: users and roles. All of it goes through the log, questions too. Passwords end here: what goes into
- * the log is a bcrypt hash, or the name of a user whose password was right.
+ * `etcdserverpb.Auth`: users and roles. Every request goes through Raft, including reads. Passwords are never proposed:
+ * an entry contains a bcrypt hash, or the name of a user whose password was right.
  */
 import { promised } from "../../base/promised.ts";
 import { assert } from "../../base/assert.ts";
@@ -151,8 +151,8 @@ export class AuthService {
   }
 
   /**
-   * The password is checked against what is stored now, the token assigned by an entry of the log; when users changed in
-   * between, all over again.
+   * Checks the password against the stored hash, then assigns the token through Raft. Starts over if users changed in
+   * between.
    */
   async #authenticate(name: string, password: string, call: UnaryCall): Promise<{ token: string; revision: number }> {
     const { member } = this.#context;

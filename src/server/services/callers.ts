@@ -1,6 +1,6 @@
 /**
- * Who calls: the user of the token in the call's metadata, or else of the client's certificate. With authentication off
- * nobody asks, and everybody is nobody.
+ * Identifies the caller: the user of the token in the call's metadata, or else of the client's certificate. With
+ * authentication disabled, every caller is the anonymous `nobody`.
  *
  * @see etcd server/auth/store.go, `AuthInfoFromCtx`, `AuthInfoFromTLS`.
  */
@@ -11,7 +11,7 @@ import type { UnaryCall } from "../../grpc/calls.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import type { Member } from "../contract/member.ts";
 
-/** What of a call says who calls. */
+/** The parts of a call that identify its caller. */
 export type IdentifiedCall = Pick<UnaryCall, "metadata" | "tls">;
 
 const fingerprintLength = 12;
@@ -29,7 +29,7 @@ export class Callers {
     this.#member = member;
   }
 
-  /** @throws {EtcdError} `invalidAuthToken`. Without credentials the caller is nobody. */
+  /** @throws {EtcdError} `invalidAuthToken`. Without credentials the caller is `nobody`. */
   of(call: IdentifiedCall): Caller {
     const { auth } = this.#member;
     if (!auth.isEnabled) return nobody;
@@ -44,7 +44,7 @@ export class Callers {
     }
   }
 
-  /** Somebody with credentials, whoever it is. @throws {EtcdError} `userEmpty`, `invalidAuthToken`. */
+  /** Requires any authenticated caller. @throws {EtcdError} `userEmpty`, `invalidAuthToken`. */
   require(call: IdentifiedCall): void {
     if (this.#member.auth.isEnabled && this.of(call) === nobody) throw new EtcdError("userEmpty");
   }
@@ -64,7 +64,7 @@ export class Callers {
     return index > raft.appliedIndex ? index : 0;
   }
 
-  /** The gateway connects with the server's own certificate, which says nothing about its client. */
+  /** The gateway connects with the server's own certificate, which does not identify its client. */
   #ofCertificate(call: IdentifiedCall): Caller | undefined {
     const { auth, config } = this.#member;
     if (!config.clientCertAuth || call.tls?.verified !== true) return undefined;
@@ -73,7 +73,7 @@ export class Callers {
   }
 }
 
-/** Tells tokens apart in a log without giving them away. */
+/** Identifies a token in the server log without revealing it. */
 function fingerprint(token: string): string {
   return createHash("sha256").update(token).digest("hex").slice(0, fingerprintLength);
 }

@@ -38,7 +38,7 @@ export class ClusterService {
     server.unary(
       path("MemberAdd"),
       context.unary(MemberAddRequest, MemberAddResponse, async ({ peerURLs, isLearner }, reply, call) => {
-        // etcd looks at the URLs first and then at who asks.
+        // etcd validates the URLs before it checks permissions.
         if (parsePeerUrls(peerURLs) === undefined) throw new EtcdError("memberBadUrls");
         context.callers.requireAdmin(call);
         const member = toMessage(await changes.add(peerURLs, isLearner));
@@ -55,7 +55,8 @@ export class ClusterService {
     server.unary(
       path("MemberUpdate"),
       context.unary(MemberUpdateRequest, MemberUpdateResponse, async ({ ID, peerURLs }, reply) => {
-        // etcd takes anything, and its other members end at it, again at each start. Its clients look first.
+        // etcd accepts invalid URLs here, and its peers then crash on them at every start. Only its clients validate
+        // them.
         if (parsePeerUrls(peerURLs) === undefined) throw new EtcdError("memberBadUrls");
         await changes.update(ID, peerURLs);
         reply({ header: context.coldHeader(0), members: this.#members() });

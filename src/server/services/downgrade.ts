@@ -1,6 +1,6 @@
 /**
- * `Maintenance.Downgrade`: begins, or ends, the way of a whole cluster to the minor version before its own. Every action first
- * waits until this member knows what the others know. Source: etcd server/etcdserver/version/version.go.
+ * `Maintenance.Downgrade`: validates, enables or cancels a downgrade of the cluster to the previous minor version.
+ * Every action starts with a linearizable read. Source: etcd server/etcdserver/version/version.go.
  */
 import type { UnaryCall } from "../../grpc/calls.ts";
 import { formatMinor, type Version } from "../../membership/version.ts";
@@ -39,7 +39,7 @@ export async function downgrade(
     member.readIndex((error) => (error === undefined ? resolve() : reject(error)));
   });
   if (target === undefined) {
-    // There is nothing to cancel: that is no failure, and nothing for the log.
+    // Nothing to cancel: succeed without a proposal.
     if (!membership.downgrade.enabled) return answer();
     return set({ enabled: false, ver: "" });
   }

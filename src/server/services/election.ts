@@ -1,4 +1,4 @@
-/** `v3electionpb.Election`: the leader is whoever stands first in line; its value is what it proclaims. */
+/** `v3electionpb.Election`: the leader is the first candidate in the wait queue, and its value is what it proclaims. */
 import { copyBytes, equalBytes, prefixEnd } from "../../base/bytes.ts";
 import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";

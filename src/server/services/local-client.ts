@@ -1,7 +1,7 @@
 /**
- * Key-value requests of the member to itself, with promises: what the Lock and Election services are made of. Everything
- * goes through the same doors as a client's request. Errors keep etcd's text and lose their code: those services answer
- * `Unknown`, because in etcd the inner client's error is not mapped.
+ * An in-process, promise-based key-value client for the Lock and Election services. Its requests take the same path as
+ * an external client's. Errors keep etcd's text and lose their code: those services answer `Unknown`, because in etcd
+ * the inner client's error is not mapped.
  */
 import { runAtOnce } from "../../base/steps.ts";
 import { slicerOf } from "../../platform/slicer.ts";
@@ -135,7 +135,9 @@ export class LocalClient {
   }
 }
 
-/** The store's bytes may be used before the loop turns; a promise resolves within the same turn, but its reader may wait. */
+/**
+ * The store's bytes are valid only in the current event loop iteration, and the consumer of a promise may run later.
+ */
 function ownedPairs<Result extends ApplyResult>(result: Result): Result {
   if (result.kind !== "txn") return result;
   const responses = result.response.responses.map((op) =>
@@ -191,7 +193,7 @@ export function put(key: Uint8Array, value: Uint8Array, lease: bigint): RequestO
   return { kind: "put", put: { key, value, lease, prevKv: false, ignoreValue: false, ignoreLease: false } };
 }
 
-/** Pairs of a range answer inside a transaction. */
+/** Pairs of a range response inside a transaction. */
 export function pairsOf(op: ResponseOp | undefined): KeyValue[] {
   return op?.kind === "range" ? op.range.kvs.map(decodeKeyValue) : [];
 }

@@ -1,4 +1,4 @@
-/** `v3lockpb.Lock`: a lock is held by whoever stands first in its line. */
+/** `v3lockpb.Lock`: a lock is held by the first waiter in its queue. */
 import { copyBytes, emptyBytes } from "../../base/bytes.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
@@ -10,7 +10,7 @@ import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
 import { enter, leave, queuePrefix, waitForTurn } from "./wait-queue.ts";
 
-/** Lease of a lock without one; nobody keeps it alive. */
+/** TTL of the lease that is granted for a lock request without one. It is never renewed. */
 const sessionTtlSeconds = 60;
 
 export class LockService {

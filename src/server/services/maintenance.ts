@@ -38,7 +38,7 @@ export class MaintenanceService {
   readonly #onDefragment: ((isActive: boolean) => void) | undefined;
   readonly #log: Logger;
 
-  /** @param onDefragment - told when a defragmentation begins (true) and ends (false). */
+  /** @param onDefragment - called when a defragmentation begins (true) and ends (false). */
   constructor(context: ServiceContext, onDefragment?: (isActive: boolean) => void) {
     this.#context = context;
     this.#onDefragment = onDefragment;

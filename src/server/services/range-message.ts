@@ -1,6 +1,6 @@
 /**
- * Messages of `RangeStream`, made one after the other in the same memory. What stands before the pairs is known last, so there is
- * room for it in front of them:
+ * Messages of `RangeStream`, made one after the other in the same memory. The fields that precede the pairs are known
+ * last, so space is reserved in front of them:
  *
  *     ... | 0a length | header | 12 length pair | 12 length pair | ... | more, count
  */

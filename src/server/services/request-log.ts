@@ -142,7 +142,7 @@ function countOf({ response }: HandledCall): number {
   return typeof response === "number" ? response : 0;
 }
 
-/** Of the operations of a transaction only those of the branch taken count. */
+/** Only the operations of the branch taken are counted. */
 function txnStats({ request, response, responseBytes }: HandledCall): RequestStats {
   if (response === undefined || request === undefined) {
     return { requestCount: 0, requestBytes: 0, responseCount: 0, responseBytes, content: "" };

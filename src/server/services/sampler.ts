@@ -1,4 +1,4 @@
-/** Which of many short operations are timed. Two looks at the clock would cost each of them a percent or more. */
+/** Selects which short operations are timed. Two clock reads would cost each of them 1% or more. */
 import type { Clock } from "../../platform/clock.ts";
 
 /** Timed one by one before sampling begins, so that a quiet member shows each. */

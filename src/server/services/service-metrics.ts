@@ -18,11 +18,11 @@ export class ServiceMetrics {
   readonly streamFailures = new Map<string, number>();
   /** Which ranges are timed. */
   readonly ranges = new Sampler();
-  /** Which of the answers with events are timed. */
+  /** Samples which responses with events are timed. */
   readonly watchSends = new Sampler();
   readonly watchSendSeconds = new Histogram(sendBounds);
   readonly watchSendSecondsPerEvent = new Histogram(sendBounds);
-  /** Answers to requests of a watch stream. */
+  /** Latency of responses to requests on a watch stream. */
   readonly watchControlSeconds = new Histogram(sendBounds);
   /** Notifications that nothing has happened. */
   readonly watchProgressSeconds = new Histogram(sendBounds);
@@ -37,7 +37,7 @@ export class ServiceMetrics {
     histogram.observe((clock.monotonic() - startedMs) / 1000, this.ranges.weight);
   }
 
-  /** @param startedMs - what {@link watchSends} said when sending the events to one watcher began. */
+  /** @param startedMs - what {@link watchSends} returned when sending the events to one watcher began. */
   eventsSent(clock: Clock, startedMs: number, eventCount: number): void {
     if (startedMs < 0) return;
     const seconds = (clock.monotonic() - startedMs) / 1000;

@@ -3,7 +3,7 @@
  *
  *     disk ──► a piece, the next one being read meanwhile ──► hash ──► blobs, views of the piece ──► connection
  *
- * A blob is not copied into its message: what stands before and behind it in `SnapshotResponse` is sent around it.
+ * A blob is not copied into its message: the `SnapshotResponse` fields before and after it are sent separately.
  */
 import { createHash } from "node:crypto";
 import { assert } from "../../base/assert.ts";
@@ -13,7 +13,7 @@ import { EtcdError } from "../../wire/errors.ts";
 import { SnapshotResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { sizeOfVarint, writeVarint } from "../../wire/hot/wire-writer.ts";
 
-/** Bytes read at once. */
+/** Bytes per read. */
 const pieceBytes = 512 * 1024;
 /**
  * Buffers used in turn: one is read into, one is being sent, and the end of the one before may wait in the connection. No
@@ -28,7 +28,7 @@ const blobKey = 0x1a;
 export interface SnapshotReceiver {
   /** Takes one message in parts. Resolves when no more than {@link sendHighWaterBytes} wait to be copied out of them. */
   send(parts: readonly Uint8Array[]): Promise<void>;
-  /** Nobody waits for more. */
+  /** The client has gone. */
   readonly isOver: boolean;
 }
 
@@ -53,7 +53,7 @@ export async function sendSnapshot(image: SnapshotImage, version: string, receiv
     }
     position += piece.length;
   }
-  // The file may be closed behind us.
+  // Wait for the pending read, because the file may be closed afterward.
   await next;
   if (!receiver.isOver) await receiver.send(message(hash.digest(), 0, version));
 }

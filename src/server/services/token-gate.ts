@@ -1,7 +1,7 @@
 /**
- * A simple token is known on every member, a moment after the one that gave it out: who comes to another member with it waits
- * until that has applied the entry which the token names. Without this a client that has just authenticated would be
- * refused by every member that is a little behind.
+ * A simple token reaches other members slightly after the member that issued it. A request with such a token waits
+ * until this member has applied the entry that the token names. Otherwise a client that has just authenticated would be
+ * rejected by any lagging member.
  */
 import { assert } from "../../base/assert.ts";
 import { copyBytes } from "../../base/bytes.ts";
@@ -79,7 +79,7 @@ export class MessageGate {
     this.#hold(() => handle(owned));
   }
 
-  /** Runs an action behind everything that came before. */
+  /** Runs an action after everything that was queued before it. */
   after(action: () => void): void {
     if (this.#held === undefined) action();
     else this.#hold(action);

@@ -1,7 +1,7 @@
 /**
- * What etcd checks of a key-value request before it goes anywhere.
+ * etcd's validation of key-value requests.
  *
- * @see etcd server/etcdserver/api/v3rpc/key.go; compat: keys put twice or deleted and put in one list are refused.
+ * @see etcd server/etcdserver/api/v3rpc/key.go. A key that is put twice, or deleted and put, in one list is rejected.
  */
 import { runAtOnce, type Steps, WorkMeter } from "../../base/steps.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -94,12 +94,12 @@ function checkOp(op: RequestOp, opsLeft: number): void {
   }
 }
 
-/** Only ranges on the top level: served without the log. */
+/** Whether it has only top-level ranges, so that it needs no proposal. */
 export function isReadOnly({ success, failure }: TxnRequest): boolean {
   return success.every((op) => op.kind === "range") && failure.every((op) => op.kind === "range");
 }
 
-/** Every range may be answered by this member alone. */
+/** Whether every range is serializable, so that this member can serve it alone. */
 export function isSerializable({ success, failure }: TxnRequest): boolean {
   const serializable = (op: RequestOp): boolean => op.kind === "range" && op.range.serializable;
   return success.every(serializable) && failure.every(serializable);

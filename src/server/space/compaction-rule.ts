@@ -2,7 +2,7 @@
 import type { AutoCompaction } from "../contract/config.ts";
 import { shares } from "./member-space.ts";
 
-/** Of the limit: behind it ordinary writes are refused, or nearly. */
+/** Fraction of the limit at which ordinary writes are, or are about to be, rejected. */
 const FULL_SHARE = 0.97;
 /** A compaction, and the commits that free its pages, take some seconds on a busy member. */
 const MINUTES_LEFT_MIN = 1;
@@ -14,7 +14,7 @@ export interface CompactionNeed {
   readonly usedShare: number;
   /** Until the quota is reached at the present speed; undefined when that is not known. */
   readonly minutesLeft: number | undefined;
-  /** Nobody has compacted for two usual intervals. */
+  /** There has been no compaction for twice the usual interval. */
   readonly isOverdue: boolean;
   readonly compactRevision: number;
   readonly currentRevision: number;

@@ -11,7 +11,7 @@ import { awayMs, fileShare, type KnownMember, shares } from "./member-space.ts";
 
 const CALM_MS = 60_000;
 const SETTLED_MS = 300_000;
-/** Raised again within this time after its end: it fills up at once. */
+/** An alarm raised again within this time of being disarmed counts as a relapse. */
 const RELAPSE_MS = 600_000;
 /** The wait doubles with every relapse, up to sixteen times. */
 const RELAPSES_MAX = 4;
@@ -58,7 +58,7 @@ export class DisarmRule {
   }
 }
 
-/** Who does not tell its size counts as full until it has been silent for long. */
+/** A member that does not report its size counts as full until it has been unreachable for a long time. */
 function areBelow(members: readonly KnownMember[], share: number): boolean {
   return members.every(({ space, silentMs }) => (space === undefined ? silentMs >= awayMs : fileShare(space) < share));
 }

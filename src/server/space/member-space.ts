@@ -5,24 +5,30 @@ import type { SpaceReport } from "../../peer/space-handler.ts";
 export const shares = {
   /** All below it: the alarm may end. */
   calm: 0.7,
-  /** From here on free pages go back to the file system. */
+  /** Free pages are reclaimed above this fraction. */
   reclaim: 0.8,
-  /** From here on somebody has to compact. */
+  /** Compaction is needed above this fraction. */
   compact: 0.9,
 } as const;
 
 /** A member as another one sees it. */
 export interface KnownMember {
   readonly id: bigint;
-  /** `ours` looks after its space; `go` does not, and is asked only while the alarm is raised; `away` does not answer. */
+  /**
+   * `ours`: a quorate member, which manages its own space. `go`: an upstream member, polled only while the alarm is
+   * raised. `away`: it does not respond.
+   */
   readonly kind: "ours" | "go" | "away";
-  /** Absent when it does not tell. */
+  /** Absent if it did not report. */
   readonly space?: SpaceReport | undefined;
-  /** Of an answer that did not come: for how long. */
+  /** How long it has not responded. */
   readonly silentMs: number;
 }
 
-/** A member that does not answer for this long is not waited for: when it comes back too full, it raises the alarm again. */
+/**
+ * A member that does not respond for this long is not waited for: when it comes back too full, it raises the alarm
+ * again.
+ */
 export const awayMs = 300_000;
 
 /** File size as a share of what it may become; 0 without a limit. */
@@ -36,7 +42,8 @@ export function usedShare({ inUse, limit }: SpaceReport): number {
 }
 
 /**
- * Who looks after the cluster: the leader, or when that is Go's etcd the member of ours with the lowest id that answers.
+ * The member that coordinates space management: the leader or, if that runs upstream etcd, the responding quorate
+ * member with the lowest ID.
  *
  * @param members - all, the asking one included.
  */

@@ -1,16 +1,22 @@
-/** When a member wants to give free pages back, and whose turn it is. Pure. */
+/** Pure rules for when a member reclaims its free pages, and in which order members do so. */
 import { fileShare, type KnownMember, shares } from "./member-space.ts";
 
-/** Of the file: less free than this is not worth the work. */
+/** Minimum free fraction of the file that is worth reclaiming. */
 export const WORTHWHILE_SHARE = 0.1;
 const REST_MIN_MS = 10_000;
-/** After a copy, in its own duration: copies take at most a twentieth of a member's time, and a third while nobody can write. */
+/**
+ * The pause after a copy, as a multiple of its duration. Copies take at most 5% of a member's time, or a third while
+ * the alarm is raised.
+ */
 const COPY_REST_FACTOR = 20;
 const COPY_REST_FACTOR_ARMED = 2;
 /** After a failure; it doubles with each one more. */
 const RETRY_MS = 60_000;
 const RETRIES_DOUBLED_MAX = 5;
-/** While nobody can write, a copy may write so many times what moving would: it fills half-empty pages too. */
+/**
+ * While the alarm is raised, a copy may write this many times as much as moving would, because it also fills half-empty
+ * pages.
+ */
 const COPY_FACTOR_MAX = 2;
 
 export interface ReclaimNeed {
@@ -34,8 +40,8 @@ export interface LastReclamation {
 }
 
 /**
- * `move`: pages from the end of the file to gaps nearer the front, in the commits that run anyway. `copy`: everything into a
- * new, dense file, which needs room beside the old one.
+ * `move`: pages from the end of the file to gaps nearer the front, in the commits that run anyway. `copy`: everything
+ * into a new, dense file, which needs additional disk space.
  */
 export type ReclaimWay = "move" | "copy";
 
@@ -51,14 +57,14 @@ export interface ReclaimCosts {
   /** Moving has ended with much left to gain: at the end of the file lies a value that fits into no gap. */
   readonly isStuck: boolean;
   readonly hasRoomForCopy: boolean;
-  /** Of moving, and of copying. */
+  /** Bytes written by moving and by copying. */
   readonly bytesToMove: number;
   readonly bytesToCopy: number;
 }
 
 /**
- * Beside traffic the gentle way, which writes less and keeps nobody's writes in memory. While nobody can write, the thorough
- * one, if it is not much dearer: it also fills half-empty pages.
+ * Under traffic, prefers moving, which writes less and buffers no writes. While the alarm is raised, prefers copying
+ * unless it costs much more, because it also fills half-empty pages.
  */
 export function cheaperWay(costs: ReclaimCosts): ReclaimWay {
   const { isArmed, isStuck, hasRoomForCopy, bytesToMove, bytesToCopy } = costs;
@@ -73,9 +79,9 @@ export function wantsToReclaim({ nowMs, size, inUse, limit, isArmed, isBlocking 
 }
 
 /**
- * One member at a time, the fullest first, the leader last: it would slow down everybody.
+ * One member at a time, the fullest first, the leader last: it would slow down the whole cluster.
  *
- * @returns undefined when nobody wants to, or one is at it.
+ * @returns undefined if no member wants to reclaim or one is already doing so.
  */
 export function nextToReclaim(members: readonly KnownMember[], leaderId: bigint): KnownMember | undefined {
   if (members.some(({ space }) => space?.reclaim === "running")) return undefined;

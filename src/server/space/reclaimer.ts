@@ -1,4 +1,4 @@
-/** Gives this member's free pages back to the file system, beside the traffic. */
+/** Returns this member's free pages to the file system, concurrently with traffic. */
 import { InvariantError } from "../../base/assert.ts";
 import { formatDuration } from "../../base/duration.ts";
 import { humanSize } from "../../base/human-size.ts";
@@ -9,9 +9,9 @@ import type { Backend } from "../../storage/backend/backend.ts";
 import { cheaperWay, type LastReclamation, wantsToReclaim, WORTHWHILE_SHARE } from "./reclaim-rule.ts";
 import type { VolumeMonitor } from "./volume-monitor.ts";
 
-/** For a copy beside the file: as much as is in use, and so much for what is written meanwhile. */
+/** Disk space that a copy needs beyond the data in use, for concurrent writes. */
 const COPY_SPARE_BYTES = 32 << 20;
-/** Free space that stays in the file, so that it does not grow again at once: a twentieth of what is in use. */
+/** Free space that stays in the file, so that it does not grow again immediately: 5% of the data in use. */
 const SPARE_SHARE = 0.05;
 
 export interface ReclaimerParts {
@@ -55,7 +55,7 @@ export class Reclaimer {
     return isEnabled && wantsToReclaim(need) ? "wanted" : "none";
   }
 
-  /** What is under way ends with the step that it is at. */
+  /** Reclaiming stops after its current step. */
   stop(): void {
     this.#isStopped = true;
   }

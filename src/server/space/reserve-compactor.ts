@@ -51,7 +51,7 @@ export class ReserveCompactor {
     else void this.#run();
   }
 
-  /** Follows the latest compaction, whoever proposed it, until it is committed. Call it regularly. */
+  /** Follows the latest compaction, regardless of its proposer, until it is committed. Call it regularly. */
   observe(): void {
     const { store, reserveBytes } = this.#parts;
     const revision = store.compactRevision;

@@ -5,7 +5,7 @@
 
 /** Between two samples: more would only make the list longer. */
 const SAMPLE_MS = 5_000;
-/** Of compactions seen; the longest says what is usual. */
+/** Number of intervals between compactions that are retained; the longest counts as the usual interval. */
 const GAPS_KEPT = 4;
 /** Kubernetes compacts every five minutes; taken for usual until two compactions were seen. */
 const USUAL_INTERVAL_MS = 300_000;
@@ -59,7 +59,10 @@ export class RevisionHistory {
     return Math.max(0, (sample?.atMs ?? nowMs) + this.#historyMs - nowMs);
   }
 
-  /** Nobody has compacted for twice the usual time. A store that was never compacted has no usual time: its history may be wanted. */
+  /**
+   * Whether there has been no compaction for twice the usual interval. A store that was never compacted has no usual
+   * interval, and its history may be wanted.
+   */
   isCompactionOverdue(nowMs: number): boolean {
     if (this.#compactRevision === undefined || this.#compactRevision <= 0) return false;
     const usualMs = this.#gapsMs.length === 0 ? USUAL_INTERVAL_MS : Math.max(...this.#gapsMs);

@@ -1,15 +1,15 @@
 import type { FailpointSlots } from "../../base/failpoints.ts";
 import type { DatabaseLock } from "./database-lock.ts";
 
-/** How a database is opened, and how its writes are collected. */
+/** Options for opening a database and batching its writes. */
 export interface BackendOptions {
-  /** A commit starts at latest this long after a write. Default 100. */
+  /** Maximum delay between a write and the start of its commit. Default 100. */
   readonly batchIntervalMs?: number;
-  /** A commit starts (in the next turn) when so many operations wait. Default 10,000. */
+  /** A commit starts in the next event loop iteration once this many operations are buffered. Default 10,000. */
   readonly batchLimit?: number;
-  /** Most bytes of database pages kept in memory. Default 64 MiB. */
+  /** Maximum bytes of database pages kept in memory. Default 64 MiB. */
   readonly pageCacheBytes?: number;
-  /** From so many buffered bytes on, `overloaded` is true. Default 64 MiB. */
+  /** `overloaded` is true once this many bytes are buffered. Default 64 MiB. */
   readonly bufferBytesMax?: number;
   /** `--unsafe-no-fsync`. */
   readonly noSync?: boolean;
@@ -17,7 +17,7 @@ export interface BackendOptions {
   readonly readOnly?: boolean;
   /** Required for a database in a data directory. The caller holds it until the backend is closed. */
   readonly lock?: DatabaseLock;
-  /** A write or sync failed: what was not durable may never be. The process must stop. */
+  /** Called when a write or fsync fails. Buffered data may never become durable, so the process must stop. */
   readonly onFatal?: (error: Error) => void;
   readonly failpoints?: FailpointSlots;
 }

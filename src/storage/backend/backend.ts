@@ -1,12 +1,12 @@
 /**
- * The database of a member: etcd's buckets on a bbolt file, with writes collected in memory and committed in batches.
+ * The database of a member: etcd's buckets in a bbolt file. Writes are buffered in memory and committed in batches.
  *
- *     write ──► current stage ──(100 ms or 10,000 writes)──► closed stages ──merge in slices──► tree ──► fdatasync, meta, fdatasync
- *     read  ──► current stage ─► closed stages ─► tree at its last commit
+ *     write ──► current buffer ──(100 ms or 10,000 writes)──► sealed buffers ──merge in slices──► tree ──► fdatasync, meta, fdatasync
+ *     read  ──► current buffer ─► sealed buffers ─► tree at its last commit
  *
- * Nothing here waits: a commit runs beside new writes, and what it writes stays readable from memory until it is durable.
- * Losing the stages in a crash is fine: the log has the entries, and `consistent_index`, written by the pre-commit hook
- * into the very batch that holds its effects, says from where to apply them again.
+ * Nothing here blocks: a commit runs concurrently with new writes, and its data stays readable from memory until it is
+ * durable. Losing the buffers in a crash is safe, because the WAL has the entries. The pre-commit hook writes
+ * `consistent_index` into the same batch as the effects of those entries, and replay resumes after that index.
  *
  * See etcd server/storage/backend.
  */
@@ -50,7 +50,7 @@ export type { BackendOptions } from "./backend-options.ts";
 export type { SnapshotImage } from "./copy.ts";
 export type { ShrinkOptions, ShrinkPlan, ShrinkStep } from "./shrink.ts";
 
-/** etcd maps 10 GiB at once; with bbolt's growth rule that decides how the file grows. */
+/** etcd's initial mmap size. With bbolt's growth rule, it determines how the file grows. */
 const initialMmapSize = 10 * 2 ** 30;
 
 export class Backend implements BackendReader {
@@ -66,7 +66,7 @@ export class Backend implements BackendReader {
   readonly #stages: WriteBuffers;
   readonly #commits: Commits;
   readonly #shrinking: Shrinking;
-  /** The last defragmentation asked for; never rejects. */
+  /** The last defragmentation requested; never rejects. */
   #defragmentation: Promise<void> = Promise.resolve();
   #closing: Promise<void> | undefined;
   #pins = 0;
@@ -149,16 +149,17 @@ export class Backend implements BackendReader {
   }
 
   /**
-   * Called right before a batch is closed, in a turn of its own or inside `commit()`: never between the writes of one
-   * synchronous piece of work. It writes consistent_index, term and confState with `put`.
+   * Called right before a batch is closed, in its own event loop iteration or inside `commit()`: never between the
+   * writes of one synchronous piece of work. It writes consistent_index, term and confState with `put`.
    */
   setPreCommitHook(hook: () => void): void {
     this.#commits.hook = hook;
   }
 
   /**
-   * Resolves when everything written so far is durable, together with what the pre-commit hook adds. Nothing to write =
-   * resolves without a commit. Call it between entries, not in the middle of one: the hook may run inside this call.
+   * Resolves when everything written so far is durable, together with what the pre-commit hook adds. If there is
+   * nothing to write, it resolves without a commit. Call it between entries, not in the middle of one: the hook may run
+   * inside this call.
    */
   commit(): Promise<void> {
     return this.#commits.commit();
@@ -178,7 +179,7 @@ export class Backend implements BackendReader {
     this.#commits.abort(error);
   }
 
-  /** Exactly the state now, buffered writes included. Cheap (no copy). Release it. */
+  /** Pins the current state, including buffered writes, without copying. The caller must release the view. */
   pin(): PinnedView {
     const layers = this.#stages.pin();
     const tx = this.#file.db.begin(false);
@@ -200,8 +201,8 @@ export class Backend implements BackendReader {
   }
 
   /**
-   * `sizeInUse` without the pages that the next commit can use again: after a compaction there may be no next commit for long.
-   * A reader that is open may still hold them.
+   * `sizeInUse` minus the pending pages, which the next commit can reuse; after a compaction that commit may be far
+   * off. An open reader may still hold them.
    */
   get sizeNeeded(): number {
     return this.sizeInUse - this.#file.db.pendingPages * this.#file.db.meta.pageSize;
@@ -226,12 +227,12 @@ export class Backend implements BackendReader {
     return this.#stages.bytes;
   }
 
-  /** Bytes that may be written before it is overloaded; below 0 when it is by more. */
+  /** Remaining capacity of the write buffers in bytes; negative when they are over the limit. */
   get room(): number {
     return this.#commits.room;
   }
 
-  /** The disk does not follow: stop accepting proposals until `drained`. */
+  /** The disk cannot keep up: stop accepting proposals until `drained` resolves. */
   get overloaded(): boolean {
     return this.#commits.room <= 0;
   }
@@ -254,7 +255,7 @@ export class Backend implements BackendReader {
     }
   }
 
-  /** Commits, then pins the file for copying. Writes go on meanwhile. */
+  /** Commits, then pins the file for copying. Writes continue meanwhile. */
   async snapshot(): Promise<SnapshotImage> {
     await this.commit();
     const image = snapshotImage(this.#file.db);
@@ -274,40 +275,40 @@ export class Backend implements BackendReader {
     };
   }
 
-  /** Copies everything into a new, dense file and takes it into use. Writes go on into the buffer meanwhile. */
+  /** Online defragmentation: copies the data into a new file and switches to it. Writes are buffered meanwhile. */
   defragment(): Promise<void> {
-    // One after the other: two clients may ask at once.
+    // Serialize concurrent requests.
     const done = this.#defragmentation.then(() => this.#defragmentNow());
     this.#defragmentation = done.catch(() => undefined);
     return done;
   }
 
-  /** What {@link shrink} can give, and what it would write for that; against what a defragmentation writes. Cheap. */
+  /** Estimates the space that {@link shrink} can reclaim and its write cost compared with defragmentation. Cheap. */
   planShrink(spareBytes?: number): ShrinkPlan {
     return this.#shrinking.plan(spareBytes);
   }
 
   /**
-   * One step of making the file smaller in place: pages at its end move to free ones nearer the front, in the next commit
-   * (at most `batchIntervalMs` away; no more commits than before, while there are writes). Repeat it while it returns
-   * `more`; a pause between steps makes it gentler. Size and free space are right after each, for Go's tools as well.
+   * One step of shrinking the file in place. Pages at its end move to free pages nearer the front in the next commit,
+   * which is at most `batchIntervalMs` away and adds no commit while there are writes. Repeat while it returns `more`;
+   * pausing between steps reduces the load. The file is valid after each step, for upstream's tools too.
    *
-   * Not twice at once. Waits for a defragmentation that is running.
+   * Must not be called concurrently. Waits for a running defragmentation.
    */
   shrink(options?: ShrinkOptions): Promise<ShrinkStep> {
     return this.#shrinking.step(options);
   }
 
   /**
-   * Takes another database file (one that a leader sent) into use: it is renamed into the place of the present one, and
-   * what was written and not committed is dropped, as the new file holds later effects. Nobody may write meanwhile.
+   * Replaces the database with a file received from the leader, by renaming it. Uncommitted writes are dropped, because
+   * the new file holds a later state. The caller must not write meanwhile.
    *
-   * The present file is read meanwhile, and nothing of it is committed any more.
+   * Reads use the old file until the switch, and nothing more is committed to it.
    *
-   * @param prepare - reads what the new file holds, before it is in use.
-   * @param replaced - runs in the very turn in which reads begin to see the new file.
-   * @throws {CorruptionError} by rejection when the file is not a database, and whatever `prepare` throws; the present one
-   *   stays in use then.
+   * @param prepare - reads the new file before it is in use.
+   * @param replaced - runs in the same event loop iteration in which reads switch to the new file.
+   * @throws {CorruptionError} by rejection if the file is not a database, and whatever `prepare` throws. The old file
+   *   then stays in use.
    */
   async replaceBy<T>(
     path: string,
@@ -370,7 +371,7 @@ export class Backend implements BackendReader {
       const old = this.#file.db;
       this.#file.db = copied;
       this.#stages.changeTree(new TreeReader(copied.peek()));
-      // Views pinned before still read the old file; it goes when the last of them is released.
+      // Views pinned earlier still read the old file, which is closed when the last of them is released.
       old.retire();
     } finally {
       this.#commits.end("defragmentation");
@@ -410,7 +411,7 @@ export class Backend implements BackendReader {
     if (stage.operations >= this.#batchLimit) this.#commits.schedule();
   }
 
-  /** The current stage; a new one when a pinned view must not see a change of it. */
+  /** The current write buffer. If a view has pinned it, it is sealed and a new one is returned. */
   #changeable(): WriteBuffer {
     assert(this.#options.readOnly !== true, "backend: opened for reading only");
     if (this.#stages.current.pinned) this.#seal();

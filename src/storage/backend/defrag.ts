@@ -1,4 +1,4 @@
-/** Defragmentation: everything is copied into a new, dense file, which then takes the place of the old one and its lock. */
+/** Online defragmentation: copies all data into a new, compact file, which then replaces the old file. */
 import { dirname, join } from "node:path";
 import type { Failpoint, FailpointSlots } from "../../base/failpoints.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -18,7 +18,7 @@ export interface DefragParts {
   readonly lock: DatabaseLock;
   readonly options: BoltOptions;
   readonly failpoints: FailpointSlots;
-  /** The old file has no name any more, and the new one's may be forgotten: nothing more can be stored safely. */
+  /** Called if the old file is already unlinked and the rename may not be durable, so no further write is safe. */
   readonly failed: (error: unknown) => void;
 }
 
@@ -61,7 +61,7 @@ function temporaryPath(disk: Disk, path: string): string {
   }
 }
 
-/** An injected failure of a step, which the text names. */
+/** Throws the error that a failpoint injects. */
 async function failAt(point: Failpoint | undefined, path: string): Promise<void> {
   const text = await point?.pass();
   if (text !== undefined) throw new DiskError("EIO", path, text);

@@ -23,7 +23,7 @@ export interface BoltOptions {
   readonly storeFreelist?: boolean;
   /** No fdatasync: a crash of the machine may leave a broken file. */
   readonly noSync?: boolean;
-  /** Most bytes of pages kept in memory. Default 64 MiB. */
+  /** Maximum bytes of pages kept in memory. Default 64 MiB. */
   readonly pageCacheBytes?: number;
   /** Page size of a new file (a power of two). Default 4096. */
   readonly pageSize?: number;
@@ -34,11 +34,11 @@ export interface BoltOptions {
 }
 
 const pageCacheBytesDefault = 64 << 20;
-/** Once the mapping is larger than this, the file grows by so much more than is needed. */
+/** Once the mapping is larger than this, the file grows by this much more than is needed. */
 const growBytes = 16 << 20;
 /**
- * Cut off in one commit at most: syncs of the log wait while the file system gives back blocks. On ext4, 64 MiB in every
- * commit doubled the p99 of such a sync; 16 MiB were not to be seen.
+ * Maximum bytes truncated per commit, because WAL fsyncs wait while the file system frees blocks. On ext4, 64 MiB per
+ * commit doubled their p99 latency; 16 MiB had no measurable effect.
  */
 const shortenBytesMax = 16 << 20;
 /** Page IDs handled in one step while the free list is built. */
@@ -123,12 +123,12 @@ export class BoltDb {
     return this.#fileSize;
   }
 
-  /** Pages in use that lie at page `from` or behind it; the metas count. */
+  /** Pages in use that lie at page `from` or after it; the metas count. */
   usedPages(from = 0): number {
     return this.#host.freelist.countUsed(from);
   }
 
-  /** The lowest page, not before `from`, behind which at most `countMax` pages are in use. */
+  /** The lowest page, not before `from`, after which at most `countMax` pages are in use. */
   tailStart(from: number, countMax: number): number {
     return this.#host.freelist.tailStart(from, countMax);
   }
@@ -162,7 +162,7 @@ export class BoltDb {
     return new Tx(this.#host, true);
   }
 
-  /** A reader of the newest state that holds nothing: good until the next `commit` after this one completes. */
+  /** A reader of the newest state that holds nothing: valid until the next `commit` after this one completes. */
   peek(): Tx {
     return new Tx(this.#host, false);
   }
@@ -204,7 +204,7 @@ export class BoltDb {
     this.#closeIfIdle();
   }
 
-  /** As {@link close}, of a file that another one has replaced: giving back its blocks may take long, nobody waits for it. */
+  /** Like {@link close}, for a replaced file. Freeing its blocks may be slow, so it closes in the background. */
   retire(): void {
     this.#isRetired = true;
     this.close();
@@ -277,7 +277,7 @@ export class BoltDb {
     });
   }
 
-  /** Branches go into it all the same: a scan comes by them again and again. */
+  /** Branch pages are still cached, because a scan revisits them. */
   #loadPastCache(id: number, highWater: number): Page {
     const page = this.#load(id, highWater);
     if (!page.isLeaf) this.#cache.add(page);
@@ -403,7 +403,7 @@ function mapSizeFor(size: number): number {
 
 /**
  * A file with nothing in it: empty, or a creation that a crash interrupted (no longer than a new file and all zeros).
- * bbolt refuses the second; no data can be lost by starting it anew.
+ * bbolt rejects the latter, but reinitializing it cannot lose data.
  */
 function isBlank(file: DiskFile): boolean {
   const size = file.size();

@@ -10,7 +10,7 @@ import type { Logger } from "../../platform/logger.ts";
  */
 export const SEGMENT_SIZE = 64_000_000;
 
-/** Of a segment that is not complete, as in etcd's pipeline of segments to come; what is left of one is written over. */
+/** The temporary name of an incomplete segment, as in etcd's file pipeline. A leftover file is overwritten. */
 export const TEMPORARY_NAME = "0.tmp";
 
 export interface SegmentName {
@@ -33,13 +33,13 @@ export function parseSegmentName(name: string): SegmentName | undefined {
   return { name, sequence: Number.parseInt(match[1], 16), firstIndex: Number.parseInt(match[2], 16) };
 }
 
-/** Whether a log is here: etcd's test for "this member has been started before". */
+/** Whether a WAL exists: etcd's test for "this member has been started before". */
 export function walExists(disk: Disk, directory: string): boolean {
   return disk.exists(directory) && disk.list(directory).some((name) => name.endsWith(".wal"));
 }
 
 /**
- * The segments in a directory, in order. Other names are passed over, with a warning unless they are temporary.
+ * The segments in a directory, in order. Other names are skipped, with a warning unless they are temporary.
  *
  * @throws {DiskError} `ENOENT` when there is none.
  */
@@ -55,8 +55,7 @@ export function listSegments(disk: Disk, directory: string, log?: Logger): Segme
 }
 
 /**
- * The segments needed to read from the entry behind `index` on: the last one that begins at or before it, and all
- * behind.
+ * The segments needed to read the entries after `index`: the last one that begins at or before it, and all later ones.
  *
  * @throws {CorruptionError} when none begins early enough, or one in between is missing.
  */

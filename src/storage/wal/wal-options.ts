@@ -1,4 +1,4 @@
-/** How a log is written, and who is told of it. */
+/** Options and observers of the WAL writer. */
 import type { FailpointSlots } from "../../base/failpoints.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -8,7 +8,7 @@ export interface WalOptions {
   readonly isLocked?: boolean;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Skip every sync (`--unsafe-no-fsync`). */
+  /** Skip every fsync (`--unsafe-no-fsync`). */
   readonly noSync?: boolean;
   /** Length at which a segment is full; etcd's outside of tests. */
   readonly segmentSize?: number;
@@ -18,9 +18,9 @@ export interface WalOptions {
 
 /** For metrics. Called after the fact, cheaply. */
 export interface WalObserver {
-  /** A write that took `durationMs`, without the sync behind it. */
+  /** A write that took `durationMs`, excluding its fsync. */
   wrote(durationMs: number): void;
-  /** A sync that took `durationMs`. */
+  /** An fsync that took `durationMs`. */
   synced(durationMs: number): void;
   /** Bytes given to the disk, without the zeros. */
   written(bytes: number): void;

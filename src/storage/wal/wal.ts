@@ -1,8 +1,8 @@
 /**
- * The write-ahead log: what raft must not forget, in etcd's format (see record.ts and segment.ts).
+ * The write-ahead log: Raft's durable state, in etcd's format (see record.ts and segment.ts).
  *
- * Saving never blocks the event loop. A save is encoded immediately and joins the current batch. One batch is written and
- * fsynced at a time; the next starts when it completes, with everything saved meanwhile (group commit):
+ * Saving never blocks the event loop. A save is encoded immediately and joins the current batch. One batch is written
+ * and fsynced at a time; the next starts when it completes, with everything saved meanwhile (group commit):
  *
  * ```text
  * save ─► [records][records][records] ─► write ─► fdatasync ─► callbacks, in order of the saves
@@ -13,12 +13,12 @@
  * faster when the blocks are there already (docs/decisions/0002-wal-preallocation.md).
  *
  * Durability: a callback without error means that the records, and all before them, survive a crash. A save that need
- * not be synced (only the commit index moved) waits for the records before it, and is itself written with the next.
- * A failed write or sync is final: every waiter and every later save gets the error, because after a failed fdatasync
- * nobody knows what is on the disk.
+ * not be synced (only the commit index moved) waits for the records before it, and is itself written with the next. A
+ * failed write or sync is final: every waiter and every later save gets the error, because the disk's contents are
+ * unknown after a failed fdatasync.
  *
  * Source: etcd server/storage/wal/wal.go. The order of a cut differs in one thing: the new segment may hold records
- * behind its head before it has its name; nothing in it is acknowledged before that.
+ * after its header before it gets its final name; none of them is acknowledged before the rename.
  */
 import { join } from "node:path";
 import { assert } from "../../base/assert.ts";
@@ -51,7 +51,7 @@ export type { WalObserver, WalOptions } from "./wal-options.ts";
 
 type Done = (error?: Error) => void;
 
-/** What is written at once, and who waits for it. */
+/** The records of one write, and the callbacks that wait for it. */
 interface Batch extends SegmentBatch {
   bytes: Uint8Array;
   length: number;
@@ -59,7 +59,7 @@ interface Batch extends SegmentBatch {
   isLast: boolean;
   entries: number;
   waiters: Done[];
-  /** Holds something that somebody waits for, or the head of a segment. */
+  /** It holds records that must be fsynced, or the header of a segment. */
   mustSync: boolean;
 }
 
@@ -110,14 +110,14 @@ export class Wal {
   }
 
   /**
-   * Creates a log with its first records: checksum 0, `metadata`, the snapshot of index 0. It appears as a whole: the
-   * segment has its name when it is complete. Durable on return.
+   * Creates a WAL with its first records: checksum 0, `metadata`, the snapshot of index 0. Creation is atomic: the
+   * segment gets its final name only when it is complete. Durable on return.
    *
-   * A directory that is there is used as it is, with what else is in it: it may be a volume of its own, which nobody can
-   * rename or remove, below a directory in which this process may not write.
+   * An existing directory is used as it is, with its other contents. It may be a mount point that cannot be renamed or
+   * removed, below a directory that this process cannot write.
    *
    * @param metadata - repeated at the head of every segment; kept.
-   * @throws {DiskError} `EEXIST` when there is a log already.
+   * @throws {DiskError} `EEXIST` if a WAL already exists.
    */
   static async create(disk: Disk, directory: string, metadata: Uint8Array, options: WalOptions): Promise<Wal> {
     if (walExists(disk, directory)) throw new DiskError("EEXIST", directory, `${directory}: a log is there already`);
@@ -137,13 +137,12 @@ export class Wal {
   }
 
   /**
-   * Opens the log for writing and reads everything behind the snapshot `from`, which must be recorded in it. A tail
-   * that a crash tore is cut off first (the old segment is kept as `.broken`), and stale bytes behind the last record
-   * are removed.
+   * Opens the WAL for writing and reads everything after the snapshot `from`, which must be recorded in it. A torn tail
+   * is truncated first (the old segment is kept as `.broken`), and stale bytes after the last record are removed.
    *
-   * @param before - the log as it was read already, sound to its end; it is not read again unless it has changed.
-   * @throws {CorruptionError} when the log is damaged; nothing has been changed then. {DiskError} `EWOULDBLOCK` when
-   * another process has it open.
+   * @param before - the result of an earlier read that was valid to the end; reused unless the WAL has changed.
+   * @throws {CorruptionError} if the WAL is corrupt; nothing is changed then. {DiskError} `EWOULDBLOCK` if another
+   *   process has it open.
    */
   static async open(
     disk: Disk,
@@ -161,7 +160,7 @@ export class Wal {
       if (tail.ending === "torn") await repairTornTail(disk, tail, options.log);
       const file = disk.open(join(directory, last.name), "write");
       const size = Math.max(file.size(), options.segmentSize ?? SEGMENT_SIZE);
-      // Cutting and growing again leaves zeros behind the last record: stale bytes must never follow new records.
+      // Truncating and extending zeroes the bytes after the last record: stale bytes must never follow new records.
       file.truncate(tail.offset);
       file.truncate(size);
       const { metadata, hardState, entries } = contents;
@@ -220,8 +219,8 @@ export class Wal {
   }
 
   /**
-   * Ends the segment with the records so far and begins the next one with its head. What is saved in the same turn is there
-   * after a crash together with its segment, as a whole, or not at all.
+   * Ends the current segment and begins the next with its header. Records saved in the same event loop iteration become
+   * durable atomically with the new segment.
    */
   cut(): void {
     this.#seal().isLast = true;
@@ -314,7 +313,7 @@ export class Wal {
     return batch;
   }
 
-  /** Starts at the end of the running turn, so that saves made one after the other share a sync. */
+  /** Starts the flush in a microtask, so that consecutive saves share an fsync. */
   #schedule(): void {
     if (this.#isFlushing || this.#isScheduled) return;
     this.#isScheduled = true;
@@ -346,15 +345,15 @@ export class Wal {
       }
       this.#sealed.shift();
       this.#reuse(batch.bytes);
-      // With few there is nothing to win: they are answered before the next write has begun.
+      // A small batch gains nothing from the overlap: its callbacks finish before the next write would begin.
       begun = batch.entries > SMALL_ENTRIES ? this.#beginNext() : undefined;
-      this.#tell(batch.waiters, batch.entries);
+      this.#notify(batch.waiters, batch.entries);
     }
     this.#isFlushing = false;
     for (const resolve of this.#idle.splice(0)) resolve();
   }
 
-  /** What came meanwhile is on its way to the disk while many are answered. */
+  /** Starts writing the next batch while the callbacks of a large batch run. */
   #beginNext(): Promise<void> | undefined {
     if (this.#sealed.length === 0) {
       if (!this.#filling.mustSync) return undefined;
@@ -363,7 +362,7 @@ export class Wal {
     return this.#writer.write(this.#sealed[0]);
   }
 
-  #tell(waiters: readonly Done[], entries: number): void {
+  #notify(waiters: readonly Done[], entries: number): void {
     const last = waiters.length - 1;
     for (let at = 0; at < last; at++) waiters[at]();
     this.#together = Math.max(1, entries);
@@ -371,12 +370,12 @@ export class Wal {
     this.#together = 0;
   }
 
-  /** Nothing waits for the disk: saves that need no sync are done, their records stay in the buffer. */
+  /** Completes the saves that need no fsync when no write is pending. Their records stay in the buffer. */
   #releaseUnsynced(): boolean {
     const waiters = this.#filling.waiters;
     if (waiters.length === 0) return false;
     this.#filling.waiters = [];
-    this.#tell(waiters, 0);
+    this.#notify(waiters, 0);
     return true;
   }
 
