@@ -37,7 +37,7 @@ export class Growth {
   #nowMs = 0;
 
   /** Records a sample taken at the monotonic time `nowMs`. */
-  note(nowMs: number, { total, prefixes }: UsageReport): void {
+  note(nowMs: number, { total, prefixes, main }: UsageReport): void {
     const sample = this.#samples++;
     const at = sample % samplesKept;
     this.#nowMs = nowMs;
@@ -47,7 +47,10 @@ export class Growth {
       series.set(at, absent);
       if (sample - series.lastSample >= samplesKept) this.#prefixes.delete(name);
     }
-    const named = prefixes.map((usage) => ({ name: nameOf(usage), usage }));
+    const named = (main === undefined ? prefixes : [...prefixes, main]).map((usage) => ({
+      name: nameOf(usage),
+      usage,
+    }));
     // Process tracked prefixes first, so that new ones evict only prefixes that are no longer reported.
     named.sort((a, b) => Number(this.#prefixes.has(b.name)) - Number(this.#prefixes.has(a.name)));
     for (const { name, usage } of named) {

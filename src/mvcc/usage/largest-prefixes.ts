@@ -22,6 +22,7 @@ import { copyBytes } from "../../base/bytes.ts";
 import type { Steps } from "../../base/steps.ts";
 import type { KeyIndex } from "../index/key-index.ts";
 import type { OrderPosition } from "../index/sorted-slots.ts";
+import { isResource, mainPrefix } from "./main-prefix.ts";
 import { PrefixSeparator, levelsMax } from "./prefix-separator.ts";
 import { bytesOf, type PrefixUsage, type Usage, type UsageReport } from "./usage.ts";
 
@@ -94,10 +95,12 @@ export function* largestPrefixes(index: KeyIndex, leastShare: number = listedSha
     walk.step();
     yield;
   }
-  return { total, prefixes: walk.end() };
+  const prefixes = walk.end();
+  return { total, prefixes, main: mainPrefix(prefixes, walk.largestResource) };
 }
 
 class PrefixWalk {
+  largestResource: PrefixUsage | undefined = undefined;
   readonly #index: KeyIndex;
   readonly #division: PrefixSeparator;
   readonly #listedMin: number;
@@ -227,6 +230,14 @@ class PrefixWalk {
     }
   }
 
+  #considerResource(level: Level): void {
+    const { keys, liveBytes, historyRows, historyBytes, end } = level;
+    const prefix = this.#path.subarray(0, end);
+    if (this.largestResource !== undefined && bytesOf(level) <= bytesOf(this.largestResource)) return;
+    if (!isResource(prefix)) return;
+    this.largestResource = { prefix: copyBytes(prefix), isKey: false, keys, liveBytes, historyRows, historyBytes };
+  }
+
   #leave(): void {
     const level = this.#levels[this.#depth];
     const bytes = bytesOf(level);
@@ -242,6 +253,7 @@ class PrefixWalk {
       const prefix = this.#path.subarray(0, level.end);
       this.#listed.push({ prefix, isKey: false, keys, liveBytes, historyRows, historyBytes });
     }
+    if (bytes >= this.#listedMin) this.#considerResource(level);
     this.#depth--;
     if (this.#depth < 0) return;
     const parent = this.#levels[this.#depth];

@@ -48,11 +48,10 @@ export function summarizeUsage({ bytes, bytesPerMinute, leftBytes, largest }: Us
 
 /** @param size - database bytes in use, excluding free pages, and the quota. */
 export function whatFills(
-  { total, prefixes }: UsageReport,
+  { total, main: largest }: UsageReport,
   growth: Growth,
   size: { readonly usedBytes: number; readonly limitBytes: number },
 ): UsageSummary {
-  const largest = prefixes.find(({ prefix }) => prefix.length > 0);
   return summarizeUsage({
     bytes: bytesOf(total),
     bytesPerMinute: growth.ofAll(),

@@ -24,6 +24,8 @@ export interface UsageReport {
   readonly total: Usage;
   /** Largest first. One may begin with another, and is then counted in both. */
   readonly prefixes: readonly PrefixUsage[];
+  /** The prefix that a summary names (main-prefix.ts). It may be missing from `prefixes`. */
+  readonly main?: PrefixUsage | undefined;
 }
 
 export function bytesOf({ liveBytes, historyBytes }: Usage): number {

@@ -1,5 +1,5 @@
 /** `quoratepb.Space`: what fills this member's database, for `quorate space`. Ours alone, so etcd's clients never ask. */
-import type { Usage } from "../../mvcc/usage/usage.ts";
+import type { PrefixUsage, Usage } from "../../mvcc/usage/usage.ts";
 import { DiskError, type VolumeSpace } from "../../platform/disk.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { type Rows, UsageRequest, UsageResponse } from "../../wire/gen/quoratepb/space.ts";
@@ -22,20 +22,22 @@ export function registerSpaceService(server: MethodRegistry, context: ServiceCon
 
 async function usageOf(context: ServiceContext, count: number): Promise<UsageResponse> {
   const { spaceUse, store, platform } = context.member;
-  const { total, prefixes } = await spaceUse.look();
+  const { total, prefixes, main } = await spaceUse.look();
   const { largest, mostRevised } = await slicerOf(platform.clock).run("usage report", store.topKeys(count));
   const volume = await volumeOf(context.member);
   const { growth } = spaceUse;
+  const prefixMessage = (one: PrefixUsage): UsageResponse["prefixes"][number] => ({
+    prefix: one.prefix,
+    isKey: one.isKey,
+    rows: rowsOf(one),
+    bytesPerMinute: wholeBytes(growth.of(one)),
+  });
   return {
     header: context.coldHeader(),
     total: rowsOf(total),
     bytesPerMinute: wholeBytes(growth.ofAll()),
-    prefixes: prefixes.slice(0, count).map((one) => ({
-      prefix: one.prefix,
-      isKey: one.isKey,
-      rows: rowsOf(one),
-      bytesPerMinute: wholeBytes(growth.of(one)),
-    })),
+    prefixes: prefixes.slice(0, count).map(prefixMessage),
+    mainPrefix: main && prefixMessage(main),
     largestKeys: largest.map((one) => ({ key: one.key, rows: rowsOf(one) })),
     mostRevisedKeys: mostRevised.map((one) => ({ key: one.key, rows: rowsOf(one) })),
     volumeBytes: BigInt(volume?.totalBytes ?? 0),

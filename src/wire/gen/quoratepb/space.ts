@@ -37,7 +37,11 @@ export interface UsageResponse {
   volumeBytes: bigint;
   volumeFreeBytes: bigint;
   /** Absent while ordinary writes are accepted. */
-  shortage: Shortage | undefined;
+  shortage:
+    | Shortage
+    | undefined;
+  /** The prefix that a summary names: for Kubernetes the largest resource, which `prefixes` may list only in parts. */
+  mainPrefix: PrefixUsage | undefined;
 }
 
 /** Why the member rejects writes for lack of space. */
@@ -154,6 +158,7 @@ function createBaseUsageResponse(): UsageResponse {
     volumeBytes: 0n,
     volumeFreeBytes: 0n,
     shortage: undefined,
+    mainPrefix: undefined,
   };
 }
 
@@ -194,6 +199,9 @@ export const UsageResponse: MessageFns<UsageResponse> = {
     }
     if (message.shortage !== undefined) {
       Shortage.encode(message.shortage, writer.uint32(74).fork()).join();
+    }
+    if (message.mainPrefix !== undefined) {
+      PrefixUsage.encode(message.mainPrefix, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -283,6 +291,14 @@ export const UsageResponse: MessageFns<UsageResponse> = {
             message.shortage = Shortage.decode(reader, reader.uint32());
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.mainPrefix = PrefixUsage.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -312,6 +328,7 @@ export const UsageResponse: MessageFns<UsageResponse> = {
       volumeBytes: isSet(object.volume_bytes) ? BigInt(object.volume_bytes) : 0n,
       volumeFreeBytes: isSet(object.volume_free_bytes) ? BigInt(object.volume_free_bytes) : 0n,
       shortage: isSet(object.shortage) ? Shortage.fromJSON(object.shortage) : undefined,
+      mainPrefix: isSet(object.main_prefix) ? PrefixUsage.fromJSON(object.main_prefix) : undefined,
     };
   },
 
@@ -344,6 +361,9 @@ export const UsageResponse: MessageFns<UsageResponse> = {
     if (message.shortage !== undefined) {
       obj.shortage = Shortage.toJSON(message.shortage);
     }
+    if (message.mainPrefix !== undefined) {
+      obj.main_prefix = PrefixUsage.toJSON(message.mainPrefix);
+    }
     return obj;
   },
 
@@ -370,6 +390,9 @@ export const UsageResponse: MessageFns<UsageResponse> = {
       : 0n;
     message.shortage = (object.shortage !== undefined && object.shortage !== null)
       ? Shortage.fromPartial(object.shortage)
+      : undefined;
+    message.mainPrefix = (object.mainPrefix !== undefined && object.mainPrefix !== null)
+      ? PrefixUsage.fromPartial(object.mainPrefix)
       : undefined;
     return message;
   },

@@ -1,0 +1,32 @@
+/**
+ * Chooses the prefix that a summary names. In a Kubernetes database that is the largest resource: `/registry/` holds everything,
+ * and a resource that spans several namespaces may be larger than any prefix in the list.
+ */
+import { asBuffer } from "../../base/bytes.ts";
+import { bytesOf, type PrefixUsage } from "./usage.ts";
+
+/** The default `--etcd-prefix`, also below a tenant's directory, and those of OpenShift. */
+const root = String.raw`^(?:/[^/]+)?/(?:registry|kubernetes\.io|openshift\.io)/`;
+/** The name of an API group contains a dot. */
+const group = String.raw`(?:[^/.]*\.[^/]*/)?`;
+const resourcePattern = new RegExp(`${root}${group}[^/.]+/$`);
+const containerPattern = new RegExp(`^/?$|${root}${group}$`);
+/** A namespace or key with this much of its resource is the more precise name. */
+const dominantShare = 0.9;
+
+export function isResource(prefix: Uint8Array): boolean {
+  return resourcePattern.test(asBuffer(prefix).toString("latin1"));
+}
+
+/** Whether the prefix only contains resources, and so explains nothing. */
+export function isContainer(prefix: Uint8Array): boolean {
+  return containerPattern.test(asBuffer(prefix).toString("latin1"));
+}
+
+/** @param listed - largest first. @param resource - the largest one, listed or not. */
+export function mainPrefix(listed: readonly PrefixUsage[], resource: PrefixUsage | undefined): PrefixUsage | undefined {
+  const largest = listed.find(({ prefix }) => !isContainer(prefix));
+  if (resource === undefined || largest === undefined) return resource ?? largest;
+  const isWithin = Buffer.compare(largest.prefix.subarray(0, resource.prefix.length), resource.prefix) === 0;
+  return bytesOf(largest) >= bytesOf(resource) * (isWithin ? dominantShare : 1) ? largest : resource;
+}
