@@ -101,9 +101,9 @@ const protocols = ["base", "platform", "wire", "http2", "grpc"];
 const formats = ["storage/bbolt", "storage/wal", "storage/snap", "storage/backend"];
 const replicated = ["mvcc", "lease", "auth", "alarm", "membership"];
 const member = [...protocols, "http1", "raft", ...formats, ...replicated, "peer"];
-const rooms = ["contract", "auth", "consensus", "apply", "background", "cluster", "space", "bootstrap", "services"].map(
-  (room) => `server/${room}`,
-);
+const rooms = "contract auth consensus apply background cluster space bootstrap statistics services"
+  .split(" ")
+  .map((room) => `server/${room}`);
 const around = [...member, "server", ...rooms, "http", "client", "discovery", "backup", "repair"];
 
 /** Layer (longest folder prefix below src/) → the layers it may import besides itself. */
@@ -135,7 +135,8 @@ const allowed = {
   "server/cluster": [...member, "server/contract", "server/consensus", "server/apply", "server/background"],
   "server/space": [...member, "server/contract", "server/consensus", "server/apply", "server/cluster"],
   "server/bootstrap": [...member, "server/contract", "server/consensus", "server/apply", "server/cluster"],
-  "server/services": [...member, "server/contract", "server/apply"],
+  "server/statistics": [...member, "server/contract"],
+  "server/services": [...member, "server/contract", "server/apply", "server/statistics"],
   server: [...member, ...rooms],
   http: [...protocols, "http1", "alarm", "membership", "server", ...rooms],
   client: protocols,
@@ -150,8 +151,21 @@ const allowed = {
   migrate: [...member, ...rooms],
   restore: [...member, ...rooms, "inspect"],
   recovery: [...member, ...rooms, "backup", "repair", "inspect", "restore"],
+  diagnosis: [...member, "client", "server/contract", "server/statistics"],
   embed: around,
-  cli: [...around, "proxy", "embed", "inspect", "migrate", "restore", "recovery", "kubernetes", "history", "undelete"],
+  cli: [
+    ...around,
+    "diagnosis",
+    "proxy",
+    "embed",
+    "inspect",
+    "migrate",
+    "restore",
+    "recovery",
+    "kubernetes",
+    "history",
+    "undelete",
+  ],
   testing: ["base", "platform", "wire", "client", "embed"],
 };
 

@@ -4,7 +4,7 @@
  */
 import { asError } from "../base/errors.ts";
 import type { HandledListener } from "../grpc/calls.ts";
-import { GrpcServer } from "../grpc/server.ts";
+import { GrpcServer, type GrpcServerOptions } from "../grpc/server.ts";
 import { HealthService, ServingStatus } from "../grpc/health.ts";
 import { pprofHandler, pprofPrefix } from "../http/pprof/pprof-handlers.ts";
 import type { Handler } from "../http/handler.ts";
@@ -15,8 +15,10 @@ import type { Platform } from "../platform/platform.ts";
 import type { Member } from "../server/contract/member.ts";
 import { RequestLog } from "../server/services/request-log.ts";
 import { registerServices } from "../server/services/register.ts";
+import type { MemberStatistics } from "../server/statistics/member-statistics.ts";
 import { prepareBackups } from "../backup/prepare-backups.ts";
 import { promoteWhenReady } from "../repair/auto-promotion.ts";
+import { processSources } from "./process-sources.ts";
 import { startOrRepair, tellWhenOutvoted } from "./start-or-repair.ts";
 import { discoveryOf } from "./settings/discovery-settings.ts";
 import { Servers } from "./listeners/servers.ts";
@@ -78,12 +80,17 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
   const servers = new Servers(platform, values, log);
   const tracer = Tracer.start(values, platform);
   const requestLog = requestLogOf(settings, platform);
+  let statistics: MemberStatistics | undefined;
   const onHandled: HandledListener = (call, code, tookMs, message) => {
+    statistics?.requests.onHandled(call, code, tookMs);
     requestLog.onHandled(call, code, tookMs);
     tracer?.onHandled(call, code, tookMs, message);
     options.stalls?.recordCall(call.method.path, tookMs);
   };
-  const grpc = grpcServerOf(settings, platform, onHandled);
+  const grpc = grpcServerOf(settings, platform, {
+    onHandled,
+    onSent: (call, tookMs) => statistics?.requests.onSent(call, tookMs),
+  });
   try {
     const tls = await memberTls(values, platform, log);
     await servers.bind(settings, tls, log);
@@ -105,7 +112,11 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
       onDefragment: onDefragment(settings, health, log),
       requestLog,
       streamTracer: tracer,
+      process: processSources(values, () => routes.metricsText()),
     });
+    ({ statistics } = services);
+    statistics.start();
+    if (options.stalls !== undefined) options.stalls.onStall = (stall) => services.statistics.noteStall(stall);
     routes.showMember(member, services, grpc);
     servers.openPeers(member, log);
     log.info("now serving peer/client/metrics", {
@@ -128,8 +139,11 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     servers.openClients(routes, grpc, log);
     return {
       member,
-      stop: once(() => shutDown({ ...options, servers, grpc, health, member, backups, tracer, log })),
+      stop: once(() =>
+        shutDown({ ...options, servers, grpc, health, member, backups, tracer, log }).finally(() => statistics?.stop()),
+      ),
       abandon() {
+        statistics?.stop();
         void backups?.stop();
         void servers.close();
         grpc.close();
@@ -138,6 +152,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
       },
     };
   } catch (error) {
+    statistics?.stop();
     await servers.close();
     grpc.close();
     servers.destroy();
@@ -160,7 +175,11 @@ function requestLogOf({ member }: Settings, { log, clock }: Platform): RequestLo
   return new RequestLog({ log, clock, warnMs, warnReadMs });
 }
 
-function grpcServerOf({ values, member }: Settings, { clock }: Platform, onHandled: HandledListener): GrpcServer {
+function grpcServerOf(
+  { values, member }: Settings,
+  { clock }: Platform,
+  listeners: Pick<GrpcServerOptions, "onHandled" | "onSent">,
+): GrpcServer {
   return new GrpcServer({
     clock,
     maxReceiveBytes: values["max-request-bytes"] + grpcOverheadBytes,
@@ -170,7 +189,7 @@ function grpcServerOf({ values, member }: Settings, { clock }: Platform, onHandl
     keepaliveIntervalMs: values["grpc-keepalive-interval"],
     keepaliveTimeoutMs: values["grpc-keepalive-timeout"],
     measuresHandling: values.metrics === "extensive",
-    onHandled,
+    ...listeners,
   });
 }
 

@@ -28,6 +28,8 @@ export interface StallMonitorParts {
 }
 
 export class StallMonitor {
+  /** Called for every stall that is logged. */
+  onStall: ((stall: { durationMs: number; cpuMs: number; cause: string }) => void) | undefined;
   readonly #parts: StallMonitorParts;
   /** Milliseconds by operation since the last sample. */
   readonly #operations = new Map<string, number>();
@@ -92,6 +94,7 @@ export class StallMonitor {
   }
 
   #report(stall: Stall): void {
+    this.onStall?.({ durationMs: stall.durationMs, cpuMs: stall.cpuMs, cause: causeOf(stall) });
     this.#parts.log.warn("event loop stalled", {
       took: formatDuration(Math.round(stall.durationMs)),
       operation: causeOf(stall),

@@ -9,12 +9,26 @@ import type { TlsIdentity } from "../platform/network.ts";
 import type { MessageType } from "../wire/message-type.ts";
 import type { SharedMessage } from "./shared-message.ts";
 
-/** What unary and streaming calls have in common. */
-interface CallContext {
-  /** Full method path, such as `/etcdserverpb.KV/Range`. */
-  readonly path: string;
+/** What the request statistics read of a call. */
+export interface MeteredCall {
+  readonly method: MethodStats;
   readonly remote: Address;
   readonly tls: TlsIdentity | undefined;
+  /** Totals so far. */
+  readonly receivedMessages: number;
+  readonly totalReceivedBytes: number;
+  readonly totalSentBytes: number;
+  /** Belongs to the statistics. */
+  profile: unknown;
+  /** Shared by the calls of one connection; undefined for a call from within the process. */
+  readonly connectionNotes: { client: unknown } | undefined;
+  metadata(name: string): string | undefined;
+}
+
+/** What unary and streaming calls have in common. */
+interface CallContext extends MeteredCall {
+  /** Full method path, such as `/etcdserverpb.KV/Range`. */
+  readonly path: string;
   /** On the monotonic clock, milliseconds; undefined when the client set none. */
   readonly deadline: number | undefined;
   /** True once the client cancelled, the deadline passed or the connection was lost. */
@@ -112,9 +126,9 @@ export type ServerStreamHandler = (call: StreamCall, request: Uint8Array) => voi
 export type BidiHandler = (call: StreamCall) => void;
 
 /** A call that was answered, failed or cut off. */
-export interface HandledCall {
-  readonly method: MethodStats;
-  readonly remote: Address;
+export interface HandledCall extends MeteredCall {
+  /** Part of the response is waiting for the client. A {@link SentListener} is called when it has left or was dropped. */
+  readonly isSending: boolean;
   /** Where it came in; undefined for a call from within the process. */
   readonly local: Address | undefined;
   /** First value of a request header; see {@link UnaryCall}. */
@@ -135,6 +149,9 @@ export interface HandledCall {
  * @param message - of the status; "" for a call that was answered.
  */
 export type HandledListener = (call: HandledCall, code: number, tookMs: number, message: string) => void;
+
+/** @param tookMs - since the request's header arrived. */
+export type SentListener = (call: HandledCall, tookMs: number) => void;
 
 export type MethodType = "unary" | "server_stream" | "bidi_stream";
 

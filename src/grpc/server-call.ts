@@ -48,6 +48,11 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   readonly method: MethodStats;
   requestBytes = 0;
   responseBytes = 0;
+  receivedMessages = 0;
+  totalReceivedBytes = 0;
+  totalSentBytes = 0;
+  isSending = false;
+  profile: unknown = undefined;
   request: unknown = undefined;
   response: unknown = undefined;
   /** When its header was read, on the monotonic clock. */
@@ -101,6 +106,10 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
 
   get tls(): TlsIdentity | undefined {
     return this.session.connection.tls;
+  }
+
+  get connectionNotes(): { client: unknown } {
+    return this.connection.notes;
   }
 
   get deadline(): number | undefined {
@@ -199,6 +208,8 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     const plain = flag === 0 ? message : this.#unpacked(message, flag);
     if (plain === undefined) return undefined;
     this.requestBytes = plain.length;
+    this.receivedMessages++;
+    this.totalReceivedBytes += plain.length;
     this.connection.countReceived(plain.length);
     const { requestType } = this.method;
     const width = requestType === undefined ? 0 : widthOf(requestType, plain);
@@ -309,6 +320,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
 
   protected countSent(size: number): void {
     this.responseBytes = size;
+    this.totalSentBytes += size;
     this.method.messagesSent++;
     this.connection.countSent(size);
   }
@@ -334,6 +346,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     if (onHandled === undefined && handlingSeconds === undefined) return;
     const tookMs = clock.monotonic() - this.#startedMs;
     handlingSeconds?.observe(tookMs / 1000);
+    this.isSending = this.queuedBytes > 0;
     onHandled?.(this, code, tookMs, message);
   }
 
@@ -405,6 +418,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     this.#reader = undefined;
     this.#hold(0);
     this.method.handled[code] = (this.method.handled[code] ?? 0) + 1;
+    if (this.isSending) this.connection.onSent?.(this, this.connection.clock.monotonic() - this.#startedMs);
     if (cut) this.cutOff();
     this.ended();
   }

@@ -11,7 +11,14 @@ import type { SessionOwner } from "../http2/session-owner.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { Connection } from "../platform/network.ts";
 import { Code } from "../wire/errors.ts";
-import type { BidiHandler, HandledListener, MethodStats, ServerStreamHandler, UnaryHandler } from "./calls.ts";
+import type {
+  BidiHandler,
+  HandledListener,
+  MethodStats,
+  SentListener,
+  ServerStreamHandler,
+  UnaryHandler,
+} from "./calls.ts";
 import type { DeadlineQueue } from "./deadline-queue.ts";
 import type { HttpStreams } from "./http-streams.ts";
 import { PingPolicy } from "./ping-policy.ts";
@@ -55,6 +62,7 @@ export interface ServerShared {
   readonly keepaliveIntervalMs: number;
   readonly keepaliveTimeoutMs: number;
   readonly onHandled: HandledListener | undefined;
+  readonly onSent: SentListener | undefined;
   receivedBytes: number;
   sentBytes: number;
   connectionClosed(connection: ServerConnection): void;
@@ -78,6 +86,8 @@ export class ServerConnection implements SessionOwner {
   readonly maxSendBytes: number;
   readonly clock: Clock;
   readonly onHandled: HandledListener | undefined;
+  readonly onSent: SentListener | undefined;
+  readonly notes: { client: unknown } = { client: undefined };
   readonly #shared: ServerShared;
   readonly #pings: PingPolicy;
   readonly #head = new RequestHead();
@@ -99,6 +109,7 @@ export class ServerConnection implements SessionOwner {
     this.maxSendBytes = shared.maxSendBytes;
     this.clock = shared.clock;
     this.onHandled = shared.onHandled;
+    this.onSent = shared.onSent;
     this.#pings = new PingPolicy(shared.keepaliveMinTimeMs);
     this.session = new Http2Session(connection, {
       role: "server",

@@ -18,6 +18,7 @@ import type {
   HandledListener,
   MethodStats,
   MethodType,
+  SentListener,
   ServerStreamHandler,
   UnaryHandler,
 } from "./calls.ts";
@@ -45,6 +46,8 @@ export interface GrpcServerOptions {
   readonly keepaliveTimeoutMs?: number;
   /** Told of every call that is over; costs one look at the clock per call. */
   readonly onHandled?: HandledListener;
+  /** Follows {@link onHandled} for a call whose response had to wait for the client. */
+  readonly onSent?: SentListener;
   /** Keeps {@link MethodStats.handlingSeconds}; default false. */
   readonly measuresHandling?: boolean;
   /** The other limits of HTTP/2, by default {@link defaultLimits}. */
@@ -109,6 +112,7 @@ export class GrpcServer {
       keepaliveIntervalMs: keepalive ? Math.max(intervalMs, minKeepaliveIntervalMs) : defaultKeepaliveIntervalMs,
       keepaliveTimeoutMs: keepalive ? timeoutMs : defaultKeepaliveTimeoutMs,
       onHandled: options.onHandled,
+      onSent: options.onSent,
       receivedBytes: 0,
       sentBytes: 0,
       connectionClosed: (connection) => this.#connectionClosed(connection),

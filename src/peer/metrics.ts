@@ -19,6 +19,8 @@ export class PeerCounters {
   snapshotReceiveFailures = 0;
   readonly snapshotReceiveSeconds = new Histogram(exponentialBounds(0.1, 2, 10));
   readonly roundTripSeconds = new Histogram(exponentialBounds(0.0001, 2, 16));
+  /** Of the last few probes, oldest first. */
+  recentRoundTripsMs: number[] = [];
 }
 
 /** Strangers can announce any id: beyond this many, they share one set of counters. */

@@ -15,6 +15,8 @@ import { UrlPicker } from "./url-picker.ts";
 
 /** Weight of the newest round trip in the smoothed one. */
 const smoothing = 0.125;
+/** Two rounds of both probes. */
+const recentRoundTripsMax = 4;
 
 export interface ProberParts {
   readonly peerId: bigint;
@@ -109,6 +111,8 @@ class Probe {
     if (Number.isNaN(peerMs)) return "the answer to a probe is not one";
     this.#isHealthy = true;
     this.#error = "";
+    const { counters } = this.#parts;
+    counters.recentRoundTripsMs = [...counters.recentRoundTripsMs, tookMs].slice(-recentRoundTripsMax);
     this.#roundTripMs = (1 - smoothing) * this.#roundTripMs + smoothing * tookMs;
     this.#clockDifferenceMs = this.#clock.now() - peerMs - this.#roundTripMs / 2;
     return "";

@@ -295,6 +295,10 @@ export class EtcdMember implements Member {
     return this.#consensus.proposals.durations;
   }
 
+  get writeTimeline(): Member["writeTimeline"] {
+    return this.#consensus.proposals.timeline;
+  }
+
   raftStatus(): RaftStatus {
     return this.#consensus.node.status();
   }

@@ -85,6 +85,11 @@ export class HttpRoutes {
     });
   }
 
+  /** What `/metrics` would serve now. */
+  metricsText(): string {
+    return this.#metricsHandler.registry().text();
+  }
+
   #statusHandlers(source: HealthSource): Map<string, Handler> {
     return healthHandlers(source, this.#health, this.#log).set("/metrics", this.#metricsHandler.page);
   }

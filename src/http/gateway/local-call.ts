@@ -32,6 +32,12 @@ abstract class LocalCall implements HandledCall {
   readonly method: MethodStats;
   requestBytes = 0;
   responseBytes = 0;
+  receivedMessages = 0;
+  totalReceivedBytes = 0;
+  totalSentBytes = 0;
+  readonly isSending = false;
+  readonly connectionNotes = undefined;
+  profile: unknown = undefined;
   request: unknown = undefined;
   response: unknown = undefined;
   cancelled = false;
@@ -88,12 +94,15 @@ abstract class LocalCall implements HandledCall {
   protected countReceived(size: number): void {
     this.method.messagesReceived++;
     this.requestBytes = size;
+    this.receivedMessages++;
+    this.totalReceivedBytes += size;
     this.context.server.countLocal(size, 0);
   }
 
   protected countSent(size: number): void {
     this.method.messagesSent++;
     this.responseBytes = size;
+    this.totalSentBytes += size;
     this.context.server.countLocal(0, size);
   }
 

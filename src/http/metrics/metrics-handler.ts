@@ -17,7 +17,7 @@ import { registerUsageMetrics } from "./usage-metrics.ts";
 const gzipLevel = 1;
 
 /** As in etcd, which adds them to its server after the metrics. */
-const shownWhenUsed = new Set(["v3lockpb.Lock", "v3electionpb.Election", "quoratepb.Space"]);
+const shownWhenUsed = new Set(["v3lockpb.Lock", "v3electionpb.Election", "quoratepb.Space", "quoratepb.Statistics"]);
 
 export interface MetricsSources extends MemberMetricsSources {
   readonly grpc: GrpcCounters;

@@ -202,6 +202,7 @@ export class Consensus {
 
   /** Passes queued proposals and reads to the Raft core. */
   beginTurn(nowMs: number): void {
+    this.proposals.timeline.nowMs = nowMs;
     if (this.#heldProposals.count > 0 && this.#takesProposals) this.#releaseHeldProposals();
     this.campaignIfAlone();
     this.proposals.flush();

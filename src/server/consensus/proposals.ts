@@ -31,6 +31,7 @@ import type { ApplyResult } from "../contract/apply-result.ts";
 import type { RequestIds } from "./ids.ts";
 import type { ProposalCallback } from "../contract/member.ts";
 import { RequestDurations } from "../contract/request-durations.ts";
+import { WriteTimeline } from "../contract/write-timeline.ts";
 import { SequenceTable } from "./sequence-table.ts";
 
 /** Maximum number of proposals queued while there is no leader. */
@@ -84,6 +85,7 @@ export class Proposals {
   #respondedMs: number | undefined;
   /** Latency from proposal to response. */
   readonly durations = new RequestDurations();
+  readonly timeline = new WriteTimeline();
   /** Counter of proposals that failed before their entry was applied. */
   failed = 0;
   /** Called when the last pending proposal settles. */
@@ -178,6 +180,7 @@ export class Proposals {
 
   #flushAll(): void {
     this.#options.node.proposeBatch(this.#queued);
+    this.timeline.submitted.reach(this.#queuedSequences[this.#queued.length - 1], this.timeline.nowMs);
     this.#queued = [];
     this.#queuedSequences = [];
     this.#queuedBytes = 0;
@@ -189,6 +192,7 @@ export class Proposals {
     while (bytes < room) bytes += this.#queued[count++].length;
     if (count > 0) {
       this.#options.node.proposeBatch(this.#queued.slice(0, count));
+      this.timeline.submitted.reach(this.#queuedSequences[count - 1], this.timeline.nowMs);
       this.#queued.splice(0, count);
       this.#queuedSequences.splice(0, count);
       this.#queuedBytes -= bytes;
@@ -238,7 +242,12 @@ export class Proposals {
     const { kind, startedMs } = pending;
     if (kind !== undefined) this.durations.observe(kind, this.#nowMs(isApplied) - startedMs, isApplied);
     this.#pendingBytes -= pending.bytes;
+    const { timeline } = this;
+    timeline.settling = sequence;
+    timeline.isApplying = isApplied && kind !== undefined;
     pending.callback(error, result);
+    timeline.settling = -1;
+    timeline.isApplying = false;
     if (this.#pending.size === 0) this.onIdle?.();
   }
 

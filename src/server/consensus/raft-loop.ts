@@ -262,6 +262,8 @@ export class RaftLoop {
   #beginApply(message: Message): void {
     const lastIndex = message.entries.at(-1)?.index ?? 0;
     assert(lastIndex <= this.#storage.lastIndex(), "an entry is in the local WAL before it is applied");
+    const { timeline } = this.#consensus.proposals;
+    if (lastIndex > 0) timeline.committed.reach(lastIndex, timeline.nowMs);
     this.#applying.push(message);
     this.#hold.end();
   }
@@ -306,11 +308,17 @@ export class RaftLoop {
     const { entries, hardState, mustSync } = ready;
     assert(entries.length === 0 || entries[0].index > this.#applied.index, "an applied entry is never overwritten");
     const sequence = this.savesFinished + this.savesInFlight++;
-    if (entries.length > 0) this.#hold.appendedIndex = entries[entries.length - 1].index;
+    const { timeline } = this.#consensus.proposals;
+    const lastIndex = entries.length > 0 ? entries[entries.length - 1].index : 0;
+    if (lastIndex > 0) {
+      this.#hold.appendedIndex = lastIndex;
+      timeline.appended.reach(lastIndex, timeline.nowMs);
+    }
     this.#wal.save(hardState, entries, mustSync, (error) => {
       assert(error !== undefined || sequence === this.savesFinished, "WAL saves complete in order");
       this.savesInFlight--;
       this.savesFinished++;
+      if (lastIndex > 0) timeline.synced.reach(lastIndex, this.#clock.monotonic());
       const hasHeld = this.#hold.end();
       if (error !== undefined) this.#fail(error);
       if (this.#isStopped) return this.#checkSaved();

@@ -29,6 +29,7 @@ import type { SpaceCounters, SpaceGate } from "./space.ts";
 import type { MemberLifecycle } from "./lifecycle.ts";
 import type { RequestDurations } from "./request-durations.ts";
 import type { WalMetrics } from "./wal-metrics.ts";
+import type { WriteTimeline } from "./write-timeline.ts";
 import type { RaftStatus } from "../../raft/status.ts";
 import type { SnapMetrics } from "../../storage/snap/snap-metrics.ts";
 import type { DecodedRequest, RequestKind } from "../../wire/hot/raft-request.ts";
@@ -158,6 +159,7 @@ export interface Member {
   /** Time of applying, in seconds: the key is etcd's operation, a blank, and `true` or `false` for its success. */
   readonly applyDurations: ReadonlyMap<string, Histogram>;
   readonly requestDurations: RequestDurations;
+  readonly writeTimeline: WriteTimeline;
 
   /** Everything raft knows, copied; for reports. */
   raftStatus(): RaftStatus;

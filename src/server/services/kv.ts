@@ -22,6 +22,7 @@ import { decodeRequest } from "../../wire/wire-error.ts";
 import type { DeleteRangeResult, PutResult, TxnResult } from "../contract/apply-result.ts";
 import type { ProposalCallback } from "../contract/member.ts";
 import { txnCost } from "../apply/quota.ts";
+import type { RequestStatistics } from "../statistics/request-statistics.ts";
 import { respondDeleteRange, respondRange, respondTxn } from "./kv-respond.ts";
 import type { LeaderGuard } from "./leader-guard.ts";
 import { streamRange } from "./range-stream.ts";
@@ -49,11 +50,13 @@ const ownBytesMax = 4096;
 export class KvService {
   readonly #context: ServiceContext;
   readonly #guard: LeaderGuard;
+  readonly #statistics: RequestStatistics;
   readonly #wideTxns: WideTxnQueue;
 
   constructor(context: ServiceContext, guard: LeaderGuard) {
     this.#context = context;
     this.#guard = guard;
+    this.#statistics = context.statistics.requests;
     this.#wideTxns = new WideTxnQueue(context, (call, request, bytes) => this.#wideTxn(call, request, bytes));
   }
 
@@ -95,12 +98,14 @@ export class KvService {
     if (!request.serializable && this.#context.member.raft.isLearner) throw new EtcdError("notSupportedForLearner");
     checkRange(request);
     call.request = request;
+    this.#statistics.noteRange(call, request);
     const { member, metrics } = this.#context;
     const startedMs = metrics.ranges.begin(member.platform.clock);
     if (request.serializable) return this.#answerRange(call, request, startedMs);
     let isConfirmed = false;
     member.readIndex((error) => {
       isConfirmed = true;
+      if (error === undefined) this.#statistics.noteReadIndex(call);
       if (error === undefined) return this.#context.attempt(call, () => this.#answerRange(call, request, startedMs));
       this.#rangeEnded(startedMs, false);
       this.#context.fail(call, error);
@@ -170,6 +175,7 @@ export class KvService {
   #put(call: UnaryCall, bytes: Uint8Array): void {
     const { member } = this.#context;
     const request = decodeRequest(decodePutRequest, bytes);
+    this.#statistics.noteKey(call, request.key);
     const refusal = member.spaceGate.refusalOfPut(request);
     if (refusal !== undefined) {
       return this.#context.refuseForSpace(call, refusal, bytes, (copy) => this.#put(call, copy));
@@ -189,6 +195,7 @@ export class KvService {
 
   #deleteRange(call: UnaryCall, bytes: Uint8Array): void {
     const request = decodeRequest(decodeDeleteRangeRequest, bytes);
+    this.#statistics.noteKey(call, request.key);
     checkDeleteRange(request);
     call.request = { ...request, key: copyBytes(request.key), rangeEnd: copyBytes(request.rangeEnd) };
     const answer: ProposalCallback = (error, result) => {
@@ -204,6 +211,7 @@ export class KvService {
     if (isWideTxn(bytes)) return this.#wideTxns.add(call, bytes);
     const own = bytes.length <= ownBytesMax ? copyBriefly(bytes) : undefined;
     const request = decodeRequest(decodeTxnRequest, own ?? bytes);
+    this.#statistics.noteTxn(call, request);
     const refusal = member.spaceGate.refusalOfTxn(request);
     if (refusal !== undefined) {
       return this.#context.refuseForSpace(call, refusal, bytes, (copy) => this.#txn(call, copy));
@@ -221,6 +229,7 @@ export class KvService {
   }
 
   *#wideTxn(call: UnaryCall, request: TxnRequest, canonical: Uint8Array): Steps<void> {
+    this.#statistics.noteTxn(call, request);
     const refusal = this.#context.member.spaceGate.refusalOfTxn(request);
     if (refusal !== undefined) {
       return this.#context.refuseForSpace(call, refusal, canonical, (copy) => this.#txn(call, copy));
@@ -252,6 +261,7 @@ export class KvService {
   #proposeTxn(call: UnaryCall, caller: Caller, canonical: Uint8Array, txn: TxnRequest | undefined): void {
     const answer: ProposalCallback = (error, result) => {
       if (error !== undefined) return this.#context.fail(call, error);
+      if ((result as TxnResult).pin !== undefined) this.#statistics.noteApplied(call);
       respondTxn(this.#context, call, result as TxnResult);
     };
     const decoded = txn === undefined ? undefined : { kind: "txn" as const, txn };
@@ -275,8 +285,11 @@ export class KvService {
     const answer = (): void => {
       if (!call.cancelled) this.#context.attemptInSlices(call, "txn", this.#answerReadTxn(call, request, ended));
     };
-    if (isSerializable(request)) return answer();
+    const isLinearizable = !isSerializable(request);
+    this.#statistics.noteReadOnlyTxn(call, isLinearizable);
+    if (!isLinearizable) return answer();
     member.readIndex((error) => {
+      if (error === undefined) this.#statistics.noteReadIndex(call);
       if (error === undefined) return answer();
       ended(false);
       this.#context.fail(call, error);

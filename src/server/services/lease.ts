@@ -67,7 +67,10 @@ export class LeaseService {
         this.#context.respondInSlices(call, "lease list", this.#leases(call)),
       ),
     );
-    server.bidi("/etcdserverpb.Lease/LeaseKeepAlive", (call) => this.#keepAlive(call));
+    server.bidi("/etcdserverpb.Lease/LeaseKeepAlive", (call) => {
+      this.#context.statistics.requests.trackStream(call);
+      this.#keepAlive(call);
+    });
   }
 
   #grant(request: LeaseGrantRequest, reply: (answer: LeaseGrantResponse) => void, call: UnaryCall): void {

@@ -31,12 +31,14 @@ export function streamRange(context: ServiceContext, call: StreamCall, bytes: Ui
   const request = decodeRequest(decodeRangeRequest, copyBytes(bytes));
   checkRangeStream(request);
   call.request = request;
+  context.statistics.requests.noteRange(call, request);
   const answer = (): void => {
     if (!call.cancelled) context.attemptInSlices(call, "range", begin(context, call, request));
   };
   if (request.serializable) return answer();
   context.member.readIndex((error) => {
     if (error !== undefined) return context.fail(call, error);
+    context.statistics.requests.noteReadIndex(call);
     answer();
   });
 }

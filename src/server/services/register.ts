@@ -3,6 +3,7 @@ import type { GrpcServer } from "../../grpc/server.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { Member } from "../contract/member.ts";
 import type { StreamTracer } from "../contract/stream-tracer.ts";
+import { MemberStatistics, type ProcessSources } from "../statistics/member-statistics.ts";
 import { AuthService } from "./auth.ts";
 import { ClusterService } from "./cluster.ts";
 import { ElectionService } from "./election.ts";
@@ -14,6 +15,7 @@ import { MaintenanceService } from "./maintenance.ts";
 import { ServiceContext } from "./service-context.ts";
 import { tokenGate } from "./token-gate.ts";
 import { registerSpaceService } from "./space.ts";
+import { registerStatisticsService } from "./statistics.ts";
 import type { RequestLog } from "./request-log.ts";
 import type { ServiceMetrics } from "./service-metrics.ts";
 import { createWatchHub } from "./watch-jobs.ts";
@@ -22,6 +24,8 @@ import { WatchService } from "./watch.ts";
 /** What the services know that the metrics want. */
 export interface Services {
   readonly hub: WatchHub;
+  /** The owner starts and stops it, and passes it the calls that the server has handled. */
+  readonly statistics: MemberStatistics;
   /** `unary 3.6` → calls. */
   readonly clientRequests: ReadonlyMap<string, number>;
   readonly metrics: ServiceMetrics;
@@ -38,12 +42,14 @@ export interface ServiceOptions {
   readonly requestLog?: RequestLog;
   /** The same: it has spans of its calls. */
   readonly streamTracer?: StreamTracer | undefined;
+  readonly process?: ProcessSources;
 }
 
 /** Registers every method of the etcd API, and ours, and connects the watch hub to the store. */
 export function registerServices(server: GrpcServer, member: Member, options: ServiceOptions = {}): Services {
-  const context = new ServiceContext(member, options.streamTracer);
   const hub = createWatchHub(member);
+  const statistics = new MemberStatistics(member, () => hub.watcherCount, options.process);
+  const context = new ServiceContext(member, statistics, options.streamTracer);
   member.life.onCongested = (isCongested) => server.holdWindows(isCongested);
   const guard = new LeaderGuard(member);
   const methods = tokenGate(server, member, context.callers);
@@ -54,9 +60,10 @@ export function registerServices(server: GrpcServer, member: Member, options: Se
   new MaintenanceService(context, options.onDefragment).register(methods);
   new AuthService(context).register(methods);
   registerSpaceService(methods, context);
+  registerStatisticsService(methods, context);
   new LockService(context, hub).register(methods);
   new ElectionService(context, hub).register(methods);
   const { clientRequests, metrics } = context;
   const slowReads = (): number => options.requestLog?.slowReads ?? 0;
-  return { hub, clientRequests, metrics, authRevision: () => member.auth.revision, slowReads };
+  return { hub, statistics, clientRequests, metrics, authRevision: () => member.auth.revision, slowReads };
 }

@@ -19,6 +19,7 @@ import type { ApplyResult } from "../contract/apply-result.ts";
 import type { Member, ProposalCallback } from "../contract/member.ts";
 import type { RefusedWrite, SpaceRefusal } from "../contract/space.ts";
 import type { StreamTracer } from "../contract/stream-tracer.ts";
+import type { MemberStatistics } from "../statistics/member-statistics.ts";
 import { Callers } from "./callers.ts";
 import { permissionFor } from "./method-permissions.ts";
 import { ServiceMetrics } from "./service-metrics.ts";
@@ -44,6 +45,9 @@ const learnerMethods = new Set([
   "/etcdserverpb.Maintenance/Snapshot",
   "/etcdserverpb.KV/Range",
   "/quoratepb.Space/Usage",
+  "/quoratepb.Statistics/Load",
+  "/quoratepb.Statistics/Health",
+  "/quoratepb.Statistics/Heat",
 ]);
 
 export class ServiceContext {
@@ -54,6 +58,7 @@ export class ServiceContext {
   /** Calls by kind and client API version, for `etcd_server_client_requests_total`: `unary 3.6` → count. */
   readonly clientRequests = new Map<string, number>();
   readonly metrics = new ServiceMetrics();
+  readonly statistics: MemberStatistics;
   readonly callers: Callers;
   /** For the permissions of who touches a lease. */
   readonly leases: LeasedKeys;
@@ -62,7 +67,8 @@ export class ServiceContext {
   #version = "";
   #versionKeys = { unary: "unary ", stream: "stream " };
 
-  constructor(member: Member, streamTracer: StreamTracer | undefined) {
+  constructor(member: Member, statistics: MemberStatistics, streamTracer: StreamTracer | undefined) {
+    this.statistics = statistics;
     this.member = member;
     this.meter = slicerOf(member.platform.clock).meter;
     this.streamTracer = streamTracer;

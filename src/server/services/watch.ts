@@ -26,6 +26,7 @@ import type { WatchResponse } from "../../wire/hot/types.ts";
 import { encodeWatchResponseHead } from "../../wire/hot/watch.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
 import type { EndSpan } from "../contract/stream-tracer.ts";
+import type { Label } from "../statistics/label.ts";
 import { checkDelivery } from "./delivery-check.ts";
 import type { LeaderGuard } from "./leader-guard.ts";
 import type { ServiceContext } from "./service-context.ts";
@@ -61,6 +62,7 @@ export class WatchService {
       if (!this.#context.admit(call, "stream")) return;
       const session = new WatchSession(this.#context, this.#hub, this.#answers, this.#jobs, call);
       this.#guard.watch(call);
+      this.#context.statistics.requests.trackStream(call);
       const gate = new MessageGate(this.#context.member, this.#context.callers, call);
       call.onMessage((bytes) =>
         gate.pass(bytes, (message) => this.#context.attemptRequest(call, "watch", () => session.request(message))),
@@ -74,6 +76,7 @@ export class WatchService {
 
 /** What a watch of this stream asked for beside its range. */
 interface WatchSettings {
+  readonly prefix: Label;
   readonly fragment: boolean;
   readonly progressNotify: boolean;
   /** Something was sent since the last progress interval: the next notification is skipped. */
@@ -97,12 +100,15 @@ class WatchSession implements WatchSink {
   /** Whom events came for last, and what it asked for: most streams have one watch, and need no look-up then. */
   #lastWatcher: Watcher | undefined;
   #lastSettings: WatchSettings | undefined;
+  /** The statistics count the stream's traffic under this prefix. */
+  #prefix: Label | undefined;
 
   constructor(context: ServiceContext, hub: WatchHub, answers: WatchResponses, jobs: WatchContext, call: StreamCall) {
     this.#context = context;
     this.#answers = answers;
     this.#call = call;
     this.#stream = hub.openStream(this);
+    context.statistics.watchLag.track(call, this.#stream);
     this.#jobs = jobs;
     const { failpoints: points } = context.member.platform;
     if (points !== undefined) {
@@ -142,10 +148,16 @@ class WatchSession implements WatchSink {
     const settings = watcher === this.#lastWatcher ? this.#lastSettings : this.#recall(watcher);
     if (settings === undefined) return;
     settings.hasNews = true;
+    if (settings.prefix !== this.#prefix) this.#countUnder(settings.prefix);
     if (events instanceof StoredEvents) return this.#deliverLarge(watcher.id, settings, revision, events);
     if (isVerified("assert")) checkDelivery(watcher, events);
     if (this.#path === undefined) return this.#sendEvents(watcher.id, settings, revision, events);
     this.#path.pass("beforeSendWatchResponse", () => this.#sendEvents(watcher.id, settings, revision, events));
+  }
+
+  #countUnder(prefix: Label): void {
+    this.#prefix = prefix;
+    this.#context.statistics.requests.switchPrefix(this.#call, prefix);
   }
 
   #deliverLarge(watchId: bigint, { fragment }: WatchSettings, revision: number, events: StoredEvents): void {
@@ -204,7 +216,10 @@ class WatchSession implements WatchSink {
       return;
     }
     this.#lastWatcher = undefined;
+    const prefix = this.#context.statistics.requests.prefixes.of(key);
+    if (this.#prefix === undefined) this.#countUnder(prefix);
     this.#settings.set(watcher.id, {
+      prefix,
       fragment: request.fragment,
       progressNotify: request.progressNotify,
       hasNews: false,

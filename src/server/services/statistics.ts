@@ -1,0 +1,126 @@
+/** `quoratepb.Statistics`: the member's request statistics and recent history. It needs neither a leader nor a quorum. */
+import type { Steps } from "../../base/steps.ts";
+import { formatId } from "../../membership/member.ts";
+import { describeUsage } from "../../mvcc/usage/summary.ts";
+import { Code } from "../../wire/errors.ts";
+import {
+  HealthRequest,
+  HealthResponse,
+  HeatRequest,
+  HeatResponse,
+  LoadRequest,
+  LoadResponse,
+  type LoadRow,
+  type SlowRequest,
+} from "../../wire/gen/quoratepb/statistics.ts";
+import { compareLoad, isLoadOrder, type loadOrders } from "../contract/load-order.ts";
+import { identityOf } from "../statistics/clients.ts";
+import { type Label, noLabel } from "../statistics/label.ts";
+import type { Row } from "../statistics/load-table.ts";
+import { minuteOf } from "../statistics/load-window.ts";
+import type { SlowCall } from "../statistics/request-statistics.ts";
+import type { ServiceContext } from "./service-context.ts";
+import type { MethodRegistry } from "./token-gate.ts";
+
+const defaultWindowSeconds = 60;
+const defaultLimit = 20;
+const limitMax = 300;
+const hourMs = 3_600_000;
+const operation = "statistics report";
+
+export function registerStatisticsService(server: MethodRegistry, context: ServiceContext): void {
+  server.unary(
+    "/quoratepb.Statistics/Load",
+    context.unary(LoadRequest, LoadResponse, (request, _reply, call) => {
+      const order = request.order || "time";
+      if (isLoadOrder(order)) context.respondInSlices(call, operation, load(context, request, order));
+      else call.fail(Code.InvalidArgument, "order must be time, requests, bytes or errors");
+    }),
+  );
+  server.unary(
+    "/quoratepb.Statistics/Health",
+    context.unary(HealthRequest, HealthResponse, async (request, reply) => reply(await health(context, request))),
+  );
+  server.unary(
+    "/quoratepb.Statistics/Heat",
+    context.unary(HeatRequest, HeatResponse, (_request, _reply, call) =>
+      context.respondInSlices(call, operation, heat(context)),
+    ),
+  );
+}
+
+function* load(context: ServiceContext, request: LoadRequest, order: keyof typeof loadOrders): Steps<Uint8Array> {
+  const { requests, watchLag } = context.statistics;
+  const limit = Math.min(request.limit || defaultLimit, limitMax);
+  yield* requests.collectStreams();
+  const bucket = yield* requests.window.since((request.windowSeconds || defaultWindowSeconds) * 1000);
+  function* top(rows: readonly Row[]): Steps<LoadRow[]> {
+    if (context.meter.spend(rows.length)) yield;
+    const sorted = rows.toSorted((one, other) => compareLoad(order, one.load, other.load));
+    return sorted.slice(0, limit).map(rowMessage);
+  }
+  const hourAgo = context.member.platform.clock.now() - hourMs;
+  const slowCalls = requests.slowCalls.list().filter(({ at }) => at > hourAgo);
+  return LoadResponse.encode({
+    header: context.coldHeader(),
+    seconds: bucket.durationMs / 1000,
+    total: bucket.total,
+    clients: yield* top(bucket.clients),
+    methods: yield* top(bucket.methods),
+    prefixes: yield* top(bucket.prefixes),
+    requests: yield* top(bucket.requests),
+    watchers: yield* watchLag.groups(limit),
+    slowRequests: slowCalls.reverse().slice(0, limit).map(slowMessage),
+  }).finish();
+}
+
+async function health(context: ServiceContext, { historySeconds }: HealthRequest): Promise<HealthResponse> {
+  const { member, statistics } = context;
+  const certificates = (await statistics.process?.certificates()) ?? [];
+  const { clock } = member.platform;
+  const space = member.spaceUse.whatFills();
+  const peers = member.membership.members().filter(({ id }) => id !== member.memberId);
+  return {
+    header: context.coldHeader(),
+    now: clock.now(),
+    heartbeatIntervalMs: member.config.heartbeatIntervalMs,
+    hasAutoCompaction: member.config.autoCompaction.mode !== "off",
+    history: statistics.history.points(historySeconds),
+    leaderChanges: statistics.leaderChanges.list(),
+    stalls: statistics.stalls.list(),
+    links: peers.map(({ id }) => {
+      const { active, recentRoundTripsMs } = member.peerMetrics.of(id);
+      return { peer: formatId(id), isActive: active > 0, roundTripsMs: recentRoundTripsMs };
+    }),
+    certificates,
+    walWaitMs: member.writeTimeline.walWaitMs(clock.monotonic()),
+    spaceSummary: space === undefined ? "" : describeUsage(space),
+    minutesUntilFull: space?.minutesLeft,
+    shortage: member.spaceGate.shortage(),
+    metrics: statistics.process?.metricsText() ?? "",
+  };
+}
+
+/** Encodes one minute per step: concatenated protobuf messages decode as one. */
+function* heat(context: ServiceContext): Steps<Uint8Array> {
+  const parts = [HeatResponse.encode({ header: context.coldHeader(), minutes: [] }).finish()];
+  for (const bucket of context.statistics.requests.window.minutes()) {
+    const minute = { start: minuteOf(bucket), total: bucket.total, prefixes: bucket.prefixes.map(rowMessage) };
+    parts.push(HeatResponse.encode({ header: undefined, minutes: [minute] }).finish());
+    if (context.meter.spend(2 * minute.prefixes.length)) yield;
+  }
+  return Buffer.concat(parts);
+}
+
+function rowMessage({ client, method, prefix, load: totals }: Row): LoadRow {
+  const identity = client === noLabel ? undefined : identityOf(client);
+  return { client: identity, method: method.key, prefix: prefixBytes(prefix), totals };
+}
+
+function slowMessage({ client, method, prefix, phases, ...rest }: SlowCall): SlowRequest {
+  return { ...rest, ...phases, client: identityOf(client), method: method.key, prefix: prefixBytes(prefix) };
+}
+
+function prefixBytes({ key }: Label): Uint8Array | undefined {
+  return key === "" ? undefined : Buffer.from(key, "latin1");
+}

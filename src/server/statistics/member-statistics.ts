@@ -1,0 +1,87 @@
+/** Everything that a member records for `quorate top` and `quorate doctor`. Always on; every part has a fixed size. */
+import type { Steps } from "../../base/steps.ts";
+import { formatId } from "../../membership/member.ts";
+import type { Timer } from "../../platform/clock.ts";
+import { slicerOf } from "../../platform/slicer.ts";
+import type { CertificateFile, LeaderChange, Stall } from "../../wire/gen/quoratepb/statistics.ts";
+import type { Member } from "../contract/member.ts";
+import { intervalMs } from "./load-window.ts";
+import { historyIntervalMs, MetricHistory, type ProcessUsage } from "./metric-history.ts";
+import { Recent } from "./recent.ts";
+import { RequestStatistics } from "./request-statistics.ts";
+import { WatchLag } from "./watch-lag.ts";
+
+const leaderChangesMax = 64;
+const stallsMax = 256;
+
+/** What only the process around the member knows. */
+export interface ProcessSources {
+  readonly usage: () => ProcessUsage;
+  readonly certificates: () => Promise<CertificateFile[]>;
+  readonly metricsText: () => string;
+}
+
+export class MemberStatistics {
+  readonly requests: RequestStatistics;
+  readonly watchLag: WatchLag;
+  readonly history: MetricHistory;
+  readonly leaderChanges = new Recent<LeaderChange>(leaderChangesMax);
+  readonly stalls = new Recent<Stall>(stallsMax);
+  readonly process: ProcessSources | undefined;
+  readonly #member: Member;
+  #ticker: Timer | undefined;
+  #ticks = 0;
+  #isSampling = false;
+  /** The last known leader; 0n before the first. */
+  #leaderId: bigint;
+  #term: number;
+
+  constructor(member: Member, watcherCount: () => number, process?: ProcessSources) {
+    this.#member = member;
+    this.process = process;
+    this.requests = new RequestStatistics(member);
+    this.watchLag = new WatchLag(member, this.requests);
+    this.history = new MetricHistory({ member, requests: this.requests, watcherCount, processUsage: process?.usage });
+    this.#leaderId = member.raft.leaderId;
+    this.#term = member.raft.term;
+    member.onLeadershipChange(() => this.#noteLeader());
+  }
+
+  start(): void {
+    const { clock } = this.#member.platform;
+    this.#ticker = clock.setTicker(() => {
+      if (this.#isSampling) return;
+      this.#isSampling = true;
+      slicerOf(clock).start("request statistics", this.#sample(), () => (this.#isSampling = false));
+    }, intervalMs);
+  }
+
+  stop(): void {
+    this.#ticker?.cancel();
+    this.#ticker = undefined;
+  }
+
+  noteStall(stall: Omit<Stall, "at">): void {
+    this.stalls.add({ at: this.#member.platform.clock.now(), ...stall });
+  }
+
+  *#sample(): Steps<void> {
+    yield* this.requests.collectStreams();
+    yield* this.watchLag.sample();
+    if (this.#ticker === undefined) return;
+    this.requests.window.closeInterval();
+    if (++this.#ticks % (historyIntervalMs / intervalMs) === 0) this.history.sample();
+  }
+
+  /** A leader that is elected again counts too: the cluster had no leader in between. */
+  #noteLeader(): void {
+    const { raft, platform } = this.#member;
+    const { leaderId, term } = raft;
+    if (leaderId === 0n || (leaderId === this.#leaderId && term === this.#term)) return;
+    if (this.#leaderId !== 0n) {
+      this.leaderChanges.add({ at: platform.clock.now(), from: formatId(this.#leaderId), to: formatId(leaderId) });
+    }
+    this.#leaderId = leaderId;
+    this.#term = term;
+  }
+}
