@@ -132,7 +132,8 @@ test("preflight asks for a backup, and says what it found", () => {
   expect(run("quorate", "backup", "save", "--dir=before").code).toBe(0);
   const ready = run("quorate", "preflight", "--dir=before", "--downgrade-to=3.5");
   expect(ready.code, ready.stdout).toBe(0);
-  expect(ready.stdout.split("\n")).toEqual([
+  // On a busy machine doctor may rightly warn of the disk or the CPU.
+  expect(ready.stdout.split("\n").filter((line) => !line.endsWith("(see quorate doctor)"))).toEqual([
     "ok    no alarms",
     "warn  1 member(s): the cluster loses quorum while one is down",
     `ok    ${server.endpoint} serves; version 3.6.18, storage 3.6.0`,

@@ -96,6 +96,11 @@ export class Client {
     return this.#token;
   }
 
+  /** Replaces {@link ClientOptions.token}. */
+  useToken(token: string | undefined): void {
+    this.#token = token;
+  }
+
   /** Whether it can get a token; others are known by their certificate, or not at all. */
   get hasCredentials(): boolean {
     return this.#options.credentials !== undefined;

@@ -31,11 +31,15 @@ export interface Context {
   /**
    * A client of the endpoints, or of one of them. Closed when the command ends.
    *
-   * @param logger - what its log lines call it; `endpoint health` has a name of its own.
+   * @param logger - what its log lines call it; `endpoint health` has a name of its own. False: it logs nothing.
    * @param other - whose token it shows, and asks for none of its own.
    * @throws {CommandFailure}
    */
-  readonly connect: (endpoints?: readonly string[], logger?: string, other?: Pick<Client, "token">) => Promise<Client>;
+  readonly connect: (
+    endpoints?: readonly string[],
+    logger?: string | false,
+    other?: Pick<Client, "token">,
+  ) => Promise<Client>;
 }
 
 /** Varies pauses only: loading the system's generator would take longer than the rest of the start. */
@@ -70,7 +74,7 @@ export async function openContext(invocation: Invocation, options: ContextOption
   const timeoutMs = flags.duration("command-timeout");
   const patienceMs = options.isPatient === true || timeoutMs <= 0 ? undefined : timeoutMs;
   const connect: Context["connect"] = (wanted = endpoints, logger, other) => {
-    const log = clientLog(options.isQuiet === true ? nowhere : terminal.error, logger);
+    const log = clientLog(options.isQuiet === true || logger === false ? nowhere : terminal.error, logger || undefined);
     const who = other === undefined ? { credentials, token } : { token: other.token };
     return openClient(invocation, { endpoints: wanted, security, ...who, patienceMs, log });
   };
@@ -131,7 +135,12 @@ async function openClient(
       maxReceiveBytes: Number(flags.integer("max-recv-bytes")),
     });
     openClients.add(client);
-    await client.authenticate(flags.duration("dial-timeout"));
+    await client.authenticate(flags.duration("dial-timeout")).catch((error: unknown) => {
+      // A command that retries must not accumulate connections.
+      client.close();
+      openClients.delete(client);
+      throw error;
+    });
     return client;
   } catch (error) {
     throw new CommandFailure(ExitCode.BadConnection, messageOf(error), { cause: error });

@@ -15,12 +15,14 @@ const help = `quorate: etcd, reimplemented in TypeScript.
 Usage:
   quorate backup           save, verify, list and encrypt backups
   quorate defrag           defragment the members that match a rule
+  quorate doctor           check the cluster's health, with evidence and remedies
   quorate get              show a value from a cluster or a snapshot, Kubernetes objects as YAML
   quorate history          list the versions of a key, with diffs
   quorate member           replace or add a member without risking quorum loss
   quorate preflight        check cluster and backup before an upgrade, downgrade or other maintenance
   quorate recover          create a new cluster from the surviving disks after quorum loss
   quorate space            show database usage by prefix and the time until the quota is reached
+  quorate top              show the load by client, method and key prefix
   quorate undelete         restore deleted keys or a Kubernetes namespace
   quorate local-cluster    run a test cluster on this machine
   quorate --version        print the version

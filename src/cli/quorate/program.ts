@@ -4,12 +4,14 @@ import type { Program } from "../shared/command.ts";
 import { apiVersion, etcdVersion } from "../shared/version.ts";
 import { backupCommand } from "./backup/command.ts";
 import { defragCommand } from "./defrag/command.ts";
+import { doctorCommand } from "./doctor/command.ts";
 import { getCommand } from "./get/command.ts";
 import { historyCommand } from "./history/command.ts";
 import { memberCommand } from "./member/command.ts";
 import { preflightCommand } from "./preflight/command.ts";
 import { recoverCommand } from "./recover/command.ts";
 import { spaceCommand } from "./space/command.ts";
+import { topCommand } from "./top/command.ts";
 import { undeleteCommand } from "./undelete/command.ts";
 
 export const program: Program = {
@@ -20,12 +22,14 @@ export const program: Program = {
     commands: [
       backupCommand,
       defragCommand,
+      doctorCommand,
       getCommand,
       historyCommand,
       memberCommand,
       preflightCommand,
       recoverCommand,
       spaceCommand,
+      topCommand,
       undeleteCommand,
     ],
   },

@@ -1,10 +1,16 @@
 /**
- * `quorate preflight`: what to look at before an upgrade, a downgrade, a restore drill or a defragmentation, in one go. Each
- * check is a line; the exit code is 1 when one of them says `FAIL`.
+ * `quorate preflight`: the checks before an upgrade, a downgrade, a restore drill or a defragmentation. Each is one line, and
+ * the exit code is 1 if a line starts with `FAIL`. The other findings of `quorate doctor` follow as warnings.
  */
 import { messageOf } from "../../../base/errors.ts";
+import { printableText } from "../../../base/printable-text.ts";
 import { formatDuration } from "../../../base/duration.ts";
 import { methods } from "../../../client/methods.ts";
+import { defaultBackupAgeMs } from "../../../diagnosis/checks/backups.ts";
+import { lagEntriesMax } from "../../../diagnosis/checks/members.ts";
+import { quotaShareMax } from "../../../diagnosis/checks/space.ts";
+import { diagnose } from "../../../diagnosis/diagnose.ts";
+import type { CheckName } from "../../../diagnosis/types.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import {
@@ -18,7 +24,8 @@ import type { Command, Invocation } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { hex } from "../../shared/go-number.ts";
-import { listBackups } from "../../../backup/catalog.ts";
+import { observeTwice, ownCertificates, readBackupDirectory } from "../doctor/examine.ts";
+import { openInspector } from "../inspector.ts";
 
 type Verdict = "ok" | "warn" | "FAIL";
 
@@ -32,10 +39,8 @@ interface MemberFacts {
   readonly status: StatusResponse;
 }
 
-/** A member that is further behind is not to be relied on when another one is taken down. */
-const entriesBehindMax = 1000n;
-/** From here on the quota is near. */
-const quotaShareMax = 0.8;
+/** Doctor's checks for which preflight has a line of its own, with a stricter verdict. */
+const ownChecks = new Set<CheckName>(["quorum", "unreachable-member", "alarm", "learner", "versions"]);
 
 export const preflightCommand: Command = {
   name: "preflight",
@@ -45,7 +50,7 @@ export const preflightCommand: Command = {
     {
       name: "max-backup-age",
       type: "duration",
-      initial: 86_400_000,
+      initial: defaultBackupAgeMs,
       usage: "maximum age of the newest verified backup",
     },
     {
@@ -60,6 +65,8 @@ export const preflightCommand: Command = {
 
 async function run(invocation: Invocation): Promise<void> {
   const { flags, terminal } = invocation;
+  // Scripts that set ETCDCTL_WRITE_OUT for etcdctl still get lines.
+  const isJson = flags.text("write-out") === "json";
   const context = await openContext(invocation);
   const findings: Finding[] = [];
   const { endpoints, found: membership } = await checkMembership(context);
@@ -77,7 +84,10 @@ async function run(invocation: Invocation): Promise<void> {
   findings.push(checkBackup(new NodeDisk(log), flags.text("dir"), clusterId, age));
   const target = flags.text("downgrade-to");
   if (target !== "") findings.push(await checkDowngrade(context, target));
-  for (const { verdict, text } of findings) terminal.output.write(`${verdict.padEnd(4)}  ${text}\n`);
+  if (members.length > 0) findings.push(...(await doctorsWarnings(context, age)));
+  if (isJson) terminal.output.write(`${JSON.stringify(findings)}\n`);
+  else
+    for (const { verdict, text } of findings) terminal.output.write(`${verdict.padEnd(4)}  ${printableText(text)}\n`);
   const failed = findings.filter(({ verdict }) => verdict === "FAIL").length;
   if (failed > 0) throw new CommandFailure(ExitCode.Error, `${failed} check(s) failed: do not proceed`);
 }
@@ -152,7 +162,7 @@ function compareMembers(members: readonly MemberFacts[]): Finding[] {
   const furthest = members.reduce((most, { status }) => (status.raftIndex > most ? status.raftIndex : most), 0n);
   for (const { endpoint, status } of members) {
     const behind = furthest - status.raftAppliedIndex;
-    if (behind > entriesBehindMax) findings.push({ verdict: "FAIL", text: `${endpoint} is ${behind} entries behind` });
+    if (behind > lagEntriesMax) findings.push({ verdict: "FAIL", text: `${endpoint} is ${behind} entries behind` });
     const share = status.dbSizeQuota > 0n ? Number(status.dbSize) / Number(status.dbSizeQuota) : 0;
     if (share > quotaShareMax) {
       findings.push({ verdict: "warn", text: `${endpoint} uses ${Math.round(share * 100)} % of its quota` });
@@ -173,21 +183,31 @@ function checkBackup(disk: NodeDisk, directory: string, clusterId: bigint | unde
       text: "no backup is known: take one (quorate backup save), and pass its directory in --dir",
     };
   }
-  const backups = listBackups(disk, directory).filter(
-    (backup) => backup.facts !== undefined && (clusterId === undefined || backup.clusterId === hex(clusterId)),
-  );
-  const newest = backups.at(-1);
-  if (newest?.facts === undefined) {
+  const { newest } = readBackupDirectory(disk, directory, clusterId === undefined ? undefined : hex(clusterId));
+  if (newest === undefined) {
     return {
       verdict: "FAIL",
       text: `${directory} holds no verified backup of this cluster: take one (quorate backup save)`,
     };
   }
-  const ageMs = Math.floor((new NodeClock().now() - Date.parse(newest.facts.createdAt)) / 1000) * 1000;
+  const ageMs = Math.floor((new NodeClock().now() - newest.createdAt) / 1000) * 1000;
   const text = `the newest verified backup, ${newest.name}, is ${formatDuration(ageMs)} old`;
   return ageMs <= ageMaxMs
     ? { verdict: "ok", text }
     : { verdict: "FAIL", text: `${text}, more than ${formatDuration(ageMaxMs)}` };
+}
+
+/** These never change the exit code. */
+async function doctorsWarnings(context: Context, maxBackupAgeMs: number): Promise<Finding[]> {
+  const inspector = openInspector(context);
+  try {
+    const options = { maxBackupAgeMs, ownCertificates: await ownCertificates(context) };
+    return diagnose(await observeTwice(inspector, {}), options)
+      .findings.filter(({ check, severity }) => severity !== "info" && !ownChecks.has(check))
+      .map(({ summary }) => ({ verdict: "warn", text: `${summary} (see quorate doctor)` }));
+  } finally {
+    inspector.close();
+  }
 }
 
 async function checkDowngrade({ connect, timeoutMs }: Context, version: string): Promise<Finding> {

@@ -4,8 +4,9 @@ import { clusterFlag } from "../../etcdctl/commands/endpoint.ts";
 import { type Context, openContext } from "../../etcdctl/connect.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
-import { askMember, type MemberSpace } from "./ask.ts";
-import { spaceJson } from "./json.ts";
+import { spaceReport } from "../../../diagnosis/space-report.ts";
+import { askMember, type MemberSpace } from "../../../diagnosis/space.ts";
+import { wantsJson } from "../output-format.ts";
 import { spaceText } from "./text.ts";
 
 const limitMax = 100n;
@@ -24,13 +25,7 @@ async function run(invocation: Invocation): Promise<void> {
   const limit = flags.integer("limit");
   if (limit < 1n || limit > limitMax) throw badArguments(`--limit must be from 1 to ${limitMax}, not ${limit}`);
   const context = await openContext(invocation);
-  const format = flags.text("write-out");
-  if (format !== "simple" && format !== "json") {
-    throw new CommandFailure(
-      ExitCode.BadFeature,
-      `${format} not supported as output format; there are simple and json`,
-    );
-  }
+  const isJson = wantsJson(flags);
   const members: MemberSpace[] = [];
   for (const endpoint of context.endpoints) {
     try {
@@ -39,7 +34,7 @@ async function run(invocation: Invocation): Promise<void> {
       terminal.error.write(`Failed to get the space of endpoint ${endpoint} (${messageOf(error)})\n`);
     }
   }
-  if (format === "json") terminal.output.write(spaceJson(members));
+  if (isJson) terminal.output.write(`${JSON.stringify(members.map(spaceReport))}\n`);
   else if (members.length > 0) terminal.output.write(spaceText(members));
   if (members.length < context.endpoints.length) throw new CommandFailure(ExitCode.Error, undefined);
 }

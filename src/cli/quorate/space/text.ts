@@ -3,8 +3,9 @@ import { humanSize } from "../../../base/human-size.ts";
 import { printableKey } from "../../../base/printable-key.ts";
 import { describeUsage, describeMinutes } from "../../../mvcc/usage/summary.ts";
 import type { UsageResponse } from "../../../wire/gen/quoratepb/space.ts";
-import { bytesOfRows, type MemberSpace, numberOf } from "./ask.ts";
-import type { KeyCounts } from "./count-keys.ts";
+import { bytesOfRows, type MemberSpace, numberOf } from "../../../diagnosis/space.ts";
+import type { KeyCounts } from "../../../diagnosis/count-keys.ts";
+import { columns } from "../columns.ts";
 
 const keyWidth = 60;
 
@@ -117,13 +118,4 @@ function countsText({ keys, prefixes, isComplete }: KeyCounts): string {
 
 function percent(share: number): string {
   return `${Math.round(share * 100)} %`;
-}
-
-/** The first column to the left, all others to the right. Nothing for a header alone. */
-function columns(rows: readonly (readonly string[])[]): string {
-  if (rows.length === 1) return "";
-  const widths = rows[0].map((_, column) => Math.max(...rows.map((row) => row[column].length)));
-  const line = (row: readonly string[]): string =>
-    row.map((cell, column) => (column === 0 ? cell.padEnd(widths[0]) : cell.padStart(widths[column]))).join("  ");
-  return rows.map((row) => `${line(row)}\n`).join("");
 }

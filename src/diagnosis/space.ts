@@ -1,11 +1,12 @@
 /** What one member says of its space: ours everything, Go's etcd the size of its file and how many keys there are. */
-import { ClientError } from "../../../client/client-error.ts";
-import type { Client } from "../../../client/client.ts";
-import { type Method, methods } from "../../../client/methods.ts";
-import { type UsageSummary, summarizeUsage } from "../../../mvcc/usage/summary.ts";
-import { Code } from "../../../wire/errors.ts";
-import type { StatusResponse } from "../../../wire/gen/etcdserverpb/rpc.ts";
-import { type PrefixUsage, type Rows, UsageRequest, UsageResponse } from "../../../wire/gen/quoratepb/space.ts";
+import { ClientError } from "../client/client-error.ts";
+import type { Client } from "../client/client.ts";
+import { type Method, methods } from "../client/methods.ts";
+import { isContainer } from "../mvcc/usage/main-prefix.ts";
+import { type UsageSummary, summarizeUsage } from "../mvcc/usage/summary.ts";
+import { Code } from "../wire/errors.ts";
+import type { StatusResponse } from "../wire/gen/etcdserverpb/rpc.ts";
+import { type PrefixUsage, type Rows, UsageRequest, UsageResponse } from "../wire/gen/quoratepb/space.ts";
 import { countKeys, type KeyCounts } from "./count-keys.ts";
 
 const usageMethod: Method<UsageRequest, UsageResponse> = {
@@ -58,8 +59,9 @@ function leftBytes({ dbSize, dbSizeInUse }: StatusResponse, quotaBytes = Infinit
   return Math.min(quotaBytes - Number(dbSizeInUse), onVolume);
 }
 
-function fillingOfUsage({ total, bytesPerMinute, prefixes }: UsageResponse, left: number): UsageSummary {
-  const largest = prefixes.find(({ prefix }) => prefix.length > 0);
+function fillingOfUsage({ total, bytesPerMinute, prefixes, mainPrefix }: UsageResponse, left: number): UsageSummary {
+  // Older members do not report the main prefix.
+  const largest = mainPrefix ?? prefixes.find(({ prefix }) => !isContainer(prefix));
   return summarizeUsage({
     bytes: bytesOfRows(total),
     bytesPerMinute: numberOf(bytesPerMinute),

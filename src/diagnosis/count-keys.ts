@@ -4,9 +4,9 @@
  * A folder that has nearly all keys (`/registry/`) says nothing, so it is looked into. Each folder below is found by asking
  * for the first key behind the one before, and counted.
  */
-import { emptyBytes, prefixEnd } from "../../../base/bytes.ts";
-import type { Client } from "../../../client/client.ts";
-import { methods } from "../../../client/methods.ts";
+import { emptyBytes, prefixEnd } from "../base/bytes.ts";
+import type { Client } from "../client/client.ts";
+import { methods } from "../client/methods.ts";
 
 const slash = 0x2f;
 /** As a key the first there can be, as an end the end of all. */

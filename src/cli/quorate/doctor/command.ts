@@ -1,0 +1,104 @@
+/** `quorate doctor`: checks a cluster and prints findings. The exit codes are those of a Nagios plugin. */
+import { messageOf } from "../../../base/errors.ts";
+import { defaultBackupAgeMs } from "../../../diagnosis/checks/backups.ts";
+import { defaultCertificateValidityMs } from "../../../diagnosis/checks/certificates.ts";
+import { diagnose } from "../../../diagnosis/diagnose.ts";
+import { defaultWindowSeconds } from "../../../diagnosis/inspector.ts";
+import { clusterIdOf } from "../../../diagnosis/observation.ts";
+import type { Severity } from "../../../diagnosis/types.ts";
+import { NodeDisk } from "../../../platform/node/disk.ts";
+import { openContext, request } from "../../etcdctl/connect.ts";
+import type { Command, Invocation } from "../../shared/command.ts";
+import { ConsoleLogger } from "../../shared/console-logger.ts";
+import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
+import { checkNameOfFile, writeNewFile } from "../../shared/new-file.ts";
+import { openInspector } from "../inspector.ts";
+import { wantsJson } from "../output-format.ts";
+import { windowSecondsOf } from "../window-flag.ts";
+import { createBundle } from "./bundle.ts";
+import { observeTwice, ownCertificates, readBackupDirectory } from "./examine.ts";
+import { diagnosisText } from "./text.ts";
+
+const exitCodes: Record<Severity, number> = { info: 0, warning: 1, critical: 2 };
+/** Nagios' "unknown". */
+const failedExitCode = 3;
+
+export const doctorCommand: Command = {
+  name: "doctor",
+  summary: "Checks the cluster's health and reports findings with evidence and remedies",
+  description:
+    "Checks every member, also without a quorum. Exits with 0 if there is no warning, 1 for warnings,\n" +
+    "2 for critical findings, and 3 if the credentials are wrong or a file cannot be read or written.\n",
+  example: "quorate doctor --bundle support.tar.gz",
+  flags: [
+    {
+      name: "bundle",
+      type: "string",
+      initial: "",
+      usage: "also write a support archive (.tar.gz) without values or credentials",
+    },
+    {
+      name: "window",
+      type: "duration",
+      initial: defaultWindowSeconds * 1000,
+      usage: "period over which disks and CPU are judged, up to 1h",
+    },
+    { name: "dir", type: "string", initial: "", usage: "backup directory to check" },
+    { name: "max-backup-age", type: "duration", initial: defaultBackupAgeMs, usage: "report a backup that is older" },
+    {
+      name: "min-cert-validity",
+      type: "duration",
+      initial: defaultCertificateValidityMs,
+      usage: "report a certificate that expires sooner",
+    },
+  ],
+  run,
+};
+
+async function run(invocation: Invocation): Promise<void> {
+  const { args, flags, terminal } = invocation;
+  if (args.length > 0) throw badArguments("doctor takes no arguments");
+  const windowSeconds = windowSecondsOf(flags);
+  for (const name of ["max-backup-age", "min-cert-validity"]) {
+    if (flags.duration(name) < 0) throw badArguments(`--${name} must not be negative`);
+  }
+  const bundlePath = flags.changed("bundle") ? flags.text("bundle") : undefined;
+  try {
+    if (bundlePath !== undefined) checkNameOfFile(bundlePath);
+  } catch (error) {
+    throw badArguments(`--bundle: ${messageOf(error)}`);
+  }
+  const context = await openContext(invocation, { isQuiet: true });
+  const isJson = wantsJson(flags);
+  const disk = new NodeDisk(new ConsoleLogger(terminal.error, "doctor/command.ts"));
+  const inspector = openInspector(context);
+  const examine = async (): Promise<Severity> => {
+    const observation = await observeTwice(inspector, { windowSeconds });
+    const directory = flags.text("dir");
+    const diagnosis = diagnose(observation, {
+      maxBackupAgeMs: flags.duration("max-backup-age"),
+      backupDirectory: directory === "" ? undefined : readBackupDirectory(disk, directory, clusterIdOf(observation)),
+      minCertificateValidityMs: flags.duration("min-cert-validity"),
+      ownCertificates: await ownCertificates(context),
+    });
+    terminal.output.write(isJson ? `${JSON.stringify(diagnosis)}\n` : diagnosisText(diagnosis));
+    if (bundlePath !== undefined) {
+      const archive = await createBundle(inspector, observation, diagnosis);
+      await writeNewFile(disk, bundlePath, (file) => file.write(archive, 0));
+      terminal.error.write(`Wrote ${bundlePath}. It names members, users, addresses and key prefixes.\n`);
+    }
+    return diagnosis.findings.at(0)?.severity ?? "info";
+  };
+  const worst = await request(
+    examine()
+      .finally(() => inspector.close())
+      .catch(asPlainError),
+    failedExitCode,
+  );
+  if (exitCodes[worst] !== ExitCode.Success) throw new CommandFailure(exitCodes[worst], undefined);
+}
+
+/** A failed login has an exit code of its own, which would read as a finding. */
+function asPlainError(error: unknown): never {
+  throw new Error(messageOf(error), { cause: error });
+}

@@ -1,0 +1,40 @@
+/** A diagnosis for people: the verdict, the findings, then the members. */
+import { counted, size } from "../../../diagnosis/text.ts";
+import type { Diagnosis, Finding, MemberSummary, Severity } from "../../../diagnosis/types.ts";
+import { columns } from "../columns.ts";
+
+const labelWidth = 10;
+const unknown = "?";
+
+export function diagnosisText({ findings, members, limitations }: Diagnosis): string {
+  const header = ["MEMBER", "ENDPOINT", "ROLE", "VERSION", "LAG", "DB SIZE", "IN USE"];
+  return [
+    `${verdict(findings)}\n`,
+    ...findings.map(findingText),
+    columns([header, ...members.map(memberRow)], 4),
+    ...(limitations.length === 0 ? [] : [limitations.map((line) => `${line}\n`).join("")]),
+  ].join("\n");
+}
+
+function verdict(findings: readonly Finding[]): string {
+  const count = (wanted: Severity): number => findings.filter(({ severity }) => severity === wanted).length;
+  const [critical, warnings] = [count("critical"), count("warning")];
+  if (critical + warnings === 0) return "No problems found.";
+  const parts = [
+    critical > 0 ? counted(critical, "critical finding") : "",
+    warnings > 0 ? counted(warnings, "warning") : "",
+  ];
+  return `${parts.filter((part) => part !== "").join(" and ")}.`;
+}
+
+function findingText({ check, severity, summary, evidence, advice, commands }: Finding): string {
+  const details = [...evidence.map((line) => `- ${line}`), advice, ...commands.map((command) => `$ ${command}`)];
+  const indented = details.map((line) => `${" ".repeat(labelWidth)}${line}\n`).join("");
+  return `${severity.toUpperCase().padEnd(labelWidth)}${summary} [${check}]\n${indented}`;
+}
+
+function memberRow(member: MemberSummary): string[] {
+  const { name, endpoint = "-", role, isReachable, version = unknown, lagEntries, dbBytes, dbBytesInUse } = member;
+  const sizes = [dbBytes, dbBytesInUse].map((bytes) => (bytes === undefined ? unknown : size(bytes)));
+  return [name, endpoint, isReachable ? role : "unreachable", version, `${lagEntries ?? unknown}`, ...sizes];
+}

@@ -1,0 +1,93 @@
+/** `quorate top`: the cluster's load by client, method and prefix. Live on a terminal, one report otherwise. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { isatty } from "node:tty";
+import type { LoadOrder, LoadReport } from "../../../diagnosis/types.ts";
+import { isLoadOrder, loadOrders } from "../../../server/contract/load-order.ts";
+import { openContext } from "../../etcdctl/connect.ts";
+import type { Command, Invocation } from "../../shared/command.ts";
+import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
+import type { FlagSet } from "../../shared/flags.ts";
+import { openInspector } from "../inspector.ts";
+import { wantsJson } from "../output-format.ts";
+import { windowSecondsOf } from "../window-flag.ts";
+import { showLive } from "./live.ts";
+import { reportText, type View, views } from "./text.ts";
+
+const limitMax = 100;
+/** The library ignores a second sample of `/metrics` within a second. */
+const intervalMinMs = 1_000;
+const samplingSlackMs = 100;
+const orderNames = Object.keys(loadOrders).join(", ");
+
+export const topCommand: Command = {
+  name: "top",
+  summary: "Shows the load by client, method and key prefix, watchers and slow requests",
+  description: "Refreshes on a terminal. Prints one report when piped, with --once, or with -w json.\n",
+  example: "quorate top --by requests --sort bytes --window 15m",
+  flags: [
+    { name: "by", type: "string", initial: "", usage: `show one table: ${views.join(", ")}` },
+    { name: "sort", type: "string", initial: "time", usage: `rank rows by: ${orderNames}` },
+    { name: "window", type: "duration", initial: 60_000, usage: "period that the figures cover, up to 1h" },
+    {
+      name: "limit",
+      type: "unsigned",
+      initial: 10n,
+      usage: `rows per table, 1 to ${limitMax}; on a terminal, as many as fit unless set`,
+    },
+    {
+      name: "interval",
+      type: "duration",
+      initial: 2_000,
+      usage: "time between refreshes, and between two samples of upstream members",
+    },
+    { name: "once", type: "bool", initial: false, usage: "print one report, also on a terminal" },
+  ],
+  run,
+};
+
+async function run(invocation: Invocation): Promise<void> {
+  const { args, flags, terminal } = invocation;
+  if (args.length > 0) throw badArguments("top takes no arguments");
+  const { view, order, limit, intervalMs, windowSeconds } = settingsOf(flags);
+  const context = await openContext(invocation, { isQuiet: true });
+  const isJson = wantsJson(flags);
+  const isLive = !isJson && !flags.bool("once") && isatty(1) && terminal.environment["TERM"] !== "dumb";
+  const inspector = openInspector(context);
+  const load = (by: LoadOrder): Promise<LoadReport> =>
+    inspector.load({ windowSeconds, order: by, limit: isLive && !flags.changed("limit") ? limitMax : limit });
+  try {
+    let report = await load(order);
+    if (isLive) return await showLive(report, { terminal, load, order, view, intervalMs });
+    if (report.members.some(({ statistics }) => statistics === "unsupported" || statistics === "not-permitted")) {
+      await sleep(intervalMs + samplingSlackMs);
+      report = await load(order);
+    }
+    terminal.output.write(
+      isJson ? `${JSON.stringify(report)}\n` : reportText(report, view === undefined ? views : [view]),
+    );
+    if (report.seconds === 0) throw new CommandFailure(ExitCode.Error, "no member provided statistics or metrics");
+  } finally {
+    inspector.close();
+  }
+}
+
+interface Settings {
+  readonly view: View | undefined;
+  readonly order: LoadOrder;
+  readonly limit: number;
+  readonly intervalMs: number;
+  readonly windowSeconds: number;
+}
+
+function settingsOf(flags: FlagSet): Settings {
+  const [by, order] = [flags.text("by"), flags.text("sort")];
+  const [limit, intervalMs] = [Number(flags.integer("limit")), flags.duration("interval")];
+  const view = views.find((name) => name === by);
+  if (by !== "" && view === undefined)
+    throw badArguments(`--by must be one of ${views.join(", ")}, not ${JSON.stringify(by)}`);
+  if (!isLoadOrder(order)) throw badArguments(`--sort must be one of ${orderNames}, not ${JSON.stringify(order)}`);
+  if (limit < 1 || limit > limitMax)
+    throw badArguments(`--limit must be from 1 to ${limitMax}, not ${flags.integer("limit")}`);
+  if (intervalMs < intervalMinMs || intervalMs > 3_600_000) throw badArguments("--interval must be from 1s to 1h");
+  return { view, order, limit, intervalMs, windowSeconds: windowSecondsOf(flags) };
+}

@@ -1,0 +1,77 @@
+/** The full-screen mode of `quorate top`: redraws with every report, and reads single keys. */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { LoadOrder, LoadReport } from "../../../diagnosis/types.ts";
+import { loadOrders } from "../../../server/contract/load-order.ts";
+import { aborted, untilSignal } from "../../etcdctl/until-signal.ts";
+import type { Terminal } from "../../shared/terminal.ts";
+import { screenLines } from "./screen.ts";
+import { type View, views } from "./text.ts";
+
+/** The alternate screen, without a cursor or line wrapping. */
+const enterScreen = "\x1b[?1049h\x1b[?25l\x1b[?7l";
+const leaveScreen = "\x1b[?7h\x1b[?25h\x1b[?1049l";
+const [home, clearLine, clearBelow] = ["\x1b[H", "\x1b[2K", "\x1b[J"];
+const quitKeys = ["q", "\x03", "\x04"];
+const overview: readonly View[] = ["clients", "prefixes", "methods", "slow"];
+const orders = Object.keys(loadOrders) as LoadOrder[];
+
+export interface LiveOptions {
+  readonly terminal: Terminal;
+  readonly load: (order: LoadOrder) => Promise<LoadReport>;
+  readonly order: LoadOrder;
+  /** Undefined: the overview. */
+  readonly view: View | undefined;
+  readonly intervalMs: number;
+}
+
+/** Resolves when the user quits. @param report - the first one to show. */
+export async function showLive(report: LoadReport, options: LiveOptions): Promise<void> {
+  const { terminal, load, intervalMs } = options;
+  const { stdin, stdout } = process;
+  let { order, view } = options;
+  const quit = new AbortController();
+  let pause = new AbortController();
+  const draw = (): void => {
+    const footer = `a:all ${views.map((name, index) => `${index + 1}:${name}`).join(" ")} s:sort(${order}) q:quit`;
+    const size = { columns: stdout.columns || 80, rows: stdout.rows || 24 };
+    const lines = screenLines(report, view === undefined ? overview : [view], footer, size);
+    terminal.output.write(`${home}${lines.map((line) => clearLine + line).join("\r\n")}${clearBelow}`);
+    terminal.flush();
+  };
+  const onKeys = (keys: Buffer): void => {
+    // Escape sequences of other keys contain digits.
+    for (const key of keys[0] === 0x1b ? "" : keys.toString("latin1")) {
+      if (quitKeys.includes(key)) return quit.abort();
+      if (key === "a") view = undefined;
+      else if (key !== "s") view = views[Number(key) - 1] ?? view;
+      else {
+        order = orders[(orders.indexOf(order) + 1) % orders.length];
+        pause.abort();
+      }
+    }
+    draw();
+  };
+  const ended = Promise.race([aborted(quit.signal), aborted(untilSignal())]).then(() => quit.abort());
+  const refresh = async (): Promise<void> => {
+    while (!quit.signal.aborted) {
+      draw();
+      // The only rejection is the abort.
+      await sleep(intervalMs, undefined, { signal: pause.signal }).catch(() => undefined);
+      pause = new AbortController();
+      if (!quit.signal.aborted) report = await load(order);
+    }
+  };
+  terminal.output.write(enterScreen);
+  stdout.on("resize", draw);
+  if (stdin.isTTY) stdin.setRawMode(true).on("data", onKeys);
+  try {
+    await Promise.race([refresh(), ended]);
+  } finally {
+    quit.abort();
+    pause.abort();
+    stdout.off("resize", draw);
+    if (stdin.isTTY) stdin.off("data", onKeys).setRawMode(false).pause();
+    terminal.output.write(leaveScreen);
+    terminal.flush();
+  }
+}

@@ -1,0 +1,68 @@
+/** Slow WAL fsyncs. */
+import type { Observation, ObservedMember } from "../observation.ts";
+import { type FsyncFigures, fsyncFigures } from "../scraper.ts";
+import { counted, duration } from "../text.ts";
+import type { Finding } from "../types.ts";
+import { moveLeaderCommands, replaceCommand } from "./remedies.ts";
+
+const meanMaxMs = 50;
+/** Fewer say nothing about the disk. */
+const fsyncsMin = 5;
+/** Upstream's alert fires when the 99th percentile exceeds half a second. */
+const slowShareMax = 0.01;
+const slowFsyncsMin = 2;
+const stalledMs = 2_000;
+
+interface Disk {
+  readonly member: ObservedMember;
+  readonly fsyncs: number;
+  readonly slowFsyncs: number;
+  readonly meanMs: number;
+  readonly period: string;
+  readonly waitMs: number;
+}
+
+export function checkDisks(observation: Observation): Finding[] {
+  const disks = observation.members.map(diskOf);
+  const slow = disks.filter(isSlow);
+  const affected = slow.map(({ member }) => member);
+  const others = disks.filter((disk) => disk.fsyncs > 0 && !slow.includes(disk));
+  return slow.map(({ member, fsyncs, slowFsyncs, meanMs, period, waitMs }) => ({
+    check: "slow-disk",
+    severity: waitMs >= stalledMs ? "critical" : "warning",
+    summary: `The disk of ${member.name} ${waitMs >= stalledMs ? "has stalled" : "is slow"}`,
+    members: [member.name],
+    evidence: [
+      ...(waitMs >= stalledMs ? [`a WAL write has been waiting for ${duration(waitMs)}`] : []),
+      `${counted(fsyncs, "WAL fsync")} ${period} took ${duration(meanMs)} on average; ${slowFsyncs} took over 512 ms`,
+      ...others.map((other) => `${other.member.name}: ${duration(other.meanMs)} on average`),
+    ],
+    advice: "Stop other I/O on the disk, or move the WAL to a faster one (--wal-dir). Keep leadership off this member.",
+    commands: [...moveLeaderCommands(member, observation, affected), replaceCommand(member)],
+  }));
+}
+
+function isSlow({ fsyncs, slowFsyncs, meanMs, waitMs }: Disk): boolean {
+  if (waitMs >= stalledMs || (fsyncs >= fsyncsMin && meanMs >= meanMaxMs)) return true;
+  return slowFsyncs >= slowFsyncsMin && slowFsyncs > fsyncs * slowShareMax;
+}
+
+/** Without history from the member, the short sample is preferred, and the totals since the start are the fallback. */
+function diskOf(member: ObservedMember): Disk {
+  const { points, health, metrics } = member;
+  const seconds = points.reduce((sum, point) => sum + point.seconds, 0);
+  const recent = sumUp(member, points, `in the last ${duration(seconds * 1000)}`);
+  if (health !== undefined || metrics === undefined || recent.fsyncs >= fsyncsMin) return recent;
+  return sumUp(member, [fsyncFigures(metrics.distribution("etcd_disk_wal_fsync_duration_seconds"))], "since its start");
+}
+
+function sumUp(member: ObservedMember, figures: readonly FsyncFigures[], period: string): Disk {
+  let [fsyncs, slowFsyncs, totalMs] = [0, 0, 0];
+  for (const figure of figures) {
+    fsyncs += figure.fsyncs;
+    slowFsyncs += figure.slowFsyncs;
+    totalMs += figure.fsyncs * (figure.fsyncMeanMs ?? 0);
+  }
+  const waitMs = member.health?.walWaitMs ?? 0;
+  return { member, fsyncs, slowFsyncs, meanMs: totalMs / Math.max(fsyncs, 1), period, waitMs };
+}

@@ -1,0 +1,67 @@
+/** Runs every check on an observation. */
+import { type BackupOptions, checkBackups } from "./checks/backups.ts";
+import { type CertificateOptions, checkCertificates } from "./checks/certificates.ts";
+import { checkHeavyClients, checkSlowWatchers } from "./checks/clients.ts";
+import { checkClocks } from "./checks/clocks.ts";
+import { checkCpu } from "./checks/cpu.ts";
+import { checkDisks } from "./checks/disks.ts";
+import { checkElections } from "./checks/elections.ts";
+import { checkLinks } from "./checks/links.ts";
+import { checkLag, checkLearners, checkVersions } from "./checks/members.ts";
+import { checkQuorum, checkReachability, hasQuorum } from "./checks/quorum.ts";
+import { checkAlarms, checkCompaction, checkSpace } from "./checks/space.ts";
+import { clusterIdOf, type Observation, summarize } from "./observation.ts";
+import { accessLimitations } from "./statistics-methods.ts";
+import { listNames, printableError } from "./text.ts";
+import type { Diagnosis, Finding, Severity } from "./types.ts";
+
+export type CheckOptions = BackupOptions & CertificateOptions;
+
+/** Causes come before their symptoms. */
+const checks: readonly ((observation: Observation, options: CheckOptions) => Finding[])[] = [
+  checkQuorum,
+  checkAlarms,
+  checkReachability,
+  checkDisks,
+  checkCpu,
+  checkLinks,
+  checkLag,
+  checkElections,
+  checkClocks,
+  checkSpace,
+  checkCompaction,
+  checkCertificates,
+  checkBackups,
+  checkLearners,
+  checkHeavyClients,
+  checkSlowWatchers,
+  checkVersions,
+];
+
+const ranks: Record<Severity, number> = { critical: 0, warning: 1, info: 2 };
+
+export function diagnose(observation: Observation, options: CheckOptions = {}): Diagnosis {
+  const findings = checks.flatMap((check) => check(observation, options));
+  return {
+    at: observation.at,
+    clusterId: clusterIdOf(observation),
+    hasQuorum: hasQuorum(observation),
+    members: observation.members.map((member) => summarize(member, observation)),
+    findings: findings.sort((one, other) => ranks[one.severity] - ranks[other.severity]),
+    limitations: limitationsOf(observation),
+  };
+}
+
+function limitationsOf({ members, isComplete, loginError }: Observation): string[] {
+  const loss = "CPU starvation, heavy clients and certificate files were not checked; the other checks use /metrics";
+  const unscraped = members.filter(({ access, metrics }) => access !== "unreachable" && metrics === undefined);
+  const names = listNames(unscraped.map(({ name }) => name));
+  return [
+    ...(loginError === undefined ? [] : [`Logging in needs a quorum, and failed: ${printableError(loginError)}.`]),
+    ...(isComplete ? [] : ["The member list is not available, so only the given endpoints were checked."]),
+    ...accessLimitations(members, loss),
+    ...(names === ""
+      ? []
+      : [`No /metrics on the client URL of ${names}: disks, links, clocks and elections were not checked.`]),
+  ];
+}

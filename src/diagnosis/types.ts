@@ -1,0 +1,227 @@
+/**
+ * What the diagnosis library returns. Everything is plain JSON: sizes are bytes, instants are milliseconds since 1970, and IDs
+ * are hexadecimal. Names, prefixes, user agents and errors are printable: control characters and invalid UTF-8 are escaped.
+ */
+
+export type Severity = "critical" | "warning" | "info";
+
+export type CheckName =
+  | "quorum"
+  | "unreachable-member"
+  | "lagging-member"
+  | "slow-disk"
+  | "slow-link"
+  | "cpu-starvation"
+  | "frequent-elections"
+  | "clock-drift"
+  | "space"
+  | "missing-compaction"
+  | "alarm"
+  | "expiring-certificate"
+  | "stale-backup"
+  | "learner"
+  | "heavy-client"
+  | "slow-watcher"
+  | "versions";
+
+export interface Finding {
+  readonly check: CheckName;
+  readonly severity: Severity;
+  /** One sentence that names the member or client. */
+  readonly summary: string;
+  /** Names of the members at fault; empty if the finding concerns the cluster or a client. */
+  readonly members: readonly string[];
+  readonly client?: ClientIdentity | undefined;
+  readonly evidence: readonly string[];
+  readonly advice: string;
+  /** Shell commands that fix the problem or, where no command can, locate its cause. Connection flags are omitted. */
+  readonly commands: readonly string[];
+}
+
+export interface Diagnosis {
+  readonly at: number;
+  readonly clusterId: string | undefined;
+  readonly hasQuorum: boolean;
+  readonly members: readonly MemberSummary[];
+  /** Most severe first. */
+  readonly findings: readonly Finding[];
+  /** What could not be checked, and why. One sentence each. */
+  readonly limitations: readonly string[];
+}
+
+/** `available`, or why a member's request statistics are missing. `unsupported`: upstream etcd or an older quorate. */
+export type StatisticsAccess = "available" | "unsupported" | "not-permitted" | "unreachable";
+
+export interface MemberSummary {
+  /** Empty if only the endpoint is known. */
+  readonly id: string;
+  /** The ID or the endpoint if the member has no name. */
+  readonly name: string;
+  /** Undefined for a member that has never started. */
+  readonly endpoint: string | undefined;
+  readonly role: "leader" | "follower" | "learner" | "unknown";
+  readonly isReachable: boolean;
+  readonly error: string | undefined;
+  readonly statistics: StatisticsAccess;
+  readonly version: string | undefined;
+  readonly term: number | undefined;
+  readonly revision: number | undefined;
+  readonly appliedIndex: number | undefined;
+  /** Committed entries that this member has not applied. */
+  readonly lagEntries: number | undefined;
+  readonly dbBytes: number | undefined;
+  readonly dbBytesInUse: number | undefined;
+  /** Undefined if unknown or unlimited. */
+  readonly quotaBytes: number | undefined;
+  readonly startedAt: number | undefined;
+}
+
+/** Every field may be empty. */
+export interface ClientIdentity {
+  /** The authenticated user, or else the common name of the client certificate. */
+  readonly user: string;
+  /** Without the port. */
+  readonly address: string;
+  readonly userAgent: string;
+}
+
+export interface KeyPrefix {
+  /** Printable. */
+  readonly text: string;
+  /** The exact bytes. */
+  readonly base64: string;
+}
+
+/** Totals over the window of the report. */
+export interface Load {
+  readonly requests: number;
+  readonly errors: number;
+  readonly receivedBytes: number;
+  readonly sentBytes: number;
+  /** Sum of the latencies. Watch and keep-alive streams add none. */
+  readonly timeMs: number;
+  readonly maxMs: number;
+}
+
+/** A row has the fields by which its table is grouped. `prefix` is also absent for requests without a key. */
+export interface LoadRow extends Load {
+  readonly client?: ClientIdentity | undefined;
+  readonly method?: string | undefined;
+  readonly prefix?: KeyPrefix | undefined;
+  /** The remainder of the table: rows beyond the limit, and rows that a member evicted. Always last. */
+  readonly isOther?: boolean | undefined;
+}
+
+export type LoadOrder = "time" | "requests" | "bytes" | "errors";
+
+/** These add up to the request's duration. For a read, `replicationMs` is the wait for the read index. */
+export interface Phases {
+  readonly queueMs: number;
+  readonly fsyncMs: number;
+  readonly replicationMs: number;
+  readonly applyMs: number;
+  readonly sendMs: number;
+}
+
+export interface SlowRequest {
+  readonly member: string;
+  /** When it ended. */
+  readonly at: number;
+  readonly client: ClientIdentity;
+  readonly method: string;
+  readonly prefix: KeyPrefix | undefined;
+  /** The gRPC status, such as `OK`. */
+  readonly code: string;
+  readonly receivedBytes: number;
+  readonly sentBytes: number;
+  readonly totalMs: number;
+  readonly phases: Phases;
+}
+
+/** The watch streams of one client on one member and prefix. */
+export interface WatcherGroup {
+  readonly member: string;
+  /** Undefined for upstream members, which report only totals. */
+  readonly client: ClientIdentity | undefined;
+  readonly prefix: KeyPrefix | undefined;
+  readonly streams: number;
+  readonly watchers: number;
+  /** Watchers that have not received the current revision. */
+  readonly slowWatchers: number;
+  readonly lagRevisions: number;
+  /** How long a stream has had slow watchers without interruption. */
+  readonly lagSeconds: number;
+  /** Responses that wait for the client to read. */
+  readonly bufferedBytes: number;
+}
+
+export interface LoadReport {
+  readonly at: number;
+  /** The time that the totals cover: divide by it for rates. 0 before the second sample of an upstream cluster. */
+  readonly seconds: number;
+  readonly members: readonly { readonly name: string; readonly statistics: StatisticsAccess }[];
+  readonly total: Load;
+  readonly clients: readonly LoadRow[];
+  readonly methods: readonly LoadRow[];
+  readonly prefixes: readonly LoadRow[];
+  /** By client, method and prefix. */
+  readonly requests: readonly LoadRow[];
+  /** Most lag first. */
+  readonly watchers: readonly WatcherGroup[];
+  /** Newest first, from the last hour. */
+  readonly slowRequests: readonly SlowRequest[];
+  readonly limitations: readonly string[];
+}
+
+/** Counts cover the `seconds` before `at`; sizes are as of `at`. Undefined: the member does not report the figure. */
+export interface HistoryPoint {
+  readonly at: number;
+  readonly seconds: number;
+  readonly reads: number;
+  readonly writes: number;
+  readonly errors: number;
+  readonly receivedBytes: number;
+  readonly sentBytes: number;
+  /** Of unary requests; undefined without any. */
+  readonly latencyMeanMs?: number | undefined;
+  readonly latencyP99Ms?: number | undefined;
+  readonly fsyncs: number;
+  /** Those that took longer than 512 ms. */
+  readonly slowFsyncs: number;
+  readonly fsyncMeanMs?: number | undefined;
+  readonly fsyncP99Ms?: number | undefined;
+  readonly cpuMs?: number | undefined;
+  /** Time that the event loop was runnable but had no CPU. */
+  readonly cpuWaitMs?: number | undefined;
+  readonly residentBytes?: number | undefined;
+  readonly dbBytes: number;
+  readonly dbBytesInUse: number;
+  readonly keys: number;
+  readonly watchers: number;
+}
+
+export interface MemberHistory {
+  readonly name: string;
+  /** `member`: its own last hour, every 10 seconds. `sampled`: what this inspector has read from `/metrics` so far. */
+  readonly source: "member" | "sampled";
+  /** Oldest first. */
+  readonly points: readonly HistoryPoint[];
+}
+
+/** Traffic of the whole cluster by prefix and minute. */
+export interface PrefixHeatMap {
+  /** Start of each minute, oldest first. */
+  readonly minutes: readonly number[];
+  /** Busiest first. Each array has one value per minute. The row without a prefix is the remainder. */
+  readonly rows: readonly {
+    readonly prefix: KeyPrefix | undefined;
+    readonly requests: readonly number[];
+    readonly bytes: readonly number[];
+  }[];
+}
+
+export interface History {
+  readonly members: readonly MemberHistory[];
+  readonly heatMap: PrefixHeatMap;
+  readonly limitations: readonly string[];
+}
