@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import type { Client } from "../src/client/client.ts";
 import { methods } from "../src/client/methods.ts";
 import { connect } from "./connect.ts";
-import { type Contender, type Servers, freePorts, type Place, RunningServer } from "./servers.ts";
+import { type Contender, type Servers, freePorts, type Place, RunningServer, type TlsFiles } from "./servers.ts";
 
 /** Longest time until a new leader is waited for. */
 const leaderTimeoutMs = 30_000;
@@ -51,7 +51,8 @@ export class RunningCluster {
   ): Promise<RunningCluster> {
     const folder = mkdtempSync(join(base, `bench-${contender.name}-`));
     const ports = await freePorts(3 * count);
-    const peerUrls = ports.slice(2 * count).map((port) => `http://127.0.0.1:${port}`);
+    const scheme = doors.isMutual === true ? "https" : "http";
+    const peerUrls = ports.slice(2 * count).map((port) => `${scheme}://127.0.0.1:${port}`);
     const initialCluster = peerUrls.map((url, index) => `m${index}=${url}`).join(",");
     const started = performance.now();
     const members = await Promise.all(
@@ -82,6 +83,11 @@ export class RunningCluster {
     return this.#members.map(({ place }) => place.metricsPort);
   }
 
+  /** In the order of {@link ports}. */
+  get pids(): readonly number[] {
+    return this.#members.map(({ server }) => server.pid);
+  }
+
   get hasCrashed(): boolean {
     return this.#members.some(({ server }) => server.hasCrashed);
   }
@@ -110,7 +116,7 @@ export class RunningCluster {
   async failOver(): Promise<number> {
     await this.findLeader();
     const [leader, ...others] = this.#members;
-    const clients = others.map(({ place }) => connect(place.port));
+    const clients = others.map(({ place }) => connect(place.port, { tls: this.#doors.tls }));
     // They are connected: what is measured is the cluster.
     await Promise.all(clients.map((client) => client.call(methods.status, {})));
     const killed = leader.server.stop({ keep: true, signal: "SIGKILL" });
@@ -127,7 +133,8 @@ export class RunningCluster {
   async findLeader(): Promise<void> {
     const deadline = performance.now() + leaderTimeoutMs;
     while (performance.now() < deadline) {
-      const leads = await Promise.all(this.#members.map(({ place }) => isLeader(place.port).catch(() => false)));
+      const { tls } = this.#doors;
+      const leads = await Promise.all(this.ports.map((port) => isLeader(port, tls).catch(() => false)));
       const index = leads.indexOf(true);
       if (index >= 0) {
         this.#members = [this.#members[index], ...this.#members.filter((_, other) => other !== index)];
@@ -155,8 +162,8 @@ async function restore({ database, etcdutl }: Seed, folder: string, place: Place
   await promisify(execFile)(etcdutl, ["snapshot", "restore", database, ...flags]);
 }
 
-async function isLeader(port: number): Promise<boolean> {
-  const client = connect(port);
+async function isLeader(port: number, tls: TlsFiles | undefined): Promise<boolean> {
+  const client = connect(port, { tls });
   try {
     const { header, leader } = await client.call(methods.status, {}, { timeoutMs: 5_000 });
     return leader !== 0n && header?.memberId === leader;

@@ -1,8 +1,14 @@
 /** A client of ours to a member on this machine, which is not shown what the client logs. The caller closes it. */
 import { Client } from "../src/client/client.ts";
 import { createNodePlatform, createStderrLogger } from "../src/platform/node/index.ts";
+import type { TlsFiles } from "./servers.ts";
 
-export function connect(port: number, { dialTimeoutMs = 5_000 } = {}): Client {
+interface ConnectOptions {
+  readonly dialTimeoutMs?: number;
+  readonly tls?: TlsFiles | undefined;
+}
+
+export function connect(port: number, { dialTimeoutMs = 5_000, tls }: ConnectOptions = {}): Client {
   const log = createStderrLogger("fatal");
   const { network, clock, random } = createNodePlatform({ log });
   return new Client({
@@ -10,7 +16,8 @@ export function connect(port: number, { dialTimeoutMs = 5_000 } = {}): Client {
     clock,
     random,
     log,
-    endpoints: [`http://127.0.0.1:${port}`],
+    endpoints: [`${tls === undefined ? "http" : "https"}://127.0.0.1:${port}`],
+    security: tls && { caFile: tls.cert, certFile: tls.cert, keyFile: tls.key },
     dialTimeoutMs,
     keepaliveTimeMs: 0,
     keepaliveTimeoutMs: 0,

@@ -6,6 +6,7 @@
 import { Latencies } from "./latencies.ts";
 import { clock, RawClient } from "./raw-client.ts";
 import * as requests from "./requests.ts";
+import type { TlsFiles } from "./servers.ts";
 
 export interface Job {
   readonly operation:
@@ -24,8 +25,7 @@ export interface Job {
     | "slow-range-stream";
   /** Of the member, or of all members of a cluster, its leader first: connections go to them in turn. */
   readonly ports: readonly number[];
-  /** The server speaks TLS, and its certificate is this file. */
-  readonly caFile?: string | undefined;
+  readonly tls?: TlsFiles | undefined;
   readonly streams: number;
   readonly connections: number;
   readonly seconds: number;
@@ -111,9 +111,9 @@ function sleep(seconds: number): Promise<void> {
 
 const random = (below: number): number => Math.floor(Math.random() * below);
 
-async function connect({ ports, connections, caFile }: Job): Promise<RawClient[]> {
+async function connect({ ports, connections, tls }: Job): Promise<RawClient[]> {
   const port = (index: number): number => ports[index % ports.length];
-  return Promise.all(Array.from({ length: connections }, (_, index) => RawClient.connect(port(index), caFile)));
+  return Promise.all(Array.from({ length: connections }, (_, index) => RawClient.connect(port(index), tls)));
 }
 
 function pool(count: number, make: (index: number) => Uint8Array): Uint8Array[] {
@@ -195,7 +195,7 @@ async function watch(job: Job): Promise<Result> {
       .sendMessage(requests.watch(key), false);
   }
   await created;
-  const putter = await RawClient.connect(job.ports[0], job.caFile);
+  const putter = await RawClient.connect(job.ports[0], job.tls);
   const body = requests.put(key);
   const loops = new Loops();
   loops.start(1, (_slot, done) => {
@@ -287,7 +287,7 @@ async function rangeUnderWrites(job: Job): Promise<Result> {
 /** One list of everything, taken at a tenth of what a local network carries; `count` is bytes. */
 async function slowList(job: Job, path: string): Promise<Result> {
   const bytesPerSecond = 32 << 20;
-  const client = await RawClient.connect(job.ports[0], job.caFile);
+  const client = await RawClient.connect(job.ports[0], job.tls);
   const started = clock.monotonic();
   const stream = client.slowUnary(path, requests.list(requests.keyOf(0), 0), bytesPerSecond);
   while (!stream.isComplete && clock.monotonic() - started < job.seconds * 1000) await sleep(0.05);

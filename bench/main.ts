@@ -1,19 +1,20 @@
 /**
- * npm run bench: quorate beside Go etcd, one after the other on the same disk and cores, interleaved over rounds, driven by
- * the same load generator. Prints a table with the ratio of the medians.
+ * npm run bench: quorate and upstream etcd alternately on the same disk and cores, at the same priority and under the same load
+ * generator. Prints the medians of the rounds. The default is three members with mutual TLS.
  *
- *     npm run bench -- [--quick] [--seconds N] [--rounds N] [--only put,range,...] [--streams 1,100] [--capacity KEYS]
- *                      [--go PATH] [--folder DIR] [--json FILE] [--contender ours|go] [--connections N|each] [--split] [--tls]
- *                      [--warm-up SECONDS]
- *                      [--members N] [--heartbeats KEYS] [--lists]
- *     npm run bench -- --nodes 25000 [--beside 0,2,10] [--seconds N] [--rounds N]
+ *     npm run bench -- [--generator quorate|etcd] [--only LOAD,...] [--quick] [--rounds N] [--tail]
+ *     npm run bench -- --matrix [--members N] [--tls] [--only put,range,...] [--streams 1,100] [--connections N|each] [--split]
+ *                      [--seconds N] [--warm-up SECONDS] [--keys N]
+ *     npm run bench -- --nodes 5000 [--members N] [--beside 0,2,10] [--seconds N] [--rounds N]
+ *     npm run bench -- --stalls [--only delete-range,...] [--sizes 100000,1000000] [--seconds N]
  *     npm run bench -- --growth [--key-counts 10000,100000,1000000] [--watcher-counts 10,1000,10000] [--member-counts 1,3,5]
- *     npm run bench -- --stalls [--only delete-range,...] [--sizes 100000,1000000] [--contender ours|go] [--seconds N] [--json FILE]
+ *     npm run bench -- --capacity KEYS | --heartbeats KEYS | --lists
  *
- * --connections each gives every stream a connection of its own; --split puts HTTP on another listener, which makes Go's gRPC
- * faster; --tls does both servers' gRPC under TLS, and implies --split. With
- * --members 3 both are clusters on this machine: connections go to all members in turn, the first one to the leader; CPU is
- * that of all members together, memory that of the largest. Then the leader is killed a few times.
+ * All take --go PATH, --contender ours|go and --folder DIR; the default, --matrix and --stalls also take --json FILE.
+ *
+ * --connections each gives every stream its own connection. --split puts HTTP on another listener, which makes upstream's gRPC
+ * faster; --tls implies it. With several members, connections go to all members in turn, starting with the leader; CPU time is
+ * the sum of all members and memory that of the largest. --matrix then kills the leader a few times.
  */
 import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
@@ -27,7 +28,8 @@ import { lists } from "./lists.ts";
 import type { Job, Result } from "./load.ts";
 import { RunningCluster } from "./cluster.ts";
 import { printCapacity, printFailOvers, printTable, type CapacityRow, type Row } from "./report.ts";
-import { delaySyncs, makeCertificate, RunningServer, type Contender, type Servers } from "./servers.ts";
+import { compareProduction } from "./production/compare.ts";
+import { atEqualPriority, delaySyncs, makeCertificate, RunningServer, type Contender, type Servers } from "./servers.ts";
 import { compareStalls } from "./stalls/compare.ts";
 
 const { values: options } = parseArgs({
@@ -40,11 +42,14 @@ const { values: options } = parseArgs({
     streams: { type: "string", default: "1,10,100,1000" },
     keys: { type: "string", default: "100000" },
     capacity: { type: "string" },
-    members: { type: "string", default: "1" },
+    members: { type: "string" },
+    matrix: { type: "boolean", default: false },
+    generator: { type: "string", default: "quorate" },
+    tail: { type: "boolean", default: false },
     heartbeats: { type: "string" },
     lists: { type: "boolean", default: false },
     nodes: { type: "string" },
-    beside: { type: "string", default: "0,2,10" },
+    beside: { type: "string", default: "0" },
     growth: { type: "boolean", default: false },
     "key-counts": { type: "string", default: "10000,100000,1000000" },
     "watcher-counts": { type: "string", default: "10,1000,10000" },
@@ -65,8 +70,7 @@ const { values: options } = parseArgs({
 const seconds = Number(options.seconds ?? (options.quick ? 1 : 3));
 const rounds = Number(options.rounds ?? (options.quick ? 1 : 3));
 const keys = Number(options.keys);
-const memberCount = Number(options.members);
-if (memberCount > 1 && options.tls) throw new Error("--members and --tls do not go together");
+const memberCount = Number(options.members ?? 1);
 /** Kills of the leader in a round. */
 const killsPerRound = 3;
 const streamCounts = options.streams.split(",").map(Number);
@@ -98,8 +102,11 @@ const scenarios: readonly Scenario[] = [
 
 const chosen = options.only === undefined ? undefined : new Set(options.only.split(","));
 
-/** @param peer - Go's, unless `--go` names one. */
-function contenders(peer = "etcd36"): Contender[] {
+function contenders(): Contender[] {
+  return available("etcd37").map(atEqualPriority);
+}
+
+function available(peer: string): Contender[] {
   const ours: Contender = { name: "ours", command: join(options.root, "bin", "etcd"), args: [] };
   if (options.contender === "ours") return [ours];
   const path =
@@ -164,7 +171,7 @@ async function measure(
     ports: server.ports,
     streams,
     connections: options.connections === "each" ? streams : Math.min(Number(options.connections), streams),
-    caFile: tls?.cert,
+    tls,
     seconds,
     warmUpSeconds: options["warm-up"] === undefined ? undefined : Number(options["warm-up"]),
     keys,
@@ -198,7 +205,7 @@ async function compare(): Promise<Row[]> {
       await drive({
         operation: "load",
         ports: server.ports,
-        caFile: tls?.cert,
+        tls,
         streams: 200,
         connections: 10,
         seconds: 0,
@@ -238,7 +245,7 @@ async function capacity(count: number): Promise<CapacityRow[]> {
     const loaded = await drive({
       operation: "load",
       ports: server.ports,
-      caFile: tls?.cert,
+      tls,
       streams: 500,
       connections: 10,
       seconds: 0,
@@ -274,7 +281,7 @@ async function slowList(server: RunningServer): Promise<{ rss: number; seconds: 
   const job: Job = {
     operation: "slow-list",
     ports: server.ports,
-    caFile: tls?.cert,
+    tls,
     streams: 1,
     connections: 1,
     seconds: 300,
@@ -299,6 +306,7 @@ if (options.nodes !== undefined) {
     contenders: contenders(),
     folder,
     nodes: Number(options.nodes),
+    members: Number(options.members ?? 3),
     seconds: Number(options.seconds ?? 30),
     rounds,
     beside: numbers(options.beside),
@@ -306,7 +314,7 @@ if (options.nodes !== undefined) {
   });
 } else if (options.stalls) {
   const rows = await compareStalls({
-    contenders: contenders("etcd37"),
+    contenders: contenders(),
     root: options.root,
     folder,
     only: options.only?.split(","),
@@ -326,14 +334,27 @@ if (options.nodes !== undefined) {
     memberCounts: numbers(options["member-counts"]),
   });
 } else if (options.lists) {
-  await lists({ contenders: contenders("etcd37"), folder, seconds, rounds, scale: options.quick ? 0.1 : 1, drive });
+  await lists({ contenders: contenders(), folder, seconds, rounds, scale: options.quick ? 0.1 : 1, drive });
 } else if (options.heartbeats !== undefined) {
   await heartbeats({ root: options.root, folder, keys: Number(options.heartbeats), drive });
-} else if (options.capacity === undefined) {
+} else if (options.capacity !== undefined) {
+  printCapacity(await capacity(Number(options.capacity)));
+} else if (options.matrix || options.members !== undefined || options.tls) {
   const rows = await compare();
   printTable(rows);
   printFailOvers(failOvers);
   if (options.json !== undefined) writeFileSync(options.json, JSON.stringify(rows, null, 1));
 } else {
-  printCapacity(await capacity(Number(options.capacity)));
+  const samples = await compareProduction({
+    contenders: contenders(),
+    root: options.root,
+    folder,
+    rounds,
+    only: options.only?.split(","),
+    scale: options.quick ? 0.25 : 1,
+    generator: options.generator,
+    tracesTail: options.tail,
+    drive: (job) => driveBy("production-load.mjs", job),
+  });
+  if (options.json !== undefined) writeFileSync(options.json, JSON.stringify(samples, null, 1));
 }

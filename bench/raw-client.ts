@@ -10,6 +10,7 @@ import { NodeClock } from "../src/platform/node/clock.ts";
 import { createStderrLogger } from "../src/platform/node/stderr-logger.ts";
 import { NodeNetwork } from "../src/platform/node/network.ts";
 import { revisionOf } from "./requests.ts";
+import type { TlsFiles } from "./servers.ts";
 
 export const clock = new NodeClock();
 const network = new NodeNetwork();
@@ -30,10 +31,10 @@ export class RawClient {
     this.#authority = authority;
   }
 
-  /** @param caFile - the server's certificate when it speaks TLS. */
-  static async connect(port: number, caFile?: string): Promise<RawClient> {
-    const tls =
-      caFile === undefined ? undefined : { caFile, serverName: "127.0.0.1", verifiesServer: true, alpn: ["h2"], log };
+  /** @param files - the certificate of both sides, when the server uses TLS. */
+  static async connect(port: number, files?: TlsFiles): Promise<RawClient> {
+    const identity = files && { caFile: files.cert, certFile: files.cert, keyFile: files.key };
+    const tls = identity && { ...identity, serverName: "127.0.0.1", verifiesServer: true, alpn: ["h2"], log };
     const connection = await network.connect({ host: "127.0.0.1", port }, { tls });
     return new RawClient(new Http2Client(connection, { clock }), `127.0.0.1:${port}`);
   }

@@ -19,6 +19,8 @@ const readyTimeoutMs = 120_000;
 export interface Servers {
   /** gRPC under TLS, with this certificate; its own CA. */
   readonly tls?: TlsFiles | undefined;
+  /** Clients and peers must present the certificate too. */
+  readonly isMutual?: boolean;
   /** HTTP on a listener of its own, which lets Go serve gRPC with its own HTTP/2 and not net/http's. */
   readonly isSplit: boolean;
 }
@@ -72,7 +74,7 @@ export class RunningServer {
     contender: Contender,
     folder: string,
     place: Place,
-    { tls, isSplit }: Servers,
+    { tls, isSplit, isMutual = false }: Servers,
     onSpawned?: (server: RunningServer) => void,
   ): Promise<RunningServer> {
     const [http, spare] = await freePorts(2);
@@ -105,6 +107,7 @@ export class RunningServer {
         `http://127.0.0.1:${metrics}`,
         ...(isSplit ? ["--listen-client-http-urls", `${scheme}://127.0.0.1:${http}`] : []),
         ...(tls === undefined ? [] : ["--cert-file", tls.cert, "--key-file", tls.key]),
+        ...(tls !== undefined && isMutual ? mutualTlsFlags(tls) : []),
       ],
       // Go's gRPC complains about connections that the load generator drops when it ends.
       { stdio: "ignore" },
@@ -170,6 +173,16 @@ export class RunningServer {
     }
     throw new Error("the server did not become ready");
   }
+}
+
+function mutualTlsFlags({ cert, key }: TlsFiles): string[] {
+  const peer = [`--peer-cert-file=${cert}`, `--peer-key-file=${key}`, `--peer-trusted-ca-file=${cert}`];
+  return [`--trusted-ca-file=${cert}`, "--client-cert-auth", ...peer, "--peer-client-cert-auth"];
+}
+
+/** quorate raises its own priority when it may, unless it was started with `nice`. This gives both servers the same. */
+export function atEqualPriority(contender: Contender): Contender {
+  return { ...contender, command: "nice", args: ["-n", "1", contender.command, ...contender.args] };
 }
 
 /** A certificate for 127.0.0.1 that is its own authority, ECDSA P-256. */

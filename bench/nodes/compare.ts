@@ -1,17 +1,19 @@
 /**
- * `--nodes N`: what a Kubernetes cluster of N nodes writes, at its rate, to ours and to Go's by turns, on a machine that does
- * nothing else and on one where so many other processes want the cores all the time (`--beside 0,2,10`).
+ * `--nodes N`: the writes of a Kubernetes cluster of N nodes, at their real rate, to three members with mutual TLS.
+ * `--beside 0,2,10` repeats the measurement with that many other processes that each use a whole core.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync, statSync } from "node:fs";
+import { RunningCluster } from "../cluster.ts";
 import { median, print } from "../report.ts";
-import { type Contender, RunningServer } from "../servers.ts";
+import { type Contender, makeCertificate, type TlsFiles } from "../servers.ts";
 import type { NodesJob, NodesResult } from "./load.ts";
 
 export interface NodesOptions {
   readonly contenders: readonly Contender[];
   readonly folder: string;
   readonly nodes: number;
+  readonly members: number;
   readonly seconds: number;
   readonly rounds: number;
   readonly beside: readonly number[];
@@ -29,48 +31,39 @@ interface Run extends NodesResult {
 }
 
 export async function compareNodes(options: NodesOptions): Promise<void> {
-  const { contenders, nodes } = options;
-  const folders = new Map<Contender, string>();
-  for (const contender of contenders) folders.set(contender, await fill(options, contender));
+  const { contenders, folder, members, nodes } = options;
+  const tls = makeCertificate(folder);
   const runs: Run[] = [];
   for (let round = 0; round < options.rounds; round++) {
     for (const contender of round % 2 === 0 ? contenders : contenders.toReversed()) {
-      const server = await RunningServer.start(contender, options.folder, folders.get(contender));
+      const cluster = await RunningCluster.start(contender, folder, members, { tls, isMutual: true, isSplit: false });
+      await options.drive({ operation: "fill", ports: cluster.ports, tls, nodes, seconds: 0 });
       for (const beside of options.beside) {
-        const run = await measure(options, contender, server, beside);
+        const run = await measure(options, contender, { cluster, tls }, beside);
         runs.push(run);
         console.log(
           `round ${round + 1}/${options.rounds}, ${contender.name}, ${beside} beside: ` +
             `p50 ${run.p50.toFixed(2)} p99 ${run.p99.toFixed(2)} ms, CPU ${run.cpuSeconds.toFixed(1)} s, ${run.failed} failed`,
         );
       }
-      await server.stop({ keep: round + 1 < options.rounds });
+      await cluster.stop("SIGKILL");
     }
   }
   console.log(`${nodes} nodes: ${Math.round(runs[0].count / runs[0].seconds)} writes a second`);
   printRuns(runs, options.beside);
 }
 
-/** @returns the folder of a server that has all objects. */
-async function fill({ folder, nodes, drive }: NodesOptions, contender: Contender): Promise<string> {
-  const server = await RunningServer.start(contender, folder);
-  console.log(`${contender.name}: making the objects of ${nodes} nodes`);
-  await drive({ operation: "fill", ports: server.ports, nodes, seconds: 0 });
-  await server.stop({ keep: true });
-  return server.folder;
-}
-
 async function measure(
-  { nodes, seconds, drive }: NodesOptions,
+  { folder, nodes, seconds, drive }: NodesOptions,
   contender: Contender,
-  server: RunningServer,
+  { cluster, tls }: { cluster: RunningCluster; tls: TlsFiles },
   beside: number,
 ): Promise<Run> {
   const others = Array.from({ length: beside }, keepACoreBusy);
   const edges: { cpu: number; written: number }[] = [];
   try {
-    const result = await drive({ operation: "run", ports: server.ports, nodes, seconds }, () =>
-      edges.push({ cpu: server.cpuSeconds(), written: writtenBytes(server.folder) }),
+    const result = await drive({ operation: "run", ports: cluster.ports, tls, nodes, seconds }, () =>
+      edges.push({ cpu: cluster.cpuSeconds(), written: writtenBytes(folder) }),
     );
     const [begin, end] = edges;
     return {
@@ -79,7 +72,7 @@ async function measure(
       beside,
       cpuSeconds: end.cpu - begin.cpu,
       writtenBytes: end.written - begin.written,
-      residentBytes: server.memory().now,
+      residentBytes: cluster.memory().now,
     };
   } finally {
     for (const other of others) other.kill("SIGKILL");

@@ -11,11 +11,13 @@ import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { Latencies } from "../latencies.ts";
 import { clock, RawClient } from "../raw-client.ts";
 import * as requests from "../requests.ts";
+import type { TlsFiles } from "../servers.ts";
 import { type Kind, kinds, objectKey } from "./objects.ts";
 
 export interface NodesJob {
   readonly operation: "fill" | "run" | "list";
   readonly ports: readonly number[];
+  readonly tls: TlsFiles;
   readonly nodes: number;
   readonly seconds: number;
 }
@@ -135,8 +137,8 @@ function watch(client: RawClient, { prefix }: Kind): void {
 }
 
 /** Makes every object of a cluster once. */
-async function fill({ ports, nodes }: NodesJob): Promise<void> {
-  const client = await RawClient.connect(ports[0]);
+async function fill({ ports, tls, nodes }: NodesJob): Promise<void> {
+  const client = await RawClient.connect(ports[0], tls);
   const streams = 50;
   for (const kind of kinds) {
     const content = Buffer.alloc(kind.valueBytes, kind.name);
@@ -150,7 +152,7 @@ async function fill({ ports, nodes }: NodesJob): Promise<void> {
 }
 
 async function run(job: NodesJob): Promise<NodesResult> {
-  const client = (index: number): Promise<RawClient> => RawClient.connect(job.ports[index % job.ports.length]);
+  const client = (index: number): Promise<RawClient> => RawClient.connect(job.ports[index % job.ports.length], job.tls);
   const reader = await client(2);
   const lease = BigInt(1 + Math.floor(Math.random() * 2 ** 40));
   await call(reader, "/etcdserverpb.Lease/LeaseGrant", requests.leaseGrant(lease, leaseSeconds));
@@ -215,8 +217,8 @@ function listBeside(job: NodesJob): void {
 }
 
 /** Lists all nodes each minute, until the process ends. */
-async function listNodes({ ports }: NodesJob): Promise<never> {
-  const client = await RawClient.connect(ports[2 % ports.length]);
+async function listNodes({ ports, tls }: NodesJob): Promise<never> {
+  const client = await RawClient.connect(ports[2 % ports.length], tls);
   const { prefix } = kinds[1];
   const list = RangeRequest.encode(RangeRequest.create({ key: Buffer.from(prefix), rangeEnd: endOf(prefix) })).finish();
   repeat(listAfterMs, listEveryMs, () => client.unary("/etcdserverpb.KV/Range", list, ignored, false, ignored));

@@ -1,0 +1,119 @@
+/** The default benchmark: three members with mutual TLS on the client and peer ports, and 2 KiB values. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { RunningCluster } from "../cluster.ts";
+import { median, print } from "../report.ts";
+import { type Contender, makeCertificate } from "../servers.ts";
+import { buildEtcdGenerator, runEtcdGenerator } from "./etcd-generator.ts";
+import { type LoadJob, type LoadResult, loads } from "./loads.ts";
+import { TailTrace } from "./tail.ts";
+
+const settleMs = 2_000;
+const idleSeconds = 5;
+
+type Generator = (job: LoadJob) => Promise<LoadResult>;
+
+interface ProductionOptions {
+  readonly contenders: readonly Contender[];
+  readonly root: string;
+  readonly folder: string;
+  readonly rounds: number;
+  /** Names of loads; undefined runs all. */
+  readonly only: readonly string[] | undefined;
+  /** Multiplies the number of requests. */
+  readonly scale: number;
+  readonly generator: string;
+  readonly tracesTail: boolean;
+  readonly drive: Generator;
+}
+
+interface Sample {
+  readonly load: string;
+  readonly server: Contender["name"];
+  /** By the names in {@link figures}. */
+  readonly values: Readonly<Record<string, number>>;
+}
+
+const figures = ["requests/s", "p50 ms", "p99 ms", "CPU µs/request", "CPU % of a core", "resident MB"] as const;
+
+export async function compareProduction(options: ProductionOptions): Promise<Sample[]> {
+  const names = loads.map(({ name }) => name);
+  const unknown = options.only?.find((name) => !names.includes(name));
+  if (unknown !== undefined) throw new Error(`unknown load "${unknown}"; choose from ${names.join(",")}`);
+  const generate = generatorOf(options);
+  const samples: Sample[] = [];
+  for (let round = 0; round < options.rounds; round++) {
+    for (const contender of round % 2 === 0 ? options.contenders : options.contenders.toReversed()) {
+      for await (const sample of runRound(options, contender, generate)) {
+        const values = Object.entries(sample.values).map(([name, value]) => `${format(value)} ${name}`);
+        console.log(`round ${round + 1}/${options.rounds}, ${sample.server}, ${sample.load}: ${values.join(", ")}`);
+        samples.push(sample);
+      }
+    }
+  }
+  printMedians(samples);
+  return samples;
+}
+
+function generatorOf({ generator, tracesTail, root, drive }: ProductionOptions): Generator {
+  if (generator === "quorate") return drive;
+  if (generator !== "etcd") throw new Error(`--generator must be quorate or etcd, not "${generator}"`);
+  if (tracesTail) throw new Error("--tail needs the times of single requests, which only --generator quorate reports");
+  const executable = buildEtcdGenerator(root);
+  return (job) => (job.operation === "put" || job.operation === "range" ? runEtcdGenerator(executable, job) : drive(job));
+}
+
+async function* runRound(options: ProductionOptions, contender: Contender, generate: Generator): AsyncGenerator<Sample> {
+  const { folder, only, scale } = options;
+  const server = contender.name;
+  const tls = makeCertificate(folder);
+  const trace = options.tracesTail && server === "ours" ? new TailTrace(folder) : undefined;
+  const started = trace?.traced(contender) ?? contender;
+  const cluster = await RunningCluster.start(started, folder, 3, { tls, isMutual: true, isSplit: false });
+  try {
+    await sleep(settleMs);
+    const idleFrom = cluster.cpuSeconds();
+    await sleep(idleSeconds * 1000);
+    const idle = { "CPU % of a core": ((cluster.cpuSeconds() - idleFrom) / idleSeconds) * 100 };
+    yield { load: "idle", server, values: { ...idle, "resident MB": cluster.memory().now / 2 ** 20 } };
+    for (const load of loads.filter(({ name }) => only?.includes(name) ?? true)) {
+      const total = Math.ceil(load.total * scale);
+      const cpuBefore = cluster.cpuSeconds();
+      const { perSecond, p50, p99, slowest = [] } = await generate({ ...load, total, ports: cluster.ports, tls });
+      const values = {
+        "requests/s": perSecond,
+        "p50 ms": p50,
+        "p99 ms": p99,
+        "CPU µs/request": ((cluster.cpuSeconds() - cpuBefore) * 1e6) / total,
+        "resident MB": cluster.memory().now / 2 ** 20,
+      };
+      yield { load: load.name, server, values };
+      await trace?.explain(slowest, cluster.pids);
+    }
+  } finally {
+    await cluster.stop("SIGKILL");
+    trace?.remove();
+  }
+}
+
+function printMedians(samples: readonly Sample[]): void {
+  const rows = [...new Set(samples.map(({ load }) => load))].flatMap((load) =>
+    figures.flatMap((figure) => {
+      const of = (server: Sample["server"]): number[] =>
+        samples.flatMap((each) => (each.load === load && each.server === server ? (each.values[figure] ?? []) : []));
+      const [ours, upstream] = [of("ours"), of("go")];
+      if (ours.length + upstream.length === 0) return [];
+      return [[`${load}, ${figure}`, summary(ours), summary(upstream), format(median(ours) / median(upstream))]];
+    }),
+  );
+  print([["median (range)", "quorate", "etcd", "quorate/etcd"], ...rows]);
+}
+
+function summary(values: readonly number[]): string {
+  const range = values.length > 1 ? ` (${format(Math.min(...values))}-${format(Math.max(...values))})` : "";
+  return format(median(values)) + range;
+}
+
+function format(value: number): string {
+  if (Number.isNaN(value)) return "-";
+  return value.toFixed(value < 10 ? 2 : value < 100 ? 1 : 0);
+}
