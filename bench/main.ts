@@ -29,7 +29,14 @@ import type { Job, Result } from "./load.ts";
 import { RunningCluster } from "./cluster.ts";
 import { printCapacity, printFailOvers, printTable, type CapacityRow, type Row } from "./report.ts";
 import { compareProduction } from "./production/compare.ts";
-import { atEqualPriority, delaySyncs, makeCertificate, RunningServer, type Contender, type Servers } from "./servers.ts";
+import {
+  atEqualPriority,
+  delaySyncs,
+  makeCertificate,
+  RunningServer,
+  type Contender,
+  type Servers,
+} from "./servers.ts";
 import { compareStalls } from "./stalls/compare.ts";
 
 const { values: options } = parseArgs({

@@ -8,7 +8,14 @@ install();
 build();
 const target = join(root, "node_modules", ".cache", "bench");
 mkdirSync(target, { recursive: true });
-const programs = { main: "main.ts", load: "load.ts", "production-load": "production/load.ts", "production-tracer": "production/tracer.ts", "nodes-load": "nodes/load.ts", "stalls-probe": "stalls/probe.ts" };
+const programs = {
+  main: "main.ts",
+  load: "load.ts",
+  "production-load": "production/load.ts",
+  "production-tracer": "production/tracer.ts",
+  "nodes-load": "nodes/load.ts",
+  "stalls-probe": "stalls/probe.ts",
+};
 for (const [name, source] of Object.entries(programs)) {
   buildSync({
     entryPoints: [join(root, "bench", source)],

@@ -59,10 +59,15 @@ function generatorOf({ generator, tracesTail, root, drive }: ProductionOptions):
   if (generator !== "etcd") throw new Error(`--generator must be quorate or etcd, not "${generator}"`);
   if (tracesTail) throw new Error("--tail needs the times of single requests, which only --generator quorate reports");
   const executable = buildEtcdGenerator(root);
-  return (job) => (job.operation === "put" || job.operation === "range" ? runEtcdGenerator(executable, job) : drive(job));
+  return (job) =>
+    job.operation === "put" || job.operation === "range" ? runEtcdGenerator(executable, job) : drive(job);
 }
 
-async function* runRound(options: ProductionOptions, contender: Contender, generate: Generator): AsyncGenerator<Sample> {
+async function* runRound(
+  options: ProductionOptions,
+  contender: Contender,
+  generate: Generator,
+): AsyncGenerator<Sample> {
   const { folder, only, scale } = options;
   const server = contender.name;
   const tls = makeCertificate(folder);

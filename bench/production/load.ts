@@ -3,7 +3,15 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { WatchRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { RawClient } from "../raw-client.ts";
 import * as requests from "../requests.ts";
-import { connectionsMax, type Interval, keyBytes, keyCount, type LoadJob, type LoadResult, valueBytes } from "./loads.ts";
+import {
+  connectionsMax,
+  type Interval,
+  keyBytes,
+  keyCount,
+  type LoadJob,
+  type LoadResult,
+  valueBytes,
+} from "./loads.ts";
 
 type Request = (client: number) => Promise<void>;
 
@@ -18,7 +26,9 @@ function call(client: RawClient, method: string, body: Uint8Array): Promise<void
 }
 
 async function unary(method: string, bodies: readonly Uint8Array[]): Promise<Request> {
-  const clients = await Promise.all(Array.from({ length: Math.min(job.clients, connectionsMax) }, (_, at) => connect(at)));
+  const clients = await Promise.all(
+    Array.from({ length: Math.min(job.clients, connectionsMax) }, (_, at) => connect(at)),
+  );
   return (client) => call(clients[client % clients.length], method, bodies[Math.floor(Math.random() * bodies.length)]);
 }
 
@@ -36,7 +46,11 @@ async function watchOnFollower(key: Uint8Array) {
 }
 
 const operations: Record<LoadJob["operation"], () => Promise<Request>> = {
-  put: () => unary("Put", Array.from({ length: keyCount }, (_, index) => requests.put(keyOf(index), value))),
+  put: () =>
+    unary(
+      "Put",
+      Array.from({ length: keyCount }, (_, index) => requests.put(keyOf(index), value)),
+    ),
   range: () => unary("Range", [requests.range(Buffer.from("foo"), false)]),
   async watch() {
     const [writer, { next }] = await Promise.all([connect(0), watchOnFollower(keyOf(0))]);

@@ -32,9 +32,16 @@ export class TailTrace {
       return [`  ${name}`, percent(coverage(slowest, busy)), percent(coverage([whole], busy))];
     };
     const byName = [...new Set(activities.map(([name]) => name))].sort().map((name) =>
-      row(name, activities.filter(([other]) => other === name)),
+      row(
+        name,
+        activities.filter(([other]) => other === name),
+      ),
     );
-    print([["  activity on any member", "of the slowest 1 %", "of all time"], ...byName, row("any of them", activities)]);
+    print([
+      ["  activity on any member", "of the slowest 1 %", "of all time"],
+      ...byName,
+      row("any of them", activities),
+    ]);
   }
 
   remove(): void {

@@ -52,6 +52,7 @@ export interface ResponseHandlers {
 /** Opens connections and sends requests. */
 export class HttpDialer {
   readonly clock: Clock;
+  isClosed = false;
   readonly #dial: Dial;
   readonly #dialTimeoutMs: number;
   readonly #open = new Set<HttpExchange>();
@@ -86,6 +87,7 @@ export class HttpDialer {
 
   /** Gives up all requests that are under way; their handlers hear of it. No connection is kept any more. */
   close(): void {
+    this.isClosed = true;
     this.#idle.close();
     for (const exchange of this.#open) exchange.fail(new Error("stopped"));
   }

@@ -17,7 +17,8 @@ export interface FetchLimits {
 }
 
 /**
- * A frequent request whose kept connection turns out to be broken fails as on a broken network: who sends it tries again.
+ * A GET that fails on a reused connection before any response is repeated on a new one. Other methods are not idempotent: they fail
+ * as on a broken network, and the caller decides whether to retry.
  *
  * @throws by rejection: a NetworkError, or an {@link HttpSyntaxError} for an answer that is none or too large.
  */
@@ -42,7 +43,11 @@ export function fetchWhole(dialer: HttpDialer, request: HttpRequest, limits: Fet
         if (head === undefined) reject(new HttpSyntaxError("no response"));
         else resolve({ head, body: joinBytes(parts, size) });
       },
-      failed: reject,
+      failed(error) {
+        const isRepeatable = exchange.isReused && request.method === "GET" && head === undefined && !dialer.isClosed;
+        if (isRepeatable) resolve(fetchWhole(dialer, { ...request, isFrequent: false }, limits));
+        else reject(error);
+      },
     });
     const timeoutMs = exchange.isReused ? Math.min(limits.timeoutMs ?? Infinity, reusedAnswerMs) : limits.timeoutMs;
     if (timeoutMs !== undefined) exchange.expireIn(timeoutMs, "context deadline exceeded");

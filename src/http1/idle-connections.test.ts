@@ -36,7 +36,7 @@ test("one that has waited for long, or to which anything comes, is given up", ()
   const [old, older, ended] = [fake(), fake(), fake()];
   idle.keep("x", older.connection);
   idle.keep("x", old.connection);
-  clock.advance(2_500);
+  clock.advance(4_500);
   expect(idle.take("x")).toBeUndefined();
   expect([old.isDestroyed, older.isDestroyed]).toEqual([true, true]);
   idle.keep("x", ended.connection);

@@ -10,7 +10,8 @@ import { connectionTimeoutMs } from "./limits.ts";
 
 /** To one place. As many as etcd keeps. */
 const connectionsMax = 1024;
-const idleMsMax = connectionTimeoutMs / 2;
+/** Long enough for requests that repeat every four seconds: probes and version checks. */
+const idleMsMax = connectionTimeoutMs - 500;
 
 interface Idle {
   readonly connection: Connection;

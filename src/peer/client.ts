@@ -63,7 +63,8 @@ export class PeerClient {
   }
 
   async versions(url: string, timeoutMs: number): Promise<MemberVersions> {
-    const { body } = await this.#get(url, "/version", timeoutMs);
+    // The leader asks every four seconds, and a TLS handshake occupies both event loops for milliseconds.
+    const { body } = await this.#get(url, "/version", timeoutMs, { isFrequent: true });
     return parsed(() => {
       const fields = asObject(JSON.parse(textOf(body)));
       return {
@@ -158,8 +159,8 @@ export class PeerClient {
     return parsed(() => parseHash(text));
   }
 
-  #get(url: string, path: string, timeoutMs: number): Promise<HttpResponse> {
-    const request = { method: "GET", base: peerUrlOf(url), path, fields: [] } as const;
+  #get(url: string, path: string, timeoutMs: number, { isFrequent = false } = {}): Promise<HttpResponse> {
+    const request = { method: "GET", base: peerUrlOf(url), path, fields: [], isFrequent } as const;
     return fetchWhole(this.#dialer, request, { timeoutMs, bodyBytesMax: smallBodyBytesMax });
   }
 

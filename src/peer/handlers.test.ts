@@ -306,7 +306,7 @@ test("lease requests to one member go over the same connection, as many as are u
   await Promise.all([1, 2, 3].map(() => client.renewLease(url, 77n, timeoutMs)));
   await Promise.all([1, 2, 3].map(() => client.renewLease(url, 77n, timeoutMs)));
   expect(accepted).toHaveLength(3);
-  await client.versions(url, timeoutMs);
+  await client.members(url, timeoutMs);
   expect(accepted).toHaveLength(4);
 });
 
@@ -317,4 +317,12 @@ test("a connection that the other side has dropped is not used again", async () 
   const answer = await client.renewLease(url, 77n, timeoutMs).catch(() => client.renewLease(url, 77n, timeoutMs));
   expect(answer).toBe(60);
   expect(accepted.length).toBeGreaterThan(1);
+});
+
+test("version checks share a connection, and are repeated when it turns out to be broken", async () => {
+  for (let round = 0; round < 3; round++) await client.versions(url, timeoutMs);
+  expect(accepted).toHaveLength(1);
+  accepted[0].destroy();
+  expect(await client.versions(url, timeoutMs)).toEqual(services.versions());
+  expect(accepted).toHaveLength(2);
 });

@@ -1,6 +1,6 @@
 /**
- * Asks a peer every few seconds whether it lives: for round-trip times, and to warn of clocks that differ. etcd probes
- * over its two kinds of connections and logs under their names, which operators may look for.
+ * Probes a peer every few seconds, for round-trip times and to warn of clock drift. etcd probes over two kinds of connections and
+ * logs under their names, which alerts may match, so each result is reported under both.
  * Source: etcd rafthttp/probing_status.go, github.com/xiang90/probing.
  */
 import { formatDuration } from "../base/duration.ts";
@@ -15,8 +15,13 @@ import { UrlPicker } from "./url-picker.ts";
 
 /** Weight of the newest round trip in the smoothed one. */
 const smoothing = 0.125;
-/** Two rounds of both probes. */
-const recentRoundTripsMax = 4;
+const roundTripperNames = ["ROUND_TRIPPER_SNAPSHOT", "ROUND_TRIPPER_RAFT_MESSAGE"];
+/**
+ * Probes reuse their connection, because a TLS handshake occupies both event loops for milliseconds. An occasional new connection
+ * still detects a peer that accepts none, for example after its certificate expired.
+ */
+const probesPerConnection = 15;
+const recentRoundTripsMax = 2;
 
 export interface ProberParts {
   readonly peerId: bigint;
@@ -26,35 +31,21 @@ export interface ProberParts {
   readonly counters: PeerCounters;
 }
 
-/** All probes of one peer. */
 export class Prober {
-  readonly #probes: readonly Probe[];
-
-  constructor(parts: ProberParts) {
-    this.#probes = ["ROUND_TRIPPER_SNAPSHOT", "ROUND_TRIPPER_RAFT_MESSAGE"].map((name) => new Probe(parts, name));
-  }
-
-  stop(): void {
-    for (const probe of this.#probes) probe.stop();
-  }
-}
-
-class Probe {
   readonly #parts: ProberParts;
-  readonly #name: string;
   readonly #picker: UrlPicker;
   readonly #clock: Clock;
   readonly #ticker: Timer;
   #report: Timer;
   #exchange: HttpExchange | undefined;
   #isHealthy = false;
+  #count = 0;
   #roundTripMs = 0;
   #clockDifferenceMs = 0;
   #error = "";
 
-  constructor(parts: ProberParts, name: string) {
+  constructor(parts: ProberParts) {
     this.#parts = parts;
-    this.#name = name;
     this.#picker = new UrlPicker(parts.urls);
     this.#clock = parts.dialer.clock;
     this.#ticker = this.#clock.setTicker(() => this.#probe(), probePeriodMs);
@@ -71,6 +62,7 @@ class Probe {
   #probe(): void {
     if (this.#exchange !== undefined) return;
     const base = this.#picker.pick();
+    const isFrequent = this.#isHealthy && ++this.#count % probesPerConnection !== 0;
     let sentMs = 0;
     let status = "";
     let body = "";
@@ -79,10 +71,12 @@ class Probe {
       if (error === "") return;
       this.#isHealthy = false;
       this.#error = error;
-      this.#picker.unreachable(base);
+      // An idle connection can break unnoticed, which says nothing about the peer.
+      if (exchange.isReused && !this.#parts.dialer.isClosed) this.#probe();
+      else this.#picker.unreachable(base);
     };
     const exchange = this.#parts.dialer.send(
-      { method: "GET", base, path: "/raft/probing", fields: [] },
+      { method: "GET", base, path: "/raft/probing", fields: [], isFrequent },
       {
         connected: () => {
           sentMs = this.#clock.monotonic();
@@ -119,10 +113,15 @@ class Probe {
   }
 
   readonly #tell = (): void => {
+    for (const name of roundTripperNames) this.#reportAs(name);
+    this.#report = this.#clock.setTimer(this.#tell, this.#isHealthy ? probeReportMs : probeReportFailingMs);
+  };
+
+  #reportAs(name: string): void {
     const { log, peerId, counters } = this.#parts;
     const rttSeconds = this.#roundTripMs / 1000;
     const fields = {
-      "round-tripper-name": this.#name,
+      "round-tripper-name": name,
       "remote-peer-id": formatId(peerId),
       rtt: formatDuration(this.#roundTripMs),
       ...(this.#error === "" ? {} : { error: this.#error }),
@@ -133,6 +132,5 @@ class Probe {
       log.warn("prober found high clock drift", { ...fields, "clock-drift": formatDuration(this.#clockDifferenceMs) });
     }
     counters.roundTripSeconds.observe(rttSeconds);
-    this.#report = this.#clock.setTimer(this.#tell, this.#isHealthy ? probeReportMs : probeReportFailingMs);
-  };
+  }
 }

@@ -547,3 +547,24 @@ test("clocks that differ by more than a second are warned of", async () => {
   expect(drift?.fields["clock-drift"]).toBe("-1h0m0.5s");
   expect(a.transport.metrics.of(idB).roundTripSeconds.count).toBe(2);
 });
+
+test("probes reuse their connection, and still notice a peer that accepts no new ones", async () => {
+  let dials = 0;
+  let isRejecting = false;
+  const dial: Dial = (_url, address, timeoutMs) => {
+    dials++;
+    if (isRejecting) return Promise.reject(new NetworkError("ETLS", "tls: expired certificate"));
+    return network.host("a").connect(address, { timeoutMs });
+  };
+  const [a, b] = [await start("a", idA, {}, dial), await start("b", idB)];
+  a.transport.addPeer(idB, [urlOf("b")]);
+  b.transport.addPeer(idA, [urlOf("a")]);
+  await clock.advance(10_000);
+  dials = 0;
+  await clock.advance(40_000);
+  expect([dials, a.has("prober detected unhealthy status")]).toEqual([0, false]);
+  isRejecting = true;
+  await clock.advance(60_000);
+  const warning = a.lines.find((line) => line.message === "prober detected unhealthy status");
+  expect(warning?.fields["error"]).toBe("tls: expired certificate");
+});
