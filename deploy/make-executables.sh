@@ -10,7 +10,12 @@ trap 'rm -rf "$work"' EXIT
 mkdir -p "$folder"
 for program; do
   cp "dist/tools/$program.cjs" "$work"
-  printf '{"main":"%s.cjs","output":"blob","useCodeCache":true,"disableExperimentalSEAWarning":true}' "$program" >"$work/sea.json"
+  case $program in
+    etcd | quorate) cp dist/tools/s3.cjs "$work" && assets='{"s3.cjs":"s3.cjs"}' ;;
+    *) assets='{}' ;;
+  esac
+  printf '{"main":"%s.cjs","output":"blob","useCodeCache":true,"disableExperimentalSEAWarning":true,"assets":%s}' \
+    "$program" "$assets" >"$work/sea.json"
   (cd "$work" && "$node" --experimental-sea-config sea.json)
   install -m 0755 "$node" "$folder/$program"
   npx --yes postject@1.0.0-alpha.6 "$folder/$program" NODE_SEA_BLOB "$work/blob" \

@@ -20,7 +20,7 @@ export const bundleOptions = {
   platform: "node",
   format: "cjs",
   target: "node20",
-  define: { "import.meta.url": "bundleUrl", bundledBcrypt: JSON.stringify(bcryptText()) },
+  define: { "import.meta.url": "bundleUrl", hasS3Bundle: "true", bundledBcrypt: JSON.stringify(bcryptText()) },
   banner: { js: 'const bundleUrl = require("node:url").pathToFileURL(__filename).href;' },
   legalComments: "none",
   metafile: true,
@@ -61,6 +61,9 @@ export function licenceTexts(metafiles) {
       files.length > 0
         ? files.map((file) => readFileSync(join(root, folder, file), "utf8").trim())
         : licenceComments(inputs.filter((input) => packageFolder(input) === folder));
+    // The SDK's packages come from one repository with one licence, which a few of them omit.
+    if (texts.length === 0 && name.startsWith("@aws-sdk/") && license === "Apache-2.0")
+      texts.push(readFileSync(join(root, "node_modules", "@aws-sdk", "client-s3", "LICENSE"), "utf8").trim());
     if (texts.length === 0) throw new Error(`${name} ${version} (${license}) has no licence text to hand on`);
     return `${name} ${version} (${license.replace(/^\((.*)\)$/, "$1")})\n\n${texts.join("\n\n")}\n`;
   });

@@ -51,5 +51,20 @@ export async function bundleTools() {
     spawnSync(process.execPath, ["-e", produceCache, filename, cache, ...warmUp], { stdio: "ignore", env: {} });
     if (!existsSync(cache)) throw new Error(`the code cache of ${name} could not be made`);
   }
-  return metafiles;
+  return [...metafiles, await bundleS3(target)];
+}
+
+/** The AWS SDK is loaded only for an S3 repository; see src/backup/store/open-store.ts. */
+async function bundleS3(target) {
+  const { metafile } = await build({
+    ...bundleOptions,
+    entryPoints: [join(root, "src", "backup", "store", "s3-store.ts")],
+    outfile: join(target, "s3.cjs"),
+    // The ES modules let the bundler drop the unused commands.
+    mainFields: ["module", "main"],
+    supported: { "dynamic-import": false },
+    minify: true,
+    lineLimit: 160,
+  });
+  return metafile;
 }

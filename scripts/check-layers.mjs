@@ -23,6 +23,9 @@ const host = [
   "backup/encrypt.ts",
   "backup/prepare-backups.ts",
   "backup/take-backup.ts",
+  // Loads and uses the AWS SDK.
+  "backup/store/open-store.ts",
+  "backup/store/s3-store.ts",
   // Runs SSH and changes file owners.
   "recovery/copy-remote.ts",
   "recovery/file-owner.ts",
@@ -149,7 +152,7 @@ const allowed = {
   history: [...member, "client", "inspect", "backup", "restore", "kubernetes"],
   undelete: ["base", "platform", "wire", "client", "kubernetes", "history"],
   migrate: [...member, ...rooms],
-  restore: [...member, ...rooms, "inspect"],
+  restore: [...member, ...rooms, "backup", "inspect"],
   recovery: [...member, ...rooms, "backup", "repair", "inspect", "restore"],
   diagnosis: [...member, "client", "server/contract", "server/statistics"],
   embed: around,

@@ -42,7 +42,6 @@ function job(changes: Partial<BackupJob> = {}): BackupJob {
     directory: join(folder, "backups"),
     recipients: [],
     retention: { count: 0, ageMs: 0 },
-    freeBytes: async () => Number.MAX_SAFE_INTEGER,
     signal: new AbortController().signal,
     onVerified: () => undefined,
     ...changes,
@@ -110,7 +109,7 @@ test("the metrics tell of the last one, also after a restart", async () => {
   await scheduler.stop();
   const text = (counters: BackupScheduler): string => {
     const registry = new MetricsRegistry();
-    registerBackupMetrics(registry, counters);
+    registerBackupMetrics(registry, { scheduled: counters, continuous: undefined });
     return registry.text();
   };
   expect(text(scheduler)).toMatch(/^quorate_backup_runs_total\{result="success"\} [1-9]/m);
@@ -176,7 +175,8 @@ test("a copy that is not what the member has is no backup", async () => {
 });
 
 test("a disk that is too full is left alone", async () => {
-  await expect(takeBackup(job({ freeBytes: async () => 1 << 20 }))).rejects.toThrow(
+  vi.spyOn(member.platform.disk, "volume").mockResolvedValue({ freeBytes: 1 << 20, totalBytes: 1 << 30 });
+  await expect(takeBackup(job())).rejects.toThrow(
     /^no space for a backup in .*: 1048576 bytes are free, \d+ are required/,
   );
   expect(backups()).toEqual([]);

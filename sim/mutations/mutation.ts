@@ -4,8 +4,7 @@ import { VirtualDisk } from "../../src/platform/virtual/index.ts";
 import { Backend } from "../../src/storage/backend/backend.ts";
 import { buckets } from "../../src/storage/backend/bucket.ts";
 import { metaKeys } from "../../src/storage/backend/schema.ts";
-import type { DrawOptions } from "../plan/draw.ts";
-import type { FaultKind } from "../plan/plan.ts";
+import type { ClusterFaultKind, DrawOptions } from "../plan/draw.ts";
 import { type Undo, wrap } from "../world/wrap.ts";
 
 export type PlanHints = Partial<Omit<DrawOptions, "seed" | "minutes">>;
@@ -17,8 +16,8 @@ export interface Mutation {
   readonly hints?: PlanHints;
 }
 
-export const restarts: readonly FaultKind[] = ["powerFailure", "powerFailureAtWrite", "blackout", "kill"];
-export const partitions: readonly FaultKind[] = ["isolate", "cut", "pause", "moveLeader", "kill"];
+export const restarts: readonly ClusterFaultKind[] = ["powerFailure", "powerFailureAtWrite", "blackout", "kill"];
+export const partitions: readonly ClusterFaultKind[] = ["isolate", "cut", "pause", "moveLeader", "kill"];
 
 /** True every `period`-th time. */
 export function every(period: number): () => boolean {

@@ -23,6 +23,7 @@ import { wrap } from "../world/wrap.ts";
 import { clientMutations } from "./client-mutations.ts";
 import { consensusMutations } from "./consensus-mutations.ts";
 import { every, type Mutation, onConsistentIndex, onFiles, partitions, restarts } from "./mutation.ts";
+import { backupMutations } from "./backup-mutations.ts";
 import { spaceMutations } from "./space-mutations.ts";
 import { stateMutations } from "./state-mutations.ts";
 
@@ -276,6 +277,7 @@ export const mutations = {
   },
   ...consensusMutations,
   ...spaceMutations,
+  ...backupMutations,
   ...stateMutations,
   ...clientMutations,
 } as const satisfies Record<string, Mutation>;

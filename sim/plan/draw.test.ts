@@ -16,7 +16,7 @@ test("every kind of fault comes up, in the order of time and within the run", ()
   const expected =
     "badNetwork bitFlip blackout clockJump compact compareHashes cut defragment downgrade drift failedSync failpoint fullDisk grow " +
     "isolate kill lostDisk lostFile moveLeader pause powerFailure powerFailureAtWrite replace reset shrink sleepAlone slicedApply slow slowDisk " +
-    "snapshot stalledDisk stop";
+    "snapshot stalledDisk stop storeFault";
   expect([...kinds].sort()).toEqual(expected.split(" "));
   for (const plan of plans) {
     const times = plan.faults.map(({ atMs }) => atMs);

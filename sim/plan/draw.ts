@@ -3,18 +3,23 @@ import { SeededRandom } from "../../src/platform/virtual/index.ts";
 import type { FailpointName } from "../../src/base/failpoints.ts";
 import type { Fault, FaultKind, Plan, Target } from "./plan.ts";
 
+/** Faults of the backup store have their own draw. */
+export type ClusterFaultKind = Exclude<FaultKind, "storeFault">;
+
 export interface DrawOptions {
   readonly seed: number;
   readonly minutes: number;
   readonly members: number | undefined;
   /** Only these kinds of faults. */
-  readonly faults?: readonly FaultKind[] | undefined;
+  readonly faults?: readonly ClusterFaultKind[] | undefined;
   /** Only these failpoints, and each ends the process. */
   readonly failpoints?: readonly FailpointName[] | undefined;
   /** Mean time between faults, and the longest that one lasts. */
   readonly pace?: { readonly meanMs: number; readonly longestMs: number } | undefined;
   /** Whether the database fills, or fills with live data up to a reserve; drawn when left out. */
   readonly fills?: boolean | "reserve" | undefined;
+  /** Whether the members back up continuously; drawn when left out. */
+  readonly backup?: boolean | undefined;
   /** Win over those that are drawn. */
   readonly flags?: readonly string[] | undefined;
 }
@@ -23,7 +28,7 @@ export interface DrawOptions {
 export const corruptCheckMs = 5_000;
 
 /** How often each kind comes, against the others. */
-const weights: Readonly<Record<FaultKind, number>> = {
+const weights: Readonly<Record<ClusterFaultKind, number>> = {
   powerFailure: 6,
   powerFailureAtWrite: 12,
   blackout: 2,
@@ -127,20 +132,47 @@ export function drawPlan(options: DrawOptions): Plan {
   const size = members ?? pick(random, [1, 2, 2, 3, 3, 3, 4, 5]);
   const durationMs = Math.round(minutes * 60_000);
   const filling = drawFilling(seed, options.fills);
+  const backup = drawBackup(seed, durationMs, options.backup);
   return {
     seed,
     members: size,
     durationMs,
     clients: seeds(random, 3 + random.below(5)),
     watchers: seeds(random, 2 + random.below(3)),
-    faults: drawFaults(random, durationMs, Math.max(size, targetsMin), options),
-    flags: [...drawFlags(random), ...filling.flags, ...flags],
+    faults: [...drawFaults(random, durationMs, Math.max(size, targetsMin), options), ...backup.faults].sort(
+      (a, b) => a.atMs - b.atMs,
+    ),
+    hasBackup: backup.hasBackup,
+    flags: [...drawFlags(random), ...filling.flags, ...backup.flags, ...flags],
     segmentSize: pick(random, [64 << 10, 256 << 10, 64 << 20]),
     keepers: seeds(random, 1 + random.below(2)),
     libraryUsers: seeds(random, 1),
     fillers: filling.fillers,
     reserveUser: filling.reserveUser,
   };
+}
+
+/** One run in three has continuous backup. It has its own draw, so that the rest of a seed's plan does not depend on it. */
+function drawBackup(
+  seed: number,
+  durationMs: number,
+  wanted: boolean | undefined,
+): Pick<Plan, "hasBackup" | "faults" | "flags"> {
+  const random = new SeededRandom(seed ^ 0xbac4);
+  const isDrawn = random.below(3) === 0;
+  if (!(wanted ?? isDrawn)) return { hasBackup: false, faults: [], flags: [] };
+  const faults: Fault[] = [];
+  for (let now = wait(random, 4_000); now < durationMs; now += wait(random, 6_000)) {
+    const fault = pick(random, ["down", "hung", "lostResponses", "staleListing"] as const);
+    faults.push({ kind: "storeFault", atMs: Math.floor(now), fault, forMs: 500 + random.below(10_000) });
+  }
+  const flags = [
+    "--quorate-backup-url=s3://simulated",
+    `--quorate-backup-interval=${pick(random, [100, 1_000])}ms`,
+    `--quorate-backup-base-interval=${pick(random, ["8s", "6h"])}`,
+    `--quorate-backup-retention=${pick(random, ["", "", "2", "20s"])}`,
+  ];
+  return { hasBackup: true, faults, flags };
 }
 
 function drawFlags(random: SeededRandom): string[] {
@@ -182,7 +214,7 @@ function drawFilling(seed: number, fills: DrawOptions["fills"]): Pick<Plan, "fil
 
 /** Storms of faults with calm between them, in which the cluster may catch up; few kinds in each run, so that runs differ. */
 function drawFaults(random: SeededRandom, durationMs: number, members: number, options: DrawOptions): Fault[] {
-  const drawn = (Object.keys(weights) as FaultKind[]).filter(() => random.float() < 0.6);
+  const drawn = (Object.keys(weights) as ClusterFaultKind[]).filter(() => random.float() < 0.6);
   const kinds = options.faults === undefined ? drawn : [...options.faults];
   const meanMs = options.pace?.meanMs ?? pick(random, faultMeansMs);
   if (kinds.length === 0) kinds.push("powerFailure");
@@ -211,7 +243,7 @@ interface Draw {
   readonly options: DrawOptions;
 }
 
-function drawFault(random: SeededRandom, kind: FaultKind, { atMs, members, options }: Draw): Fault {
+function drawFault(random: SeededRandom, kind: ClusterFaultKind, { atMs, members, options }: Draw): Fault {
   const target: Target = random.float() < 0.4 ? "leader" : random.below(members);
   const other = random.below(members);
   /** Mostly short, sometimes longer than elections, leases and request timeouts. */

@@ -3,6 +3,7 @@
  * from one seed, so that a run can be repeated, and made shorter by leaving things out.
  */
 import type { FailpointName } from "../../src/base/failpoints.ts";
+import type { StoreFault } from "../world/backup-store.ts";
 
 /** Whom a fault meets: a machine by its place (modulo how many there are), or who leads at that moment. */
 export type Target = number | "leader";
@@ -88,6 +89,8 @@ export type Fault = { readonly atMs: number } & (
       readonly terms: string;
       readonly forMs: number;
     }
+  /** Of the object store that continuous backup writes to. */
+  | { readonly kind: "storeFault"; readonly fault: StoreFault; readonly forMs: number }
   // What an operator does.
   | { readonly kind: "moveLeader"; readonly to: number }
   /** With the power failing at the disk operation of this number from its beginning; 0: it does not. */
@@ -121,6 +124,8 @@ export interface Plan {
   readonly fillers: readonly number[];
   /** A client that fills the database with live data and relies on the space reserve. */
   readonly reserveUser?: { readonly seed: number; readonly liveBytesMax: number } | undefined;
+  /** Whether the members back up continuously, and restores are checked at the end. */
+  readonly hasBackup?: boolean | undefined;
   readonly faults: readonly Fault[];
   /** Limits of the members, made small so that they are met. */
   readonly flags: readonly string[];

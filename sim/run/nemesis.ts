@@ -188,6 +188,8 @@ export class Nemesis {
         return operator.enqueue(fault.kind, () => operator.replace(machine, false));
       case "compareHashes":
         return operator.enqueue(fault.kind, () => operator.compareHashes());
+      case "storeFault":
+        return this.#cureAfter(fault.forMs, world.backupStore.inject(fault.fault));
       case "downgrade":
         return operator.enqueue(fault.kind, () => operator.downgrade(fault.forMs));
     }

@@ -45,6 +45,13 @@ export async function restoreBackup(image: Uint8Array, scheduler: Scheduler): Pr
       initialClusterToken: "restored",
     },
   );
+  return readRestored(drive, scheduler);
+}
+
+/** Cuts the power of a drive with a restored member, then checks its files and reads its keys. */
+export async function readRestored(drive: VirtualDrive, scheduler: Scheduler): Promise<RestoredBackup> {
+  const clock = new VirtualClock(scheduler);
+  const log = new SimLog(() => 0, "fatal");
   drive.crash();
   const problems = checkDrive(drive);
   const left = new VirtualDisk(drive, clock);

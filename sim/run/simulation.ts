@@ -32,6 +32,7 @@ import { Operator } from "./operator.ts";
 import { OverQuotaApplies } from "./over-quota.ts";
 import { describeError, isDiskTrouble, mayRefuse } from "./expected-errors.ts";
 import { everything } from "./restored-backup.ts";
+import { checkRepository } from "./restored-repository.ts";
 import type { SimulationOptions, SimulationResult } from "./simulation-result.ts";
 import { checkDrive } from "./storage-checks.ts";
 
@@ -45,6 +46,8 @@ const clockDrift = 0.021;
 /** Clients keep using a member this long after its removal was requested. */
 const probeMs = 3_000;
 const probeTimeoutMs = 400;
+/** For verifying and restoring the continuous backup. */
+const restoresMs = 600_000;
 const sliceMs = 500;
 /** An alarm that came back ends after ten minutes at the latest; see server/space/disarm-rule.ts. */
 const spaceMs = 720_000;
@@ -220,7 +223,33 @@ class Simulation {
     if (!isAlone && !this.#hasFailed) {
       this.#report({ checker: "recovery", message: "the only member that is left does not serve alone", story: [] });
     }
+    const revision = await this.#untilBackedUp();
     await this.#stopAll();
+    if (this.#plan.hasBackup === true && !this.#hasFailed) await this.#checkRepository(revision);
+  }
+
+  /** @returns the revision that the backup must reach. */
+  async #untilBackedUp(): Promise<number> {
+    const [machine] = this.#operator.machines;
+    const revision = machine.member?.store.currentRevision ?? 0;
+    if (this.#plan.hasBackup !== true) return revision;
+    await this.#runUntil(() => (machine.backup?.window?.to.revision ?? 0) >= revision, recoveryMs);
+    return revision;
+  }
+
+  async #checkRepository(revision: number): Promise<void> {
+    const checking = checkRepository(this.#world, this.#random, revision).then(({ problems, results }) => {
+      const times = { call: 0, return: this.#world.nowMs };
+      for (const result of results) {
+        const outcome = { kind: "ok", result } as const;
+        this.#recording.operations.push({ client: 901, request: everything, ...times, outcome, endpoint: "a restore" });
+      }
+      this.#operator.backupsChecked += results.length;
+      if (problems.length > 0)
+        this.#report({ checker: "storage", message: "the continuous backup does not restore", story: problems });
+    });
+    if (!(await this.#isDone(checking, restoresMs)))
+      this.#report({ checker: "storage", message: "the restores do not finish", story: [] });
   }
 
   #isWell(): { done: boolean; problem: string } {
@@ -278,11 +307,11 @@ class Simulation {
     this.#report({ checker: "recovery", message: "the alarm for want of space does not end", story });
   }
 
-  /** Lets the world go on until `work` is done, for a minute at most. */
-  async #isDone(work: Promise<unknown>): Promise<boolean> {
+  /** Lets the world go on until `work` is done, by default for a minute at most. */
+  async #isDone(work: Promise<unknown>, limitMs = 60_000): Promise<boolean> {
     let isDone = false;
     void work.finally(() => (isDone = true));
-    await this.#runUntil(() => isDone, 60_000);
+    await this.#runUntil(() => isDone, limitMs);
     return isDone;
   }
 

@@ -25,7 +25,9 @@ import {
   type VirtualInternet,
   type VirtualPlatform,
 } from "../../src/platform/virtual/index.ts";
+import type { ContinuousBackupCounters } from "../../src/server/contract/backup-counters.ts";
 import type { Member } from "../../src/server/contract/member.ts";
+import type { BackupStore } from "./backup-store.ts";
 import { SimLog } from "./sim-log.ts";
 
 export const dataDir = "/etcd";
@@ -47,6 +49,7 @@ export interface MachineOptions {
   readonly host: string;
   readonly scheduler: Scheduler;
   readonly internet: VirtualInternet;
+  readonly backupStore: BackupStore;
   readonly seed: number;
   /** Told when the process ends without having been asked to. The machine is down then. */
   readonly onEnd: (machine: Machine, ending: Ending) => void;
@@ -104,6 +107,10 @@ export class Machine {
     return this.#process?.running?.member;
   }
 
+  get backup(): ContinuousBackupCounters | undefined {
+    return this.#process?.running?.backups?.continuous;
+  }
+
   get platform(): VirtualPlatform | undefined {
     return this.#process?.platform;
   }
@@ -150,6 +157,7 @@ export class Machine {
       process.running = await runMember({
         settings,
         platform,
+        backupHost: this.#options.backupStore.hostFor(platform),
         onFatal: (error) => this.#end(process, { kind: "fatal", error }, "powerFailed"),
         onRemoved: () => this.#removed(process),
       });

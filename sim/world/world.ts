@@ -13,6 +13,7 @@ import {
   type VirtualPlatform,
 } from "../../src/platform/virtual/index.ts";
 import { mix } from "../checkers/hash.ts";
+import { BackupStore } from "./backup-store.ts";
 import { type Ending, Machine } from "./machine.ts";
 import { SimLog } from "./sim-log.ts";
 
@@ -29,6 +30,7 @@ export interface WorldOptions {
 export class World {
   readonly scheduler = new Scheduler();
   readonly internet: VirtualInternet;
+  readonly backupStore: BackupStore;
   readonly machines: Machine[] = [];
   readonly clientHosts: string[] = [];
   readonly #options: WorldOptions;
@@ -40,6 +42,7 @@ export class World {
   constructor(options: WorldOptions) {
     this.#options = options;
     this.internet = new VirtualInternet(options.seed ^ 0x5eed);
+    this.backupStore = new BackupStore(options.seed ^ 0x53);
     this.internet.delayMs = 0.3;
     this.scheduler.onEvent = (atMs) => {
       this.#moment[0] = atMs;
@@ -74,6 +77,7 @@ export class World {
       host: `10.0.0.${position}`,
       scheduler: this.scheduler,
       internet: this.internet,
+      backupStore: this.backupStore,
       seed: this.#options.seed * 64 + position,
       onEnd: this.#options.onEnd,
       verbose: this.#options.verbose,

@@ -1,26 +1,30 @@
 /** Takes a backup whenever the schedule says so, one at a time, and keeps count. A failed one never harms the member. */
-import { statfs } from "node:fs/promises";
 import { asError } from "../base/errors.ts";
 import { InvariantError } from "../base/assert.ts";
-import type { BackupCounters } from "../server/contract/backup-counters.ts";
+import type { ScheduledBackupCounters } from "../server/contract/backup-counters.ts";
 import { formatId } from "../membership/member.ts";
 import type { Timer } from "../platform/clock.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Member } from "../server/contract/member.ts";
-import { listBackups } from "./catalog.ts";
+import { tryRemoveAsync } from "../platform/try-remove.ts";
+import { type Backup, listBackups } from "./catalog.ts";
 import { readUserText } from "../platform/node/user-file.ts";
 import { formatDuration } from "../base/duration.ts";
 import { type BackupSettings, resolveRecipients } from "./backup-settings.ts";
 import type { BackupTool } from "./backup-tool.ts";
-import { takeBackup } from "./take-backup.ts";
+import { listSnapshots, uploadSnapshot } from "./repository/snapshots.ts";
+import type { ObjectStore } from "./store/object-store.ts";
+import { type BackupJob, scratchDirOf, takeBackup, type TakenBackup } from "./take-backup.ts";
 
 /** The wall clock may be set: the time that is left is computed anew this often. */
 const lookAgainMs = 60_000;
 
-export class BackupScheduler implements BackupCounters {
+export class BackupScheduler implements ScheduledBackupCounters {
   readonly #settings: BackupSettings;
   readonly #member: Member;
   readonly #tool: BackupTool;
+  /** Undefined for a directory. */
+  readonly #bucket: ObjectStore | undefined;
   readonly #log: Logger;
   readonly #stopping = new AbortController();
   #timer: Timer | undefined;
@@ -34,7 +38,8 @@ export class BackupScheduler implements BackupCounters {
   skipped = 0;
   drillLastSuccessAt = 0;
 
-  constructor(settings: BackupSettings, member: Member, tool: BackupTool) {
+  constructor(settings: BackupSettings, member: Member, tool: BackupTool, bucket?: ObjectStore) {
+    this.#bucket = bucket;
     this.#settings = settings;
     this.#member = member;
     this.#tool = tool;
@@ -46,7 +51,7 @@ export class BackupScheduler implements BackupCounters {
   }
 
   start(): void {
-    this.#recall();
+    void this.#recall();
     const { directory, recipientSources } = this.#settings;
     this.#plan();
     const next = this.nextAt === 0 ? "never" : new Date(this.nextAt).toISOString();
@@ -58,17 +63,20 @@ export class BackupScheduler implements BackupCounters {
     this.#timer?.cancel();
     this.#stopping.abort(new Error("the member is shutting down"));
     await this.#running;
+    this.#bucket?.close();
   }
 
   /** After a restart the newest backup is still the newest, and alerts on its age must not fire. */
-  #recall(): void {
+  async #recall(): Promise<void> {
     const { platform, clusterId } = this.#member;
     try {
-      const own = listBackups(platform.disk, this.#settings.directory).filter(
-        (backup) => backup.clusterId === formatId(clusterId) && backup.facts !== undefined,
-      );
+      const all: Backup[] =
+        this.#bucket === undefined
+          ? listBackups(platform.disk, this.#settings.directory)
+          : await listSnapshots(this.#bucket, this.#stopping.signal);
+      const own = all.filter((backup) => backup.clusterId === formatId(clusterId) && backup.facts !== undefined);
       const facts = own.at(-1)?.facts;
-      if (facts === undefined) return;
+      if (facts === undefined || this.successes > 0) return;
       this.lastSuccessAt = Date.parse(facts.createdAt);
       this.drillLastSuccessAt = Date.parse(facts.verifiedAt);
       this.lastSize = facts.size;
@@ -106,23 +114,32 @@ export class BackupScheduler implements BackupCounters {
     this.#running = this.#take().finally(() => (this.#running = undefined));
   }
 
+  async #save(job: BackupJob): Promise<TakenBackup> {
+    if (this.#bucket === undefined) return takeBackup(job);
+    const { disk } = this.#member.platform;
+    const directory = scratchDirOf(this.#member, "scheduled");
+    try {
+      await disk.removeAsync(directory, { recursive: true });
+      const taken = await takeBackup({ ...job, directory });
+      return { ...taken, removed: await uploadSnapshot(this.#bucket, { ...job, ...taken, disk, directory }) };
+    } finally {
+      await tryRemoveAsync(disk, directory, this.#log, { recursive: true });
+    }
+  }
+
   /** Rejects for bugs of ours alone, which end the process. */
   async #take(): Promise<void> {
     const { clock } = this.#member.platform;
     const { directory, retention, recipientSources } = this.#settings;
     const startedMs = clock.monotonic();
     try {
-      const { name, facts, removed } = await takeBackup({
+      const { name, facts, removed } = await this.#save({
         member: this.#member,
         tool: this.#tool,
         directory,
         retention,
         // Read each time, so that recipients can be changed without a restart.
         recipients: resolveRecipients(recipientSources, readUserText),
-        freeBytes: async (path) => {
-          const { bavail, bsize } = await statfs(path);
-          return bavail * bsize;
-        },
         signal: this.#stopping.signal,
         onVerified: () => (this.drillLastSuccessAt = clock.now()),
       });

@@ -1,17 +1,26 @@
-/** `--quorate-backup-*`: from texts to what a scheduled backup needs. */
+/** `--quorate-backup-*`: the settings of scheduled and continuous backup. */
 import { relative, resolve } from "node:path";
 import { messageOf } from "../base/errors.ts";
 import { type CronSchedule, parseCron } from "../base/cron.ts";
 import { parseDuration } from "../base/duration.ts";
 import { keysOfLines } from "../base/user-text.ts";
 import type { Retention } from "./catalog.ts";
+import { formatLocation, parseLocation, type RepositoryLocation, type S3Location } from "./store/location.ts";
 
 export interface BackupSettings {
   readonly schedule: CronSchedule;
+  /** A path, or the URL of `bucket`. */
   readonly directory: string;
+  readonly bucket?: S3Location | undefined;
   readonly retention: Retention;
   /** Recipients of age (`age1...`), and paths of files that hold some. Empty: not encrypted. */
   readonly recipientSources: readonly string[];
+}
+
+export interface ContinuousSettings extends Pick<BackupSettings, "retention" | "recipientSources"> {
+  readonly location: RepositoryLocation;
+  readonly intervalMs: number;
+  readonly baseIntervalMs: number;
 }
 
 /** The flags as they were given; the settings of a member have them all. */
@@ -19,33 +28,93 @@ export interface BackupFlags {
   readonly "data-dir": string;
   readonly "quorate-backup-schedule": string;
   readonly "quorate-backup-dir": string;
+  readonly "quorate-backup-url": string;
+  readonly "quorate-backup-interval": number;
+  readonly "quorate-backup-base-interval": number;
+  readonly "quorate-backup-s3-endpoint": string;
+  readonly "quorate-backup-s3-region": string;
+  readonly "quorate-backup-s3-addressing": string;
+  readonly "quorate-backup-s3-ca-file": string;
   readonly "quorate-backup-retention": string;
   readonly "quorate-backup-age-recipients": readonly string[];
 }
 
 const dayMs = 86_400_000;
 
-/** Undefined when no backups are wanted. @throws {Error} that names the flag. */
+export const defaultIntervalMs = 1_000;
+export const defaultBaseIntervalMs = 6 * 3_600_000;
+const intervalMsMin = 10;
+const baseIntervalMsMin = 1_000;
+
+/** Undefined without a schedule. @throws {Error} that names the flag. */
 export function backupSettings(values: BackupFlags): BackupSettings | undefined {
   const expression = values["quorate-backup-schedule"];
-  const directory = values["quorate-backup-dir"];
   if (expression === "") {
-    const lonely = (["dir", "retention", "age-recipients"] as const).find(
-      (name) => values[`quorate-backup-${name}`].length > 0,
-    );
+    const dependent =
+      values["quorate-backup-url"] === "" ? (["dir", "retention", "age-recipients"] as const) : (["dir"] as const);
+    const lonely = dependent.find((name) => values[`quorate-backup-${name}`].length > 0);
     if (lonely === undefined) return undefined;
-    throw new Error(`--quorate-backup-${lonely} has no effect without --quorate-backup-schedule: set both or neither`);
+    const alternative =
+      lonely === "dir" ? "; continuous backup uses --quorate-backup-url" : ", or set --quorate-backup-url";
+    throw new Error(
+      `--quorate-backup-${lonely} has no effect without --quorate-backup-schedule: set both or neither${alternative}`,
+    );
   }
-  if (directory === "")
-    throw new Error("--quorate-backup-schedule needs --quorate-backup-dir: a directory to write to");
-  if (isInside(directory, values["data-dir"]))
-    throw new Error("--quorate-backup-dir is in the data directory: losing the data would lose the backups too");
+  const flag = values["quorate-backup-dir"] === "" ? "url" : "dir";
+  if (values[`quorate-backup-${flag}`] === "")
+    throw new Error(
+      "--quorate-backup-schedule needs --quorate-backup-dir: a directory or s3://bucket/prefix to write to",
+    );
+  const location = locationOf(values, flag);
   return {
     schedule: named("schedule", () => parseSchedule(expression)),
-    directory,
+    directory: formatLocation(location),
+    bucket: location.kind === "s3" ? location : undefined,
+    ...sharedSettings(values),
+  };
+}
+
+/** Undefined without `--quorate-backup-url`. @throws {Error} that names the flag. */
+export function continuousSettings(values: BackupFlags): ContinuousSettings | undefined {
+  const intervalMs = values["quorate-backup-interval"];
+  const baseIntervalMs = values["quorate-backup-base-interval"];
+  const location = values["quorate-backup-url"] === "" ? undefined : locationOf(values, "url");
+  if (location?.kind !== "s3" && !/^s3:/i.test(values["quorate-backup-dir"])) {
+    const lonely = (["endpoint", "region", "ca-file", "addressing"] as const).find(
+      (name) => values[`quorate-backup-s3-${name}`] !== (name === "addressing" ? "auto" : ""),
+    );
+    if (lonely !== undefined)
+      throw new Error(`--quorate-backup-s3-${lonely} has no effect without an s3:// repository`);
+  }
+  if (location === undefined) {
+    if (intervalMs === defaultIntervalMs && baseIntervalMs === defaultBaseIntervalMs) return undefined;
+    const lonely = intervalMs === defaultIntervalMs ? "base-interval" : "interval";
+    throw new Error(`--quorate-backup-${lonely} has no effect without --quorate-backup-url`);
+  }
+  if (intervalMs < intervalMsMin) throw new Error("--quorate-backup-interval must be at least 10ms");
+  if (baseIntervalMs < baseIntervalMsMin) throw new Error("--quorate-backup-base-interval must be at least 1s");
+  return { location, intervalMs, baseIntervalMs, ...sharedSettings(values) };
+}
+
+function sharedSettings(values: BackupFlags): Pick<BackupSettings, "retention" | "recipientSources"> {
+  return {
     retention: named("retention", () => parseRetention(values["quorate-backup-retention"])),
     recipientSources: values["quorate-backup-age-recipients"],
   };
+}
+
+function locationOf(values: BackupFlags, flag: "dir" | "url"): RepositoryLocation {
+  const location = named(flag, () =>
+    parseLocation(values[`quorate-backup-${flag}`], {
+      endpoint: values["quorate-backup-s3-endpoint"],
+      region: values["quorate-backup-s3-region"],
+      addressing: values["quorate-backup-s3-addressing"],
+      caFile: values["quorate-backup-s3-ca-file"],
+    }),
+  );
+  if (location.kind === "directory" && isInside(location.path, values["data-dir"]))
+    throw new Error(`--quorate-backup-${flag} is in the data directory: losing the data would lose the backups too`);
+  return location;
 }
 
 /** @throws {Error} also for a time that never comes: nobody would miss the backups until they are needed. */

@@ -6,6 +6,7 @@ import { execFile } from "node:child_process";
 import { constants, setPriority } from "node:os";
 import { commandOf, type ProgramCommand } from "../platform/node/own-program.ts";
 import type { FileDigest } from "./encrypt.ts";
+import { formatLocation, type RepositoryLocation } from "./store/location.ts";
 
 /** What `quorate backup verify -w json` prints. */
 export interface VerifyOutput {
@@ -28,6 +29,9 @@ export interface BackupTool {
   ): Promise<FileDigest>;
 }
 
+/** Replays the changes between a timeline's two newest bases, and records the outcome in the repository. */
+export type TimelineVerifier = (timeline: string, scratch: string, signal: AbortSignal) => Promise<void>;
+
 /** It prints one line; more is not read. */
 const outputBytesMax = 1 << 20;
 
@@ -40,9 +44,34 @@ export function createBackupTool(program: ProgramCommand = commandOf("quorate"))
   };
 }
 
-function run<Output>(program: ProgramCommand, args: readonly string[], signal: AbortSignal): Promise<Output> {
+/** Runs `quorate backup verify --newest` on a timeline. The child needs the member's AWS variables. */
+export function createVerifier(location: RepositoryLocation): TimelineVerifier {
+  const program = commandOf("quorate");
+  const isNeeded = (name: string): boolean => /^(AWS_|HOME$|NODE_EXTRA_CA_CERTS$)/.test(name);
+  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => isNeeded(name)));
+  const s3 =
+    location.kind === "directory"
+      ? []
+      : [
+          `--s3-endpoint=${location.endpoint}`,
+          `--s3-region=${location.region}`,
+          `--s3-addressing=${location.addressing}`,
+          `--s3-ca-file=${location.caFile}`,
+        ];
+  return async (timeline, scratch, signal) => {
+    const args = [`--dir=${formatLocation(location)}`, `--timeline=${timeline}`, `--scratch-dir=${scratch}`, ...s3];
+    await run(program, ["verify", "--newest", ...args], signal, env);
+  };
+}
+
+function run<Output>(
+  program: ProgramCommand,
+  args: readonly string[],
+  signal: AbortSignal,
+  env: NodeJS.ProcessEnv = {},
+): Promise<Output> {
   return new Promise((resolve, reject) => {
-    const options = { env: { PATH: process.env["PATH"] ?? "" }, maxBuffer: outputBytesMax, signal };
+    const options = { env: { ...env, PATH: process.env["PATH"] ?? "" }, maxBuffer: outputBytesMax, signal };
     const command = [...program.args, "backup", ...args, "--write-out=json"];
     const child = execFile(program.file, command, options, (error, stdout, stderr) => {
       if (error === null) resolve(JSON.parse(stdout) as Output);

@@ -45,6 +45,11 @@ export function backupName(clusterId: string, createdAt: string, revision: numbe
   return `${nameStem(clusterId, createdAt)}-r${revision}.db${isEncrypted ? ".age" : ""}`;
 }
 
+/** The cluster ID in the name of a backup; undefined for any other name. */
+export function clusterOfBackup(name: string): string | undefined {
+  return namePattern.exec(name)?.[1];
+}
+
 function nameStem(clusterId: string, createdAt: string): string {
   return `etcd-${clusterId}-${createdAt.slice(0, 19).replace(/[-:]/g, "")}Z`;
 }
@@ -98,21 +103,32 @@ export async function removeOld(
   now: number,
 ): Promise<string[]> {
   const names = (await disk.listAsync(directory)).filter((name) => namePattern.exec(name)?.[1] === clusterId);
-  const verified: string[] = [];
-  for (const name of names) if (await hasFacts(disk, join(directory, `${name}.json`))) verified.push(name);
-  const newest = verified.at(-1);
-  if (newest === undefined) return [];
-  const oldestByCount = retention.count === 0 ? "" : (verified.at(-retention.count) ?? "");
-  const oldestByAge = retention.ageMs === 0 ? "" : nameStem(clusterId, new Date(now - retention.ageMs).toISOString());
+  const backups: { name: string; isVerified: boolean }[] = [];
+  for (const name of names) backups.push({ name, isVerified: await hasFacts(disk, join(directory, `${name}.json`)) });
   const removed: string[] = [];
-  for (const name of names) {
-    if (name >= newest || (name >= oldestByCount && name >= oldestByAge)) continue;
+  for (const name of expiredBackups(backups, clusterId, retention, now)) {
     const path = join(directory, name);
     if ((await tryRemoveAsync(disk, path, log)) && (await tryRemoveAsync(disk, `${path}.json`, log)))
       removed.push(name);
   }
   if (removed.length > 0) await disk.syncDirectory(directory);
   return removed;
+}
+
+/** The names that {@link removeOld} removes. @param backups - of one cluster, sorted. */
+export function expiredBackups(
+  backups: readonly { readonly name: string; readonly isVerified: boolean }[],
+  clusterId: string,
+  retention: Retention,
+  now: number,
+): string[] {
+  const verified = backups.filter(({ isVerified }) => isVerified).map(({ name }) => name);
+  const newest = verified.at(-1) ?? "";
+  const oldestByCount = retention.count === 0 ? "" : (verified.at(-retention.count) ?? "");
+  const oldestByAge = retention.ageMs === 0 ? "" : nameStem(clusterId, new Date(now - retention.ageMs).toISOString());
+  return backups
+    .map(({ name }) => name)
+    .filter((name) => name < newest && (name < oldestByCount || name < oldestByAge));
 }
 
 /** Nothing takes that long. */
@@ -173,7 +189,7 @@ function parseFacts(bytes: Uint8Array): BackupFacts | undefined {
   }
 }
 
-function isFacts(value: unknown): value is BackupFacts {
+export function isFacts(value: unknown): value is BackupFacts {
   if (typeof value !== "object" || value === null) return false;
   const fields = new Map<string, unknown>(Object.entries(value));
   const texts = ["clusterId", "createdAt", "sha256", "verifiedAt", "endpoint"];

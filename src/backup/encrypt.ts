@@ -5,6 +5,7 @@ import { oddCharacterHint } from "../base/odd-characters.ts";
 import type { Disk, DiskFile } from "../platform/disk.ts";
 
 const chunkSize = 1 << 20;
+const ageChunkSize = 64 << 10;
 
 export interface FileDigest {
   readonly size: number;
@@ -48,9 +49,67 @@ export async function decryptFile(
   source: string,
   target: string,
 ): Promise<FileDigest> {
-  const decrypter = new Decrypter();
-  for (const identity of identities) decrypter.addIdentity(identity);
+  const decrypter = createDecrypter(identities);
   return transformFile(disk, source, target, (sealed) => decrypter.decrypt(sealed));
+}
+
+/** @throws {Error} that does not repeat the identity, which is a secret. */
+export function createDecrypter(identities: readonly string[]): Decrypter {
+  const decrypter = new Decrypter();
+  for (const [at, identity] of identities.entries()) {
+    try {
+      decrypter.addIdentity(identity);
+    } catch {
+      throw new Error(`key ${at + 1} of the identity file is not an age identity (AGE-SECRET-KEY-...)`);
+    }
+  }
+  return decrypter;
+}
+
+/** Whether an error says that an identity is missing, invalid or not the right one. */
+export function isIdentityProblem(message: string): boolean {
+  return /--identity-file|not an age identity|no identity matched/.test(message);
+}
+
+/** @param pause - awaited between chunks, so that the event loop is never blocked for long. */
+export async function encryptBytes(
+  recipients: readonly string[],
+  plain: Uint8Array,
+  pause: () => Promise<void>,
+): Promise<Uint8Array> {
+  let position = 0;
+  const input = new ReadableStream<Uint8Array>({
+    async pull(controller) {
+      if (position > 0) await pause();
+      controller.enqueue(plain.subarray(position, (position += ageChunkSize)));
+      if (position >= plain.length) controller.close();
+    },
+  });
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of await createEncrypter(recipients).encrypt(input)) chunks.push(chunk);
+  return Buffer.concat(chunks);
+}
+
+export function decryptBytes(identities: readonly string[], sealed: Uint8Array): Promise<Uint8Array> {
+  return createDecrypter(identities).decrypt(sealed);
+}
+
+export async function* decryptChunks(
+  identities: readonly string[],
+  sealed: AsyncGenerator<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  const input = new ReadableStream<Uint8Array>({
+    async pull(controller) {
+      const next = await sealed.next();
+      if (next.done === true) controller.close();
+      else controller.enqueue(next.value);
+    },
+  });
+  try {
+    yield* await createDecrypter(identities).decrypt(input);
+  } finally {
+    await sealed.return(undefined);
+  }
 }
 
 async function transformFile(

@@ -3,6 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
+import { createNodePlatform } from "../platform/node/index.ts";
+import { mute } from "../platform/quiet-logger.ts";
 import { prepareBackups } from "./prepare-backups.ts";
 
 let folder: string;
@@ -13,12 +15,18 @@ beforeEach(() => {
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
 const prepared = (directory: string) =>
-  prepareBackups({
-    schedule: { next: (after) => after + 1 },
-    directory,
-    retention: { count: 0, ageMs: 0 },
-    recipientSources: [],
-  });
+  prepareBackups(
+    {
+      continuousBackup: undefined,
+      backup: {
+        schedule: { next: (after) => after + 1 },
+        directory,
+        retention: { count: 0, ageMs: 0 },
+        recipientSources: [],
+      },
+    },
+    createNodePlatform({ log: mute }),
+  );
 
 test.each(["file", "file/below", "file/below/deep"])("%s is refused, with what is wrong", async (name) => {
   const directory = join(folder, name);

@@ -1,40 +1,107 @@
-/** Checks what can be checked before the member starts: a backup that cannot work is noticed now, not at night. */
+/** Checks the backup settings before the member starts, so that a mistake is reported at once. */
 import { existsSync, statSync } from "node:fs";
 import { dirname } from "node:path";
-import type { Member } from "../server/contract/member.ts";
+import { promisify } from "node:util";
+import { gzip } from "node:zlib";
 import { readUserText } from "../platform/node/user-file.ts";
+import type { Platform } from "../platform/platform.ts";
+import type { BackupCounters } from "../server/contract/backup-counters.ts";
+import type { Member } from "../server/contract/member.ts";
 import type { BackupScheduler } from "./backup-scheduler.ts";
-import { type BackupSettings, resolveRecipients } from "./backup-settings.ts";
+import { type BackupSettings, type ContinuousSettings, resolveRecipients } from "./backup-settings.ts";
+import type { BackupHost } from "./continuous/context.ts";
+import type { ContinuousBackup } from "./continuous/continuous-backup.ts";
+
+export interface RunningBackups extends BackupCounters {
+  readonly scheduled: BackupScheduler | undefined;
+  readonly continuous: ContinuousBackup | undefined;
+}
+
+interface AllBackupSettings {
+  readonly backup: BackupSettings | undefined;
+  readonly continuousBackup: ContinuousSettings | undefined;
+}
 
 /**
- * @returns what starts them once the member runs; undefined when none are wanted.
- * @throws {Error} when a recipient is none, a file of them cannot be read, or no directory can be where one is named.
+ * Sends no request to a store: an unreachable store must not keep a member from starting.
+ *
+ * @param host - replaces the store and the child processes of continuous backup.
+ * @returns what starts the backups once the member is ready; undefined when none are configured.
+ * @throws {Error} for an invalid recipient, an unreadable file, or a directory that is a file.
  */
 export async function prepareBackups(
-  settings: BackupSettings | undefined,
-): Promise<((member: Member) => BackupScheduler) | undefined> {
-  if (settings === undefined) return undefined;
-  // Loaded only here: a member without a schedule starts without them.
-  const [{ createEncrypter }, { BackupScheduler: Scheduler }, { createBackupTool }] = await Promise.all([
-    import("./encrypt.ts"),
+  { backup, continuousBackup }: AllBackupSettings,
+  platform: Platform,
+  host?: BackupHost,
+): Promise<((member: Member) => RunningBackups) | undefined> {
+  if (backup === undefined && continuousBackup === undefined) return undefined;
+  const schedule = backup && (await prepareSchedule(backup, platform));
+  const continuous = continuousBackup && (await prepareContinuous(continuousBackup, platform, host));
+  return (member) => ({ scheduled: schedule?.(member), continuous: continuous?.(member) });
+}
+
+/** The modules are loaded here, so a member without backups starts without them. */
+async function prepareSchedule(
+  settings: BackupSettings,
+  platform: Platform,
+): Promise<(member: Member) => BackupScheduler> {
+  const [{ BackupScheduler: Scheduler }, { createBackupTool }, { openStore }] = await Promise.all([
     import("./backup-scheduler.ts"),
     import("./backup-tool.ts"),
+    import("./store/open-store.ts"),
   ]);
-  refuseFile(settings.directory);
-  createEncrypter(resolveRecipients(settings.recipientSources, readUserText));
+  if (settings.bucket === undefined) refuseFile("dir", settings.directory);
+  await checkRecipients(settings.recipientSources);
+  const store = settings.bucket && (await openStore(platform, settings.bucket));
   return (member) => {
-    const scheduler = new Scheduler(settings, member, createBackupTool());
+    const scheduler = new Scheduler(settings, member, createBackupTool(), store);
     scheduler.start();
     return scheduler;
   };
 }
 
-/** One that is missing is made when it is needed: it may be a file system that comes later. */
-function refuseFile(directory: string): void {
+async function prepareContinuous(
+  settings: ContinuousSettings,
+  platform: Platform,
+  given: BackupHost | undefined,
+): Promise<(member: Member) => ContinuousBackup> {
+  const { ContinuousBackup: Backup } = await import("./continuous/continuous-backup.ts");
+  const host = given ?? (await createHost(settings, platform));
+  return (member) => {
+    const backup = new Backup(settings, member, host);
+    backup.start();
+    return backup;
+  };
+}
+
+async function createHost({ location, recipientSources }: ContinuousSettings, platform: Platform): Promise<BackupHost> {
+  const [{ createBackupTool, createVerifier }, { openStore }] = await Promise.all([
+    import("./backup-tool.ts"),
+    import("./store/open-store.ts"),
+  ]);
+  if (location.kind === "directory") refuseFile("url", location.path);
+  await checkRecipients(recipientSources);
+  return {
+    store: await openStore(platform, location),
+    tool: createBackupTool(),
+    // Large chunks mean few round trips to the thread pool.
+    compress: (bytes) => promisify(gzip)(bytes, { level: 1, chunkSize: 256 << 10 }),
+    recipients: () => resolveRecipients(recipientSources, readUserText),
+    verifyNewest: createVerifier(location),
+  };
+}
+
+async function checkRecipients(sources: readonly string[]): Promise<void> {
+  const { createEncrypter } = await import("./encrypt.ts");
+  createEncrypter(resolveRecipients(sources, readUserText));
+}
+
+/** A missing directory is created when it is needed: its file system may be mounted later. */
+function refuseFile(flag: "dir" | "url", directory: string): void {
   let path = directory;
   while (!existsSync(path) && dirname(path) !== path) path = dirname(path);
   if (!existsSync(path) || statSync(path).isDirectory()) return;
   throw new Error(
-    `--quorate-backup-dir=${directory}: ${path} is not a directory; specify a directory to write backups to`,
+    `--quorate-backup-${flag}=${directory}: ${path} is not a directory; specify a directory to write backups to`,
   );
 }

@@ -17,6 +17,7 @@ import { formatTimestamp } from "../platform/node/stderr-logger.ts";
 import { tryRemoveAsync } from "../platform/try-remove.ts";
 import type { Member } from "../server/contract/member.ts";
 import type { SnapshotImage } from "../storage/backend/backend.ts";
+import { readConsistentIndex } from "../storage/backend/schema.ts";
 import { EtcdError } from "../wire/errors.ts";
 import { backupName, type BackupFacts, removeOld, removeRemains, type Retention, writeFacts } from "./catalog.ts";
 import type { FileDigest } from "./encrypt.ts";
@@ -29,15 +30,20 @@ export interface BackupJob {
   /** Of age; none = not encrypted. */
   readonly recipients: readonly string[];
   readonly retention: Retention;
-  /** Bytes that are free where `path` lies. */
-  readonly freeBytes: (path: string) => Promise<number>;
   /** Ends it early. */
   readonly signal: AbortSignal;
   /** The copy was restored and compared. */
-  readonly onVerified: () => void;
+  readonly onVerified?: () => void;
 }
 
-export interface TakenBackup {
+/** Where in the Raft log a snapshot stands, read from the snapshot itself. */
+interface ImagePosition {
+  readonly index: number;
+  /** Every entry in the snapshot was applied by this time. */
+  readonly timeMs: number;
+}
+
+export interface TakenBackup extends ImagePosition {
   readonly name: string;
   readonly facts: BackupFacts;
   readonly removed: readonly string[];
@@ -65,8 +71,8 @@ export async function takeBackup(job: BackupJob): Promise<TakenBackup> {
   for (const path of remains) await disk.removeAsync(path, { recursive: true });
   await removeRemains(member.platform, directory, clock.now());
   try {
-    const { hash, digest: plain } = await writeVerified(job, part, scratch);
-    job.onVerified();
+    const { hash, digest: plain, position } = await writeVerified(job, part, scratch);
+    job.onVerified?.();
     const digest =
       recipients.length === 0 ? plain : await tool.encrypt({ source: part, target: sealed }, recipients, signal);
     const now = clock.now();
@@ -87,10 +93,20 @@ export async function takeBackup(job: BackupJob): Promise<TakenBackup> {
     await disk.renameAsync(recipients.length === 0 ? part : sealed, join(directory, name));
     await writeFacts(disk, join(directory, `${name}.json`), facts);
     await disk.syncDirectory(directory);
-    return { name, facts, removed: await removeOld(member.platform, directory, clusterId, job.retention, now) };
+    return {
+      name,
+      facts,
+      ...position,
+      removed: await removeOld(member.platform, directory, clusterId, job.retention, now),
+    };
   } finally {
     for (const path of remains) await tryRemoveAsync(disk, path, log, { recursive: true });
   }
+}
+
+/** Where a backup is verified and encrypted before its upload. etcd ignores other names in `member`. */
+export function scratchDirOf({ config }: Member, purpose: "base" | "scheduled"): string {
+  return join(config.dataDir, "member", `backup-${purpose}.tmp`);
 }
 
 /** Members that share a directory may be done in the same second: the later one is named after the next. */
@@ -106,10 +122,10 @@ async function writeVerified(
   job: BackupJob,
   part: string,
   scratch: string,
-): Promise<{ hash: KeyValueHash; digest: FileDigest }> {
+): Promise<{ hash: KeyValueHash; digest: FileDigest; position: ImagePosition }> {
   const { disk, log } = job.member.platform;
   for (let attempt = 1; ; attempt++) {
-    const { hash, digest } = await writePart(job, part);
+    const { hash, digest, position } = await writePart(job, part);
     job.signal.throwIfAborted();
     await disk.makeDirectoryAsync(scratch);
     const copy = await job.tool.verify(part, scratch, job.signal).catch(async (error: unknown) => {
@@ -120,7 +136,7 @@ async function writeVerified(
     const isComparable = copy.hashRevision === hash?.revision && copy.compactRevision === hash.compactRevision;
     if (isComparable && copy.hash === hash.hash) {
       await compareWithPeers(job.member, hash);
-      return { hash, digest };
+      return { hash, digest, position };
     }
     if (isComparable) {
       await job.member.integrity.check();
@@ -150,9 +166,10 @@ async function compareWithPeers({ integrity }: Member, hash: KeyValueHash): Prom
 async function writePart(
   job: BackupJob,
   part: string,
-): Promise<{ hash: KeyValueHash | undefined; digest: FileDigest }> {
+): Promise<{ hash: KeyValueHash | undefined; digest: FileDigest; position: ImagePosition }> {
   const { member } = job;
   const image = await member.backend.snapshot();
+  const position = { index: readConsistentIndex(image), timeMs: member.platform.clock.now() };
   const failing = new AbortController();
   const signal = AbortSignal.any([job.signal, failing.signal]);
   // Begun in the same turn: it pins what the image shows. What a file tells of its revision is the same maximum.
@@ -163,7 +180,7 @@ async function writePart(
   try {
     await expectRoom(job, image.size);
     const [digest, hash] = await Promise.all([copyImage({ ...job, signal }, image, part), hashing]);
-    return { hash, digest };
+    return { hash, digest, position };
   } catch (error) {
     failing.abort(error);
     throw error;
@@ -175,8 +192,8 @@ async function writePart(
 }
 
 /** Full disks hurt the member itself, so one that would become full is not begun with. */
-async function expectRoom({ freeBytes, directory }: BackupJob, size: number): Promise<void> {
-  const free = await freeBytes(directory);
+async function expectRoom({ member, directory }: BackupJob, size: number): Promise<void> {
+  const free = (await member.platform.disk.volume(directory))?.freeBytes ?? Infinity;
   // The part, and beside it either the restored copy or the encrypted file.
   const wanted = 2 * size + reserveBytes;
   if (free >= wanted) return;
@@ -224,7 +241,11 @@ async function copyImage({ member, signal }: BackupJob, image: SnapshotImage, pa
 }
 
 /** Undefined when the member was compacted beyond `revision`. */
-async function hashMember(member: Member, revision: number, signal: AbortSignal): Promise<KeyValueHash | undefined> {
+export async function hashMember(
+  member: Member,
+  revision: number,
+  signal: AbortSignal,
+): Promise<KeyValueHash | undefined> {
   const { store, platform } = member;
   // Asked for a revision at which it was compacted the store gives the hash of before; asked for the present, it computes.
   const asked = revision === store.currentRevision ? 0 : revision;

@@ -16,7 +16,8 @@ import type { Member } from "../server/contract/member.ts";
 import { RequestLog } from "../server/services/request-log.ts";
 import { registerServices } from "../server/services/register.ts";
 import type { MemberStatistics } from "../server/statistics/member-statistics.ts";
-import { prepareBackups } from "../backup/prepare-backups.ts";
+import type { BackupHost } from "../backup/continuous/context.ts";
+import { prepareBackups, type RunningBackups } from "../backup/prepare-backups.ts";
 import { promoteWhenReady } from "../repair/auto-promotion.ts";
 import { processSources } from "./process-sources.ts";
 import { startOrRepair, tellWhenOutvoted } from "./start-or-repair.ts";
@@ -40,6 +41,8 @@ const statusChanged = "grpc service status changed";
 export interface RunOptions {
   readonly settings: Settings;
   readonly platform: Platform;
+  /** Replaces the store and the child processes of continuous backup. */
+  readonly backupHost?: BackupHost;
   /** Started when the member has opened its data. */
   readonly stalls?: StallMonitor;
   /** The member asks a discovery service, and waits there for the other founders. */
@@ -58,6 +61,7 @@ export interface RunOptions {
 
 export interface RunningMember {
   readonly member: Member;
+  readonly backups: RunningBackups | undefined;
   /** Refuses new work, lets running calls end, makes everything durable. Idempotent. */
   stop(): Promise<void>;
   /** Ends every connection at once and makes nothing durable: for a member whose disk has died under it. */
@@ -98,7 +102,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     const routes = new HttpRoutes(settings, platform, pprof);
     servers.openPages(routes, grpc, log);
     const peerLocalAddress = settings.gates.SetMemberLocalAddr ? peerLocalAddressOf(values, log) : undefined;
-    const startBackups = await prepareBackups(settings.backup);
+    const startBackups = await prepareBackups(settings, platform, options.backupHost);
     log.info("starting an etcd server", effectiveConfiguration(settings, peerLocalAddress, platform.disk));
     const discovery = announced(discoveryOf(values, platform), options.onDiscovery);
     const config = { ...settings.member, ...discovery, peerTls: tls.peerDial, peerLocalAddress };
@@ -139,12 +143,14 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     servers.openClients(routes, grpc, log);
     return {
       member,
+      backups,
       stop: once(() =>
         shutDown({ ...options, servers, grpc, health, member, backups, tracer, log }).finally(() => statistics?.stop()),
       ),
       abandon() {
         statistics?.stop();
-        void backups?.stop();
+        void backups?.scheduled?.stop();
+        backups?.continuous?.abandon();
         void servers.close();
         grpc.close();
         servers.destroy();

@@ -2,7 +2,7 @@
  * Graceful shutdown of a member, in etcd's order: transfer leadership, close the listeners, drain gRPC calls, then stop
  * Raft and close the WAL and the backend (`EtcdMember.stop`).
  */
-import type { BackupScheduler } from "../backup/backup-scheduler.ts";
+import type { RunningBackups } from "../backup/prepare-backups.ts";
 import type { HealthService } from "../grpc/health.ts";
 import type { GrpcServer } from "../grpc/server.ts";
 import type { Logger } from "../platform/logger.ts";
@@ -20,7 +20,7 @@ interface ShutdownContext {
   readonly grpc: GrpcServer;
   readonly health: HealthService;
   readonly member: Member;
-  readonly backups: BackupScheduler | undefined;
+  readonly backups: RunningBackups | undefined;
   readonly tracer: Tracer | undefined;
   readonly platform: Platform;
   readonly log: Logger;
@@ -40,12 +40,14 @@ export async function shutDown(context: ShutdownContext): Promise<void> {
   health.shutdown();
   // First, while everybody is served: clients that are sent away find a leader at the others.
   await member.handOver();
-  await backups?.stop();
+  await backups?.scheduled?.stop();
   await servers.close();
   // Streams (watches) have no end of their own: what has not ended by then is closed.
   const timer = platform.clock.setTimer(() => grpc.close(), context.drainTimeoutMs ?? drainTimeoutMs);
   await grpc.drain();
   timer.cancel();
+  // After the last response, so that the repository has every write that this member acknowledged.
+  await backups?.continuous?.stop();
   await Promise.all([member.stop(), tracer?.stop()]);
   servers.destroy();
   log.info("closed etcd server", fields);

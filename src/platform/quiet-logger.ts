@@ -6,7 +6,7 @@ export function quiet(log: Logger): Logger {
   return { ...mute, withCaller: () => quiet(log), warn: (text, fields) => log.warn(text, fields) };
 }
 
-const mute: Logger = {
+export const mute: Logger = {
   enabled: () => false,
   log: () => undefined,
   debug: () => undefined,

@@ -1,4 +1,4 @@
-/** Makes local, readable copies of remote sources and encrypted backups. */
+/** Makes local, readable copies of remote sources, backup repositories and encrypted backups. */
 import { join } from "node:path";
 import { messageOf } from "../base/errors.ts";
 import { decryptFile } from "../backup/encrypt.ts";
@@ -6,6 +6,7 @@ import type { Disk } from "../platform/disk.ts";
 import { copyRemote, type RemoteDisk } from "./copy-remote.ts";
 import { type FetchedSource, newestBackup } from "./open-sources.ts";
 import { isDiskDescriptor } from "./disk-descriptor.ts";
+import { isRepository } from "./fetch-repository.ts";
 import type { SshOptions } from "./ssh-options.ts";
 import { formatRemotePath, parseRemotePath } from "./remote-path.ts";
 import type { Workspace } from "./workspace.ts";
@@ -16,6 +17,8 @@ export interface FetchContext {
   readonly reach: SshOptions;
   /** age identities. Without any, encrypted backups are not decrypted. */
   readonly identities: readonly string[];
+  /** Returns the latest state of a backup repository as a database in `directory`. */
+  readonly fetchRepository: (url: string, directory: string) => Promise<FetchedSource>;
   readonly onProgress: (step: string) => void;
 }
 
@@ -31,6 +34,10 @@ export async function fetchSources(
   const fetched = new Map<string, FetchedSource>();
   for (const [at, name] of from.entries()) {
     if (isDiskDescriptor(name) || fetched.has(name)) continue;
+    if (isRepository(context.disk, name)) {
+      fetched.set(name, await context.fetchRepository(name, await context.workspace.directory()));
+      continue;
+    }
     const place = parseRemotePath(context.disk, name);
     const copy = place && (await fetchDisk(context, { place, walDir: walDirs[at] ?? "", reach: context.reach }));
     const found = (await decryptBackup(context, copy ?? { path: name })) ?? copy;

@@ -32,6 +32,11 @@ export async function copySnapshot(
   try {
     const size = from.size();
     if (size < digestSize) throw new Error(`seek ${source}: invalid argument`);
+    if (isEncrypted(from)) {
+      throw new Error(
+        `${source} is encrypted with age: decrypt it first (age -d -i KEY -o plain.db FILE), or use quorate restore --identity-file`,
+      );
+    }
     if (!hasDigest(size) && !skipHashCheck) throw new Error("snapshot missing hash but --skip-hash-check=false");
     const length = hasDigest(size) ? size - digestSize : size;
     const to = disk.open(target, "createNew");
@@ -46,6 +51,12 @@ export async function copySnapshot(
   } finally {
     from.close();
   }
+}
+
+function isEncrypted(file: DiskFile): boolean {
+  const start = Buffer.alloc(digestSize);
+  file.readSync(start, 0);
+  return /^(age-encryption\.org\/|-----BEGIN AGE ENCRYPTED FILE)/.test(start.toString("latin1"));
 }
 
 /** Copies `[0, length)`; reading continues while the chunk before is written. @returns the SHA-256 of it. */

@@ -9,21 +9,17 @@
  * builds in place. A dedicated WAL is renamed last; if that is interrupted, the member finishes it at startup. Source:
  * etcdutl/snapshot/v3_snapshot.go.
  */
-import { dirname, join, resolve } from "node:path";
+import { join } from "node:path";
 import type { Disk } from "../platform/disk.ts";
-import { tryRemove } from "../platform/try-remove.ts";
-import { verifyPersistedState } from "../server/bootstrap/persisted-state.ts";
 import { checkDatabase } from "../storage/bbolt/check.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";
 import { Backend } from "../storage/backend/backend.ts";
-import { DataDirLock, DataDirLockedError } from "../server/bootstrap/data-dir-lock.ts";
-import { nameRestoredLog } from "../server/bootstrap/interrupted-restore.ts";
 import { decodeKeyValue } from "../wire/hot/key-value.ts";
-import { describingFailure } from "../platform/file-error.ts";
 import { copySnapshot } from "./copy-snapshot.ts";
+import { createMember } from "./create-member.ts";
 import { type ClusterFlags, type NewCluster, newCluster } from "./new-cluster.ts";
-import { addMembers, bumpRevision, type RestoreHost, trimMembers, writeWal } from "./new-member.ts";
-import { checkRestorePaths, type RestorePaths } from "./paths.ts";
+import { addMembers, bumpRevision, type RestoreHost, trimMembers } from "./new-member.ts";
+import { checkRestorePaths } from "./paths.ts";
 
 export type { RestoreHost } from "./new-member.ts";
 
@@ -62,69 +58,11 @@ export async function restoreSnapshot(host: RestoreHost, options: RestoreOptions
     "initial-memory-map-size": options.initialMmapSize,
   };
   log.info("restoring snapshot", fields);
-  const made = makeDirectories(disk, [dataDir]);
-  let lock: DataDirLock | undefined;
-  try {
-    lock = await DataDirLock.tryAcquire(disk, { dataDir, walDir });
-    if (lock === undefined) throw new DataDirLockedError(options.dataDir);
-    // Checked again: another process may have filled the directory before it was locked.
-    await installMember(host, options, cluster, checkRestorePaths(disk, options), made);
-    log.info("restored snapshot", fields);
-    verifyPersistedState({ disk, log, dataDir, walDir, isExact: true });
-  } catch (error) {
-    lock?.release();
-    for (const directory of error instanceof DataDirLockedError ? [] : made.reverse()) {
-      if (disk.exists(directory) && disk.list(directory).length === 0)
-        tryRemove(disk, directory, log, { recursive: true });
-    }
-    throw error;
-  }
-  lock.release();
-}
-
-/** @param made - the directories that this restore has created; extended here. */
-async function installMember(
-  host: RestoreHost,
-  options: RestoreOptions,
-  cluster: NewCluster,
-  { dataDir, memberDir, newWalDir, walDir, isWalSeparate }: RestorePaths,
-  made: string[],
-): Promise<void> {
-  const { disk, log } = host;
-  if (isWalSeparate) made.push(...makeDirectories(disk, [dirname(walDir)]));
-  const unfinished = [memberDir, newWalDir];
-  const stopInheriting = disk.inheritOwner(dataDir, [newWalDir]);
-  try {
-    for (const remains of unfinished) disk.remove(remains, { recursive: true });
-    const snapDir = join(memberDir, "snap");
-    const inner = makeDirectories(disk, [snapDir, dirname(newWalDir)]);
-    await writeDatabase(host, options, cluster, join(snapDir, "db"));
-    await writeWal(host, cluster, { walDir: newWalDir, snapDir });
-    for (const directory of inner.reverse()) await disk.syncDirectory(directory);
-    for (const directory of made) await disk.syncDirectory(dirname(directory));
-    if (isWalSeparate) await disk.syncDirectory(dirname(walDir));
-    disk.rename(memberDir, join(dataDir, "member"));
-  } catch (error) {
-    for (const remains of unfinished) tryRemove(disk, remains, log, { recursive: true });
-    throw error;
-  } finally {
-    stopInheriting();
-  }
-  // The member exists after this fsync.
-  await disk.syncDirectory(dataDir);
-  if (isWalSeparate) await nameRestoredLog(disk, walDir);
-}
-
-/** @returns those that were missing, parents first. */
-function makeDirectories(disk: Disk, paths: readonly string[]): string[] {
-  const made: string[] = [];
-  for (const path of paths) {
-    const missing: string[] = [];
-    for (let at = resolve(path); !disk.exists(at); at = dirname(at)) missing.unshift(at);
-    describingFailure("mkdir", path, () => disk.makeDirectory(path));
-    made.push(...missing);
-  }
-  return made;
+  await createMember(host, options, async ({ databasePath }) => {
+    await writeDatabase(host, options, cluster, databasePath);
+    return { cluster };
+  });
+  log.info("restored snapshot", fields);
 }
 
 async function writeDatabase(
@@ -149,12 +87,6 @@ async function writeDatabase(
     await backend.commit();
   } finally {
     await backend.close();
-  }
-  const file = disk.open(path, "write");
-  try {
-    await file.sync();
-  } finally {
-    file.close();
   }
 }
 

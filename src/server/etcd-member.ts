@@ -20,6 +20,7 @@ import type { RaftStatus } from "../raft/status.ts";
 import type { Backend } from "../storage/backend/backend.ts";
 import type { SnapMetrics } from "../storage/snap/snap-metrics.ts";
 import type { DecodedRequest, RequestKind } from "../wire/hot/raft-request.ts";
+import { AppliedLog } from "./apply/applied-log.ts";
 import { Applier } from "./apply/applier.ts";
 import { EntryApplier } from "./apply/entry-applier.ts";
 import { MembershipApplier } from "./apply/membership-applier.ts";
@@ -69,6 +70,7 @@ export class EtcdMember implements Member {
   readonly platform: Platform;
   readonly memberId: bigint;
   readonly clusterId: bigint;
+  readonly committedLog: AppliedLog;
   readonly store: Store;
   readonly lessor: Lessor;
   readonly backend: Backend;
@@ -128,8 +130,10 @@ export class EtcdMember implements Member {
     const { snapshotter, leases } = background;
     const leadership = new Leadership({ base, lessor, leases, peers, versions });
     const spaceAlarm = new SpaceAlarm({ memberId, alarms, quotaBytes: quota.limitBytes, log, consensus });
+    this.committedLog = new AppliedLog(base, state.consistentIndex);
     const entries = new EntryApplier({
       base,
+      committedLog: this.committedLog,
       consistentIndex: state.consistentIndex,
       applier: new Applier({ ...state, clock }),
       membershipApplier: new MembershipApplier({ membership, log, snapshotter }),

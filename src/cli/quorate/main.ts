@@ -21,6 +21,7 @@ Usage:
   quorate member           replace or add a member without risking quorum loss
   quorate preflight        check cluster and backup before an upgrade, downgrade or other maintenance
   quorate recover          create a new cluster from the surviving disks after quorum loss
+  quorate restore          restore a member from a backup, to a time, a revision or the latest state
   quorate space            show database usage by prefix and the time until the quota is reached
   quorate top              show the load by client, method and key prefix
   quorate undelete         restore deleted keys or a Kubernetes namespace

@@ -10,6 +10,7 @@ import { historyCommand } from "./history/command.ts";
 import { memberCommand } from "./member/command.ts";
 import { preflightCommand } from "./preflight/command.ts";
 import { recoverCommand } from "./recover/command.ts";
+import { restoreCommand } from "./restore/command.ts";
 import { spaceCommand } from "./space/command.ts";
 import { topCommand } from "./top/command.ts";
 import { undeleteCommand } from "./undelete/command.ts";
@@ -28,6 +29,7 @@ export const program: Program = {
       memberCommand,
       preflightCommand,
       recoverCommand,
+      restoreCommand,
       spaceCommand,
       topCommand,
       undeleteCommand,

@@ -2,6 +2,7 @@
  * The server flags: type, default, help text and path in the configuration file.
  * Parsing, environment, file, help and validation all read this table.
  */
+import { defaultBaseIntervalMs, defaultIntervalMs } from "../../backup/backup-settings.ts";
 import { memoryLimitFlag } from "./memory-limit.ts";
 import {
   bool,
@@ -655,13 +656,60 @@ export const flags = {
     "Free space to preserve on the data volume by rejecting writes; 0 means 128 MiB or 5%, and a negative value disables the reserve.",
   ),
 
+  "quorate-backup-url": flag(
+    "Backups (quorate only)",
+    text,
+    "",
+    "Repository for continuous backup: a directory or s3://bucket/prefix. Empty disables continuous backup.",
+  ),
+  "quorate-backup-interval": flag(
+    "Backups (quorate only)",
+    duration,
+    defaultIntervalMs,
+    "Time between uploads of changes. A disaster loses about this much.",
+  ),
+  "quorate-backup-base-interval": flag(
+    "Backups (quorate only)",
+    duration,
+    defaultBaseIntervalMs,
+    "Longest time between two base snapshots of a continuous backup, while there are writes.",
+  ),
+  "quorate-backup-s3-endpoint": flag(
+    "Backups (quorate only)",
+    text,
+    "",
+    "URL of an S3-compatible server. Empty uses AWS_ENDPOINT_URL, or Amazon S3.",
+  ),
+  "quorate-backup-s3-region": flag(
+    "Backups (quorate only)",
+    text,
+    "",
+    "S3 region. Empty uses AWS_REGION, the AWS profile, or us-east-1.",
+  ),
+  "quorate-backup-s3-addressing": flag(
+    "Backups (quorate only)",
+    text,
+    "auto",
+    "Bucket addressing: path, virtual, or auto (path with a custom endpoint).",
+  ),
+  "quorate-backup-s3-ca-file": flag(
+    "Backups (quorate only)",
+    text,
+    "",
+    "CA certificates of the S3 server. Empty uses AWS_CA_BUNDLE, or the public CAs.",
+  ),
   "quorate-backup-schedule": flag(
     "Backups (quorate only)",
     text,
     "",
     "Backup schedule of this member, as a cron expression in UTC ('0 */6 * * *', @hourly, @daily). Empty disables scheduled backups.",
   ),
-  "quorate-backup-dir": flag("Backups (quorate only)", text, "", "Directory for scheduled backups."),
+  "quorate-backup-dir": flag(
+    "Backups (quorate only)",
+    text,
+    "",
+    "Directory or s3://bucket/prefix for scheduled backups. Empty uses --quorate-backup-url.",
+  ),
   "quorate-backup-retention": flag(
     "Backups (quorate only)",
     text,

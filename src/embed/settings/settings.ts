@@ -13,7 +13,12 @@ import { oddCharacterHint } from "../../base/odd-characters.ts";
 import { normalizeFilePath } from "../../base/file-path.ts";
 import { variableText } from "../../base/user-text.ts";
 import type { Logger } from "../../platform/logger.ts";
-import { backupSettings, type BackupSettings } from "../../backup/backup-settings.ts";
+import {
+  backupSettings,
+  type BackupSettings,
+  type ContinuousSettings,
+  continuousSettings,
+} from "../../backup/backup-settings.ts";
 import { parseConfigFile } from "./config-file.ts";
 import { addEnvironment, variableOf } from "./environment.ts";
 import { resolveGates, textOfGates, type GateValues } from "./feature-gates.ts";
@@ -32,6 +37,7 @@ export interface Settings {
   readonly memoryLimit: MemoryLimit;
   /** Undefined: no scheduled backups. */
   readonly backup: BackupSettings | undefined;
+  readonly continuousBackup: ContinuousSettings | undefined;
   /** Warnings about deprecated names and ignored lines of the file, to be logged once logging is set up. */
   readonly warnings: readonly string[];
   /** The file that the settings came from. */
@@ -72,6 +78,7 @@ export function resolveSettings(parsed: ParsedArguments, sources: SettingsSource
   const refused = refusal(values, process.versions.node);
   if (refused !== undefined) throw new Error(refused);
   const backup = backupSettings(values);
+  const continuousBackup = continuousSettings(values);
   const warnings = [...(fromFile?.warnings ?? []), ...warningsFor(values, gates, given)];
   const gatesText = textOfGates(gates, values["feature-gates"], given);
   const memoryLimit = chooseMemoryLimit(
@@ -80,7 +87,7 @@ export function resolveSettings(parsed: ParsedArguments, sources: SettingsSource
     sources.cgroupBytes,
   );
   const member = toMemberConfig(values, gates, memoryLimit);
-  return { values, gates, gatesText, member, memoryLimit, backup, warnings, file };
+  return { values, gates, gatesText, member, memoryLimit, backup, continuousBackup, warnings, file };
 }
 
 /** The same settings, but for some flags. */

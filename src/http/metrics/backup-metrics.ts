@@ -1,8 +1,71 @@
-/** `quorate_backup_*`: only on a member with a backup schedule. */
-import type { BackupCounters } from "../../server/contract/backup-counters.ts";
+/** `quorate_backup_*`: only on a member with scheduled or continuous backup. */
+import type {
+  BackupCounters,
+  ContinuousBackupCounters,
+  ScheduledBackupCounters,
+} from "../../server/contract/backup-counters.ts";
 import type { MetricsRegistry } from "./registry.ts";
 
-export function registerBackupMetrics(registry: MetricsRegistry, backups: BackupCounters): void {
+export function registerBackupMetrics(registry: MetricsRegistry, { scheduled, continuous }: BackupCounters): void {
+  if (scheduled !== undefined) registerScheduled(registry, scheduled);
+  if (continuous !== undefined) registerContinuous(registry, continuous);
+}
+
+function registerContinuous(registry: MetricsRegistry, backup: ContinuousBackupCounters): void {
+  const gauge = (name: string, help: string, read: () => number): void => {
+    registry.gauge(`quorate_backup_${name}`, help, read);
+  };
+  gauge("uploader", "1 if this member uploads the continuous backup.", () => (backup.isUploader ? 1 : 0));
+  gauge("lag_seconds", "Age of the oldest applied write that is not known to be in the backup repository.", () =>
+    seconds(backup.lagMs),
+  );
+  for (const [name, end] of [
+    ["start", "from"],
+    ["end", "to"],
+  ] as const) {
+    gauge(
+      `window_${name}_timestamp_seconds`,
+      `Time at the ${name} of the newest restorable window; 0 if there is none.`,
+      () => seconds(backup.window?.[end].timeMs ?? 0),
+    );
+    gauge(
+      `window_${name}_revision`,
+      `Revision at the ${name} of the newest restorable window; 0 if there is none.`,
+      () => backup.window?.[end].revision ?? 0,
+    );
+  }
+  gauge(
+    "base_last_success_timestamp_seconds",
+    "When the newest base of the continuous backup was taken; 0 if never.",
+    () => seconds(backup.lastBaseAt),
+  );
+  gauge("verification_last_timestamp_seconds", "When a replay of the timeline was last attempted; 0 if never.", () =>
+    seconds(backup.verification.attemptedMs),
+  );
+  gauge(
+    "verification_last_success_timestamp_seconds",
+    "When a replay of the timeline last matched the recorded hashes; 0 if never.",
+    () => seconds(backup.verification.succeededMs),
+  );
+  registry.counter("quorate_backup_failures_total", "Failed operations of the continuous backup.", () =>
+    (["base", "changes", "retention"] as const).map((operation) => ({
+      labels: { operation },
+      value: backup.totals.failures[operation],
+    })),
+  );
+  registry.counter(
+    "quorate_backup_gaps_total",
+    "Gaps that this member found in the continuous backup.",
+    () => backup.totals.gaps,
+  );
+  registry.counter(
+    "quorate_backup_uploaded_bytes_total",
+    "Bytes of bases and changes that this member uploaded.",
+    () => backup.totals.uploadedBytes,
+  );
+}
+
+function registerScheduled(registry: MetricsRegistry, backups: ScheduledBackupCounters): void {
   const gauge = (name: string, help: string, read: () => number): void => {
     registry.gauge(`quorate_backup_${name}`, help, read);
   };

@@ -26,10 +26,12 @@ import { decodeEntryRequest, decodeLongEntryRequest, type EntryRequest, shortEnt
 import { ConfChangeApplier } from "./conf-change.ts";
 import type { MembershipApplier } from "./membership-applier.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
+import type { CommittedLog } from "../contract/committed-log.ts";
 
 export interface EntryApplierParts {
   readonly base: MemberContext;
   readonly consistentIndex: ConsistentIndex;
+  readonly committedLog: Pick<CommittedLog, "onApplied">;
   readonly applier: Applier;
   readonly membershipApplier: MembershipApplier;
   /** A change of the group took effect; `member` as it is now, undefined when it was removed. */
@@ -92,6 +94,7 @@ export class EntryApplier {
       throw new InvariantError("an entry in the log has a type that etcd does not write");
     }
     this.#applied.moveTo(entry.index, entry.term);
+    if (isNew) this.#parts.committedLog.onApplied?.(entry);
   }
 
   /** The entry was applied in this time. */

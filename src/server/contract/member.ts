@@ -23,6 +23,7 @@ import type { PeerServer } from "../../peer/server.ts";
 import type { PeerTransport } from "../../peer/transport.ts";
 import type { EtcdError } from "../../wire/errors.ts";
 import type { ApplyResult } from "./apply-result.ts";
+import type { CommittedLog } from "./committed-log.ts";
 import type { MemberConfig } from "./config.ts";
 import type { CompactionMetrics } from "./compaction-metrics.ts";
 import type { SpaceCounters, SpaceGate } from "./space.ts";
@@ -139,6 +140,7 @@ export interface Member {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   readonly raft: RaftState;
+  readonly committedLog: CommittedLog;
   readonly store: Store;
   readonly lessor: Lessor;
   readonly backend: Backend;

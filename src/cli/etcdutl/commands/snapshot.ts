@@ -1,33 +1,39 @@
 /** `etcdutl snapshot`. */
 import type { Command } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
+import type { FlagSpec } from "../../shared/flags.ts";
+
+/** Describe the restored member and its new cluster. */
+export const memberFlags: readonly FlagSpec[] = [
+  { name: "data-dir", type: "string", initial: "", usage: "Path to the output data directory" },
+  { name: "wal-dir", type: "string", initial: "", usage: "Path to the WAL directory (use --data-dir if none given)" },
+  {
+    name: "initial-cluster",
+    type: "string",
+    initial: "default=http://localhost:2380",
+    usage: "Initial cluster configuration for restore bootstrap",
+  },
+  {
+    name: "initial-cluster-token",
+    type: "string",
+    initial: "etcd-cluster",
+    usage: "Initial cluster token for the etcd cluster during restore bootstrap",
+  },
+  {
+    name: "initial-advertise-peer-urls",
+    type: "string",
+    initial: "http://localhost:2380",
+    usage: "List of this member's peer URLs to advertise to the rest of the cluster",
+  },
+  { name: "name", type: "string", initial: "default", usage: "Human-readable name for this member" },
+];
 
 export const restoreCommand: Command = {
   name: "restore",
   synopsis: "<filename> --data-dir {output dir} [options]",
   summary: "Restores an etcd member snapshot to an etcd directory",
   flags: [
-    { name: "data-dir", type: "string", initial: "", usage: "Path to the output data directory" },
-    { name: "wal-dir", type: "string", initial: "", usage: "Path to the WAL directory (use --data-dir if none given)" },
-    {
-      name: "initial-cluster",
-      type: "string",
-      initial: "default=http://localhost:2380",
-      usage: "Initial cluster configuration for restore bootstrap",
-    },
-    {
-      name: "initial-cluster-token",
-      type: "string",
-      initial: "etcd-cluster",
-      usage: "Initial cluster token for the etcd cluster during restore bootstrap",
-    },
-    {
-      name: "initial-advertise-peer-urls",
-      type: "string",
-      initial: "http://localhost:2380",
-      usage: "List of this member's peer URLs to advertise to the rest of the cluster",
-    },
-    { name: "name", type: "string", initial: "default", usage: "Human-readable name for this member" },
+    ...memberFlags,
     {
       name: "skip-hash-check",
       type: "bool",

@@ -1,24 +1,19 @@
-/** `quorate backup`: verified, optionally encrypted backups in a directory. */
+/** `quorate backup`: verified, optionally encrypted backups in a directory or an S3 bucket. */
 import { openContext, request } from "../../etcdctl/connect.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
-import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
+import { badArguments } from "../../shared/failure.ts";
 import { humanSize } from "../../../base/human-size.ts";
-import { renderTable } from "../../shared/text-table.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
-import { type Backup, listBackups } from "../../../backup/catalog.ts";
+import { uploadSnapshot } from "../../../backup/repository/snapshots.ts";
 import { encryptCommand } from "./encrypt-command.ts";
+import { directoryFlag, listCommand } from "./list-command.ts";
 import { recipientFlags, recipientsOf } from "./recipients.ts";
-import { saveBackup } from "./save.ts";
+import { locationOf, s3Flags, withRepository } from "./repository-flags.ts";
+import { saveBackup, type Saved } from "./save.ts";
+import { withScratch } from "./scratch.ts";
 import { verifyCommand } from "./verify-command.ts";
-
-const directoryFlag = {
-  name: "dir",
-  type: "string",
-  initial: "",
-  usage: "backup directory",
-} as const;
 
 export const backupCommand: Command = {
   name: "backup",
@@ -30,6 +25,13 @@ export const backupCommand: Command = {
       flags: [
         directoryFlag,
         ...recipientFlags,
+        ...s3Flags,
+        {
+          name: "scratch-dir",
+          type: "string",
+          initial: "",
+          usage: "directory for the snapshot before its upload to S3; default: the temporary directory",
+        },
         {
           name: "keep",
           type: "unsigned",
@@ -40,13 +42,7 @@ export const backupCommand: Command = {
       requiredFlags: ["dir"],
       run: save,
     },
-    {
-      name: "list",
-      summary: "Lists the backups in a directory and when they were verified",
-      flags: [directoryFlag],
-      requiredFlags: ["dir"],
-      run: list,
-    },
+    listCommand,
     verifyCommand,
     encryptCommand,
   ],
@@ -56,48 +52,41 @@ async function save(invocation: Invocation): Promise<void> {
   const { args, flags, terminal } = invocation;
   if (args.length > 0) throw badArguments("backup save takes no arguments");
   const recipients = recipientsOf(flags);
+  const location = locationOf(flags.text("dir"), flags);
   const { connect, endpoints, timeoutMs } = await openContext(invocation);
   if (endpoints.length !== 1) {
     throw badArguments(`a backup is taken from one member: specify one endpoint, not ${endpoints.length}`);
   }
   const log = new ConsoleLogger(terminal.error, "backup/save.ts");
   const host = { disk: new NodeDisk(log), clock: new NodeClock(), log };
-  const { name, facts, removed } = await request(
-    saveBackup(host, {
-      client: await connect(),
-      connect,
-      endpoint: endpoints[0],
-      directory: flags.text("dir"),
-      recipients,
-      keep: Number(flags.integer("keep")),
-      timeoutMs,
-    }),
-  );
+  const keep = Number(flags.integer("keep"));
+  const saveTo = async (directory: string): Promise<Saved> =>
+    request(
+      saveBackup(host, {
+        client: await connect(),
+        connect,
+        endpoint: endpoints[0],
+        directory,
+        recipients,
+        keep,
+        timeoutMs,
+      }),
+    );
+  const upload = (): Promise<Saved> =>
+    withRepository(flags.text("dir"), flags, host, async ({ store }) => {
+      // A wrong bucket or credential fails here, before the snapshot is taken.
+      await store.children("");
+      return withScratch(flags.text("scratch-dir"), async (directory) => {
+        const saved = await saveTo(directory);
+        const retention = { count: keep, ageMs: 0 };
+        return { ...saved, removed: await uploadSnapshot(store, { ...saved, disk: host.disk, directory, retention }) };
+      });
+    });
+  const { name, facts, removed } = await (location.kind === "s3" ? upload() : saveTo(location.path));
   const encrypted = recipients.length === 0 ? "not encrypted" : `encrypted to ${recipients.length} recipient(s)`;
   terminal.output.write(
     `Saved ${name} (${humanSize(facts.size)}, ${encrypted})\n` +
       `Verified: a restored copy has HashKV ${facts.hash} at revision ${facts.revision}, as the member\n`,
   );
   for (const old of removed) terminal.output.write(`Removed ${old}\n`);
-}
-
-function list({ flags, terminal }: Invocation): void {
-  const log = new ConsoleLogger(terminal.error, "backup/command.ts");
-  const disk = new NodeDisk(log);
-  const directory = flags.text("dir");
-  if (!disk.exists(directory)) throw new CommandFailure(ExitCode.Error, `there is no directory ${directory}`);
-  const backups = listBackups(disk, directory);
-  const format = flags.text("write-out");
-  if (format === "json") terminal.output.write(`${JSON.stringify(backups)}\n`);
-  else if (format === "table") {
-    terminal.output.write(renderTable(["name", "revision", "size", "encrypted", "verified"], backups.map(rowOf)));
-  } else if (format === "simple") {
-    for (const backup of backups) terminal.output.write(`${rowOf(backup).join(", ")}\n`);
-  } else throw new CommandFailure(ExitCode.BadFeature, `${format} not supported as output format`);
-}
-
-function rowOf({ name, facts }: Backup): string[] {
-  if (facts === undefined) return [name, "", "", String(name.endsWith(".age")), "never"];
-  const { revision, size, recipients, verifiedAt } = facts;
-  return [name, String(revision), humanSize(size), String(recipients.length > 0), verifiedAt];
 }

@@ -1,4 +1,8 @@
 /** `quorate backup encrypt`: a snapshot file, sealed to age recipients. */
+import { join } from "node:path";
+import { hasScheme } from "../../../backup/store/location.ts";
+import type { ObjectStore } from "../../../backup/store/object-store.ts";
+import { putFile, writeChunks } from "../../../backup/store/transfer.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import { tryRemove } from "../../../platform/try-remove.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
@@ -9,12 +13,14 @@ import { humanSize } from "../../../base/human-size.ts";
 import { createEncrypter, encryptFile, type FileDigest } from "../../../backup/encrypt.ts";
 import { isNameTaken } from "../../shared/new-file.ts";
 import { recipientFlags, recipientsOf } from "./recipients.ts";
+import { s3Flags, splitObjectUrl, withRepository } from "./repository-flags.ts";
+import { withScratch } from "./scratch.ts";
 
 export const encryptCommand: Command = {
   name: "encrypt",
   synopsis: "<file> <new file>",
-  summary: "Encrypts a snapshot file to age recipients",
-  flags: recipientFlags,
+  summary: "Encrypts a snapshot file to age recipients; either file may be s3://bucket/key",
+  flags: [...recipientFlags, ...s3Flags],
   run: encrypt,
 };
 
@@ -25,16 +31,36 @@ async function encrypt({ args, flags, terminal }: Invocation): Promise<void> {
   if (recipients.length === 0) throw badArguments("backup encrypt needs --recipient or --recipients-file");
   const log = new ConsoleLogger(terminal.error, "backup/encrypt-command.ts");
   const disk = new NodeDisk(log);
-  // What is there already is refused below, and must stay.
-  let isComplete = isNameTaken(target);
-  const cleanUp = (): void => {
-    if (!isComplete) tryRemove(disk, target, log);
+  const encrypter = createEncrypter(recipients);
+  const encryptLocal = (from: string, to: string): Promise<FileDigest> => {
+    // An existing file is refused below, and must stay.
+    let isComplete = isNameTaken(to);
+    const cleanUp = (): void => {
+      if (!isComplete) tryRemove(disk, to, log);
+    };
+    return cleaningUp(cleanUp, async () => {
+      const digest = await encryptFile(disk, encrypter, from, to);
+      isComplete = true;
+      return digest;
+    });
   };
-  const output = await cleaningUp(cleanUp, async (): Promise<FileDigest> => {
-    const digest = await encryptFile(disk, createEncrypter(recipients), source, target);
-    isComplete = true;
+  const withObject = (url: string, use: (store: ObjectStore, key: string) => Promise<unknown>): Promise<unknown> => {
+    const { folder, name } = splitObjectUrl(url);
+    return withRepository(folder, flags, { disk }, ({ store }) => use(store, name));
+  };
+  const encryptThrough = async (scratch: string): Promise<FileDigest> => {
+    const from = hasScheme(source) ? join(scratch, "plain") : source;
+    if (from !== source) await withObject(source, (store, key) => writeChunks(disk, from, store.get(key)));
+    if (!hasScheme(target)) return encryptLocal(from, target);
+    const path = join(scratch, "encrypted");
+    const digest = await encryptLocal(from, path);
+    await withObject(target, async (store, key) => {
+      if ((await store.children("")).includes(key)) throw new Error(`${store.url}/${key} exists`);
+      await putFile(store, key, { disk, path });
+    });
     return digest;
-  });
+  };
+  const output = await (args.some(hasScheme) ? withScratch("", encryptThrough) : encryptLocal(source, target));
   terminal.output.write(
     flags.text("write-out") === "json"
       ? `${JSON.stringify(output)}\n`

@@ -1,4 +1,4 @@
-/** `quorate backup verify`: the restore drill on a file that is there already. No member is needed. */
+/** `quorate backup verify`: a test restore of one file or of a whole repository. No member is needed. */
 import { dirname, join } from "node:path";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
@@ -8,36 +8,72 @@ import { cleaningUp } from "../../shared/clean-up.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { VerifyOutput } from "../../../backup/backup-tool.ts";
-import { readFacts } from "../../../backup/catalog.ts";
+import { readFacts, writeFacts } from "../../../backup/catalog.ts";
+import { getFacts } from "../../../backup/repository/snapshots.ts";
+import { writeChunks } from "../../../backup/store/transfer.ts";
 import { drill } from "../../../restore/drill.ts";
 import { decryptFile } from "../../../backup/encrypt.ts";
+import { directoryFlag } from "./list-command.ts";
 import { readLines } from "./recipients.ts";
+import { locationOf, repositoryFlags, splitObjectUrl, withRepository } from "./repository-flags.ts";
+import { withScratch } from "./scratch.ts";
 
 export const verifyCommand: Command = {
   name: "verify",
-  synopsis: "<file>",
-  summary:
-    "Restores a backup or snapshot file into a temporary directory and compares its HashKV with the recorded value",
+  synopsis: "<file or repository>",
+  summary: "Restores a snapshot file, or replays a whole repository, and compares HashKV with the recorded values",
   flags: [
+    directoryFlag,
     {
       name: "scratch-dir",
       type: "string",
       initial: "",
-      usage: "directory for the test restore; default: the directory of the file",
+      usage:
+        "directory for the test restore; default: the directory of a local file, otherwise the temporary directory",
     },
-    { name: "identity-file", type: "string", initial: "", usage: "file with age identities, for an encrypted backup" },
+    {
+      name: "newest",
+      type: "bool",
+      initial: false,
+      usage: "verify only the newest snapshot, and the newest timeline from its last two bases",
+    },
+    ...repositoryFlags,
   ],
   run: verify,
 };
 
-async function verify({ args, flags, terminal }: Invocation): Promise<void> {
-  if (args.length !== 1) throw badArguments("backup verify needs one file");
-  const [path] = args;
+async function verify(invocation: Invocation): Promise<void> {
+  const { args, flags, terminal } = invocation;
+  const given = flags.changed("dir") ? [...args, flags.text("dir")] : args;
+  if (given.length !== 1) throw badArguments("backup verify needs one file or repository");
+  const [url] = given;
+  const location = locationOf(url, flags);
+  const disk = new NodeDisk(new ConsoleLogger(terminal.error, "backup/verify-command.ts"));
+  const isFile =
+    location.kind === "s3"
+      ? /\.(db|age)$/.test(url)
+      : !(disk.exists(location.path) && disk.stat(location.path).isDirectory);
+  if (flags.changed("dir") || !isFile)
+    return (await import("./verify-repository.ts")).verifyRepository(url, invocation);
+  if (location.kind === "directory") return verifyFile(location.path, url, invocation);
+  const { folder, name } = splitObjectUrl(url);
+  await withRepository(folder, flags, { disk }, ({ store }) =>
+    withScratch(flags.text("scratch-dir"), async (scratch) => {
+      const path = join(scratch, name);
+      await writeChunks(disk, path, store.get(name));
+      const facts = await getFacts(store, name);
+      if (facts !== undefined) await writeFacts(disk, `${path}.json`, facts);
+      await verifyFile(path, url, invocation);
+    }),
+  );
+}
+
+async function verifyFile(path: string, shown: string, { flags, terminal }: Invocation): Promise<void> {
   const log = new ConsoleLogger(terminal.error, "backup/verify-command.ts");
   const disk = new NodeDisk(log);
   const isSealed = path.endsWith(".age");
   const identityFile = flags.text("identity-file");
-  if (isSealed && identityFile === "") throw badArguments(`${path} is encrypted: give --identity-file`);
+  if (isSealed && identityFile === "") throw badArguments(`${shown} is encrypted: give --identity-file`);
   const scratch = join(flags.text("scratch-dir") || dirname(path), `.verifying-${process.pid}`);
   const plain = isSealed ? `${scratch}.part` : path;
   const cleanUp = (): void => {
@@ -52,7 +88,7 @@ async function verify({ args, flags, terminal }: Invocation): Promise<void> {
     return asNoted === undefined ? hash : { ...hash, asNoted };
   });
   const { hash, hashRevision, asNoted } = output;
-  const text = `${path}: a restored copy has HashKV ${hash} at revision ${hashRevision}`;
+  const text = `${shown}: a restored copy has HashKV ${hash} at revision ${hashRevision}`;
   if (asNoted === false) throw new CommandFailure(ExitCode.Error, `${text}, which differs from the recorded value`);
   const end = asNoted === undefined ? "" : ", as noted";
   terminal.output.write(flags.text("write-out") === "json" ? `${JSON.stringify(output)}\n` : `${text}${end}\n`);

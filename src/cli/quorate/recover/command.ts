@@ -17,11 +17,13 @@ import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts"
 import type { FlagSet } from "../../shared/flags.ts";
 import { quiet } from "../../../platform/quiet-logger.ts";
 import { readLines } from "../backup/recipients.ts";
+import { openRepository, s3Flags, timelineFlag } from "../backup/repository-flags.ts";
+import { fetchRepository, isRepository } from "../../../recovery/fetch-repository.ts";
 import { copyOwner } from "../../../recovery/file-owner.ts";
 import { resumeRecovery } from "../../../recovery/create-members.ts";
 import { fetchSources } from "../../../recovery/fetch-sources.ts";
 import { describeNext } from "./next-commands.ts";
-import { openSources, type Sources, walDirsOf } from "../../../recovery/open-sources.ts";
+import { type FetchedSource, openSources, type Sources, walDirsOf } from "../../../recovery/open-sources.ts";
 import { formatDiskDescriptor, isDiskDescriptor } from "../../../recovery/disk-descriptor.ts";
 import { outputDirName, unfinishedPlan } from "../../../recovery/plan.ts";
 import { executeRecovery, prepare, type RecoveryOptions } from "../../../recovery/prepare.ts";
@@ -45,7 +47,7 @@ export const recoverCommand: Command = {
       type: "list",
       initial: [],
       usage:
-        "data directory or snapshot file, also [user@]host:/path on another machine; directory of backups; or a disk descriptor (see --describe). " +
+        "data directory or snapshot file, also [user@]host:/path on another machine; backup directory or s3://bucket/prefix; or a disk descriptor (see --describe). " +
         "May be repeated",
     },
     {
@@ -55,6 +57,8 @@ export const recoverCommand: Command = {
       usage: "the members' WAL directory, if not in the data directory: once for all machines, or once for each --from",
     },
     ...sshFlags,
+    timelineFlag,
+    ...s3Flags,
     {
       name: "config-file",
       type: "string",
@@ -110,7 +114,8 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
   const { disk } = platform;
   // What is not here keeps its name: it may be that of a place on another machine.
   const place = (name: string): string => (disk.exists(name) ? resolve(name) : name);
-  const isAway = (name: string): boolean => !isDiskDescriptor(name) && parseRemotePath(disk, name) !== undefined;
+  const isAway = (name: string): boolean =>
+    !isDiskDescriptor(name) && !isRepository(disk, name) && parseRemotePath(disk, name) !== undefined;
   const from = flags.list("from").map(place);
   const walDirs = walDirsOf(disk, from, flags.list("wal-dir"), isAway).map((path, at) =>
     path === "" || isAway(from[at]) ? path : resolve(path),
@@ -133,8 +138,10 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
       const identityFile = flags.text("identity-file");
       const identities = identityFile === "" ? [] : readLines(identityFile, "identity");
       const onProgress = (step: string): void => say(conversation, `${step}\n`);
+      const fetchLatest = async (url: string, directory: string): Promise<FetchedSource> =>
+        fetchRepository(platform, await openRepository(url, flags, platform), { directory, onProgress });
       const fetched = await fetchSources(
-        { disk, workspace, reach: sshOptionsOf(flags), identities, onProgress },
+        { disk, workspace, reach: sshOptionsOf(flags), identities, fetchRepository: fetchLatest, onProgress },
         from,
         walDirs,
       );

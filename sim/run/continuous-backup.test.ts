@@ -1,0 +1,133 @@
+/** Continuous backup of three members in virtual time: who uploads, and what happens while the store is away. */
+import { expect, test } from "vitest";
+import { listTimelines } from "../../src/backup/repository/timeline.ts";
+import { methods } from "../../src/client/methods.ts";
+import type { RestoreTarget } from "../../src/restore/restore-plan.ts";
+import { runPlan } from "../cli/run-seed.ts";
+import { drawPlan } from "../plan/draw.ts";
+import type { Machine } from "../world/machine.ts";
+import { World } from "../world/world.ts";
+import { flagsOf, initialClusterOf } from "./recover-machines.ts";
+import { restoreTarget, toolPlatform } from "./restored-repository.ts";
+
+async function startCluster(flags: readonly string[] = []) {
+  const world = new World({ seed: 1, onEnd: (_, ending) => expect.unreachable(JSON.stringify(ending)) });
+  const { scheduler } = world;
+  const machines = ["m1", "m2", "m3"].map((name) => world.addMachine(name));
+  const shared = [`--initial-cluster=${initialClusterOf(machines)}`, "--quorate-backup-url=s3://simulated", ...flags];
+  for (const machine of machines) machine.flags = flagsOf(machine, shared);
+  await scheduler.run(Promise.all(machines.map((machine) => machine.boot())));
+  const store = world.backupStore.open(toolPlatform(world));
+  const running = (): Machine[] => machines.filter(({ isServing }) => isServing);
+  let written = 0;
+  const cluster = {
+    world,
+    machines,
+    uploaders: () => running().filter(({ backup }) => backup?.isUploader),
+    timelines: () => scheduler.run(listTimelines(store)),
+    async write(count: number, pauseMs = 0): Promise<void> {
+      const { client } = world.connect([running()[0].clientUrl]);
+      for (const end = written + count; written < end; written++) {
+        await scheduler.run(client.call(methods.put, { key: Buffer.from(`key${written}`) }, { timeoutMs: 5_000 }));
+        await scheduler.runFor(pauseMs);
+      }
+      client.close();
+    },
+    async settle(): Promise<void> {
+      const isSettled = () =>
+        running().every(({ backup }) => backup?.lagMs === 0 && backup.window?.to.revision === written + 1);
+      for (let seconds = 0; seconds < 90 && !isSettled(); seconds++) await scheduler.runFor(1_000);
+      expect(isSettled()).toBe(true);
+    },
+    async restoredCount(target: RestoreTarget = { kind: "latest" }): Promise<number> {
+      return (await scheduler.run(restoreTarget(world, { store, identities: [] }, target))).result.count;
+    },
+  };
+  await cluster.settle();
+  return cluster;
+}
+
+test("one member uploads, an idle cluster uploads nothing, and another member takes over", async () => {
+  const cluster = await startCluster();
+  const { scheduler, backupStore } = cluster.world;
+  await cluster.write(40, 200);
+  await cluster.settle();
+  expect(cluster.uploaders()).toHaveLength(1);
+  const { puts } = backupStore;
+  // A manifest, a base with its record, and a segment per second.
+  expect(puts).toBeLessThan(16);
+  const leader = cluster.machines.find(({ member }) => member?.raft.isLeader)!;
+  await scheduler.run(leader.member!.handOver());
+  await scheduler.runFor(20_000);
+  expect(backupStore.puts).toBe(puts);
+  cluster.uploaders()[0].kill();
+  await scheduler.runFor(3_000);
+  await cluster.write(30, 200);
+  expect(cluster.uploaders()).toHaveLength(1);
+  await cluster.write(15, 200);
+  for (const machine of cluster.machines) machine.kill();
+  expect(await cluster.restoredCount()).toBeGreaterThanOrEqual(85 - 6);
+  expect(await cluster.timelines()).toHaveLength(1);
+});
+
+test("after an outage the members catch up from the WAL, with the times of the writes", async () => {
+  const cluster = await startCluster(["--snapshot-count=10", "--snapshot-catchup-entries=2"]);
+  const { scheduler, backupStore } = cluster.world;
+  const cure = backupStore.inject("down");
+  await cluster.write(40, 100);
+  const timeMs = cluster.machines[0].platform!.clock.now();
+  await scheduler.runFor(100);
+  await cluster.write(40, 100);
+  for (const { backup, member } of cluster.machines) {
+    expect(backup?.lagMs).toBeGreaterThan(8_000);
+    expect(member?.committedLog.firstIndexInMemory).toBeGreaterThan(60);
+  }
+  cure();
+  await cluster.settle();
+  expect(await cluster.timelines()).toHaveLength(1);
+  expect(await cluster.restoredCount({ kind: "time", timeMs })).toBe(40);
+  expect(await cluster.restoredCount()).toBe(80);
+});
+
+test("a member that lacks the entries reports the gap and starts a timeline with a new base", async () => {
+  const cluster = await startCluster(["--snapshot-count=10", "--snapshot-catchup-entries=2"]);
+  const { scheduler } = cluster.world;
+  await cluster.write(5);
+  await cluster.settle();
+  const [first, second, third] = cluster.machines;
+  for (const machine of cluster.machines) machine.kill();
+  for (const machine of [first, second]) machine.flags = machine.flags.filter((flag) => !flag.includes("backup"));
+  await scheduler.run(Promise.all([first.boot(), second.boot()]));
+  await cluster.write(40, 20);
+  const timeMs = first.platform!.clock.now();
+  // It receives a snapshot instead of the entries.
+  await scheduler.run(third.boot());
+  await scheduler.runUntil(() => third.backup?.window !== undefined);
+  expect(third.backup?.totals.gaps).toBe(1);
+  const [old, next] = await cluster.timelines();
+  expect(next.parent).toMatchObject({ timeline: old.id, revision: 6, reason: "gap" });
+  expect(await cluster.restoredCount()).toBe(45);
+  await expect(cluster.restoredCount({ kind: "time", timeMs })).rejects.toThrow(/in a gap .* revision 6 /);
+});
+
+test("bases are renewed, verified and expired", async () => {
+  const cluster = await startCluster(["--quorate-backup-base-interval=3s", "--quorate-backup-retention=2"]);
+  await cluster.write(70, 200);
+  await cluster.settle();
+  const keys = [...cluster.world.backupStore.objects.keys()];
+  expect(keys.filter((key) => key.endsWith(".db")).length).toBeLessThanOrEqual(3);
+  const { window, verification } = cluster.uploaders()[0].backup!;
+  expect(window?.from.revision).toBeGreaterThan(20);
+  expect(verification.succeededMs).toBeGreaterThan(0);
+  expect(await cluster.restoredCount({ kind: "revision", revision: window!.from.revision + 1 })).toBe(
+    window?.from.revision,
+  );
+});
+
+test("under faults of members and store, restores to random revisions equal the model", async () => {
+  const plan = drawPlan({ seed: 3, minutes: 0.15, members: 3, backup: true });
+  expect(plan.faults.map(({ kind }) => kind)).toContain("storeFault");
+  const { violations, backupsChecked } = await runPlan(plan, undefined);
+  expect(violations).toEqual([]);
+  expect(backupsChecked).toBeGreaterThanOrEqual(3);
+});

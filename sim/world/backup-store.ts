@@ -1,0 +1,111 @@
+/** The object store of continuous backup in the simulator, with its faults. */
+import { join } from "node:path";
+import type { BackupHost } from "../../src/backup/continuous/context.ts";
+import { listTimelines } from "../../src/backup/repository/timeline.ts";
+import { recordVerification } from "../../src/backup/repository/verification.ts";
+import { MissingObjectError, type ObjectStore } from "../../src/backup/store/object-store.ts";
+import { gzip } from "../../src/platform/gzip.ts";
+import type { Platform } from "../../src/platform/platform.ts";
+import { SeededRandom } from "../../src/platform/virtual/index.ts";
+import { drill } from "../../src/restore/drill.ts";
+import { verifyTimeline } from "../../src/restore/verify-repository.ts";
+
+/**
+ * - `down`: every request fails.
+ * - `hung`: requests fail after a long timeout.
+ * - `lostResponses`: writes take effect and are reported as failed, so they are repeated.
+ * - `staleListing`: new segments are not listed, so several members upload the same entries.
+ */
+export type StoreFault = "down" | "hung" | "lostResponses" | "staleListing";
+
+const latencyMs = { min: 2, max: 60 };
+const timeoutMs = 15_000;
+
+export class BackupStore {
+  readonly objects = new Map<string, Uint8Array>();
+  /** Writes since the start. */
+  puts = 0;
+  readonly #faults: StoreFault[] = [];
+  readonly #unlisted = new Set<string>();
+  readonly #random: SeededRandom;
+
+  constructor(seed: number) {
+    this.#random = new SeededRandom(seed);
+  }
+
+  /** @returns what ends the fault. */
+  inject(fault: StoreFault): () => void {
+    this.#faults.push(fault);
+    return () => {
+      this.#faults.splice(this.#faults.indexOf(fault), 1);
+      if (!this.#faults.includes("staleListing")) this.#unlisted.clear();
+    };
+  }
+
+  /** The production code, except that the child processes run in the member's own virtual process. */
+  hostFor(platform: Platform): BackupHost {
+    const store = this.open(platform);
+    return {
+      store,
+      compress: (bytes) => Promise.resolve(gzip(bytes)),
+      recipients: () => [],
+      tool: {
+        verify: (path, scratch) => drill(platform, path, join(scratch, "drill")),
+        encrypt: () => Promise.reject(new Error("age needs the host's randomness")),
+      },
+      async verifyNewest(id, scratch) {
+        const [timeline] = await listTimelines(store, id);
+        const options = { path: join(scratch, "verified.db"), isNewestOnly: true };
+        const { problems } = await verifyTimeline(platform, { store, identities: [] }, timeline, options);
+        await recordVerification(store, id, { nowMs: platform.clock.now(), error: problems[0] });
+      },
+    };
+  }
+
+  /** A client whose requests end with its process. */
+  open({ clock }: Pick<Platform, "clock">): ObjectStore {
+    const url = "s3://simulated";
+    const sleep = (ms: number): Promise<void> => new Promise((resolve) => clock.setTimer(resolve, ms));
+    const travel = async (signal: AbortSignal | undefined): Promise<void> => {
+      const isHung = this.#faults.includes("hung");
+      await sleep(isHung ? timeoutMs : latencyMs.min + this.#random.below(latencyMs.max - latencyMs.min));
+      signal?.throwIfAborted();
+      if (isHung || this.#faults.includes("down")) throw new Error("the store is unreachable");
+    };
+    const listed = (folder: string): string[] =>
+      [...this.objects.keys()].filter((key) => key.startsWith(folder) && !this.#unlisted.has(key)).sort();
+    const { objects } = this;
+    return {
+      url,
+      put: async (key, body, signal) => {
+        const bytes = await body.read(0, body.size);
+        await travel(signal);
+        if (this.#faults.includes("staleListing") && key.includes("/changes/") && !objects.has(key))
+          this.#unlisted.add(key);
+        objects.set(key, bytes);
+        this.puts++;
+        await travel(signal);
+        if (this.#faults.includes("lostResponses")) throw new Error("the response was lost");
+      },
+      async *get(key, signal) {
+        await travel(signal);
+        const bytes = objects.get(key);
+        if (bytes === undefined) throw new MissingObjectError(url, key);
+        yield bytes;
+      },
+      async *list(folder, { after = "", signal } = {}) {
+        await travel(signal);
+        yield* listed(folder).flatMap((key) => (key > after ? { key, size: objects.get(key)?.length ?? 0 } : []));
+      },
+      async children(folder, signal) {
+        await travel(signal);
+        return [...new Set(listed(folder).map((key) => key.slice(folder.length).replace(/\/.*/, "/")))];
+      },
+      async remove(key, signal) {
+        await travel(signal);
+        objects.delete(key);
+      },
+      close: () => undefined,
+    };
+  }
+}

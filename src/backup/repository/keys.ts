@@ -1,0 +1,93 @@
+/**
+ * The keys of a timeline's objects. They sort by Raft index, and hold what is needed to plan a restore without decrypting.
+ *
+ *     timelines/<timeline>/timeline.json
+ *     timelines/<timeline>/verification.json
+ *     timelines/<timeline>/bases/<index>-r<revision>-<time>-<member>.db[.age][.json]
+ *     timelines/<timeline>/changes/<9 digits>/<3 digits>/<last>-<first>-t<term>-r<revision>-<time>-<fingerprint>-<member>-<digest>.gz[.age]
+ */
+import { formatTime, type Point } from "./repository.ts";
+
+/** An ordinary snapshot file. */
+export interface Base extends Point {
+  readonly key: string;
+  readonly size: number;
+  readonly isEncrypted: boolean;
+}
+
+/** The Raft entries from `first` to `index`. `revision` is a lower bound if the uploader restarted after applying them. */
+export interface Segment extends Point {
+  readonly key: string;
+  readonly size: number;
+  readonly isEncrypted: boolean;
+  readonly first: number;
+  /** The term of the last entry. */
+  readonly term: number;
+  /** Identifies the last entry, and so the history up to it. */
+  readonly fingerprint: string;
+  /** The uploader's ID in hex. */
+  readonly member: string;
+  /** The start of the SHA-256 of the stored bytes. */
+  readonly digest: string;
+}
+
+export const timelinesFolder = "timelines/";
+export const timelinePattern = /^\d{6,}-[0-9a-f]{8}$/;
+
+const time = String.raw`(\d{8}T\d{6}\.\d{3}Z)`;
+const basePattern = new RegExp(String.raw`^(\d{16})-r(\d{1,16})-${time}-[0-9a-f]{1,16}\.db(\.age)?$`);
+const segmentPattern = new RegExp(
+  String.raw`^(\d{16})-(\d{1,16})-t(\d{1,16})-r(\d{1,16})-${time}-([0-9a-f]{16})-([0-9a-f]{1,16})-([0-9a-f]{32})\.gz(\.age)?$`,
+);
+
+export const manifestKey = (timeline: string): string => `${timelinesFolder}${timeline}/timeline.json`;
+export const verificationKey = (timeline: string): string => `${timelinesFolder}${timeline}/verification.json`;
+export const basesFolder = (timeline: string): string => `${timelinesFolder}${timeline}/bases/`;
+export const changesFolder = (timeline: string): string => `${timelinesFolder}${timeline}/changes/`;
+
+export function baseKey(timeline: string, base: Point & { member: string; isEncrypted: boolean }): string {
+  const name = `${padded(base.index)}-r${base.revision}-${compactTime(base.timeMs)}-${base.member}`;
+  return `${basesFolder(timeline)}${name}.db${base.isEncrypted ? ".age" : ""}`;
+}
+
+export function parseBaseKey(timeline: string, key: string, size: number): Base | undefined {
+  const [, index, revision, at, age] = basePattern.exec(key.slice(basesFolder(timeline).length)) ?? [];
+  const timeMs = parseCompactTime(at);
+  if (Number.isNaN(timeMs)) return undefined;
+  return { key, size, index: Number(index), revision: Number(revision), timeMs, isEncrypted: age !== undefined };
+}
+
+/** Sorts before the key of every segment that ends at `index` or later. The folders keep directories small. */
+export function segmentKeyStart(timeline: string, index: number): string {
+  const digits = padded(index);
+  return `${changesFolder(timeline)}${digits.slice(0, 9)}/${digits.slice(9, 12)}/${digits}`;
+}
+
+export function segmentKey(timeline: string, segment: Omit<Segment, "key" | "size">): string {
+  const { index, first, term, revision, timeMs, fingerprint, member, digest } = segment;
+  const rest = [first, `t${term}`, `r${revision}`, compactTime(timeMs), fingerprint, member, digest].join("-");
+  return `${segmentKeyStart(timeline, index)}-${rest}.gz${segment.isEncrypted ? ".age" : ""}`;
+}
+
+export function parseSegmentKey(timeline: string, key: string, size: number): Segment | undefined {
+  const match = segmentPattern.exec(key.slice(key.lastIndexOf("/") + 1));
+  if (match === null) return undefined;
+  const [index, first, term, revision] = match.slice(1, 5).map(Number);
+  const [at, fingerprint, member, digest, age] = match.slice(5);
+  const timeMs = parseCompactTime(at);
+  if (Number.isNaN(timeMs) || first > index || !key.startsWith(segmentKeyStart(timeline, index))) return undefined;
+  const isEncrypted = age !== undefined;
+  return { key, size, index, first, term, revision, timeMs, fingerprint, member, digest, isEncrypted };
+}
+
+function padded(index: number): string {
+  return String(index).padStart(16, "0");
+}
+
+function compactTime(timeMs: number): string {
+  return formatTime(timeMs).replaceAll(/[-:]/g, "");
+}
+
+function parseCompactTime(text = ""): number {
+  return Date.parse(text.replace(/^(\d{4})(\d\d)(\d\dT\d\d)(\d\d)/, "$1-$2-$3:$4:"));
+}

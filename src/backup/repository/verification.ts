@@ -1,0 +1,36 @@
+/** The record of a timeline's last verification, which members report in their metrics. */
+import type { ObjectStore } from "../store/object-store.ts";
+import { getJson, putJson } from "../store/transfer.ts";
+import { verificationKey } from "./keys.ts";
+import { formatTime, formatVersion } from "./repository.ts";
+
+/** Milliseconds since 1970; 0 means never. */
+export interface Verification {
+  readonly attemptedMs: number;
+  readonly succeededMs: number;
+}
+
+export async function readVerification(
+  store: ObjectStore,
+  timeline: string,
+  signal?: AbortSignal,
+): Promise<Verification> {
+  const value = (await getJson(store, verificationKey(timeline), signal)) as Record<string, unknown> | null | undefined;
+  const timeOf = (name: string): number => (typeof value?.[name] === "string" && Date.parse(value[name])) || 0;
+  return { attemptedMs: timeOf("attemptedAt"), succeededMs: timeOf("succeededAt") };
+}
+
+/** @param error - undefined if the verification succeeded. */
+export async function recordVerification(
+  store: ObjectStore,
+  timeline: string,
+  { nowMs, error }: { readonly nowMs: number; readonly error: string | undefined },
+): Promise<void> {
+  const succeededMs = error === undefined ? nowMs : (await readVerification(store, timeline)).succeededMs;
+  await putJson(store, verificationKey(timeline), {
+    format: formatVersion,
+    attemptedAt: formatTime(nowMs),
+    succeededAt: succeededMs === 0 ? null : formatTime(succeededMs),
+    error: error ?? null,
+  });
+}

@@ -1,0 +1,42 @@
+/** The storage under a backup repository: immutable objects with `/`-separated keys. No operation is conditional. */
+
+export interface ObjectStore {
+  /** For messages: a path or an `s3://` URL, without a trailing slash. */
+  readonly url: string;
+  /** Durable when the promise resolves. An interrupted write leaves no object. */
+  put(key: string, body: ObjectBody, signal?: AbortSignal): Promise<void>;
+  /** @throws {MissingObjectError} from the iteration. */
+  get(key: string, signal?: AbortSignal): AsyncIterable<Uint8Array>;
+  /** The objects below `folder` in key order, with bounded memory. `folder` is empty or ends in `/`. */
+  list(folder: string, options?: ListOptions): AsyncIterable<ObjectInfo>;
+  /** The sorted names directly below `folder`. Folder names end in `/`. */
+  children(folder: string, signal?: AbortSignal): Promise<string[]>;
+  /** Succeeds if the object does not exist. */
+  remove(key: string, signal?: AbortSignal): Promise<void>;
+  close(): void;
+}
+
+export interface ListOptions {
+  /** Only keys that sort after this one. */
+  readonly after?: string | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface ObjectInfo {
+  readonly key: string;
+  readonly size: number;
+}
+
+export interface ObjectBody {
+  readonly size: number;
+  /** Returns exactly `length` bytes, which the caller may keep. */
+  read(position: number, length: number): Promise<Uint8Array>;
+}
+
+export class MissingObjectError extends Error {
+  override readonly name = "MissingObjectError";
+
+  constructor(url: string, key: string) {
+    super(`${url}/${key} is missing`);
+  }
+}

@@ -1,0 +1,42 @@
+/** Opens the store at a location. The AWS SDK is a separate bundle, which is loaded only for S3. */
+import { existsSync, readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { getAsset, isSea } from "node:sea";
+import { fileURLToPath } from "node:url";
+import { compileFunction } from "node:vm";
+import { pemText } from "../../base/user-text.ts";
+import { readUserBytes } from "../../platform/node/user-file.ts";
+import { type DirectoryHost, DirectoryStore } from "./directory-store.ts";
+import { formatLocation, type RepositoryLocation } from "./location.ts";
+import { MissingObjectError, type ObjectStore } from "./object-store.ts";
+import type * as s3 from "./s3-store.ts";
+
+/** Defined by the build of dist/, which then omits the import of s3-store.ts. */
+declare const hasS3Bundle: true | undefined;
+
+const bundleName = "s3.cjs";
+const caBytesMax = 16 << 20;
+let loaded: typeof s3 | undefined;
+
+/** Sends no request. @throws {Error} when the CA file or the SDK cannot be read. */
+export async function openStore(host: DirectoryHost, location: RepositoryLocation): Promise<ObjectStore> {
+  if (location.kind === "directory") return new DirectoryStore(host, location.path);
+  const caFile = location.caFile || process.env["AWS_CA_BUNDLE"] || undefined;
+  const ca = caFile === undefined ? undefined : pemText(readUserBytes(caFile, caBytesMax));
+  if (ca?.includes("-----BEGIN CERTIFICATE-----") === false) throw new Error(`${caFile} holds no PEM certificate`);
+  // The SDK is pinned to a release that supports Node.js 20; its warning would break the JSON log.
+  process.env["AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED"] = "true";
+  loaded ??= typeof hasS3Bundle === "undefined" ? await import("./s3-store.ts") : loadBundle();
+  const url = formatLocation(location);
+  return loaded.openS3Store({ ...location, url, ca, missing: (key) => new MissingObjectError(url, key) });
+}
+
+function loadBundle(): typeof s3 {
+  const filename = isSea() ? process.execPath : fileURLToPath(new URL(`../tools/${bundleName}`, import.meta.url));
+  if (!existsSync(filename)) throw new Error(`${filename} is missing: install quorate again`);
+  const source = isSea() ? getAsset(bundleName, "utf8") : readFileSync(filename, "utf8");
+  const module = { exports: {} };
+  const run = compileFunction(source, ["exports", "require", "module", "__filename"], { filename: bundleName });
+  run(module.exports, createRequire(filename), module, filename);
+  return module.exports as typeof s3;
+}

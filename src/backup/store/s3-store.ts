@@ -1,0 +1,252 @@
+/** An object store in an S3 bucket. This file is the entry point of its own bundle, so it imports only types from quorate. */
+import { createHash } from "node:crypto";
+import { setImmediate } from "node:timers/promises";
+import {
+  AbortMultipartUploadCommand,
+  CompleteMultipartUploadCommand,
+  type CompletedPart,
+  CreateMultipartUploadCommand,
+  DeleteObjectCommand,
+  GetObjectCommand,
+  ListObjectsV2Command,
+  type ListObjectsV2CommandInput,
+  type ListObjectsV2CommandOutput,
+  PutObjectCommand,
+  S3Client,
+  type S3ClientConfig,
+  UploadPartCommand,
+} from "@aws-sdk/client-s3";
+import type { S3Location } from "./location.ts";
+import type { ListOptions, ObjectBody, ObjectInfo, ObjectStore } from "./object-store.ts";
+
+export interface S3StoreOptions extends S3Location {
+  readonly url: string;
+  /** PEM certificates that replace the system's roots. */
+  readonly ca: string | undefined;
+  readonly missing: (key: string) => Error;
+}
+
+const partBytesMin = 8 << 20;
+const partsMax = 10_000;
+/** Hashed in one event loop iteration: about a millisecond. */
+const hashedBytesMax = 256 << 10;
+/** A page is parsed in one event loop iteration. */
+const pageKeysMax = 250;
+const connectTimeoutMs = 5_000;
+const idleTimeoutMs = 20_000;
+const downloadAttemptsMax = 3;
+const silent = { trace() {}, debug() {}, info() {}, warn() {}, error() {} };
+
+export async function openS3Store(options: S3StoreOptions): Promise<ObjectStore> {
+  const { endpoint, region, addressing, ca } = options;
+  const hasEndpoint = Boolean(endpoint || process.env["AWS_ENDPOINT_URL_S3"] || process.env["AWS_ENDPOINT_URL"]);
+  const config: S3ClientConfig = {
+    ...(endpoint === "" ? {} : { endpoint }),
+    forcePathStyle: addressing === "auto" ? hasEndpoint : addressing === "path",
+    followRegionRedirects: true,
+    // Several S3 servers mishandle the SDK's default checksums. Content-MD5 works with all of them.
+    requestChecksumCalculation: "WHEN_REQUIRED",
+    responseChecksumValidation: "WHEN_REQUIRED",
+    expectContinueHeader: false,
+    logger: silent,
+    requestHandler: {
+      connectionTimeout: connectTimeoutMs,
+      socketTimeout: idleTimeoutMs,
+      logger: silent,
+      ...(ca === undefined ? {} : { httpsAgent: { ca, keepAlive: true } }),
+    },
+  };
+  return new S3Store(new S3Client({ ...config, region: region || (await defaultRegion(config)) }), options);
+}
+
+/** The region of the variables or the profile. Servers other than Amazon's usually accept us-east-1. */
+async function defaultRegion(config: S3ClientConfig): Promise<string> {
+  const client = new S3Client(config);
+  try {
+    return await client.config.region();
+  } catch {
+    return "us-east-1";
+  } finally {
+    client.destroy();
+  }
+}
+
+class S3Store implements ObjectStore {
+  readonly url: string;
+  readonly #client: S3Client;
+  readonly #options: S3StoreOptions;
+  /** SHA-256 of request bodies, computed in slices. The SDK would hash each body in one piece to sign it. */
+  readonly #payloadHashes = new WeakMap<object, string>();
+
+  constructor(client: S3Client, options: S3StoreOptions) {
+    this.url = options.url;
+    this.#client = client;
+    this.#options = options;
+    client.middlewareStack.add(
+      (next) => (args) => {
+        const { body, headers } = args.request as { body?: object; headers: Record<string, string> };
+        const hash = body && this.#payloadHashes.get(body);
+        if (hash !== undefined) headers["x-amz-content-sha256"] = hash;
+        return next(args);
+      },
+      { step: "build" },
+    );
+  }
+
+  async put(key: string, body: ObjectBody, signal?: AbortSignal): Promise<void> {
+    try {
+      if (body.size > partBytesMin) return await this.#putInParts(key, body, signal);
+      const payload = await this.#payload(await body.read(0, body.size));
+      await this.#client.send(new PutObjectCommand({ ...this.#object(key), ...payload }), until(signal));
+    } catch (error) {
+      throw await this.#failure("write", key, error);
+    }
+  }
+
+  /** Resumes a download that was cut off. */
+  async *get(key: string, signal?: AbortSignal): AsyncIterable<Uint8Array> {
+    let position = 0;
+    for (let attempt = 1; ; attempt++) {
+      let hasResponse = false;
+      try {
+        const range = position === 0 ? {} : { Range: `bytes=${position}-` };
+        const response = await this.#client.send(
+          new GetObjectCommand({ ...this.#object(key), ...range }),
+          until(signal),
+        );
+        hasResponse = true;
+        const start = position;
+        for await (const chunk of response.Body as AsyncIterable<Uint8Array>) {
+          position += chunk.length;
+          if (position - start > partBytesMin) attempt = 1;
+          yield chunk;
+        }
+        return;
+      } catch (error) {
+        if ((error as Error).name === "NoSuchKey") throw this.#options.missing(key);
+        if (!hasResponse || attempt === downloadAttemptsMax || signal?.aborted === true)
+          throw await this.#failure("read", key, error);
+      }
+    }
+  }
+
+  async *list(folder: string, { after = "", signal }: ListOptions = {}): AsyncIterable<ObjectInfo> {
+    const { prefix } = this.#options;
+    let last = after;
+    for await (const { Contents = [] } of this.#pages(
+      folder,
+      after === "" ? {} : { StartAfter: prefix + after },
+      signal,
+    )) {
+      const objects = Contents.map(({ Key = "", Size = 0 }) => ({ key: Key.slice(prefix.length), size: Size }));
+      for (const object of objects.sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)))) {
+        if (object.key <= after) continue;
+        if (Buffer.compare(Buffer.from(object.key), Buffer.from(last)) < 0)
+          throw new Error(`cannot list ${this.url}/${folder}: the server does not return keys in order`);
+        last = object.key;
+        yield object;
+      }
+    }
+  }
+
+  async children(folder: string, signal?: AbortSignal): Promise<string[]> {
+    const start = (this.#options.prefix + folder).length;
+    const names = new Set<string>();
+    for await (const { Contents = [], CommonPrefixes = [] } of this.#pages(folder, { Delimiter: "/" }, signal)) {
+      for (const { Key = "" } of Contents) names.add(Key.slice(start));
+      for (const { Prefix = "" } of CommonPrefixes) names.add(Prefix.slice(start));
+    }
+    return [...names].sort();
+  }
+
+  async remove(key: string, signal?: AbortSignal): Promise<void> {
+    try {
+      await this.#client.send(new DeleteObjectCommand(this.#object(key)), until(signal));
+    } catch (error) {
+      if ((error as Error).name !== "NoSuchKey") throw await this.#failure("delete", key, error);
+    }
+  }
+
+  close(): void {
+    this.#client.destroy();
+  }
+
+  #object(key: string): { Bucket: string; Key: string } {
+    return { Bucket: this.#options.bucket, Key: this.#options.prefix + key };
+  }
+
+  async #payload(bytes: Uint8Array): Promise<{ Body: Uint8Array; ContentMD5: string }> {
+    const [md5, sha256] = [createHash("md5"), createHash("sha256")];
+    for (let position = 0; position < bytes.length; position += hashedBytesMax) {
+      if (position > 0) await setImmediate();
+      const slice = bytes.subarray(position, position + hashedBytesMax);
+      md5.update(slice);
+      sha256.update(slice);
+    }
+    this.#payloadHashes.set(bytes, sha256.digest("hex"));
+    return { Body: bytes, ContentMD5: md5.digest("base64") };
+  }
+
+  async #putInParts(key: string, body: ObjectBody, signal: AbortSignal | undefined): Promise<void> {
+    const client = this.#client;
+    const { UploadId } = await client.send(new CreateMultipartUploadCommand(this.#object(key)), until(signal));
+    const upload = { ...this.#object(key), UploadId };
+    const partBytes = Math.max(partBytesMin, Math.ceil(body.size / partsMax));
+    try {
+      const Parts: CompletedPart[] = [];
+      for (let position = 0; position < body.size; position += partBytes) {
+        const PartNumber = Parts.length + 1;
+        const payload = await this.#payload(await body.read(position, Math.min(partBytes, body.size - position)));
+        const { ETag } = await client.send(new UploadPartCommand({ ...upload, ...payload, PartNumber }), until(signal));
+        Parts.push({ ETag, PartNumber });
+      }
+      await client.send(new CompleteMultipartUploadCommand({ ...upload, MultipartUpload: { Parts } }), until(signal));
+    } catch (error) {
+      // The first error is the one to report. Parts that remain are left to the bucket's lifecycle rule.
+      const abort = new AbortMultipartUploadCommand(upload);
+      await client.send(abort, until(AbortSignal.timeout(connectTimeoutMs))).catch(() => undefined);
+      throw error;
+    }
+  }
+
+  async *#pages(
+    folder: string,
+    input: Partial<ListObjectsV2CommandInput>,
+    signal: AbortSignal | undefined,
+  ): AsyncIterable<ListObjectsV2CommandOutput> {
+    const { Bucket, Key: Prefix } = this.#object(folder);
+    let ContinuationToken: string | undefined;
+    do {
+      const command = new ListObjectsV2Command({ ...input, Bucket, Prefix, MaxKeys: pageKeysMax, ContinuationToken });
+      const page = await this.#client.send(command, until(signal)).catch(async (error: unknown) => {
+        throw await this.#failure("list", folder, error);
+      });
+      yield page;
+      ContinuationToken = page.IsTruncated === true ? page.NextContinuationToken : undefined;
+    } while (ContinuationToken !== undefined);
+  }
+
+  /** Servers repeat credentials in their errors, so the result is redacted and has no `cause`. */
+  async #failure(action: string, key: string, error: unknown): Promise<Error> {
+    const { name, message, code, $metadata } = error as Error & {
+      code?: string;
+      $metadata?: { httpStatusCode?: number };
+    };
+    const status = $metadata?.httpStatusCode;
+    let reason = status === undefined ? message || (code ?? name) : `${name} (HTTP ${status}): ${message}`;
+    if (name === "CredentialsProviderError") {
+      // The message of a credential process or file may quote its output.
+      reason =
+        "no AWS credentials could be loaded: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or check the profile or role";
+    } else {
+      const credentials = await this.#client.config.credentials().catch(() => undefined);
+      for (const secret of [credentials?.sessionToken, credentials?.secretAccessKey, credentials?.accessKeyId])
+        if (secret) reason = reason.replaceAll(secret.trim(), "xxxxx");
+    }
+    return new Error(`cannot ${action} ${this.url}/${key}: ${reason.replaceAll(/\p{Cc}+/gu, " ").slice(0, 500)}`);
+  }
+}
+
+function until(signal: AbortSignal | undefined): { abortSignal?: AbortSignal } {
+  return signal === undefined ? {} : { abortSignal: signal };
+}

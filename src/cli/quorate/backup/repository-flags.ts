@@ -1,0 +1,103 @@
+/** The flags of the commands that read or write a backup repository. */
+import type { Repository } from "../../../backup/repository/repository.ts";
+import { parseLocation, type RepositoryLocation } from "../../../backup/store/location.ts";
+import { openStore } from "../../../backup/store/open-store.ts";
+import { messageOf } from "../../../base/errors.ts";
+import type { Disk } from "../../../platform/disk.ts";
+import { NodeClock } from "../../../platform/node/clock.ts";
+import { NodeRandom } from "../../../platform/node/random.ts";
+import { mute } from "../../../platform/quiet-logger.ts";
+import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
+import type { FlagSet, FlagSpec } from "../../shared/flags.ts";
+import { readLines } from "./recipients.ts";
+
+export const s3Flags: readonly FlagSpec[] = [
+  {
+    name: "s3-endpoint",
+    type: "string",
+    initial: "",
+    usage: "URL of an S3-compatible server; default: AWS_ENDPOINT_URL, or Amazon S3",
+  },
+  {
+    name: "s3-region",
+    type: "string",
+    initial: "",
+    usage: "S3 region; default: AWS_REGION, the AWS profile, or us-east-1",
+  },
+  {
+    name: "s3-addressing",
+    type: "string",
+    initial: "auto",
+    choices: ["auto", "path", "virtual"],
+    usage: "bucket addressing: path, virtual, or auto (path with a custom endpoint)",
+  },
+  {
+    name: "s3-ca-file",
+    type: "string",
+    initial: "",
+    usage: "CA certificates of the S3 server; default: AWS_CA_BUNDLE, or the public CAs",
+  },
+];
+
+export const timelineFlag: FlagSpec = {
+  name: "timeline",
+  type: "string",
+  initial: "",
+  usage: "use only this timeline, by ID or number",
+};
+
+export const repositoryFlags: readonly FlagSpec[] = [
+  { name: "identity-file", type: "string", initial: "", usage: "file with age identities, for encrypted backups" },
+  timelineFlag,
+  ...s3Flags,
+];
+
+/** Needs {@link s3Flags}. @throws {CommandFailure} */
+export function locationOf(url: string, flags: FlagSet): RepositoryLocation {
+  const [endpoint, region, addressing, caFile] = s3Flags.map(({ name }) => flags.text(name));
+  try {
+    return parseLocation(url, { endpoint, region, addressing, caFile });
+  } catch (error) {
+    throw badArguments(messageOf(error));
+  }
+}
+
+/** Opens a directory, which must exist, or `s3://bucket/prefix`. The caller closes the store. @throws {CommandFailure} */
+export async function openRepository(
+  url: string,
+  flags: FlagSet,
+  { disk }: { readonly disk: Disk },
+): Promise<Repository> {
+  const location = locationOf(url, flags);
+  if (location.kind === "directory" && !disk.exists(location.path))
+    throw new CommandFailure(ExitCode.Error, `there is no directory ${location.path}`);
+  if (location.kind === "directory" && !disk.stat(location.path).isDirectory) {
+    const advice = "give the directory of the backups, or restore a snapshot file with etcdutl snapshot restore";
+    throw new CommandFailure(ExitCode.Error, `${location.path} is a file: ${advice}`);
+  }
+  const given = (name: string): string => (flags.changed(name) ? flags.text(name) : "");
+  const identities = given("identity-file") === "" ? [] : readLines(given("identity-file"), "identity");
+  const store = await openStore({ disk, clock: new NodeClock(), random: new NodeRandom(), log: mute }, location);
+  return { store, identities, timeline: given("timeline") || undefined };
+}
+
+export async function withRepository<Result>(
+  url: string,
+  flags: FlagSet,
+  host: { readonly disk: Disk },
+  use: (repository: Repository) => Promise<Result>,
+): Promise<Result> {
+  const repository = await openRepository(url, flags, host);
+  try {
+    return await use(repository);
+  } finally {
+    repository.store.close();
+  }
+}
+
+/** Splits the URL of one object into the URL of its folder and its name. */
+export function splitObjectUrl(url: string): { readonly folder: string; readonly name: string } {
+  const [, folder, name] = /^([^/]*\/\/.+)\/([^/]+)$/.exec(url) ?? [];
+  if (folder === undefined) throw badArguments("the URL of a file is s3://bucket/key");
+  return { folder, name };
+}

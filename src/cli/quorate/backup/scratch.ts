@@ -1,0 +1,14 @@
+/** A private directory for plain copies of a database, which is removed when the command ends. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { cleaningUp } from "../../shared/clean-up.ts";
+
+/** @param parent - empty: the system's temporary directory. */
+export function withScratch<Result>(parent: string, work: (directory: string) => Promise<Result>): Promise<Result> {
+  const directory = mkdtempSync(join(parent || tmpdir(), ".verifying-quorate-"));
+  return cleaningUp(
+    () => rmSync(directory, { recursive: true, force: true }),
+    () => work(directory),
+  );
+}

@@ -1,0 +1,91 @@
+/** `quorate backup verify` for a whole repository. */
+import { join } from "node:path";
+import { isIdentityProblem } from "../../../backup/encrypt.ts";
+import { describePoint, type Repository } from "../../../backup/repository/repository.ts";
+import { listTimelines } from "../../../backup/repository/timeline.ts";
+import { recordVerification } from "../../../backup/repository/verification.ts";
+import { messageOf } from "../../../base/errors.ts";
+import { terminalText } from "../../../base/terminal-text.ts";
+import { createNodePlatform } from "../../../platform/node/index.ts";
+import type { Platform } from "../../../platform/platform.ts";
+import { quiet } from "../../../platform/quiet-logger.ts";
+import { verifiedSnapshots } from "../../../restore/restore-plan.ts";
+import { type TimelineVerification, verifySnapshot, verifyTimeline } from "../../../restore/verify-repository.ts";
+import type { Invocation } from "../../shared/command.ts";
+import { ConsoleLogger } from "../../shared/console-logger.ts";
+import { CommandFailure, ExitCode } from "../../shared/failure.ts";
+import { pointJson } from "./list-command.ts";
+import { withRepository } from "./repository-flags.ts";
+import { withScratch } from "./scratch.ts";
+
+interface Report {
+  readonly timelines: TimelineVerification[];
+  readonly snapshots: { readonly name: string; readonly hash: number; readonly revision: number }[];
+  readonly problems: string[];
+}
+
+export async function verifyRepository(url: string, { flags, terminal }: Invocation): Promise<void> {
+  const platform = createNodePlatform({ log: quiet(new ConsoleLogger(terminal.error, "backup/verify-repository.ts")) });
+  const isJson = flags.text("write-out") === "json";
+  const say = (line: string): void => {
+    if (!isJson) terminal.output.write(`${line}\n`);
+    terminal.flush();
+  };
+  const { timelines, snapshots, problems } = await withRepository(url, flags, platform, (repository) =>
+    withScratch(flags.text("scratch-dir"), (scratch) =>
+      verifyAll(platform, repository, { path: join(scratch, "db"), isNewestOnly: flags.bool("newest"), say }),
+    ),
+  );
+  if (isJson) {
+    const windows = timelines.flatMap(({ timeline, windows }) =>
+      windows.map((window) => ({ timeline, ...window, from: pointJson(window.from), to: pointJson(window.to) })),
+    );
+    terminal.output.write(`${JSON.stringify({ windows, snapshots, problems })}\n`);
+  }
+  if (problems.length > 0) throw new CommandFailure(ExitCode.Error, terminalText(problems.join("\n")));
+}
+
+async function verifyAll(
+  platform: Platform,
+  repository: Repository,
+  options: { readonly path: string; readonly isNewestOnly: boolean; readonly say: (line: string) => void },
+): Promise<Report> {
+  const { store } = repository;
+  const { path, isNewestOnly, say } = options;
+  const report: Report = { timelines: [], snapshots: [], problems: [] };
+  const newest = isNewestOnly ? -1 : 0;
+  for (const timeline of (await listTimelines(store, repository.timeline)).slice(newest)) {
+    const result = await verifyTimeline(platform, repository, timeline, options);
+    const { windows, problems } = result;
+    report.timelines.push(result);
+    report.problems.push(...problems);
+    for (const { from, to, bases, segments, hashesCompared, lastHash } of windows) {
+      say(
+        `Timeline ${timeline.id}: replayed ${describePoint(from)} to ${describePoint(to)} (${bases} base(s), ${segments} segment(s))`,
+      );
+      say(
+        `  HashKV equals ${hashesCompared} recorded value(s), the last being ${lastHash.hash} at revision ${lastHash.revision}`,
+      );
+    }
+    if (windows.length + problems.length === 0) say(`Timeline ${timeline.id} has no base`);
+    // A missing or wrong identity says nothing about the repository.
+    else if (!problems.some(isIdentityProblem)) {
+      await recordVerification(store, timeline.id, { nowMs: platform.clock.now(), error: problems[0] }).catch(
+        (error: unknown) =>
+          platform.log.warn("cannot record the verification, so the members' metrics do not show it", { error }),
+      );
+    }
+  }
+  for (const snapshot of (repository.timeline === undefined ? await verifiedSnapshots(store) : []).slice(newest)) {
+    try {
+      const { hash, revision } = await verifySnapshot(platform, repository, snapshot, path);
+      report.snapshots.push({ name: snapshot.key, hash, revision });
+      say(`${snapshot.key}: a restored copy has HashKV ${hash} at revision ${revision}, as recorded`);
+    } catch (error) {
+      report.problems.push(messageOf(error));
+    }
+  }
+  const isEmpty = report.snapshots.length === 0 && report.timelines.every(({ windows }) => windows.length === 0);
+  if (isEmpty && report.problems.length === 0) report.problems.push(`${store.url} holds no backup`);
+  return report;
+}

@@ -1,0 +1,49 @@
+/** `quorate restore`: a member's data directory from a backup repository, at any point in its windows. */
+import { memberFlags } from "../../etcdutl/commands/snapshot.ts";
+import type { Command } from "../../shared/command.ts";
+import { repositoryFlags } from "../backup/repository-flags.ts";
+
+export const restoreCommand: Command = {
+  name: "restore",
+  summary: "Restores a member's data directory from a backup repository, to a time, a revision or the latest state",
+  example: 'quorate restore --from s3://backups/etcd --to-time "20m ago" --data-dir /var/lib/etcd',
+  flags: [
+    { name: "from", type: "string", initial: "", usage: "backup directory, or s3://bucket/prefix" },
+    {
+      name: "to-time",
+      type: "string",
+      initial: "",
+      usage: 'restore the state at this time: RFC 3339, "2026-12-25 14:05" (local time) or "20m ago"',
+    },
+    {
+      name: "to-revision",
+      type: "unsigned",
+      initial: 0n,
+      usage: "restore the state right after the write of this revision",
+    },
+    {
+      name: "to-index",
+      type: "unsigned",
+      initial: 0n,
+      usage: "restore the state after this Raft entry, as printed for the other members",
+    },
+    { name: "dry-run", type: "bool", initial: false, usage: "print the plan and change nothing" },
+    ...memberFlags,
+    {
+      name: "bump-revision",
+      type: "unsigned",
+      initial: 1_000_000_000n,
+      usage:
+        "raise the revision by this much; the default is multiplied until it exceeds every revision in the repository; 0 keeps the revision and the history",
+    },
+    {
+      name: "mark-compacted",
+      type: "bool",
+      initial: true,
+      usage: "compact at the raised revision; required unless --bump-revision is 0",
+    },
+    ...repositoryFlags,
+  ],
+  requiredFlags: ["from"],
+  run: async (invocation) => (await import("./run.ts")).runRestore(invocation),
+};

@@ -1,0 +1,109 @@
+/** What `quorate restore` prints. */
+import { describePoint, formatTime } from "../../../backup/repository/repository.ts";
+import { humanSize } from "../../../base/human-size.ts";
+import type { UserTime } from "../../../base/user-time.ts";
+import { formatId } from "../../../membership/member.ts";
+import type { Clock } from "../../../platform/clock.ts";
+import type { RestoreProgress } from "../../../restore/materialize.ts";
+import type { RestorePlan } from "../../../restore/restore-plan.ts";
+import type { MemberOptions, RestoredPoint } from "../../../restore/restore-point.ts";
+import { describeTarget } from "../../../restore/restore-target.ts";
+import type { Sink } from "../../shared/terminal.ts";
+import { pointJson } from "../backup/list-command.ts";
+
+export interface PlanReport {
+  readonly url: string;
+  readonly plan: RestorePlan;
+  readonly time: UserTime | undefined;
+  /** Undefined if it is known only after the replay. */
+  readonly revision: number | undefined;
+  readonly bumpRevision: number;
+  readonly member: MemberOptions;
+}
+
+const progressIntervalMs = 2_000;
+
+export function planText({ url, plan, time, revision, bumpRevision, member }: PlanReport): string {
+  const { timeline, clusterId, base, target, segments, segmentBytes, end, beforeEnd } = plan;
+  const isAfterEnd = target.kind === "time" && target.timeMs > end.timeMs;
+  const chosen = revision ?? `between ${beforeEnd.revision} and ${end.revision}`;
+  const rows = [
+    ["Repository", url],
+    timeline === undefined ? ["Cluster", clusterId] : ["Timeline", `${timeline.id} of cluster ${clusterId}`],
+    ["Target", describeTarget(target) + (time === undefined ? "" : ` (time zone: ${time.zone})`)],
+    [
+      "Revision",
+      `${chosen}${isAfterEnd || target.kind === "latest" ? `; the last change in the backup is from ${formatTime(end.timeMs)}` : ""}`,
+    ],
+    ["Base", `${base.key} (${describePoint(base)}, ${humanSize(base.size)})`],
+    ["Changes", segments === 0 ? "none" : `${segments} segment(s), ${humanSize(segmentBytes)}`],
+    [
+      "Bump",
+      bumpRevision === 0
+        ? "none: clients may see the revision decrease"
+        : `${bumpRevision}, and earlier revisions are compacted`,
+    ],
+    ["Data dir", member.dataDir],
+  ];
+  return rows.map(([label, text]) => `${`${label}:`.padEnd(12)}${text}\n`).join("");
+}
+
+/** The flags that select the same state on another machine, whatever is uploaded meanwhile. */
+function pinnedFlags({ plan, bumpRevision }: PlanReport, { point }: RestoredPoint): string[] {
+  const target =
+    plan.timeline === undefined
+      ? [`--to-time=${formatTime(plan.base.timeMs)}`]
+      : [`--timeline=${plan.timeline.id}`, `--to-index=${point.index}`];
+  return [...target, `--bump-revision=${bumpRevision}`];
+}
+
+export function resultText(report: PlanReport, result: RestoredPoint): string {
+  const { point, startRevision, clusterId, memberCount } = result;
+  const others =
+    memberCount === 1
+      ? ""
+      : `Restore the other members to the same point with: ${pinnedFlags(report, result).join(" ")}\n`;
+  return (
+    `Restored ${describePoint(point)} to ${report.member.dataDir}.\n` +
+    `The new cluster ${formatId(clusterId)} starts at revision ${startRevision}.\n${others}`
+  );
+}
+
+export function reportJson(report: PlanReport, result: RestoredPoint | undefined): object {
+  const { url, plan, time, revision, bumpRevision, member } = report;
+  return {
+    repository: url,
+    timeline: plan.timeline?.id ?? null,
+    time: time === undefined ? null : { utc: formatTime(time.ms), zone: time.zone },
+    revision: result?.point.revision ?? revision ?? null,
+    base: { ...pointJson(plan.base), key: plan.base.key, size: plan.base.size },
+    segments: plan.segments,
+    segmentBytes: plan.segmentBytes,
+    bumpRevision,
+    dataDir: member.dataDir,
+    restored:
+      result === undefined
+        ? null
+        : {
+            ...pointJson(result.point),
+            startRevision: result.startRevision,
+            clusterId: formatId(result.clusterId),
+            flags: pinnedFlags(report, result),
+          },
+  };
+}
+
+/** Prints a line at the end of each phase, and every few seconds before it. */
+export function progressPrinter(sink: Sink, clock: Clock): (progress: RestoreProgress) => void {
+  let printedMs = clock.monotonic();
+  return ({ phase, done, total }) => {
+    if (done < total && clock.monotonic() - printedMs < progressIntervalMs) return;
+    printedMs = clock.monotonic();
+    const percent = `${Math.floor((100 * done) / total)}%`;
+    sink.write(
+      phase === "base"
+        ? `Downloading the base: ${percent} of ${humanSize(total)}\n`
+        : `Replaying changes: ${percent}\n`,
+    );
+  };
+}

@@ -1,0 +1,111 @@
+/** Reads the flags of `quorate restore`, prints the plan and runs it. */
+import { formatTime } from "../../../backup/repository/repository.ts";
+import { messageOf } from "../../../base/errors.ts";
+import { terminalText } from "../../../base/terminal-text.ts";
+import { parseUserTime, type UserTime } from "../../../base/user-time.ts";
+import { checkUrls, parseUrlsMap } from "../../../membership/peer-urls.ts";
+import { createNodePlatform } from "../../../platform/node/index.ts";
+import type { Platform } from "../../../platform/platform.ts";
+import { quiet } from "../../../platform/quiet-logger.ts";
+import { predictRevision } from "../../../restore/materialize.ts";
+import { newCluster } from "../../../restore/new-cluster.ts";
+import { checkRestorePaths } from "../../../restore/paths.ts";
+import { planRestore, type RestoreTarget } from "../../../restore/restore-plan.ts";
+import { defaultBump, type MemberOptions, restorePoint } from "../../../restore/restore-point.ts";
+import { checkAdvertised } from "../../../server/bootstrap/initial-cluster.ts";
+import type { Invocation } from "../../shared/command.ts";
+import { ConsoleLogger } from "../../shared/console-logger.ts";
+import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
+import type { FlagSet } from "../../shared/flags.ts";
+import { withRepository } from "../backup/repository-flags.ts";
+import { planText, progressPrinter, reportJson, resultText } from "./report.ts";
+
+/** Tolerates clocks that differ between machines. */
+const futureMsMax = 60_000;
+
+export async function runRestore(invocation: Invocation): Promise<void> {
+  const { args, terminal } = invocation;
+  if (args.length > 0)
+    throw badArguments(`restore takes no arguments, and got ${JSON.stringify(args[0])}: quote a time that has spaces`);
+  const platform = createNodePlatform({ log: quiet(new ConsoleLogger(terminal.error, "restore/run.ts")) });
+  try {
+    await restore(platform, invocation);
+  } catch (error) {
+    if (error instanceof CommandFailure) throw error;
+    throw new CommandFailure(ExitCode.Error, terminalText(messageOf(error)), { cause: error });
+  }
+}
+
+async function restore(platform: Platform, { flags, terminal }: Invocation): Promise<void> {
+  const format = flags.text("write-out");
+  if (format !== "simple" && format !== "json")
+    throw new CommandFailure(ExitCode.BadFeature, `${format} not supported as output format`);
+  const { target, time } = targetOf(flags, platform.clock.now());
+  const givenBump = bumpOf(flags);
+  const member = await memberOf(flags, platform);
+  const isDryRun = flags.bool("dry-run");
+  if (!isDryRun) checkRestorePaths(platform.disk, member);
+  await withRepository(flags.text("from"), flags, platform, async (repository) => {
+    const plan = await planRestore(repository, target);
+    const revision = await predictRevision(repository, plan);
+    const bumpRevision = givenBump ?? defaultBump(revision ?? plan.end.revision, plan.highestRevision);
+    const report = { url: repository.store.url, plan, time, revision, bumpRevision, member };
+    if (format === "simple")
+      terminal.output.write(planText(report) + (isDryRun ? "Dry run: nothing was changed.\n" : ""));
+    terminal.flush();
+    const onWarning = (message: string): void => terminal.error.write(`Warning: ${terminalText(message)}\n`);
+    const onProgress = progressPrinter(terminal.error, platform.clock);
+    const result = isDryRun
+      ? undefined
+      : await restorePoint(platform, repository, plan, { ...member, bumpRevision, onProgress, onWarning });
+    if (format === "json") terminal.output.write(`${JSON.stringify(reportJson(report, result))}\n`);
+    else if (result !== undefined) terminal.output.write(resultText(report, result));
+  });
+}
+
+function targetOf(flags: FlagSet, nowMs: number): { readonly target: RestoreTarget; readonly time?: UserTime } {
+  const [name, other] = ["to-time", "to-revision", "to-index"].filter((each) => flags.changed(each));
+  if (other !== undefined) throw badArguments(`--${name} and --${other} exclude each other`);
+  if (name === undefined) return { target: { kind: "latest" } };
+  if (name !== "to-time") {
+    const value = Number(flags.integer(name));
+    if (value < 1 || !Number.isSafeInteger(value)) throw badArguments(`--${name} must be between 1 and 2^53 - 1`);
+    return { target: name === "to-revision" ? { kind: "revision", revision: value } : { kind: "index", index: value } };
+  }
+  let time: UserTime;
+  try {
+    time = parseUserTime(flags.text(name), nowMs);
+  } catch (error) {
+    throw badArguments(`--to-time: ${messageOf(error)}`);
+  }
+  if (time.ms > nowMs + futureMsMax)
+    throw badArguments(
+      `--to-time is in the future: read in ${time.zone}, it is ${formatTime(time.ms)}, and now is ${formatTime(nowMs)}`,
+    );
+  return { target: { kind: "time", timeMs: time.ms }, time };
+}
+
+/** Undefined for the default. */
+function bumpOf(flags: FlagSet): number | undefined {
+  const bump = Number(flags.integer("bump-revision"));
+  if (flags.changed("mark-compacted") && flags.bool("mark-compacted") !== bump > 0)
+    throw badArguments("--mark-compacted must be true if --bump-revision is above 0, and false otherwise");
+  if (!Number.isSafeInteger(bump)) throw badArguments("--bump-revision must be below 2^53");
+  return flags.changed("bump-revision") ? bump : undefined;
+}
+
+async function memberOf(flags: FlagSet, platform: Platform): Promise<MemberOptions> {
+  const name = flags.text("name");
+  const initialCluster = flags.text("initial-cluster");
+  const initialAdvertisePeerUrls = checkUrls(flags.text("initial-advertise-peer-urls").split(","));
+  await checkAdvertised({ name, initialAdvertisePeerUrls, initialCluster: parseUrlsMap(initialCluster) }, platform);
+  const member = {
+    name,
+    dataDir: flags.text("data-dir") || `${name}.etcd`,
+    walDir: flags.text("wal-dir") || undefined,
+    initialCluster,
+    initialClusterToken: flags.text("initial-cluster-token"),
+  };
+  newCluster(member);
+  return member;
+}

@@ -1,0 +1,74 @@
+/**
+ * Applies committed entries to a database without a running member, with the same effect as on every member. No time
+ * passes, so leases neither expire nor are renewed. No local limit applies.
+ */
+import { runAtOnce } from "../../base/steps.ts";
+import { Membership } from "../../membership/membership.ts";
+import type { Store } from "../../mvcc/store.ts";
+import type { Platform } from "../../platform/platform.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
+import { EtcdError } from "../../wire/errors.ts";
+import { decodeConfChange } from "../../wire/raft/conf-change-codec.ts";
+import { type Entry, EntryType } from "../../wire/raft/types.ts";
+import { memberConfig } from "../contract/config.ts";
+import { Applier } from "./applier.ts";
+import { type Appliers, applyRequest } from "./apply-request.ts";
+import { decodeEntryRequest } from "./entry-request.ts";
+import { MembershipApplier } from "./membership-applier.ts";
+import { type MemberState, openState, persistsCheckpoints } from "./state.ts";
+
+export class OfflineApplier {
+  beforeCompaction: () => void = () => undefined;
+  readonly #state: MemberState;
+  readonly #appliers: Appliers;
+
+  /** Until {@link close}, each commit of `backend` writes the consistent index. */
+  constructor(platform: Platform, backend: Backend) {
+    const config = memberConfig({ authToken: "" });
+    const membership = Membership.open(backend, Infinity);
+    const state = openState(config, platform, { backend, membership });
+    const { log, clock } = platform;
+    membership.onVersionChange = () => (state.lessor.persistCheckpoints = persistsCheckpoints(config, membership));
+    this.#state = state;
+    this.#appliers = {
+      applier: new Applier({ ...state, clock }),
+      membershipApplier: new MembershipApplier({ membership, log, snapshotter: { force: () => undefined } }),
+    };
+  }
+
+  /** Compactions are only scheduled; the caller may run them. */
+  get store(): Store {
+    return this.#state.store;
+  }
+
+  /** The last entry whose effect the database holds. */
+  get index(): number {
+    return this.#state.consistentIndex.index;
+  }
+
+  /** @throws {StartError} when the data belongs to a newer version than this program's. */
+  apply(entry: Entry): void {
+    const { consistentIndex, membership } = this.#state;
+    consistentIndex.moveTo(entry.index, entry.term);
+    if (entry.type === EntryType.ConfChange) {
+      const change = decodeConfChange(entry.data);
+      if (membership.validate(change) === undefined) membership.apply(change);
+    } else if (entry.data.length > 0) {
+      const request = decodeEntryRequest(entry.data);
+      // The members are replaced afterwards, and `--max-learners` may have made them differ from the cluster's.
+      if (request.kind === "clusterMemberAttrSet") return;
+      if (request.kind === "compaction") this.beforeCompaction();
+      try {
+        runAtOnce(applyRequest(this.#appliers, request, false));
+      } catch (error) {
+        // The client received this error when the cluster applied the entry.
+        if (!(error instanceof EtcdError)) throw error;
+      }
+    }
+  }
+
+  close(): Promise<void> {
+    this.#state.backend.setPreCommitHook(() => undefined);
+    return this.#state.passwords.close();
+  }
+}

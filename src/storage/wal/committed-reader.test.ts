@@ -1,0 +1,65 @@
+import { rmSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { afterEach, beforeEach, expect, test } from "vitest";
+import { testPlatform } from "../../../test/support/member.ts";
+import { removeFolder, temporaryFolder } from "../../../test/support/process.ts";
+import { promised } from "../../base/promised.ts";
+import { createConfState, EntryType } from "../../wire/raft/types.ts";
+import { CommittedReader } from "./committed-reader.ts";
+import { Wal } from "./wal.ts";
+
+const { disk, clock, log } = testPlatform();
+let folder: string;
+let wal: Wal;
+let reader: CommittedReader;
+
+beforeEach(async () => {
+  folder = temporaryFolder();
+  wal = await Wal.create(disk, join(folder, "wal"), new Uint8Array(1), { clock, log, segmentSize: 1 << 20 });
+  reader = new CommittedReader(disk, join(folder, "wal"));
+});
+afterEach(async () => {
+  await wal.close();
+  removeFolder(folder);
+});
+
+function save(term: number, indexes: readonly number[], commit: number, size = 10): Promise<void> {
+  const entries = indexes.map((index) => ({ type: EntryType.Normal, term, index, data: new Uint8Array(size) }));
+  return promised((done) => wal.save({ term, vote: 1n, commit }, entries, true, done));
+}
+
+async function read(from: number, bytesMax = Infinity): Promise<string[] | undefined> {
+  return (await reader.read(from, bytesMax))?.map(({ term, index }) => `${index}@${term}`);
+}
+
+test("an entry is returned only once it is committed, and never in an overwritten version", async () => {
+  await save(1, [1, 2, 3], 1);
+  expect(await read(1)).toEqual(["1@1"]);
+  expect(await read(2)).toEqual([]);
+  await save(2, [2], 1);
+  await save(2, [3], 3);
+  expect(await read(2)).toEqual(["2@2", "3@2"]);
+});
+
+test("a received snapshot does not commit the entries that it replaces", async () => {
+  await save(1, [1, 2, 3], 1);
+  await promised((done) => wal.saveSnapshot({ index: 3, term: 2, confState: createConfState() }, done));
+  await save(2, [4], 4);
+  expect(await read(1)).toEqual(["1@1"]);
+  expect(await read(2)).toBeUndefined();
+  expect(await read(4)).toEqual(["4@2"]);
+});
+
+test("reads are bounded, cross segments, and report a purged entry", async () => {
+  for (let index = 1; index <= 8; index++) await save(1, [index], index, 400_000);
+  for (let index = 1; index <= 8; index++) expect(await read(index, 1)).toEqual([`${index}@1`]);
+  expect(await read(2)).toHaveLength(7);
+  rmSync(
+    join(
+      folder,
+      "wal",
+      readdirSync(join(folder, "wal")).find((name) => name.endsWith(".wal"))!,
+    ),
+  );
+  expect(await read(1)).toBeUndefined();
+});

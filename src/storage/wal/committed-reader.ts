@@ -1,0 +1,169 @@
+/**
+ * Reads committed entries from a WAL that is being written, without blocking the event loop.
+ *
+ * An entry may be overwritten until a hard state commits it, so entries wait in `#pending` until then. A snapshot that a
+ * leader sent commits an index without the entries before it: pending entries count only if they lead to that snapshot.
+ */
+import { join } from "node:path";
+import { copyBytes } from "../../base/bytes.ts";
+import { updateCrc32c } from "../../base/crc32c.ts";
+import { type Disk, DiskError } from "../../platform/disk.ts";
+import { decodeEntry, decodeHardState } from "../../wire/raft/entry-codec.ts";
+import { RaftDecodeError } from "../../wire/raft/reader.ts";
+import type { Entry } from "../../wire/raft/types.ts";
+import { FRAME_SIZE, parseRecord, readFrame, RecordType, type RecordView } from "./record.ts";
+import { parseSegmentName, type SegmentName } from "./segment.ts";
+import { decodeWalSnapshot } from "./wal-snapshot.ts";
+
+/** Read and parsed in one event loop iteration. A longer record is read whole. */
+const chunkBytes = 256 << 10;
+
+/** One read at a time. Reads at ascending indexes continue where the last one ended. */
+export class CommittedReader {
+  readonly #disk: Disk;
+  readonly #directory: string;
+  readonly #record: RecordView = { type: 0, crc: 0, dataStart: 0, dataEnd: 0 };
+  #segment: SegmentName | undefined;
+  #offset = 0;
+  #crc = 0;
+  /** Entries before this index are skipped. */
+  #from = 0;
+  #pending: Entry[] = [];
+  #committed: Entry[] = [];
+  #committedBytes = 0;
+
+  constructor(disk: Disk, directory: string) {
+    this.#disk = disk;
+    this.#directory = directory;
+  }
+
+  /**
+   * Returns consecutive entries from `from` on, about `bytesMax` of them and at least one. The result is empty if the
+   * commit of `from` is not in the WAL yet, and undefined if the entry was purged, replaced by a snapshot or is corrupt.
+   */
+  async read(from: number, bytesMax: number): Promise<Entry[] | undefined> {
+    const segments = (await this.#disk.listAsync(this.#directory)).flatMap((name) => parseSegmentName(name) ?? []);
+    const start = segments.findLast(({ firstIndex }) => firstIndex <= from);
+    if (start === undefined) return undefined;
+    if (this.#segment === undefined || from < this.#from || start.sequence > this.#segment.sequence) {
+      this.reset();
+      this.#segment = start;
+    }
+    this.#skipTo(from);
+    try {
+      await this.#fill(segments, bytesMax);
+    } catch (error) {
+      this.reset();
+      if (error instanceof DiskError && error.code === "ENOENT") return undefined;
+      throw error;
+    }
+    const first = this.#committed[0] ?? this.#pending[0];
+    if (first?.index !== from) {
+      this.reset();
+      return undefined;
+    }
+    const end = this.#committed.findIndex(({ index }, at) => index !== from + at);
+    return this.#committed.slice(0, end < 0 ? undefined : end);
+  }
+
+  /** Releases the buffered entries. */
+  reset(): void {
+    this.#segment = undefined;
+    this.#offset = this.#crc = this.#from = this.#committedBytes = 0;
+    this.#pending = [];
+    this.#committed = [];
+  }
+
+  #skipTo(from: number): void {
+    this.#from = from;
+    this.#pending = this.#pending.filter(({ index }) => index >= from);
+    this.#committed = this.#committed.filter(({ index }) => index >= from);
+    this.#committedBytes = this.#committed.reduce((sum, entry) => sum + weightOf(entry), 0);
+  }
+
+  /** @param segments - listed before this call, so every segment with a successor is complete. */
+  async #fill(segments: readonly SegmentName[], bytesMax: number): Promise<void> {
+    while (this.#segment !== undefined) {
+      const { name, sequence } = this.#segment;
+      const file = await this.#disk.openAsync(join(this.#directory, name), "read");
+      try {
+        for (let size = chunkBytes; size > 0;) {
+          if (this.#committed.length > 0 && this.#committedBytes >= bytesMax) return;
+          const chunk = Buffer.allocUnsafeSlow(size);
+          size = this.#parse(chunk.subarray(0, await file.read(chunk, this.#offset)), file.size());
+        }
+      } finally {
+        await file.closeAsync();
+      }
+      const next = segments.find((segment) => segment.sequence === sequence + 1);
+      if (next === undefined) return;
+      this.#segment = next;
+      this.#offset = 0;
+    }
+  }
+
+  /** @returns how many bytes to read next; 0 at the end of the valid records. */
+  #parse(chunk: Uint8Array, fileSize: number): number {
+    let at = 0;
+    while (at + FRAME_SIZE <= chunk.length) {
+      const { size, padding } = readFrame(chunk, at);
+      const total = FRAME_SIZE + size + padding;
+      if (size === 0 || this.#offset + total > fileSize) return 0;
+      if (at + total > chunk.length) return Math.max(total, chunkBytes);
+      if (!this.#take(chunk, at + FRAME_SIZE, size)) return 0;
+      at += total;
+      this.#offset += total;
+    }
+    return at === 0 ? 0 : chunkBytes;
+  }
+
+  /** @returns false for a record that is incomplete or corrupt. */
+  #take(chunk: Uint8Array, start: number, size: number): boolean {
+    const record = this.#record;
+    try {
+      parseRecord(chunk, start, start + size, record);
+    } catch (error) {
+      if (error instanceof RaftDecodeError) return false;
+      throw error;
+    }
+    if (record.type === RecordType.Crc) {
+      // A different sum means that records at the end of the previous segment were unreadable.
+      if (this.#crc !== 0 && this.#crc !== record.crc) return false;
+      this.#crc = record.crc;
+      return true;
+    }
+    const crc = updateCrc32c(this.#crc, chunk, record.dataStart, record.dataEnd);
+    if (crc !== record.crc) return false;
+    this.#crc = crc;
+    const data = chunk.subarray(record.dataStart, record.dataEnd);
+    if (record.type === RecordType.Entry) this.#append(decodeEntry(data));
+    else if (record.type === RecordType.HardState) this.#commit(decodeHardState(data).commit);
+    else if (record.type === RecordType.Snapshot) this.#snapshot(decodeWalSnapshot(data));
+    return true;
+  }
+
+  #append(entry: Entry): void {
+    const pending = this.#pending;
+    while (pending.length > 0 && pending[pending.length - 1].index >= entry.index) pending.pop();
+    if (entry.index >= this.#from) pending.push({ ...entry, data: copyBytes(entry.data) });
+  }
+
+  #commit(index: number): void {
+    const count = this.#pending.findLastIndex((entry) => entry.index <= index) + 1;
+    for (const entry of this.#pending.splice(0, count)) {
+      this.#committed.push(entry);
+      this.#committedBytes += weightOf(entry);
+    }
+  }
+
+  #snapshot({ index, term }: { readonly index: number; readonly term: number }): void {
+    if (this.#pending.length === 0 || index < this.#pending[0].index) return;
+    if (this.#pending.some((entry) => entry.index === index && entry.term === term)) this.#commit(index);
+    else this.#pending = [];
+  }
+}
+
+/** Includes the cost of the object, so that small entries are bounded too. */
+function weightOf({ data }: Entry): number {
+  return data.length + 128;
+}

@@ -1,0 +1,3 @@
+import { testRecurringFailures } from "./recurring-failures.ts";
+
+testRecurringFailures();
