@@ -58,7 +58,7 @@ export interface ChannelOptions {
 
 /** One endpoint's connection: in one of these states, `ready` being the only one that serves calls. */
 type LinkState =
-  | { readonly kind: "connecting" }
+  | { readonly kind: "connecting"; readonly dial: AbortController }
   | { readonly kind: "greeting"; readonly client: GrpcClient; readonly timer: Timer | undefined }
   | { readonly kind: "ready"; readonly client: GrpcClient }
   | { readonly kind: "waiting"; readonly timer: Timer }
@@ -98,6 +98,11 @@ export class Channel {
     return this.#options.clock;
   }
 
+  /** Why the most recent failed connection attempt failed. */
+  get lastError(): string | undefined {
+    return this.#lastError;
+  }
+
   /**
    * The next usable connection.
    *
@@ -106,7 +111,7 @@ export class Channel {
    */
   async connection(deadline: number | undefined): Promise<GrpcClient> {
     for (;;) {
-      const client = this.#next();
+      const client = this.nextConnection();
       if (client !== undefined) return client;
       if (this.#links.every((link) => link.isClosed))
         throw new GrpcError(Code.Canceled, "grpc: the client connection is closing");
@@ -128,7 +133,8 @@ export class Channel {
     this.#wake(true);
   }
 
-  #next(): GrpcClient | undefined {
+  /** The next usable connection in round-robin order, without waiting. */
+  nextConnection(): GrpcClient | undefined {
     for (let count = 0; count < this.#links.length; count++) {
       const { client } = this.#links[this.#turn++ % this.#links.length];
       if (client !== undefined) return client;
@@ -188,7 +194,7 @@ class Link {
   /** The same object for every connection: what was read from the files hangs on it. */
   readonly #tls: ClientTls | undefined;
   readonly #events: LinkEvents;
-  #state: LinkState = { kind: "connecting" };
+  #state: LinkState = { kind: "closed" };
   #pauseMs = reconnectMsFirst;
   #dialMs: number;
   /** The last failure in the log. */
@@ -222,17 +228,19 @@ class Link {
   close(): void {
     const state = this.#state;
     this.#state = { kind: "closed" };
+    if (state.kind === "connecting") state.dial.abort();
     if (state.kind === "ready" || state.kind === "greeting") state.client.close();
     if (state.kind === "waiting" || state.kind === "greeting") state.timer?.cancel();
   }
 
   #connect(): void {
-    this.#state = { kind: "connecting" };
+    const dial = new AbortController();
+    this.#state = { kind: "connecting", dial };
     const { network } = this.#options;
     const { address, problem } = this.#endpoint;
     const dialed =
       problem === undefined
-        ? network.connect(address, { timeoutMs: this.#dialMs, tls: this.#tls, proxy: "grpc" })
+        ? network.connect(address, { timeoutMs: this.#dialMs, tls: this.#tls, proxy: "grpc", signal: dial.signal })
         : Promise.reject(new NetworkError("EINVAL", problem));
     dialed.then(
       (connection) => this.#connected(connection),

@@ -38,6 +38,13 @@ export interface CallOptions {
   readonly timeoutMs?: number;
 }
 
+export interface StartedCall {
+  /** False while the call waits for the server's stream limit. */
+  readonly isSent: boolean;
+  /** Fails the call with Canceled, unless it has ended. */
+  cancel(): void;
+}
+
 /** A bidirectional (or server-streaming) call. Iterate it for the answers; the iteration throws `GrpcError` unless the status is OK. */
 export interface ClientStream extends AsyncIterable<Uint8Array> {
   /** Queues one message; resolves when flow control let it out. Rejects with `GrpcError` when the call is over. */
@@ -53,7 +60,7 @@ const defaultMaxSendBytes = 2 * 1024 * 1024;
 const defaultKeepaliveTimeoutMs = 20_000;
 /** grpc-go's lower bound for a client's keepalive time. */
 const minKeepaliveTimeMs = 10_000;
-/** Prepared headers kept, one for each path called without metadata; beyond it they are made each time. */
+/** The number of paths whose headers are cached. */
 const maxPreparedPaths = 256;
 
 export class GrpcClient {
@@ -66,8 +73,8 @@ export class GrpcClient {
   readonly #userAgent: string;
   readonly #maxReceiveBytes: number;
   readonly #maxSendBytes: number;
-  /** Headers of calls without metadata or deadline, by path. */
-  readonly #prepared = new Map<string, PreparedHeaders>();
+  /** The headers of the last call without a deadline, by path. They are reused for the same metadata object. */
+  readonly #prepared = new Map<string, { metadata: Metadata | undefined; headers: PreparedHeaders }>();
   /** Calls that wait for the server's stream limit. */
   readonly #waiting: (() => void)[] = [];
   #keepalive: Timer | undefined = undefined;
@@ -117,34 +124,39 @@ export class GrpcClient {
 
   /** One request, one owned response. Rejects with `GrpcError`. */
   unary(path: string, request: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
-    return new Promise((resolve, reject) => {
-      let response: Uint8Array | undefined;
-      this.#open(path, options, {
-        holdWindow: false,
-        events: {
-          message(message) {
-            response = message;
-          },
-          ended(error) {
-            if (error !== undefined) reject(error);
-            else if (response === undefined) {
-              reject(
-                new GrpcError(
-                  Code.Internal,
-                  "cardinality violation: received no response message from non-server-streaming RPC",
-                ),
-              );
-            } else resolve(response);
-          },
-          drained() {
-            // One message: nobody waits to send another.
-          },
+    return new Promise((resolve, reject) => void this.startUnary(path, request, options, resolve, reject));
+  }
+
+  /** Like {@link unary}, with callbacks. Exactly one of them is called, possibly before this returns. */
+  startUnary(
+    path: string,
+    request: Uint8Array,
+    options: CallOptions,
+    resolve: (response: Uint8Array) => void,
+    reject: (error: GrpcError) => void,
+  ): StartedCall {
+    let response: Uint8Array | undefined;
+    return this.#open(path, options, {
+      holdWindow: false,
+      events: {
+        message(message) {
+          response = message;
         },
-        opened: (call) => {
-          if (request.length > this.#maxSendBytes) call.abort(this.#tooLarge(request.length));
-          else call.send(request, true);
+        ended(error) {
+          if (error !== undefined) reject(error);
+          else if (response === undefined) {
+            const text = "cardinality violation: received no response message from non-server-streaming RPC";
+            reject(new GrpcError(Code.Internal, text));
+          } else resolve(response);
         },
-      });
+        drained() {
+          // A unary call has no further message to send.
+        },
+      },
+      opened: (call) => {
+        if (request.length > this.#maxSendBytes) call.abort(this.#tooLarge(request.length));
+        else call.send(request, true);
+      },
     });
   }
 
@@ -162,7 +174,7 @@ export class GrpcClient {
     );
   }
 
-  #open(path: string, options: CallOptions, opening: Opening): void {
+  #open(path: string, options: CallOptions, opening: Opening): StartedCall {
     const { signal, timeoutMs } = options;
     const { clock } = this.#options;
     const deadlineMs = timeoutMs === undefined ? undefined : clock.monotonic() + timeoutMs;
@@ -183,9 +195,10 @@ export class GrpcClient {
       else call.abort(error);
     };
     const aborted = (): void => abort(new GrpcError(Code.Canceled, "context canceled"));
+    const started = { isSent: false, cancel: aborted };
     if (signal?.aborted === true) {
-      ended(new GrpcError(Code.Canceled, "context canceled"));
-      return;
+      aborted();
+      return started;
     }
     signal?.addEventListener("abort", aborted, { once: true });
     if (timeoutMs !== undefined) {
@@ -208,16 +221,17 @@ export class GrpcClient {
       });
       const leftMs = deadlineMs === undefined ? undefined : deadlineMs - clock.monotonic();
       this.#client.sendRequest(call, this.#headers(path, options.metadata, leftMs), false);
+      started.isSent = true;
       opening.opened(call);
     };
     if (this.#client.hasRoom) start();
     else this.#waiting.push(start);
+    return started;
   }
 
   #headers(path: string, metadata: Metadata | undefined, timeoutMs: number | undefined): PreparedHeaders {
-    const plain = metadata === undefined && timeoutMs === undefined;
-    const known = plain ? this.#prepared.get(path) : undefined;
-    if (known !== undefined) return known;
+    const known = timeoutMs === undefined ? this.#prepared.get(path) : undefined;
+    if (known !== undefined && known.metadata === metadata) return known.headers;
     const fields: HeaderPair[] = [
       [":method", "POST"],
       [":scheme", this.#options.isSecure === true ? "https" : "http"],
@@ -230,7 +244,8 @@ export class GrpcClient {
     if (timeoutMs !== undefined) fields.push(["grpc-timeout", formatTimeout(timeoutMs)]);
     for (const [name, value] of Object.entries(metadata ?? {})) fields.push([name, value]);
     const headers = new PreparedHeaders(fields);
-    if (plain && this.#prepared.size < maxPreparedPaths) this.#prepared.set(path, headers);
+    if (timeoutMs === undefined && this.#prepared.size < maxPreparedPaths)
+      this.#prepared.set(path, { metadata, headers });
     return headers;
   }
 
@@ -293,6 +308,11 @@ class CallStream implements ClientStream, ClientCallEvents {
 
   attach(call: ClientCall): void {
     this.#call = call;
+    if (this.#ended) {
+      // Canceled while it waited for the server's stream limit.
+      this.cancel();
+      return;
+    }
     for (const message of this.#early) call.send(message, false);
     this.#early.length = 0;
     if (this.#halfClosed) call.halfClose();

@@ -33,6 +33,8 @@ export interface ConnectOptions {
    * caller must honor {@link Connection.proxyFields}.
    */
   readonly proxy?: "grpc" | "http";
+  /** Destroys the sockets of this attempt, so that a pending dial or handshake does not keep the process alive. Use it for one attempt only. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface ListenOptions {

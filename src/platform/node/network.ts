@@ -158,8 +158,9 @@ export class NodeNetwork implements Network {
 
   /** @param usesReadBuffer - false if a handshake has to read from the socket as a stream. */
   async #dial(address: Address, options: ConnectOptions, usesReadBuffer = options.tls === undefined): Promise<Dialed> {
-    const { timeoutMs = 0, localAddress, tls } = options;
+    const { timeoutMs = 0, localAddress, tls, signal } = options;
     const open = (target: net.NetConnectOpts, to: string): Dialed => {
+      signal?.throwIfAborted();
       const reader: Reader = {};
       const settings = {
         ...target,
@@ -171,6 +172,9 @@ export class NodeNetwork implements Network {
         ...(usesReadBuffer ? { onread: readInto((chunk) => reader.connection?.receive(chunk)) } : {}),
       };
       const socket = net.connect(settings);
+      const abort = (): void => void socket.destroy();
+      signal?.addEventListener("abort", abort);
+      socket.once("close", () => signal?.removeEventListener("abort", abort));
       if (this.#isBackground) socket.unref();
       return { socket, address: to, reader };
     };
