@@ -1,14 +1,14 @@
-// npm run build: bundles the programs and `quorate/testing` from src/ to dist/.
+// npm run build: bundles the programs, `quorate/testing` and `quorate/client` from src/ to dist/.
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { licenceTexts } from "./bundle-options.mjs";
-import { bundleTesting } from "./bundle-testing.mjs";
+import { bundleLibraries } from "./bundle-libraries.mjs";
 import { bundleTools } from "./bundle-tools.mjs";
 import { root } from "./setup.mjs";
 
 const dist = join(root, "dist");
 rmSync(dist, { recursive: true, force: true });
-const metafiles = [...(await bundleTools()), await bundleTesting()];
+const metafiles = [...(await bundleTools()), ...(await bundleLibraries())];
 const schemaLicence = `k8s.io/api and k8s.io/apimachinery (Apache-2.0)
 
 The table of Kubernetes' message types is derived from these Go modules. Copyright The Kubernetes Authors.

@@ -49,7 +49,7 @@ export function build() {
     newestUnder(join(root, "src")),
     modifiedAt(join(root, "package.json")),
     modifiedAt(join(root, "package-lock.json")),
-    ...["build.mjs", "bundle-options.mjs", "bundle-testing.mjs", "bundle-tools.mjs"].map((script) =>
+    ...["build.mjs", "bundle-options.mjs", "bundle-libraries.mjs", "bundle-tools.mjs"].map((script) =>
       modifiedAt(join(root, "scripts", script)),
     ),
     modifiedAt(join(root, "tsconfig.build.json")),

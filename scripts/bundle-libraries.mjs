@@ -1,6 +1,6 @@
-// Bundles `quorate/testing` into dist/library. It is one CommonJS file: a test that is reached by `import` and by `require` has one
-// library, not two. Files are named `.cjs`, which Jest takes as they are: a `.js` of a linked checkout it would translate, for many seconds.
-// The types are those of the sources, as far as they can be reached from the library.
+// Bundles `quorate/testing` and `quorate/client` into dist/library. Each is one CommonJS file, so `import` and `require` share its
+// classes and state. The extension is `.cjs` because Jest would spend seconds transforming a `.js` file of a linked checkout.
+// The declarations are generated from the sources that each entry point reaches.
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { execFileSync } from "node:child_process";
 import { createRequire } from "node:module";
@@ -72,16 +72,43 @@ script.runInThisContext()(module_.exports, require, module_, filename, dirname(f
 })();
 `;
 
-/** @returns esbuild's metafile. */
-export async function bundleTesting() {
+/** The source folder of each library's `index.ts`. */
+const entryFolders = { testing: "testing", client: "client/api" };
+
+/** @returns esbuild's metafiles. */
+export async function bundleLibraries() {
   const target = join(root, "dist", "library");
   mkdirSync(target, { recursive: true });
-  const bundle = join(target, "library.cjs");
-  // What is below is CommonJS, types included.
+  // The declaration files are CommonJS too.
   writeFileSync(join(target, "package.json"), '{ "type": "commonjs" }\n');
+  const metafiles = [await bundleTesting(target), await bundleClient(target)];
+  writeTypes(target);
+  return metafiles;
+}
+
+async function bundleClient(target) {
+  const outfile = join(target, "client.cjs");
   const { metafile } = await build({
     ...bundleOptions,
-    entryPoints: [join(root, "src", "testing", "index.ts")],
+    entryPoints: [join(root, "src", entryFolders.client, "index.ts")],
+    outfile,
+    define: {},
+    banner: { js: `"use strict";${realTime}` },
+  });
+  // A static import, unlike createRequire, is followed by an application's bundler.
+  const names = Object.keys(createRequire(import.meta.url)(outfile)).join(", ");
+  writeFileSync(
+    join(target, "client.mjs"),
+    `import client from "./client.cjs";\nexport const { ${names} } = client;\n`,
+  );
+  return metafile;
+}
+
+async function bundleTesting(target) {
+  const bundle = join(target, "library.cjs");
+  const { metafile } = await build({
+    ...bundleOptions,
+    entryPoints: [join(root, "src", entryFolders.testing, "index.ts")],
     outfile: bundle,
     // What is imported late becomes a late require: test runners have no loader for import() in a script.
     supported: { "dynamic-import": false },
@@ -96,20 +123,21 @@ export async function bundleTesting() {
   const whole =
     'import { createRequire } from "node:module";\nconst library = createRequire(import.meta.url)("./testing.cjs");\n';
   writeFileSync(join(target, "testing.mjs"), `${whole}export const { ${names.join(", ")} } = library;\n`);
-  writeTypes(target);
   return metafile;
 }
 
 function writeTypes(target) {
   const all = join(root, "dist", "types");
   run(process.execPath, [join(root, "node_modules", "typescript", "bin", "tsc"), "-p", "tsconfig.build.json"]);
-  copyTypes(all, join(target, "types"), join("testing", "index.d.ts"));
+  for (const [name, folder] of Object.entries(entryFolders)) {
+    copyTypes(all, join(target, "types"), join(folder, "index.d.ts"));
+    // The references declare `AsyncDisposable` and `AsyncIterable` for programs with an older target.
+    const references = ["esnext.disposable", "es2018.asynciterable"].map((lib) => `/// <reference lib="${lib}" />\n`);
+    const entry = `${references.join("")}export * from "./types/${folder}/index.js";\n`;
+    for (const extension of ["d.ts", "d.mts"]) writeFileSync(join(target, `${name}.${extension}`), entry);
+  }
   rmSync(all, { recursive: true });
   writeFileSync(join(target, "types", "wire-library.d.ts"), wireTypes);
-  // Declares `AsyncDisposable` for programs that are compiled for less.
-  const entry = '/// <reference lib="esnext.disposable" />\nexport * from "./types/testing/index.js";\n';
-  writeFileSync(join(target, "testing.d.ts"), entry);
-  writeFileSync(join(target, "testing.d.mts"), entry);
 }
 
 /** Copies a declaration file and all that it imports. */
@@ -130,7 +158,7 @@ function copyTypes(from, to, entry) {
       .replaceAll(/\bErrorOptions\b/g, "{ cause?: unknown }");
     const elsewhere = /\b(?:from|import\()\s*["']([^."'][^"']*)/.exec(text)?.[1];
     if (elsewhere !== undefined)
-      throw new Error(`types of quorate/testing need ${elsewhere}, which its users may not have`);
+      throw new Error(`${path} imports ${elsewhere}, which users of the package may not have`);
     mkdirSync(dirname(join(to, path)), { recursive: true });
     writeFileSync(join(to, path), text);
   }

@@ -1,0 +1,81 @@
+/** Classifies gRPC failures: whether the request had an effect, and whether another attempt can succeed. */
+import { GrpcError } from "../../grpc/status.ts";
+import { Code, codeName, reasons } from "../../wire/errors.ts";
+import { CompactedError, type ErrorCode, EtcdError } from "./errors.ts";
+
+export type Failure =
+  /** No effect; this member cannot serve the request now. */
+  | "notStarted"
+  /** No effect; a new token may help. */
+  | "staleToken"
+  /** No effect; every member would respond the same. */
+  | "rejected"
+  /** Unknown effect; another attempt may succeed. */
+  | "interrupted"
+  /** Unknown effect; another attempt would not help. */
+  | "failed";
+
+/** Returned before a proposal is made. */
+const notStartedMessages: ReadonlySet<string> = new Set([
+  reasons.noLeader.message,
+  reasons.notSupportedForLearner.message,
+  reasons.tooManyRequests.message,
+  "raft proposal dropped",
+]);
+
+const staleTokenMessages: ReadonlySet<string> = new Set([
+  reasons.userEmpty.message,
+  reasons.invalidAuthToken.message,
+  reasons.authOldRevision.message,
+]);
+
+export function classify({ code, message, isUnsent }: GrpcError): Failure {
+  if (isUnsent || notStartedMessages.has(message)) return "notStarted";
+  if (staleTokenMessages.has(message)) return "staleToken";
+  switch (code) {
+    case Code.InvalidArgument:
+    case Code.NotFound:
+    case Code.AlreadyExists:
+    case Code.PermissionDenied:
+    case Code.FailedPrecondition:
+    case Code.OutOfRange:
+    case Code.Unimplemented:
+    case Code.Unauthenticated:
+      return "rejected";
+    case Code.ResourceExhausted:
+      // A member that exceeds its quota while applying a write reports NOSPACE although the write took effect.
+      return message.startsWith(reasons.messageTooLarge.message) ? "rejected" : "failed";
+    case Code.DataLoss:
+      return "failed";
+    case Code.Unknown:
+      // etcd maps neither these permanent errors nor several transient ones, such as a lease renewal during an election.
+      return message.startsWith("auth: ") ? "rejected" : "interrupted";
+    default:
+      return "interrupted";
+  }
+}
+
+export function publicError({ code, message }: GrpcError): EtcdError {
+  if (message === reasons.compacted.message) return new CompactedError();
+  const isDefined = code > Code.OK && code <= Code.Unauthenticated;
+  return new EtcdError(isDefined ? (codeName(code) as ErrorCode) : "Unknown", message);
+}
+
+export function closedError(): EtcdError {
+  return new EtcdError("Canceled", "the client is closed");
+}
+
+/** Parses the `cancel_reason` of a watch, which is either a printed status or plain text. */
+export function statusOfCancelReason(reason: string): GrpcError {
+  const [, name, message = reason] = /^rpc error: code = (\w+) desc = (.*)$/s.exec(reason) ?? [];
+  const code = Object.entries(Code).find(([known]) => known === name)?.[1];
+  return new GrpcError(code ?? Code.FailedPrecondition, message || reasons.watchCanceled.message);
+}
+
+const firstPauseMs = 10;
+const longestPauseMs = 250;
+
+/** Exponential backoff with jitter. @param random - in `[0, 1)`. */
+export function retryPauseMs(failures: number, random: number): number {
+  return Math.min(longestPauseMs, firstPauseMs * 2 ** (failures - 1)) * (0.5 + random / 2);
+}

@@ -1,0 +1,120 @@
+/** The state that all operations of one client share: connections, the auth token and the requests in flight. */
+import type { Metadata } from "../../grpc/client.ts";
+import type { Clock } from "../../platform/clock.ts";
+import type { Random } from "../../platform/random.ts";
+import { reasons } from "../../wire/errors.ts";
+import type { Channel } from "../channel.ts";
+import { encodeFields } from "../message-stream.ts";
+import { methods } from "../methods.ts";
+import { EtcdError } from "./errors.ts";
+import { closedError, retryPauseMs } from "./failures.ts";
+import { MemberSelector } from "./member-selector.ts";
+import { type Abortable, Request, type RequestContext, type Rpc } from "./request.ts";
+import type { CallOptions, ConnectOptions } from "./types.ts";
+
+/** How long `close` waits for requests in flight, including the revocation of leases. */
+const closeGraceMs = 2000;
+
+const anonymous: Metadata = { hasleader: "true" };
+
+export interface TransportOptions {
+  readonly channel: Channel;
+  readonly random: Pick<Random, "float">;
+  readonly auth: ConnectOptions["auth"];
+  readonly timeoutMs: number;
+}
+
+export class Transport implements RequestContext {
+  readonly clock: Clock;
+  readonly members: MemberSelector;
+  readonly timeoutMs: number;
+  readonly #options: TransportOptions;
+  readonly #requests = new Set<Abortable>();
+  readonly #closing = new AbortController();
+  #withLeader = anonymous;
+  #withoutLeader: Metadata = {};
+  #refresh: Promise<EtcdError | undefined> | undefined;
+  #closed: Promise<void> | undefined;
+  #onIdle: (() => void) | undefined;
+
+  constructor(options: TransportOptions) {
+    this.#options = options;
+    this.clock = options.channel.clock;
+    this.members = new MemberSelector(options.channel);
+    this.timeoutMs = options.timeoutMs;
+  }
+
+  /** Aborts when `close` is called. Its listeners can still start requests. */
+  get closing(): AbortSignal {
+    return this.#closing.signal;
+  }
+
+  call<Result>(rpc: Rpc<Result>, { timeoutMs = this.timeoutMs, signal }: CallOptions): Promise<Result> {
+    if (this.#closed !== undefined) return Promise.reject(closedError());
+    if (signal?.aborted === true) return Promise.reject(signal.reason);
+    const request = new Request(this, rpc, timeoutMs, signal);
+    this.#requests.add(request);
+    request.send();
+    return request.result;
+  }
+
+  /** Requests a token, unless there are no credentials or authentication is disabled. */
+  async authenticate(options: CallOptions): Promise<void> {
+    const { auth } = this.#options;
+    if (auth === undefined) return;
+    const { path, request, response } = methods.authenticate;
+    const body = encodeFields(request, { name: auth.user, password: auth.password });
+    const decode = (bytes: Uint8Array): Metadata => ({ token: response.decode(bytes).token });
+    try {
+      this.#withoutLeader = await this.call({ path, body, isRepeatable: true, mode: "anonymous", decode }, options);
+    } catch (error) {
+      if (!(error instanceof EtcdError) || error.message !== reasons.authNotEnabled.message) throw error;
+      this.#withoutLeader = {};
+    }
+    this.#withLeader = { ...anonymous, ...this.#withoutLeader };
+  }
+
+  metadata(mode: Rpc<unknown>["mode"]): Metadata {
+    if (mode === "anonymous") return anonymous;
+    return mode === "serializable" ? this.#withoutLeader : this.#withLeader;
+  }
+
+  refreshToken(rejected: Metadata): Promise<EtcdError | undefined> {
+    if (rejected !== this.#withLeader && rejected !== this.#withoutLeader) return Promise.resolve(undefined);
+    this.#refresh ??= this.authenticate({})
+      .then(
+        () => undefined,
+        // After a timeout, each waiting request retries until its own deadline.
+        (error: EtcdError) => (error.code === "DeadlineExceeded" ? undefined : error),
+      )
+      .finally(() => (this.#refresh = undefined));
+    return this.#refresh;
+  }
+
+  pauseMs(failures: number): number {
+    return retryPauseMs(failures, this.#options.random.float());
+  }
+
+  settled(request: Abortable): void {
+    this.#requests.delete(request);
+    if (this.#requests.size === 0) this.#onIdle?.();
+  }
+
+  close(): Promise<void> {
+    this.#closing.abort(closedError());
+    return (this.#closed ??= this.#drain());
+  }
+
+  async #drain(): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const timer = this.clock.setTimer(resolve, closeGraceMs);
+      this.#onIdle = () => {
+        timer.cancel();
+        resolve();
+      };
+      if (this.#requests.size === 0) this.#onIdle();
+    });
+    for (const request of this.#requests) request.abort(closedError());
+    this.#options.channel.close();
+  }
+}

@@ -1,0 +1,189 @@
+/** The public types of `quorate/client`, documented in docs/reference/client.md. Every name here is a compatibility promise. */
+
+/** A key or value. Strings are encoded as UTF-8. */
+export type Data = string | Uint8Array;
+
+/** One key, every key with a prefix, or the keys in `[start, end)`. Without `end` the range has no upper bound. */
+export type Keys = Data | { readonly prefix: Data } | { readonly start: Data; readonly end?: Data | undefined };
+
+export interface CallOptions {
+  /** Deadline, including retries. Default: the client's `timeoutMs`. */
+  readonly timeoutMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface ConnectOptions {
+  /** Client URLs of all members: an array or a comma-separated string. */
+  readonly endpoints: string | readonly string[];
+  readonly tls?: TlsOptions | undefined;
+  readonly auth?: { readonly user: string; readonly password: string } | undefined;
+  /** Deadline of `connect`, and the default deadline of each request. Default 10,000. */
+  readonly timeoutMs?: number | undefined;
+  /** Aborts `connect`; it has no effect on the connected client. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Paths of PEM files. Changed files are read again for each new connection. */
+export interface TlsOptions {
+  /** Default: the system's roots. */
+  readonly caFile?: string | undefined;
+  readonly certFile?: string | undefined;
+  readonly keyFile?: string | undefined;
+  /** The name to verify in server certificates. Default: the host of each endpoint. */
+  readonly serverName?: string | undefined;
+}
+
+export interface Entry<T = string> {
+  readonly key: T;
+  readonly value: T;
+  readonly createRevision: number;
+  readonly modRevision: number;
+  /** The number of puts since the key was created. */
+  readonly version: number;
+  /** `0n` if the key has no lease. */
+  readonly lease: bigint;
+}
+
+export interface GetOptions extends CallOptions {
+  /** Default: the current revision. */
+  readonly revision?: number | undefined;
+  /** Allows a stale read, which needs no quorum. */
+  readonly serializable?: boolean | undefined;
+}
+
+export interface PutOptions extends CallOptions {
+  readonly lease?: Lease | bigint | undefined;
+}
+
+export interface ListOptions extends CallOptions {
+  /** Default: the current revision. */
+  readonly revision?: number | undefined;
+  /** Returns empty values. */
+  readonly keysOnly?: boolean | undefined;
+  /** The maximum number of entries per request. Default 5,000. */
+  readonly pageSize?: number | undefined;
+}
+
+/** Entries in key order, fetched in pages during the iteration. */
+export interface List<T = string> extends AsyncIterable<Entry<T>> {
+  /** The revision of every page. Watch from the next revision to follow later changes. */
+  readonly revision: number;
+  /** The number of entries in all pages. */
+  readonly count: number;
+}
+
+export type Comparison = { readonly key: Data; readonly is?: "=" | "!=" | "<" | ">" | undefined } & (
+  | { readonly value: Data }
+  | { readonly version: number }
+  | { readonly createRevision: number }
+  | { readonly modRevision: number }
+  | { readonly lease: Lease | bigint }
+);
+
+export type Operation =
+  | { readonly put: Data; readonly value: Data; readonly lease?: Lease | bigint | undefined }
+  | { readonly get: Keys }
+  | { readonly delete: Keys };
+
+export interface Transaction {
+  readonly compare?: readonly Comparison[] | undefined;
+  /** Runs if every comparison holds. */
+  readonly success?: readonly Operation[] | undefined;
+  readonly failure?: readonly Operation[] | undefined;
+}
+
+export interface TransactionResult<T = string> {
+  readonly succeeded: boolean;
+  readonly revision: number;
+  /** One result for each operation of the branch that ran: `entries` for a get, `deleted` for a delete. */
+  readonly results: { readonly entries: Entry<T>[]; readonly deleted: number }[];
+}
+
+export interface WatchOptions extends CallOptions {
+  /** The first revision to deliver. Default: the next revision. */
+  readonly fromRevision?: number | undefined;
+  /** Adds the previous entry to each event. */
+  readonly previous?: boolean | undefined;
+}
+
+/** `modRevision` is the revision of the change. A delete has an empty value. */
+export interface WatchEvent<T = string> extends Entry<T> {
+  readonly type: "put" | "delete";
+  readonly previous?: Entry<T>;
+}
+
+/** Delivers each event once and in order, across failovers. The iteration throws `CompactedError` if events are gone. */
+export interface Watch<T = string> extends AsyncIterableIterator<WatchEvent<T>>, AsyncDisposable {
+  next(): Promise<IteratorResult<WatchEvent<T>, undefined>>;
+  /** Ends the iteration. */
+  close(): void;
+}
+
+/** Operations on keys, with results of type `T`. A write that fails with any error except `UnknownOutcomeError` was not applied. */
+export interface KeyValueStore<T = string> {
+  get(key: Data, options?: GetOptions): Promise<Entry<T> | undefined>;
+  put(key: Data, value: Data, options?: PutOptions): Promise<{ readonly revision: number }>;
+  delete(keys: Keys, options?: CallOptions): Promise<{ readonly revision: number; readonly deleted: number }>;
+  /** Resolves after the first page. The deadline applies to each page. */
+  list(keys: Keys, options?: ListOptions): Promise<List<T>>;
+  txn(transaction: Transaction, options?: CallOptions): Promise<TransactionResult<T>>;
+  /** Resolves when the first revision is fixed. `timeoutMs` limits only this call; `signal` also aborts the iteration. */
+  watch(keys: Keys, options?: WatchOptions): Promise<Watch<T>>;
+}
+
+/** A lease that the client renews. Disposal revokes it and never rejects. */
+export interface Lease extends AsyncDisposable {
+  readonly id: bigint;
+  /** The granted TTL. */
+  readonly ttlSeconds: number;
+  /** Aborts with a `LeaseLostError` when the lease ends, and before the cluster can expire it. */
+  readonly signal: AbortSignal;
+  /** Deletes the attached keys. Rejects if the cluster does not confirm it; the lease then expires. */
+  revoke(options?: CallOptions): Promise<void>;
+}
+
+export interface LockOptions {
+  /** How long a crashed holder blocks the lock. Default 30. */
+  readonly ttlSeconds?: number | undefined;
+  /** Limits the whole wait. Default: unlimited. */
+  readonly timeoutMs?: number | undefined;
+  /** Aborts the wait; it has no effect on an acquired lock. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** An acquired lock. Disposal releases it and never rejects. */
+export interface Lock extends AsyncDisposable {
+  /** `NAME/LEASE-ID`. */
+  readonly key: string;
+  /** The fencing token, which is greater for each later holder. */
+  readonly token: number;
+  /** Holds only while the lock is held. */
+  readonly guard: Comparison;
+  /** Aborts with a `LeaseLostError` when the lock ends, and before the cluster can expire its lease. */
+  readonly signal: AbortSignal;
+  release(options?: CallOptions): Promise<void>;
+}
+
+/** The lock of an election's leader. Releasing it resigns. */
+export interface Leadership extends Lock {
+  /** Replaces the value that observers see. Rejects with `LeaseLostError` if the leadership has ended. */
+  proclaim(value: Data, options?: CallOptions): Promise<void>;
+}
+
+export interface Client extends KeyValueStore, AsyncDisposable {
+  /** The same operations, with keys and values returned as bytes. */
+  readonly bytes: KeyValueStore<Uint8Array>;
+  /** Grants a lease and renews it until it is revoked or lost. */
+  lease(ttlSeconds: number, options?: CallOptions): Promise<Lease>;
+  /** Waits for a lock, in order of arrival. Locks are not reentrant. */
+  lock(name: string, options?: LockOptions): Promise<Lock>;
+  /** Resolves with `undefined` if the lock is held. */
+  tryLock(name: string, options?: LockOptions): Promise<Lock | undefined>;
+  /** Waits for leadership. */
+  campaign(name: string, value: Data, options?: LockOptions): Promise<Leadership>;
+  leader(name: string, options?: CallOptions): Promise<Entry | undefined>;
+  /** Yields the leader immediately and after each change. It may skip states that are already outdated. */
+  observe(name: string, options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<Entry | undefined>;
+  /** Ends watches, revokes leases, waits up to 2 seconds for requests in flight, and closes the connections. */
+  close(): Promise<void>;
+}
