@@ -144,6 +144,15 @@ test("a watch reports a compaction that happened while it was disconnected", asy
   expect(await failure(watch.next())).toEqual(new CompactedError(revision));
 });
 
+test("closing thousands of watches does not fail a write in flight", async () => {
+  const client = await connectTo(follower);
+  const watches = await Promise.all(Array.from({ length: 5500 }, () => client.watch("k", { fromRevision: 2 })));
+  await fleet.pass(100);
+  const put = client.put("other", "v");
+  for (const watch of watches) watch.close();
+  expect(await failure(put)).toBe("succeeded");
+});
+
 test("an unread watch receives no more than its window", async () => {
   const watch = await fleet.run((await connectTo(follower)).bytes.watch("k"));
   let receivedBytes = 0;

@@ -4,7 +4,7 @@
  */
 import { copyBytes } from "../../base/bytes.ts";
 import { SortOrder, SortTarget } from "../../wire/hot/types.ts";
-import { forwardAbort } from "./abort-listeners.ts";
+import { forwardAbort, onAbort } from "./abort-listeners.ts";
 import { bytesOf, checkOptions, type KeyRange, optionNames, rangeOf, textOf } from "./arguments.ts";
 import { EtcdError } from "./errors.ts";
 import { rangeRequest, rangeRpc, txnRequest, txnRpc } from "./kv-requests.ts";
@@ -16,6 +16,8 @@ import { waitForChange } from "./wait-for-change.ts";
 
 const defaultTtlSeconds = 30;
 const lockOptions = optionNames("ttlSeconds");
+/** A lock that is held for less needs no watch. The watch starts at the acquisition's revision, so it misses nothing. */
+const monitorDelayMs = 100;
 const keyDeleted = "the lock's key was deleted";
 
 interface Contender {
@@ -89,7 +91,8 @@ async function acquire(
       const { predecessor, revision } = await findPredecessor(contender, contenders, signal);
       lease.signal.throwIfAborted();
       if (predecessor === undefined) {
-        void monitorKey(contender, revision);
+        const monitor = transport.clock.setTimer(() => void monitorKey(contender, revision), monitorDelayMs);
+        onAbort(lease.signal, () => monitor.cancel());
         return contender;
       }
       if (!waits) break;

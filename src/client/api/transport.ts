@@ -11,6 +11,7 @@ import { closedError, retryPauseMs } from "./failures.ts";
 import { MemberSelector } from "./member-selector.ts";
 import { type Abortable, Request, type RequestContext, type Rpc } from "./request.ts";
 import type { CallOptions, ConnectOptions } from "./types.ts";
+import { WatchStreams } from "./watch-streams.ts";
 
 /** How long `close` waits for requests in flight, including the revocation of leases. */
 const closeGraceMs = 2000;
@@ -28,6 +29,7 @@ export class Transport implements RequestContext {
   readonly clock: Clock;
   readonly members: MemberSelector;
   readonly timeoutMs: number;
+  readonly watchStreams: WatchStreams;
   readonly #options: TransportOptions;
   readonly #requests = new Set<Abortable>();
   readonly #closing = new AbortController();
@@ -41,6 +43,7 @@ export class Transport implements RequestContext {
     this.#options = options;
     this.clock = options.channel.clock;
     this.members = new MemberSelector(options.channel);
+    this.watchStreams = new WatchStreams(this.clock);
     this.timeoutMs = options.timeoutMs;
   }
 
@@ -115,6 +118,7 @@ export class Transport implements RequestContext {
       if (this.#requests.size === 0) this.#onIdle();
     });
     for (const request of this.#requests) request.abort(closedError());
+    this.watchStreams.stop();
     this.#options.channel.close();
   }
 }

@@ -22,11 +22,14 @@ import { decodeWatch, type Decoding } from "./responses.ts";
 import type { Transport } from "./transport.ts";
 import type { Watch, WatchEvent } from "./types.ts";
 import { WatchCursor } from "./watch-cursor.ts";
+import { send } from "./watch-streams.ts";
 
 /** An idle watch requests progress after this time, and gives up on its member after the same time again. */
 const probeMsMin = 3000;
 /** Members do not report progress during a catch-up or before a future start revision, so the time doubles up to this. */
 const probeMsMax = 300_000;
+/** The time also grows with the number of watches, which bounds the load of an idle client. */
+const probeMsPerWatch = 10;
 
 const progressRequest = encodeFields(methods.watch.request, { progressRequest: {} });
 
@@ -71,6 +74,7 @@ export class Watcher<T> implements Watch<T> {
     this.#transport = transport;
     this.#options = options;
     this.#cursor = new WatchCursor(options.fromRevision);
+    transport.watchStreams.watchCount++;
     const { signal } = options;
     this.#removeListeners = [
       onAbort(signal, () => this.#end({ error: signal?.reason })),
@@ -128,7 +132,7 @@ export class Watcher<T> implements Watch<T> {
       const open = (this.#open ??= this.#openStream(connection));
       try {
         open.idleTicks = 0;
-        const { done, value } = await open.responses.next();
+        const { done, value } = await this.#nextResponse(open);
         open.idleTicks = undefined;
         if (done === true) throw new GrpcError(Code.Unavailable, "the member ended the watch stream");
         if (!this.#isEnded) this.#received(value);
@@ -139,6 +143,14 @@ export class Watcher<T> implements Watch<T> {
     }
   }
 
+  /** Ending the watch interrupts the wait without waiting for the member. */
+  #nextResponse({ responses }: OpenStream): Promise<IteratorResult<Uint8Array>> {
+    return new Promise((resolve, reject) => {
+      this.#interruptWait = () => resolve({ done: true, value: undefined });
+      responses.next().then(resolve, reject);
+    });
+  }
+
   #openStream(connection: GrpcClient): OpenStream {
     const { range, previous } = this.#options;
     const metadata = this.#transport.metadata("leader");
@@ -146,7 +158,8 @@ export class Watcher<T> implements Watch<T> {
     const startRevision = BigInt(this.#cursor.restart());
     const createRequest = { ...WatchCreateRequest.create(), ...range, startRevision, prevKv: previous, fragment: true };
     send(stream, encodeFields(methods.watch.request, { createRequest }));
-    const ticker = this.#transport.clock.setTicker(() => this.#probe(open), this.#probeMs);
+    const probeMs = Math.max(this.#probeMs, this.#transport.watchStreams.watchCount * probeMsPerWatch);
+    const ticker = this.#transport.clock.setTicker(() => this.#probe(open), probeMs);
     const responses = stream[Symbol.asyncIterator]();
     const open: OpenStream = { connection, metadata, stream, responses, ticker, idleTicks: undefined };
     return open;
@@ -207,9 +220,11 @@ export class Watcher<T> implements Watch<T> {
   }
 
   #closeStream(): void {
-    this.#open?.ticker.cancel();
-    this.#open?.stream.cancel();
+    const open = this.#open;
+    if (open === undefined) return;
     this.#open = undefined;
+    open.ticker.cancel();
+    this.#transport.watchStreams.cancel(open.stream);
   }
 
   #end(failure: { readonly error: unknown } | undefined): void {
@@ -217,13 +232,9 @@ export class Watcher<T> implements Watch<T> {
     this.#isEnded = true;
     this.#failure = failure;
     this.#events = [];
+    this.#transport.watchStreams.watchCount--;
     this.#closeStream();
     this.#interruptWait?.();
     for (const remove of this.#removeListeners) remove();
   }
-}
-
-function send(stream: ClientStream, message: Uint8Array): void {
-  // Reading from the stream reports the same failure.
-  stream.send(message).catch(() => undefined);
 }
