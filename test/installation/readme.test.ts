@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { root } from "../support/process.ts";
 import { examplesOf, type Job, lacksRoot, Shell } from "./shell.ts";
-import { createProject, expectWorkingDependency, expectWorkingPrograms, greeting } from "./usage.ts";
+import { createProject, expectWorkingDependency, expectWorkingPrograms, greeting, importStatements } from "./usage.ts";
 
 const underJsdom = `
 const { methods, startCluster, startEtcd } = require("quorate/testing");
@@ -16,6 +16,11 @@ test.each([startEtcd, startCluster, () => startEtcd({ dataDir: "jsdom.etcd" })])
   await etcd.client.call(methods.put, { key: Uint8Array.of(97), value: Uint8Array.of(98) });
   expect((await etcd.client.list("")).map(({ key }) => key)).toStrictEqual(["a", "grüße"]);
   await etcd.client.call(methods.userAdd, { name: "ann", password: "secret" });
+  const client = await require("quorate/client").connect({ endpoints: etcd.endpoint ?? etcd.members.map((member) => member.endpoint) });
+  const lock = await client.lock("jsdom");
+  expect((await client.get(Uint8Array.of(97))).value).toBe("b");
+  await client.close();
+  expect(lock.signal.aborted).toBe(true);
   await etcd.close();
 }, 60000);`;
 
@@ -45,7 +50,7 @@ describe("the Install section", () => {
     expect(printed).not.toContain("skipped");
   });
 
-  test("the test library works in Jest with jsdom", () => {
+  test("the libraries work in Jest with jsdom", () => {
     writeFileSync(join(project, "jsdom.test.js"), underJsdom);
     expect(JSON.parse(shell.run("npx jest --json --env=jsdom jsdom.test.js", project))).toMatchObject({
       numPassedTests: 3,
@@ -56,10 +61,7 @@ describe("the Install section", () => {
     ["node10", "commonjs"],
     ["node16", "node16"],
   ])("TypeScript 5 finds the types with %s resolution", (resolution, module) => {
-    writeFileSync(
-      join(project, "types.ts"),
-      `import { startEtcd } from "quorate/testing";\nvoid (async () => {${greeting}})();\n`,
-    );
+    writeFileSync(join(project, "types.ts"), `${importStatements};\nvoid (async () => {${greeting}})();\n`);
     const flags = `--noEmit --strict --types node --moduleResolution ${resolution} --module ${module}`;
     expect(shell.run(`npx tsc ${flags} types.ts`, project)).toBe("");
   });

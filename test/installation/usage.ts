@@ -50,11 +50,18 @@ export async function expectWorkingPrograms(bin: string): Promise<void> {
   expect(member.exitCode).toBe(0);
 }
 
-/** The body of an async function that has `startEtcd` in scope. */
+/** The body of an async function that has `startEtcd` and `connect` in scope. */
 export const greeting = `
   const etcd = await startEtcd();
+  const client = await connect({ endpoints: etcd.endpoint, timeoutMs: ${patienceMs} });
   await etcd.client.put("greeting", "hello");
-  console.log(await etcd.client.get("greeting"));`;
+  const lock = await client.lock("reader");
+  for await (const { value } of await client.list({ prefix: "greet" })) console.log(value);
+  await lock.release();
+  await client.close();`;
+
+export const importStatements =
+  'import { startEtcd } from "quorate/testing";\nimport { connect } from "quorate/client"';
 
 export function createProject(folder: string): string {
   mkdirSync(folder);
@@ -62,12 +69,12 @@ export function createProject(folder: string): string {
   return folder;
 }
 
-/** Uses the programs and the test library of a project that depends on quorate. */
+/** Uses the programs and the libraries of a project that depends on quorate. */
 export async function expectWorkingDependency(project: string): Promise<void> {
   await expectWorkingPrograms(join(project, "node_modules", ".bin"));
   const imports = {
-    "use.mjs": 'import { startEtcd } from "quorate/testing"',
-    "use.cjs": 'const { startEtcd } = require("quorate/testing")',
+    "use.mjs": importStatements,
+    "use.cjs": 'const { startEtcd } = require("quorate/testing"), { connect } = require("quorate/client")',
   };
   for (const [name, statement] of Object.entries(imports)) {
     writeFileSync(join(project, name), `${statement};\n(async () => {${greeting}})();\n`);
