@@ -13,8 +13,6 @@ import type * as QuorateLibrary from "../src/client/api/index.ts";
 import { RunningServer } from "./servers.ts";
 
 const rounds = 3;
-const warmUpMs = 300;
-const measuredMs = 700;
 const listedKeys = 1000;
 const value = "v".repeat(256);
 const libraries = ["quorate", "etcd3"] as const;
@@ -27,14 +25,23 @@ interface Operations {
   close(): unknown;
 }
 
-const workloads: { name: string; concurrency: number; run(operations: Operations, key: string): Promise<unknown> }[] = [
-  { name: "get, 1 caller", concurrency: 1, run: (operations, key) => operations.get(key) },
-  { name: "get, 64 callers", concurrency: 64, run: (operations, key) => operations.get(key) },
-  { name: "put, 64 callers", concurrency: 64, run: (operations, key) => operations.put(key) },
-  { name: "txn, 64 callers", concurrency: 64, run: (operations, key) => operations.swap(key) },
+interface Workload {
+  readonly name: string;
+  readonly concurrency: number;
+  /** Operations to measure, after half as many to warm up. A count, unlike a duration, does not depend on other load. */
+  readonly count: number;
+  run(operations: Operations, key: string): Promise<unknown>;
+}
+
+const workloads: Workload[] = [
+  { name: "get, 64 callers", concurrency: 64, count: 4000, run: (operations, key) => operations.get(key) },
+  { name: "put, 64 callers", concurrency: 64, count: 3000, run: (operations, key) => operations.put(key) },
+  { name: "txn, 64 callers", concurrency: 64, count: 3000, run: (operations, key) => operations.swap(key) },
+  { name: "get, 1 caller", concurrency: 1, count: 1000, run: (operations, key) => operations.get(key) },
   {
     name: `list of ${listedKeys} keys`,
     concurrency: 1,
+    count: 50,
     async run(operations) {
       if ((await operations.list("key/")) !== listedKeys) throw new Error("the list is incomplete");
     },
@@ -79,11 +86,11 @@ async function measure(library: string, endpoint: string): Promise<Rates[]> {
   await Promise.all(Array.from({ length: listedKeys }, (_, index) => operations.put(`key/${index}`)));
   const rates: Rates[] = [];
   for (const workload of workloads) {
-    const runFor = async (durationMs: number): Promise<Rates> => {
+    const run = async (total: number): Promise<Rates> => {
       const [startMs, startCpu] = [performance.now(), process.cpuUsage()];
       let count = 0;
       const caller = async (): Promise<void> => {
-        while (performance.now() - startMs < durationMs) await workload.run(operations, `key/${count++ % listedKeys}`);
+        while (count < total) await workload.run(operations, `key/${count++ % listedKeys}`);
       };
       await Promise.all(Array.from({ length: workload.concurrency }, caller));
       const { user, system } = process.cpuUsage(startCpu);
@@ -92,8 +99,8 @@ async function measure(library: string, endpoint: string): Promise<Rates[]> {
         perCpuSecond: (count * 1e6) / (user + system),
       };
     };
-    await runFor(warmUpMs);
-    rates.push(await runFor(measuredMs));
+    await run(workload.count / 2);
+    rates.push(await run(workload.count));
   }
   await operations.close();
   return rates;
