@@ -17,6 +17,7 @@ const host = [
   "cli/",
   "embed/",
   "testing/",
+  "client/api/connect.ts",
   // Starts child processes and reads key files and free space.
   "backup/backup-scheduler.ts",
   "backup/backup-tool.ts",
