@@ -15,7 +15,7 @@ import type { Message } from "../wire/raft/types.ts";
 import { chunkHeadBytes, chunkTailBytes, lastChunk, writeChunkHead, writeChunkTail } from "../http1/body.ts";
 import { connectionTimeoutMs, lingerMs } from "../http1/limits.ts";
 import { linkHeartbeatMs, streamQueueBytesMax, streamQueueMax, streamWriteBytesMax } from "./limits.ts";
-import { joinedMessage } from "./joined-message.ts";
+import { mergeMessages } from "./merge-messages.ts";
 import type { PeerCounters } from "./metrics.ts";
 import type { PeerStatus } from "./peer-status.ts";
 import { linkHeartbeat, type StreamEncoder } from "./stream-codec.ts";
@@ -88,7 +88,7 @@ export class StreamWriter {
   push(message: Message): boolean {
     const queue = this.#queue;
     const last = queue.length - 1;
-    const joined = last < 0 ? undefined : joinedMessage(queue[last], message);
+    const joined = last < 0 ? undefined : mergeMessages(queue[last], message);
     if (joined === undefined && queue.length >= streamQueueMax) return false;
     const bytes = roughSizeOf(joined ?? message) - (joined === undefined ? 0 : roughSizeOf(queue[last]));
     if (this.#queueBytes + bytes > streamQueueBytesMax) return false;

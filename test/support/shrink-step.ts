@@ -1,7 +1,7 @@
 /** One commit that moves pages from the end of a database to its front, as `Backend.shrink` has it, without a backend. */
 import { runAtOnce } from "../../src/base/steps.ts";
 import type { BoltDb } from "../../src/storage/bbolt/db.ts";
-import { findTail, moveTail } from "../../src/storage/bbolt/tail.ts";
+import { findTail, moveTail } from "../../src/storage/bbolt/relocate-pages.ts";
 import type { Tx } from "../../src/storage/bbolt/tx.ts";
 
 const atOnce = { due: () => false, turn: () => Promise.resolve() };

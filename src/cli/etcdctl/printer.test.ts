@@ -3,7 +3,7 @@ import { RangeResponse, TxnResponse, WatchResponse } from "../../wire/gen/etcdse
 import type { Terminal } from "../shared/terminal.ts";
 import type { ResponseKind, Responses } from "./responses.ts";
 import { createPrinter, type OutputFormat, Printer } from "./printer.ts";
-import { Page } from "./printers/page.ts";
+import { PrinterOutput } from "./printers/output.ts";
 
 const header = { clusterId: 11n, memberId: 2n ** 64n - 1n, revision: 7n, raftTerm: 2n };
 const pair = {
@@ -45,7 +45,7 @@ test.each(["simple", "fields", "json", "protobuf"])("%s output of a long list is
   const kvs = Array.from({ length: 500 }, () => ({ ...pair, value: Buffer.alloc(2000, "v") }));
   const sizes: number[] = [];
   const sink = { write: (part: string | Uint8Array) => sizes.push(part.length) };
-  const printer = new Printer(format as OutputFormat, new Page(sink, sink, false));
+  const printer = new Printer(format as OutputFormat, new PrinterOutput(sink, sink, false));
   printer.print("get", { response: { ...range, kvs } });
   printer.print("delete", { response: { header, deleted: 500n, prevKvs: kvs } });
   expect(sizes.reduce((sum, size) => sum + size)).toBeGreaterThan(2_000_000);

@@ -6,7 +6,7 @@ import type { Terminal } from "../shared/terminal.ts";
 import type { ResponseKind, Responses } from "./responses.ts";
 import { fieldForms } from "./printers/fields.ts";
 import { printJson } from "./printers/json.ts";
-import { Page } from "./printers/page.ts";
+import { PrinterOutput } from "./printers/output.ts";
 import { printProtobuf } from "./printers/protobuf.ts";
 import { hashRows, healthRows, memberRows, statusRows, type Rows } from "./printers/rows.ts";
 import { simpleForms } from "./printers/simple.ts";
@@ -15,7 +15,7 @@ const formats = ["simple", "fields", "json", "protobuf", "table"] as const;
 export type OutputFormat = (typeof formats)[number];
 
 /** The text form of one kind of answer. */
-type Form<Kind extends ResponseKind> = (answer: Responses[Kind], page: Page) => void;
+type Form<Kind extends ResponseKind> = (answer: Responses[Kind], out: PrinterOutput) => void;
 
 const tableForms: { readonly [Kind in ResponseKind]?: (answer: Responses[Kind]) => Rows } = {
   memberList: ({ response }) => memberRows(response),
@@ -26,13 +26,13 @@ const tableForms: { readonly [Kind in ResponseKind]?: (answer: Responses[Kind]) 
 
 export class Printer {
   readonly format: OutputFormat;
-  readonly #page: Page;
+  readonly #out: PrinterOutput;
   /** Answers look as those of etcdctl 3.7. */
   #isNewForm = false;
 
-  constructor(format: OutputFormat, page: Page) {
+  constructor(format: OutputFormat, out: PrinterOutput) {
     this.format = format;
-    this.#page = page;
+    this.#out = out;
   }
 
   /** Takes the form that etcdctl of this version has. @param storageVersion - of the cluster; empty when unknown. */
@@ -42,7 +42,7 @@ export class Printer {
 
   /** The simple form prints pairs without their keys from now on. */
   printValuesOnly(): void {
-    this.#page.valuesOnly = true;
+    this.#out.valuesOnly = true;
   }
 
   /** @throws {CommandFailure} when the format has no form for this kind of answer. */
@@ -56,25 +56,25 @@ export class Printer {
     switch (this.format) {
       case "simple": {
         const form: Form<Kind> = simpleForms[kind];
-        form(answer, this.#page);
+        form(answer, this.#out);
         return true;
       }
       case "fields": {
         const forms: { readonly [Each in ResponseKind]?: Form<Each> } = fieldForms;
         const form: Form<Kind> | undefined = forms[kind];
-        form?.(answer, this.#page);
+        form?.(answer, this.#out);
         return form !== undefined;
       }
       case "json":
-        printJson(kind, answer, this.#page, this.#isNewForm);
+        printJson(kind, answer, this.#out, this.#isNewForm);
         return true;
       case "protobuf":
-        return printProtobuf(kind, answer, this.#page);
+        return printProtobuf(kind, answer, this.#out);
       default: {
         const rowsOf = tableForms[kind];
         if (rowsOf === undefined) return false;
         const { header, rows } = rowsOf(answer);
-        this.#page.text(renderTable(header, rows, { isLined: this.#isNewForm }));
+        this.#out.text(renderTable(header, rows, { isLined: this.#isNewForm }));
         return true;
       }
     }
@@ -85,5 +85,5 @@ export class Printer {
 export function createPrinter(terminal: Terminal, options: { format: string; hex: boolean }): Printer {
   const format = formats.find((name) => name === options.format);
   if (format === undefined) throw new CommandFailure(ExitCode.BadFeature, "unsupported output format");
-  return new Printer(format, new Page(terminal.output, terminal.error, options.hex));
+  return new Printer(format, new PrinterOutput(terminal.output, terminal.error, options.hex));
 }

@@ -1,7 +1,7 @@
 /** What was asked on one stream: a span for each, open for as long as the member works on it. */
 import type { Clock } from "../../platform/clock.ts";
 import type { RequestSpan } from "./request-span.ts";
-import type { TracePlace } from "./trace-place.ts";
+import type { SpanContext } from "./span-context.ts";
 
 export interface OpenSpan {
   readonly request: RequestSpan;
@@ -11,13 +11,13 @@ export interface OpenSpan {
 
 export class StreamTrace {
   /** Undefined: the stream's trace is not kept. */
-  readonly place: TracePlace | undefined;
+  readonly place: SpanContext | undefined;
   readonly #clock: Clock;
   /** Between the two clocks, read once: within a stream times keep their order whatever happens to the wall clock. */
   readonly #epochMs: number;
   readonly #open = new Set<OpenSpan>();
 
-  constructor(place: TracePlace | undefined, clock: Clock) {
+  constructor(place: SpanContext | undefined, clock: Clock) {
     this.place = place;
     this.#clock = clock;
     this.#epochMs = clock.now() - clock.monotonic();

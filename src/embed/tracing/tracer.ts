@@ -17,7 +17,7 @@ import { renewalSpan, requestSpan, type RequestSpan, watchSpan } from "./request
 import { encodeSpan, type Span } from "./span-encoder.ts";
 import { SpanExporter } from "./span-exporter.ts";
 import { type OpenSpan, StreamTrace } from "./stream-trace.ts";
-import { placeInside, type TracePlace, tracePlaceOf } from "./trace-place.ts";
+import { childContext, type SpanContext, spanContextOf } from "./span-context.ts";
 
 const ratePerWhole = 1_000_000;
 
@@ -65,7 +65,7 @@ export class Tracer implements StreamTracer {
   readonly onHandled = (call: HandledCall, code: number, tookMs: number, message: string): void => {
     const stream = this.#streams.get(call);
     const { random, clock } = this.#platform;
-    const place = stream === undefined ? tracePlaceOf(call, this.#rate, random) : stream.place;
+    const place = stream === undefined ? spanContextOf(call, this.#rate, random) : stream.place;
     if (place === undefined) return;
     const endedAt = stream?.now ?? clock.now();
     for (const span of stream?.close() ?? []) this.#recordOpen(place, span, endedAt);
@@ -110,20 +110,20 @@ export class Tracer implements StreamTracer {
     const known = this.#streams.get(call);
     if (known !== undefined) return known;
     const { random, clock } = this.#platform;
-    const stream = new StreamTrace(tracePlaceOf(call, this.#rate, random), clock);
+    const stream = new StreamTrace(spanContextOf(call, this.#rate, random), clock);
     this.#streams.set(call, stream);
     return stream;
   }
 
-  #recordOpen(call: TracePlace, { request, startedAt }: OpenSpan, endedAt: number): void {
+  #recordOpen(call: SpanContext, { request, startedAt }: OpenSpan, endedAt: number): void {
     const { name, attributes } = request;
-    const place = placeInside(call, this.#platform.random);
+    const place = childContext(call, this.#platform.random);
     this.#record(place, { name, attributes, startedAt, endedAt, isInternal: true });
   }
 
   /** What was asked by a call with one request. */
   #recordRequest(
-    call: TracePlace,
+    call: SpanContext,
     { name, attributes, isProposal }: RequestSpan,
     { startedAt, endedAt, code }: { startedAt: number; endedAt: number; code: number },
   ): void {
@@ -133,7 +133,7 @@ export class Tracer implements StreamTracer {
       { name: "Send raft proposal", at: startedAt },
       { name: "Receive raft result", at: endedAt },
     ];
-    this.#record(placeInside(call, this.#platform.random), {
+    this.#record(childContext(call, this.#platform.random), {
       name,
       startedAt,
       endedAt,
@@ -143,7 +143,7 @@ export class Tracer implements StreamTracer {
     });
   }
 
-  #record(place: TracePlace, span: Omit<Span, keyof TracePlace>): void {
+  #record(place: SpanContext, span: Omit<Span, keyof SpanContext>): void {
     this.#exporter.add(encodeSpan({ ...place, ...span }));
   }
 }

@@ -1,6 +1,6 @@
 /** Node's socket errors as {@link NetworkError}s. */
 import { NetworkError } from "../network.ts";
-import { alertText } from "./tls-texts.ts";
+import { alertText } from "./tls-errors.ts";
 
 export function timedOut(timeoutMs: number): NetworkError {
   return new NetworkError("ETIMEDOUT", `connect timed out after ${timeoutMs} ms`);

@@ -17,7 +17,7 @@ import { checkAllowed, checkClientAddress, checkRevoked } from "./certificate-ch
 import { NodeClock } from "./clock.ts";
 import type { NodeResolver } from "./resolver.ts";
 import { RevocationList, TlsContextSource } from "./tls-files.ts";
-import { handshakeText } from "./tls-texts.ts";
+import { handshakeText } from "./tls-errors.ts";
 import { presentedCertificates, type Trust } from "./trust.ts";
 
 /** etcd's: all of a handshake, from the first byte on. */

@@ -11,7 +11,7 @@ import { checkAllowed } from "./certificate-checks.ts";
 import { NodeClock } from "./clock.ts";
 import { networkError, timedOut } from "./network-errors.ts";
 import { TlsContextSource } from "./tls-files.ts";
-import { alertText } from "./tls-texts.ts";
+import { alertText } from "./tls-errors.ts";
 import { presentedCertificates, readWithoutTrust, type Trust } from "./trust.ts";
 
 const clock = new NodeClock();

@@ -18,7 +18,7 @@ import type { KeyValue } from "../../wire/hot/types.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
 import type { IdentifiedCall } from "./callers.ts";
 import { CallerGone, createRevisionIs, LocalClient, put, type RecipeCall } from "./local-client.ts";
-import { failRecipe, recipe } from "./recipe.ts";
+import { failRecipe, recipe } from "./concurrency-handler.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
 import { enter, firstOf, leave, queuePrefix, waitForTurn } from "./wait-queue.ts";

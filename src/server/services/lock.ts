@@ -5,7 +5,7 @@ import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { LockRequest, LockResponse, UnlockRequest, UnlockResponse } from "../../wire/gen/v3lockpb/v3lock.ts";
 import { CallerGone, LocalClient, rangeOf } from "./local-client.ts";
-import { recipe } from "./recipe.ts";
+import { recipe } from "./concurrency-handler.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
 import { enter, leave, queuePrefix, waitForTurn } from "./wait-queue.ts";

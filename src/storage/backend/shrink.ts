@@ -1,5 +1,5 @@
 /**
- * Shrinks the database file in place, one step per regular commit. See bbolt/tail.ts for the algorithm.
+ * Shrinks the database file in place, one step per regular commit. See bbolt/relocate-pages.ts for the algorithm.
  *
  * Defragmentation rewrites all data in use and needs as much free disk space. Shrinking writes only the pages after the
  * new end of the file and needs no extra space, but it leaves half-full pages as they are.
@@ -7,7 +7,7 @@
 import type { Clock } from "../../platform/clock.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import type { BoltDb } from "../bbolt/db.ts";
-import { findTail, moveTail, type TailPage } from "../bbolt/tail.ts";
+import { findTail, moveTail, type TailPage } from "../bbolt/relocate-pages.ts";
 import type { Commits } from "./commits.ts";
 
 export interface ShrinkOptions {

@@ -17,7 +17,7 @@ import type { Disk } from "../../platform/disk.ts";
 import { decodeEntry, decodeHardState } from "../../wire/raft/entry-codec.ts";
 import { RaftDecodeError } from "../../wire/raft/reader.ts";
 import { type Entry, type HardState, NONE } from "../../wire/raft/types.ts";
-import { isWrittenRecord } from "./broken-record.ts";
+import { isWrittenRecord } from "./invalid-record.ts";
 import { FRAME_SIZE, parseRecord, readFrame, RecordType, type RecordView } from "./record.ts";
 import { listSegments, type SegmentName } from "./segment.ts";
 import { decodeWalSnapshot } from "./wal-snapshot.ts";

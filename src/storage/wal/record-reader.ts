@@ -13,7 +13,7 @@ import { CorruptionError } from "../../base/corruption.ts";
 import { updateCrc32c } from "../../base/crc32c.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { RaftDecodeError } from "../../wire/raft/reader.ts";
-import { decodeAsEtcd, isWrittenRecord, sizeByHead } from "./broken-record.ts";
+import { decodeAsEtcd, isWrittenRecord, sizeByHead } from "./invalid-record.ts";
 import {
   FRAME_SIZE,
   isEndMark,

@@ -6,125 +6,125 @@ import { Permission_Type } from "../../../wire/gen/authpb/auth.ts";
 import { hex } from "../../shared/go-number.ts";
 import { quote, quoteBytes } from "../../../base/quote.ts";
 import type { ResponseKind, Responses } from "../responses.ts";
-import type { Page } from "./page.ts";
+import type { PrinterOutput } from "./output.ts";
 import { alarmName } from "./simple.ts";
 
 /** Kinds without an entry have no fields form, as in etcdctl. */
-type FieldForms = { readonly [Kind in ResponseKind]?: (answer: Responses[Kind], page: Page) => void };
+type FieldForms = { readonly [Kind in ResponseKind]?: (answer: Responses[Kind], out: PrinterOutput) => void };
 
-const headerOnly = ({ response }: { response: { header: ResponseHeader | undefined } }, page: Page) =>
-  printHeader(response.header, page);
+const headerOnly = ({ response }: { response: { header: ResponseHeader | undefined } }, out: PrinterOutput) =>
+  printHeader(response.header, out);
 
 export const fieldForms = {
-  get: ({ response }, page) => {
-    printHeader(response.header, page);
-    for (const pair of response.kvs) printPair("", pair, page);
-    page.line(`"More" : ${response.more}`);
-    page.line(`"Count" : ${response.count}`);
+  get: ({ response }, out) => {
+    printHeader(response.header, out);
+    for (const pair of response.kvs) printPair("", pair, out);
+    out.line(`"More" : ${response.more}`);
+    out.line(`"Count" : ${response.count}`);
   },
-  put: ({ response }, page) => {
-    printHeader(response.header, page);
-    if (response.prevKv !== undefined) printPair("Prev", response.prevKv, page);
+  put: ({ response }, out) => {
+    printHeader(response.header, out);
+    if (response.prevKv !== undefined) printPair("Prev", response.prevKv, out);
   },
-  delete: ({ response }, page) => {
-    printHeader(response.header, page);
-    page.line(`"Deleted" : ${response.deleted}`);
-    for (const pair of response.prevKvs) printPair("Prev", pair, page);
+  delete: ({ response }, out) => {
+    printHeader(response.header, out);
+    out.line(`"Deleted" : ${response.deleted}`);
+    for (const pair of response.prevKvs) printPair("Prev", pair, out);
   },
-  txn: ({ response }, page) => {
-    printHeader(response.header, page);
-    page.line(`"Succeeded" : ${response.succeeded}`);
-    for (const operation of response.responses) printOperation(operation, page);
+  txn: ({ response }, out) => {
+    printHeader(response.header, out);
+    out.line(`"Succeeded" : ${response.succeeded}`);
+    for (const operation of response.responses) printOperation(operation, out);
   },
-  watch: ({ response }, page) => {
-    printHeader(response.header, page);
+  watch: ({ response }, out) => {
+    printHeader(response.header, out);
     for (const event of response.events) {
-      page.line(`"Type" : ${event.type === Event_EventType.DELETE ? "DELETE" : "PUT"}`);
-      if (event.prevKv !== undefined) printPair("Prev", event.prevKv, page);
-      if (event.kv !== undefined) printPair("", event.kv, page);
+      out.line(`"Type" : ${event.type === Event_EventType.DELETE ? "DELETE" : "PUT"}`);
+      if (event.prevKv !== undefined) printPair("Prev", event.prevKv, out);
+      if (event.kv !== undefined) printPair("", event.kv, out);
     }
   },
   leaseGrant: printLease,
   leaseRevoke: headerOnly,
   leaseKeepAlive: printLease,
-  leaseTimeToLive: ({ response }, page) => {
-    printLease({ response }, page);
-    page.line(`"GrantedTTL" : ${response.grantedTTL}`);
-    for (const key of response.keys) page.line(`"Key" : ${quoteBytes(key)}`);
+  leaseTimeToLive: ({ response }, out) => {
+    printLease({ response }, out);
+    out.line(`"GrantedTTL" : ${response.grantedTTL}`);
+    for (const key of response.keys) out.line(`"Key" : ${quoteBytes(key)}`);
   },
-  leaseList: ({ response }, page) => {
-    printHeader(response.header, page);
-    for (const lease of response.leases) page.line(`"ID" : ${leaseText(lease.ID, page)}`);
+  leaseList: ({ response }, out) => {
+    printHeader(response.header, out);
+    for (const lease of response.leases) out.line(`"ID" : ${leaseText(lease.ID, out)}`);
   },
-  memberList: ({ response }, page) => {
-    printHeader(response.header, page);
+  memberList: ({ response }, out) => {
+    printHeader(response.header, out);
     for (const member of response.members) {
-      page.line(`"ID" : ${idText(member.ID, page)}`);
-      page.line(`"Name" : ${quote(member.name)}`);
-      for (const url of member.peerURLs) page.line(`"PeerURL" : ${quote(url)}`);
-      for (const url of member.clientURLs) page.line(`"ClientURL" : ${quote(url)}`);
-      page.line(`"IsLearner" : ${member.isLearner}`);
-      page.line("");
+      out.line(`"ID" : ${idText(member.ID, out)}`);
+      out.line(`"Name" : ${quote(member.name)}`);
+      for (const url of member.peerURLs) out.line(`"PeerURL" : ${quote(url)}`);
+      for (const url of member.clientURLs) out.line(`"ClientURL" : ${quote(url)}`);
+      out.line(`"IsLearner" : ${member.isLearner}`);
+      out.line("");
     }
   },
-  endpointHealth: ({ response }, page) => {
+  endpointHealth: ({ response }, out) => {
     for (const { endpoint, healthy, took, error } of response) {
-      page.line(`"Endpoint" : ${quote(endpoint)}`);
-      page.line(`"Health" : ${healthy}`);
-      page.line(`"Took" : ${took}`);
-      page.line(`"Error" : ${error}`);
-      page.line("");
+      out.line(`"Endpoint" : ${quote(endpoint)}`);
+      out.line(`"Health" : ${healthy}`);
+      out.line(`"Took" : ${took}`);
+      out.line(`"Error" : ${error}`);
+      out.line("");
     }
   },
-  endpointStatus: ({ response }, page) => {
+  endpointStatus: ({ response }, out) => {
     for (const { endpoint, status } of response) {
-      printHeader(status.header, page);
-      page.line(`"Version" : ${quote(status.version)}`);
-      page.line(`"StorageVersion" : ${quote(status.storageVersion)}`);
-      page.line(`"DBSize" : ${status.dbSize}`);
-      page.line(`"DBSizeInUse" : ${status.dbSizeInUse}`);
-      page.line(`"DBSizeQuota" : ${status.dbSizeQuota}`);
-      page.line(`"Leader" : ${status.leader}`);
-      page.line(`"IsLearner" : ${status.isLearner}`);
-      page.line(`"RaftIndex" : ${status.raftIndex}`);
-      page.line(`"RaftAppliedIndex" : ${status.raftAppliedIndex}`);
-      page.line(`"Errors" : [${status.errors.join(" ")}]`);
-      page.line(`"Endpoint" : ${quote(endpoint)}`);
-      page.line(`"DowngradeTargetVersion" : ${quote(status.downgradeInfo?.targetVersion ?? "")}`);
-      page.line(`"DowngradeEnabled" : ${status.downgradeInfo?.enabled ?? false}`);
-      page.line("");
+      printHeader(status.header, out);
+      out.line(`"Version" : ${quote(status.version)}`);
+      out.line(`"StorageVersion" : ${quote(status.storageVersion)}`);
+      out.line(`"DBSize" : ${status.dbSize}`);
+      out.line(`"DBSizeInUse" : ${status.dbSizeInUse}`);
+      out.line(`"DBSizeQuota" : ${status.dbSizeQuota}`);
+      out.line(`"Leader" : ${status.leader}`);
+      out.line(`"IsLearner" : ${status.isLearner}`);
+      out.line(`"RaftIndex" : ${status.raftIndex}`);
+      out.line(`"RaftAppliedIndex" : ${status.raftAppliedIndex}`);
+      out.line(`"Errors" : [${status.errors.join(" ")}]`);
+      out.line(`"Endpoint" : ${quote(endpoint)}`);
+      out.line(`"DowngradeTargetVersion" : ${quote(status.downgradeInfo?.targetVersion ?? "")}`);
+      out.line(`"DowngradeEnabled" : ${status.downgradeInfo?.enabled ?? false}`);
+      out.line("");
     }
   },
-  endpointHash: ({ response }, page) => {
+  endpointHash: ({ response }, out) => {
     for (const { endpoint, hash } of response) {
-      printHeader(hash.header, page);
-      page.line(`"Endpoint" : ${quote(endpoint)}`);
-      page.line(`"Hash" : ${hash.hash}`);
-      page.line(`"HashRevision" : ${hash.hashRevision}`);
-      page.line("");
+      printHeader(hash.header, out);
+      out.line(`"Endpoint" : ${quote(endpoint)}`);
+      out.line(`"Hash" : ${hash.hash}`);
+      out.line(`"HashRevision" : ${hash.hashRevision}`);
+      out.line("");
     }
   },
-  alarm: ({ response }, page) => {
-    printHeader(response.header, page);
+  alarm: ({ response }, out) => {
+    printHeader(response.header, out);
     for (const { memberID, alarm } of response.alarms) {
-      page.line(`"MemberID" : ${idText(memberID, page)}`);
-      page.line(`"AlarmType" : ${alarmName(alarm)}`);
-      page.line("");
+      out.line(`"MemberID" : ${idText(memberID, out)}`);
+      out.line(`"AlarmType" : ${alarmName(alarm)}`);
+      out.line("");
     }
   },
   roleAdd: headerOnly,
-  roleGet: ({ response }, page) => {
-    printHeader(response.header, page);
+  roleGet: ({ response }, out) => {
+    printHeader(response.header, out);
     for (const { permType, key, rangeEnd } of response.perm) {
-      page.line(`"PermType" :  ${permissionName(permType)}`);
-      page.line(`"Key" : ${quoteBytes(key)}`);
-      page.line(`"RangeEnd" : ${quoteBytes(rangeEnd)}`);
+      out.line(`"PermType" :  ${permissionName(permType)}`);
+      out.line(`"Key" : ${quoteBytes(key)}`);
+      out.line(`"RangeEnd" : ${quoteBytes(rangeEnd)}`);
     }
   },
   roleDelete: headerOnly,
-  roleList: ({ response }, page) => {
-    printHeader(response.header, page);
-    page.line(`"Roles" :${response.roles.map((role) => ` ${quote(role)}`).join("")}`);
+  roleList: ({ response }, out) => {
+    printHeader(response.header, out);
+    out.line(`"Roles" :${response.roles.map((role) => ` ${quote(role)}`).join("")}`);
   },
   roleGrantPermission: headerOnly,
   roleRevokePermission: headerOnly,
@@ -136,45 +136,45 @@ export const fieldForms = {
 } satisfies FieldForms;
 
 /** An absent header (alarm disarm with no alarm; etcdctl crashes there) prints nothing. */
-function printHeader(header: ResponseHeader | undefined, page: Page): void {
+function printHeader(header: ResponseHeader | undefined, out: PrinterOutput): void {
   if (header === undefined) return;
-  page.line(`"ClusterID" : ${idText(header.clusterId, page)}`);
-  page.line(`"MemberID" : ${idText(header.memberId, page)}`);
-  if (header.revision > 0n) page.line(`"Revision" : ${header.revision}`);
-  page.line(`"RaftTerm" : ${header.raftTerm}`);
+  out.line(`"ClusterID" : ${idText(header.clusterId, out)}`);
+  out.line(`"MemberID" : ${idText(header.memberId, out)}`);
+  if (header.revision > 0n) out.line(`"Revision" : ${header.revision}`);
+  out.line(`"RaftTerm" : ${header.raftTerm}`);
 }
 
-function printPair(prefix: string, pair: KeyValue, page: Page): void {
-  page.line(`"${prefix}Key" : ${quoteBytes(pair.key)}`);
-  page.line(`"${prefix}CreateRevision" : ${pair.createRevision}`);
-  page.line(`"${prefix}ModRevision" : ${pair.modRevision}`);
-  page.line(`"${prefix}Version" : ${pair.version}`);
-  page.line(`"${prefix}Value" : ${quoteBytes(pair.value)}`);
-  page.line(`"${prefix}Lease" : ${leaseText(pair.lease, page)}`);
+function printPair(prefix: string, pair: KeyValue, out: PrinterOutput): void {
+  out.line(`"${prefix}Key" : ${quoteBytes(pair.key)}`);
+  out.line(`"${prefix}CreateRevision" : ${pair.createRevision}`);
+  out.line(`"${prefix}ModRevision" : ${pair.modRevision}`);
+  out.line(`"${prefix}Version" : ${pair.version}`);
+  out.line(`"${prefix}Value" : ${quoteBytes(pair.value)}`);
+  out.line(`"${prefix}Lease" : ${leaseText(pair.lease, out)}`);
 }
 
-function printOperation(operation: ResponseOp, page: Page): void {
-  if (operation.responseRange !== undefined) fieldForms.get({ response: operation.responseRange }, page);
-  else if (operation.responsePut !== undefined) fieldForms.put({ response: operation.responsePut }, page);
+function printOperation(operation: ResponseOp, out: PrinterOutput): void {
+  if (operation.responseRange !== undefined) fieldForms.get({ response: operation.responseRange }, out);
+  else if (operation.responsePut !== undefined) fieldForms.put({ response: operation.responsePut }, out);
   else if (operation.responseDeleteRange !== undefined)
-    fieldForms.delete({ response: operation.responseDeleteRange }, page);
+    fieldForms.delete({ response: operation.responseDeleteRange }, out);
 }
 
 function printLease(
   { response }: { response: { header: ResponseHeader | undefined; ID: bigint; TTL: bigint } },
-  page: Page,
+  out: PrinterOutput,
 ): void {
-  printHeader(response.header, page);
-  page.line(`"ID" : ${leaseText(response.ID, page)}`);
-  page.line(`"TTL" : ${response.TTL}`);
+  printHeader(response.header, out);
+  out.line(`"ID" : ${leaseText(response.ID, out)}`);
+  out.line(`"TTL" : ${response.TTL}`);
 }
 
-function idText(id: bigint, page: Page): string {
-  return page.hex ? hex(id) : String(id);
+function idText(id: bigint, out: PrinterOutput): string {
+  return out.hex ? hex(id) : String(id);
 }
 
-function leaseText(id: bigint, page: Page): string {
-  return page.hex ? hex16(id) : String(id);
+function leaseText(id: bigint, out: PrinterOutput): string {
+  return out.hex ? hex16(id) : String(id);
 }
 
 function permissionName(type: Permission_Type): string {

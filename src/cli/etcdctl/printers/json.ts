@@ -4,7 +4,7 @@ import { goJsonString, writeGoJson } from "../../shared/go-json.ts";
 import { hex } from "../../shared/go-number.ts";
 import type { ResponseKind, Responses } from "../responses.ts";
 import { jsonShapes, newWatchShape, wrapOperations } from "./json-shapes.ts";
-import type { Page } from "./page.ts";
+import type { PrinterOutput } from "./output.ts";
 
 /** Small pieces of text are joined up to this length before they are written. */
 const batchLength = 16 * 1024;
@@ -12,20 +12,20 @@ const batchLength = 16 * 1024;
 export function printJson<Kind extends ResponseKind>(
   kind: Kind,
   answer: Responses[Kind],
-  page: Page,
+  out: PrinterOutput,
   isNewForm = false,
 ): void {
   const { response } = answer;
-  if (kind === "memberList" && page.hex) return page.line(hexMemberList(response as MemberListResponse));
+  if (kind === "memberList" && out.hex) return out.line(hexMemberList(response as MemberListResponse));
   const shape = kind === "watch" && isNewForm ? newWatchShape : jsonShapes[kind];
   let batch = "";
   writeGoJson("responses" in response ? wrapOperations(response) : response, shape, (text) => {
     batch += text;
     if (batch.length < batchLength) return;
-    page.text(batch);
+    out.text(batch);
     batch = "";
   });
-  page.line(batch);
+  out.line(batch);
 }
 
 /** `member list --hex` has a form of its own: ids as hexadecimal strings, no learner flag, nothing left out. */

@@ -21,7 +21,7 @@ import {
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { ResponseKind, Responses } from "../responses.ts";
 import type { EncodedRange } from "../../../client/encoded-range.ts";
-import type { Page } from "./page.ts";
+import type { PrinterOutput } from "./output.ts";
 
 type Encoder = (response: never) => Uint8Array | Iterable<Uint8Array>;
 
@@ -93,12 +93,16 @@ const encoders: { readonly [Kind in ResponseKind]?: Encoder } = {
 };
 
 /** @returns false when the kind has no protobuf form. */
-export function printProtobuf<Kind extends ResponseKind>(kind: Kind, answer: Responses[Kind], page: Page): boolean {
+export function printProtobuf<Kind extends ResponseKind>(
+  kind: Kind,
+  answer: Responses[Kind],
+  out: PrinterOutput,
+): boolean {
   if (kind === "leaseRevoke") throw leaseRevokeFailure(answer as Responses["leaseRevoke"]);
   const encode = encoders[kind];
   if (encode === undefined) return false;
   const encoded = encode(answer.response as never);
-  for (const part of encoded instanceof Uint8Array ? [encoded] : encoded) page.bytes(part);
+  for (const part of encoded instanceof Uint8Array ? [encoded] : encoded) out.bytes(part);
   return true;
 }
 

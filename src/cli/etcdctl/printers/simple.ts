@@ -7,122 +7,121 @@ import { equalBytes, prefixEnd } from "../../../base/bytes.ts";
 import { hex } from "../../shared/go-number.ts";
 import type { ResponseKind, Responses } from "../responses.ts";
 import { hashRows, memberRows, statusRows, type Rows } from "./rows.ts";
-import type { Page } from "./page.ts";
+import type { PrinterOutput } from "./output.ts";
 
-type SimpleForms = { readonly [Kind in ResponseKind]: (answer: Responses[Kind], page: Page) => void };
+type SimpleForms = { readonly [Kind in ResponseKind]: (answer: Responses[Kind], out: PrinterOutput) => void };
 
 export const simpleForms: SimpleForms = {
-  get: ({ response }, page) => {
-    for (const pair of response.kvs) printPair(pair, page);
+  get: ({ response }, out) => {
+    for (const pair of response.kvs) printPair(pair, out);
   },
-  put: ({ response }, page) => {
-    page.line("OK");
-    if (response.prevKv !== undefined) printPair(response.prevKv, page);
+  put: ({ response }, out) => {
+    out.line("OK");
+    if (response.prevKv !== undefined) printPair(response.prevKv, out);
   },
-  delete: ({ response }, page) => {
-    page.line(String(response.deleted));
-    for (const pair of response.prevKvs) printPair(pair, page);
+  delete: ({ response }, out) => {
+    out.line(String(response.deleted));
+    for (const pair of response.prevKvs) printPair(pair, out);
   },
-  txn: ({ response }, page) => {
-    page.line(response.succeeded ? "SUCCESS" : "FAILURE");
+  txn: ({ response }, out) => {
+    out.line(response.succeeded ? "SUCCESS" : "FAILURE");
     for (const operation of response.responses) {
-      page.line("");
-      printOperation(operation, page);
+      out.line("");
+      printOperation(operation, out);
     }
   },
-  watch: ({ response }, page) => {
+  watch: ({ response }, out) => {
     for (const event of response.events) {
-      page.line(event.type === Event_EventType.DELETE ? "DELETE" : "PUT");
-      if (event.prevKv !== undefined) printPair(event.prevKv, page);
-      if (event.kv !== undefined) printPair(event.kv, page);
+      out.line(event.type === Event_EventType.DELETE ? "DELETE" : "PUT");
+      if (event.prevKv !== undefined) printPair(event.prevKv, out);
+      if (event.kv !== undefined) printPair(event.kv, out);
     }
   },
-  leaseGrant: ({ response }, page) => page.line(`lease ${hex16(response.ID)} granted with TTL(${response.TTL}s)`),
-  leaseRevoke: ({ leaseId }, page) => page.line(`lease ${hex16(leaseId)} revoked`),
-  leaseKeepAlive: ({ response }, page) => page.line(`lease ${hex16(response.ID)} keepalived with TTL(${response.TTL})`),
-  leaseTimeToLive: ({ response, withKeys }, page) => {
+  leaseGrant: ({ response }, out) => out.line(`lease ${hex16(response.ID)} granted with TTL(${response.TTL}s)`),
+  leaseRevoke: ({ leaseId }, out) => out.line(`lease ${hex16(leaseId)} revoked`),
+  leaseKeepAlive: ({ response }, out) => out.line(`lease ${hex16(response.ID)} keepalived with TTL(${response.TTL})`),
+  leaseTimeToLive: ({ response, withKeys }, out) => {
     const lease = `lease ${hex16(response.ID)}`;
     if (response.grantedTTL === 0n && response.TTL === -1n) {
-      page.line(`${lease} already expired`);
+      out.line(`${lease} already expired`);
       return;
     }
-    page.text(`${lease} granted with TTL(${response.grantedTTL}s), remaining(${response.TTL}s)`);
+    out.text(`${lease} granted with TTL(${response.grantedTTL}s), remaining(${response.TTL}s)`);
     if (withKeys) {
-      page.text(", attached keys([");
+      out.text(", attached keys([");
       response.keys.forEach((key, index) => {
-        if (index > 0) page.text(" ");
-        page.bytes(key);
+        if (index > 0) out.text(" ");
+        out.bytes(key);
       });
-      page.text("])");
+      out.text("])");
     }
-    page.line("");
+    out.line("");
   },
-  leaseList: ({ response }, page) => {
-    page.line(`found ${response.leases.length} leases`);
-    for (const lease of response.leases) page.line(hex16(lease.ID));
+  leaseList: ({ response }, out) => {
+    out.line(`found ${response.leases.length} leases`);
+    for (const lease of response.leases) out.line(hex16(lease.ID));
   },
-  memberAdd: ({ response }, page) => {
+  memberAdd: ({ response }, out) => {
     const role = response.member?.isLearner === true ? " as learner " : " ";
-    page.line(`Member ${hexWide(response.member?.ID)} added${role}to cluster ${hexWide(response.header?.clusterId)}`);
+    out.line(`Member ${hexWide(response.member?.ID)} added${role}to cluster ${hexWide(response.header?.clusterId)}`);
   },
-  memberRemove: (answer, page) => printMemberChange("removed from", answer, page),
-  memberUpdate: (answer, page) => printMemberChange("updated in", answer, page),
-  memberPromote: (answer, page) => printMemberChange("promoted in", answer, page),
-  memberList: ({ response }, page) => printRows(memberRows(response), page),
-  endpointHealth: ({ response }, page) => {
+  memberRemove: (answer, out) => printMemberChange("removed from", answer, out),
+  memberUpdate: (answer, out) => printMemberChange("updated in", answer, out),
+  memberPromote: (answer, out) => printMemberChange("promoted in", answer, out),
+  memberList: ({ response }, out) => printRows(memberRows(response), out),
+  endpointHealth: ({ response }, out) => {
     for (const { endpoint, took, error } of response) {
-      if (error === "") page.line(`${endpoint} is healthy: successfully committed proposal: took = ${took}`);
-      else page.errorLine(`${endpoint} is unhealthy: failed to commit proposal: ${error}`);
+      if (error === "") out.line(`${endpoint} is healthy: successfully committed proposal: took = ${took}`);
+      else out.errorLine(`${endpoint} is unhealthy: failed to commit proposal: ${error}`);
     }
   },
-  endpointStatus: ({ response }, page) => printRows(statusRows(response), page),
-  endpointHash: ({ response }, page) => printRows(hashRows(response), page),
-  moveLeader: ({ from, to }, page) => page.line(`Leadership transferred from ${hex(from)} to ${hex(to)}`),
-  downgradeValidate: ({ response }, page) =>
-    page.line(`Downgrade validate success, cluster version ${response.version}`),
-  downgradeEnable: ({ response }, page) => page.line(`Downgrade enable success, cluster version ${response.version}`),
-  downgradeCancel: ({ response }, page) => page.line(`Downgrade cancel success, cluster version ${response.version}`),
-  alarm: ({ response }, page) => {
+  endpointStatus: ({ response }, out) => printRows(statusRows(response), out),
+  endpointHash: ({ response }, out) => printRows(hashRows(response), out),
+  moveLeader: ({ from, to }, out) => out.line(`Leadership transferred from ${hex(from)} to ${hex(to)}`),
+  downgradeValidate: ({ response }, out) => out.line(`Downgrade validate success, cluster version ${response.version}`),
+  downgradeEnable: ({ response }, out) => out.line(`Downgrade enable success, cluster version ${response.version}`),
+  downgradeCancel: ({ response }, out) => out.line(`Downgrade cancel success, cluster version ${response.version}`),
+  alarm: ({ response }, out) => {
     for (const { memberID, alarm } of response.alarms) {
       const member = memberID === 0n ? "" : `memberID:${memberID} `;
-      page.line(alarm === AlarmType.NONE ? member : `${member}alarm:${alarmName(alarm)} `);
+      out.line(alarm === AlarmType.NONE ? member : `${member}alarm:${alarmName(alarm)} `);
     }
   },
-  roleAdd: ({ role }, page) => page.line(`Role ${role} created`),
-  roleGet: ({ role, response }, page) => {
-    page.line(`Role ${role}`);
-    printPermissions("KV Read:", role, response.perm, Permission_Type.READ, page);
-    printPermissions("KV Write:", role, response.perm, Permission_Type.WRITE, page);
+  roleAdd: ({ role }, out) => out.line(`Role ${role} created`),
+  roleGet: ({ role, response }, out) => {
+    out.line(`Role ${role}`);
+    printPermissions("KV Read:", role, response.perm, Permission_Type.READ, out);
+    printPermissions("KV Write:", role, response.perm, Permission_Type.WRITE, out);
   },
-  roleDelete: ({ role }, page) => page.line(`Role ${role} deleted`),
-  roleList: ({ response }, page) => {
-    for (const role of response.roles) page.line(role);
+  roleDelete: ({ role }, out) => out.line(`Role ${role} deleted`),
+  roleList: ({ response }, out) => {
+    for (const role of response.roles) out.line(role);
   },
-  roleGrantPermission: ({ role }, page) => page.line(`Role ${role} updated`),
-  roleRevokePermission: ({ role, key, rangeEnd }, page) => {
-    if (rangeEnd.length === 0) page.line(`Permission of key ${key} is revoked from role ${role}`);
-    else if (isOpenEnd(rangeEnd)) page.line(`Permission of range [${key}, <open ended> is revoked from role ${role}`);
+  roleGrantPermission: ({ role }, out) => out.line(`Role ${role} updated`),
+  roleRevokePermission: ({ role, key, rangeEnd }, out) => {
+    if (rangeEnd.length === 0) out.line(`Permission of key ${key} is revoked from role ${role}`);
+    else if (isOpenEnd(rangeEnd)) out.line(`Permission of range [${key}, <open ended> is revoked from role ${role}`);
     else {
-      page.text(`Permission of range [${key}, `);
-      page.bytes(rangeEnd);
-      page.line(`) is revoked from role ${role}`);
+      out.text(`Permission of range [${key}, `);
+      out.bytes(rangeEnd);
+      out.line(`) is revoked from role ${role}`);
     }
   },
-  userAdd: ({ user }, page) => page.line(`User ${user} created`),
-  userGet: ({ user, response }, page) => {
-    page.line(`User: ${user}`);
-    page.line(`Roles:${response.roles.map((role) => ` ${role}`).join("")}`);
+  userAdd: ({ user }, out) => out.line(`User ${user} created`),
+  userGet: ({ user, response }, out) => {
+    out.line(`User: ${user}`);
+    out.line(`Roles:${response.roles.map((role) => ` ${role}`).join("")}`);
   },
-  userList: ({ response }, page) => {
-    for (const user of response.users) page.line(user);
+  userList: ({ response }, out) => {
+    for (const user of response.users) out.line(user);
   },
-  userChangePassword: (_, page) => page.line("Password updated"),
-  userGrantRole: ({ user, role }, page) => page.line(`Role ${role} is granted to user ${user}`),
-  userRevokeRole: ({ user, role }, page) => page.line(`Role ${role} is revoked from user ${user}`),
-  userDelete: ({ user }, page) => page.line(`User ${user} deleted`),
-  authStatus: ({ response }, page) => {
-    page.line(`Authentication Status: ${response.enabled}`);
-    page.line(`AuthRevision: ${response.authRevision}`);
+  userChangePassword: (_, out) => out.line("Password updated"),
+  userGrantRole: ({ user, role }, out) => out.line(`Role ${role} is granted to user ${user}`),
+  userRevokeRole: ({ user, role }, out) => out.line(`Role ${role} is revoked from user ${user}`),
+  userDelete: ({ user }, out) => out.line(`User ${user} deleted`),
+  authStatus: ({ response }, out) => {
+    out.line(`Authentication Status: ${response.enabled}`);
+    out.line(`AuthRevision: ${response.authRevision}`);
   },
 };
 
@@ -132,15 +131,15 @@ export function alarmName(alarm: AlarmType): string {
   return alarm === AlarmType.CORRUPT ? "CORRUPT" : String(alarm);
 }
 
-function printPair(pair: KeyValue, page: Page): void {
-  if (!page.valuesOnly) printValue(pair.key, page);
-  printValue(pair.value, page);
+function printPair(pair: KeyValue, out: PrinterOutput): void {
+  if (!out.valuesOnly) printValue(pair.key, out);
+  printValue(pair.value, out);
 }
 
-function printValue(bytes: Uint8Array, page: Page): void {
-  if (page.hex) page.bytes(hexEscaped(bytes));
-  else page.bytes(bytes);
-  page.line("");
+function printValue(bytes: Uint8Array, out: PrinterOutput): void {
+  if (out.hex) out.bytes(hexEscaped(bytes));
+  else out.bytes(bytes);
+  out.line("");
 }
 
 const hexDigits = Buffer.from("0123456789abcdef");
@@ -155,19 +154,19 @@ function hexEscaped(bytes: Uint8Array): Uint8Array {
   return text;
 }
 
-function printOperation(operation: ResponseOp, page: Page): void {
-  if (operation.responseRange !== undefined) simpleForms.get({ response: operation.responseRange }, page);
-  else if (operation.responsePut !== undefined) simpleForms.put({ response: operation.responsePut }, page);
+function printOperation(operation: ResponseOp, out: PrinterOutput): void {
+  if (operation.responseRange !== undefined) simpleForms.get({ response: operation.responseRange }, out);
+  else if (operation.responsePut !== undefined) simpleForms.put({ response: operation.responsePut }, out);
   else if (operation.responseDeleteRange !== undefined)
-    simpleForms.delete({ response: operation.responseDeleteRange }, page);
+    simpleForms.delete({ response: operation.responseDeleteRange }, out);
 }
 
-function printRows({ rows }: Rows, page: Page): void {
-  for (const row of rows) page.line(row.join(", "));
+function printRows({ rows }: Rows, out: PrinterOutput): void {
+  for (const row of rows) out.line(row.join(", "));
 }
 
-function printMemberChange(change: string, answer: Responses["memberRemove"], page: Page): void {
-  page.line(`Member ${hexWide(answer.memberId)} ${change} cluster ${hexWide(answer.response.header?.clusterId)}`);
+function printMemberChange(change: string, answer: Responses["memberRemove"], out: PrinterOutput): void {
+  out.line(`Member ${hexWide(answer.memberId)} ${change} cluster ${hexWide(answer.response.header?.clusterId)}`);
 }
 
 /** Go's `%16x`: blanks in front. */
@@ -180,28 +179,28 @@ function printPermissions(
   role: string,
   permissions: readonly Permission[],
   wanted: Permission_Type,
-  page: Page,
+  out: PrinterOutput,
 ): void {
-  page.line(title);
+  out.line(title);
   // The root role has no stored permissions: it may do everything.
-  if (role === "root" && permissions.length === 0) page.line("\t[, <open ended>");
+  if (role === "root" && permissions.length === 0) out.line("\t[, <open ended>");
   for (const { permType, key, rangeEnd } of permissions) {
     if (permType !== wanted && permType !== Permission_Type.READWRITE) continue;
-    page.text("\t");
-    if (rangeEnd.length > 0) page.text("[");
-    page.bytes(key);
-    if (isOpenEnd(rangeEnd)) page.text(", <open ended>");
+    out.text("\t");
+    if (rangeEnd.length > 0) out.text("[");
+    out.bytes(key);
+    if (isOpenEnd(rangeEnd)) out.text(", <open ended>");
     else if (rangeEnd.length > 0) {
-      page.text(", ");
-      page.bytes(rangeEnd);
-      page.text(")");
+      out.text(", ");
+      out.bytes(rangeEnd);
+      out.text(")");
     }
     if (rangeEnd.length > 0 && key.length > 0 && equalBytes(prefixEnd(key), rangeEnd)) {
-      page.text(" (prefix ");
-      page.bytes(key);
-      page.text(")");
+      out.text(" (prefix ");
+      out.bytes(key);
+      out.text(")");
     }
-    page.line("");
+    out.line("");
   }
 }
 

@@ -18,7 +18,7 @@ const JOINED_ENTRIES_MAX = 1024;
 const JOINED_BYTES_MAX = 512 << 10;
 
 /** The merged message that replaces `before`; undefined if the two cannot be merged. */
-export function joinedMessage(before: Message, message: Message): Message | undefined {
+export function mergeMessages(before: Message, message: Message): Message | undefined {
   if (before.type !== message.type || before.term !== message.term || before.from !== message.from) return undefined;
   if (message.type === MessageType.App) return joinedAppend(before, message);
   if (message.type === MessageType.AppResp) return laterAcknowledgement(before, message);

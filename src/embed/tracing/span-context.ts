@@ -8,18 +8,18 @@ import { parseTraceParent } from "./trace-context.ts";
 const traceStateMax = 512;
 
 /** The part of a call's span that is known from its first moment. */
-export type TracePlace = Pick<Span, "traceId" | "spanId" | "parentSpanId" | "traceState">;
+export type SpanContext = Pick<Span, "traceId" | "spanId" | "parentSpanId" | "traceState">;
 
 /**
  * Undefined when the call is not sampled. The caller's trace decides if there is one; otherwise sampling is random.
  *
  * @param rate - 0 to 1.
  */
-export function tracePlaceOf(
+export function spanContextOf(
   call: Pick<HandledCall, "metadata">,
   rate: number,
   random: Random,
-): TracePlace | undefined {
+): SpanContext | undefined {
   const parent = parseTraceParent(call.metadata("traceparent"));
   const isSampled = parent === undefined ? random.float() < rate : parent.isSampled;
   if (!isSampled) return undefined;
@@ -33,6 +33,6 @@ export function tracePlaceOf(
 }
 
 /** The place of a span inside that of the call. */
-export function placeInside({ traceId, traceState, spanId }: TracePlace, random: Random): TracePlace {
+export function childContext({ traceId, traceState, spanId }: SpanContext, random: Random): SpanContext {
   return { traceId, traceState, spanId: random.bytes(8), parentSpanId: spanId };
 }

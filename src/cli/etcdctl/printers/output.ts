@@ -1,7 +1,7 @@
 /** Where a printer writes, with the options that change how values look. */
 import type { Sink } from "../../shared/terminal.ts";
 
-export class Page {
+export class PrinterOutput {
   readonly #output: Sink;
   readonly #error: Sink;
   /** `--hex`: keys and values as `\xNN`, ids in hexadecimal where the format says so. */
