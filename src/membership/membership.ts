@@ -138,7 +138,7 @@ export class Membership {
     this.onVersionChange?.();
   }
 
-  /** Repairs a fault of etcd 3.5 (etcd issue 19557): a promotion that reached the old store and not the backend. */
+  /** Repairs a bug of etcd 3.5 (etcd-io/etcd#19557): a promotion that reached the v2 store but not the backend. */
   promoteAsIn(oldTable: MemberTable): ClusterMember[] {
     const repaired: ClusterMember[] = [];
     for (const member of this.#table.list()) {

@@ -46,7 +46,7 @@ const differences: readonly Difference[] = [
     },
   },
   {
-    why: "3.6 refuses sort orders and targets that it does not know; 3.5 ignores them (api.md 4.1)",
+    why: "3.6 refuses sort orders and targets that it does not know; 3.5 ignores them",
     method: "/etcdserverpb.KV/Range",
     steps: { "kv-range": [73, 74] },
     change: (step) => answering(step, { status: { code: 3, message: "etcdserver: invalid sort option" } }),
@@ -70,7 +70,7 @@ const differences: readonly Difference[] = [
     },
   },
   {
-    why: "3.6 answers OK when there is no downgrade to cancel (api.md 8)",
+    why: "3.6 answers OK when there is no downgrade to cancel",
     method: "/etcdserverpb.Maintenance/Downgrade",
     steps: { maintenance: [65, 72] },
     change: (step) => answering(step, { res: downgradeAnswer }),
@@ -94,7 +94,7 @@ const differences: readonly Difference[] = [
     change: (step) => answering(step, { status: { code: 5, message: "etcdserver: member not found" } }),
   },
   ...["/etcdserverpb.Cluster/MemberUpdate", "/etcdserverpb.Cluster/MemberList"].map((method) => ({
-    why: "3.5.30 forgets that a member is a learner when its URLs change; a fault, mended since (api.md 7)",
+    why: "3.5.30 forgets that a member is a learner when its URLs change; a bug that has since been fixed",
     method,
     steps: { "cluster-single": [28, 29, 30] },
     change: (step: UnaryStep) => withFields(step, { members: (fieldsOf(step)["members"] as Json[]).map(asLearner) }),

@@ -1,6 +1,6 @@
 /**
- * etcd's own metrics, by the names of etcd 3.6 (compat: metrics.md). Those that only a cluster or the old store can fill
- * are here as well where dashboards read them unconditionally, and show what is true of this member: nothing happened.
+ * etcd's own metrics, with the names of etcd 3.6. Metrics that do not apply to this member, such as those of the v2 store,
+ * are exported as zero where dashboards read them unconditionally.
  */
 import { AlarmType } from "../../alarm/alarm-store.ts";
 import { formatId } from "../../membership/member.ts";

@@ -1,6 +1,6 @@
 /**
- * The process and its runtime. `process_*` are what they say; `go_*` exist because dashboards and tools expect them, and
- * hold the nearest honest value of this runtime (compat: process.md).
+ * Process and runtime metrics. `process_*` have their standard meaning. `go_*` exist because dashboards and tools expect
+ * them, and hold the closest Node.js equivalent.
  */
 import { constants, PerformanceObserver } from "node:perf_hooks";
 import { availableParallelism } from "node:os";

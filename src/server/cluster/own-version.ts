@@ -6,7 +6,7 @@
  *     the cluster version                                                              │
  *     unless the cluster is on its way down (`etcdctl downgrade enable`):              ├─► the newest of them
  *       its own storage when it started (a restored snapshot, `etcdutl migrate`)       │
- *       the versions of upstream voting members                                    ─┘
+ *       the versions of upstream voting members                                       ─┘
  *
  * quorate members do not follow each other's versions. Otherwise two members would keep each other at a version
  * forever, and an upgrade would complete with the first upgraded member instead of the last.
