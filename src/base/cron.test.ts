@@ -68,7 +68,7 @@ test("mistakes are named", () => {
     "*/ * * * *",
   ];
   for (const text of [...texts, ...more]) expect(() => parseCron(text), text).toThrow();
-  expect(() => parseCron("* 24 * * *")).toThrow('"24" cannot be the hour: that is 0-23');
+  expect(() => parseCron("* 24 * * *")).toThrow('"24" is not a valid hour: expected 0-23');
 });
 
 test("the next time is the first minute that matches", () => {

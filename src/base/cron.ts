@@ -111,6 +111,6 @@ function valueOf(field: Field, text: string): number | undefined {
 
 function wrong({ name, min, max }: Field, item: string): Error {
   return new Error(
-    `${JSON.stringify(item)} cannot be the ${name}: that is ${min}-${max}, with lists, ranges and steps`,
+    `${JSON.stringify(item)} is not a valid ${name}: expected ${min}-${max}, with lists, ranges and steps`,
   );
 }

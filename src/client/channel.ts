@@ -315,7 +315,7 @@ class Link {
     const { log, logsFailures = false } = this.#options;
     if (logsFailures && description !== this.#logged) {
       this.#logged = description;
-      log.warn("failed to connect to an endpoint; trying again", {
+      log.warn("failed to connect to an endpoint; retrying", {
         endpoint: this.#endpoint.authority,
         error: description,
       });

@@ -86,7 +86,7 @@ export function tellWhenOutvoted(member: Member, onOutvoted: (error: Error) => v
 }
 
 function differentData(memberId: bigint): Error {
-  return new DifferentDataError(`a majority has other data than ${formatId(memberId)}`, true);
+  return new DifferentDataError(`the data of ${formatId(memberId)} differs from that of a majority`, true);
 }
 
 function otherPeerUrls({ initialCluster, name, initialAdvertisePeerUrls }: MemberConfig, values: FlagValues): string[] {
@@ -118,7 +118,7 @@ function disarm(member: Member, log: Logger): void {
   const request = { action: AlarmAction.DEACTIVATE, memberID: memberId, alarm: AlarmType.Corrupt };
   member.propose("alarm", AlarmRequest.encode(request).finish(), (error) => {
     const fields = { "member-id": formatId(memberId), alarm: "CORRUPT" };
-    if (error === undefined) log.info("disarmed the alarm of this member, whose data is right again", fields);
+    if (error === undefined) log.info("disarmed the alarm of this member, whose data is consistent again", fields);
     else log.warn("run `etcdctl alarm disarm`: this member's data is right again", { ...fields, error });
   });
 }

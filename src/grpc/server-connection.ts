@@ -266,7 +266,7 @@ export class ServerConnection implements SessionOwner {
   #pageBytesChanged(change: number): void {
     this.#pageBytes += change;
     if (change > 0 && this.#pageBytes > this.#shared.limits.maxQueuedBytes) {
-      this.session.fail(ErrorCode.enhanceYourCalm, "pages hold too much memory");
+      this.session.fail(ErrorCode.enhanceYourCalm, "HTTP responses hold too much memory");
     }
   }
 

@@ -27,7 +27,7 @@ test("--wal-dir is given once for all machines, or once for each disk", () => {
 });
 
 test("where it is not clear whose log it is, nothing is guessed", () => {
-  const unclear = "it is not clear which WAL belongs to which disk";
+  const unclear = "cannot tell which WAL belongs to which disk";
   expect(() => given(["/m1", "/m2"], "/log")).toThrow(unclear);
   expect(() => given(["/m1"], "/log1", "/log2")).toThrow(unclear);
 });

@@ -90,8 +90,8 @@ export function walDirsOf(
     return from.map((name) => (isAway(name) || lacking.includes(name) ? given[0] : ""));
   }
   throw new Error(
-    "it is not clear which WAL belongs to which disk: give --wal-dir once for each --from, in the same order; that of " +
-      "a disk without a dedicated WAL is its member/wal",
+    "cannot tell which WAL belongs to which disk: pass --wal-dir once for each --from, in the same order; " +
+      "for a disk without a dedicated WAL directory, pass its member/wal",
   );
 }
 

@@ -85,7 +85,7 @@ async function assess(
   const { disk, clock } = platform;
   const { from, use = "", tls = {} } = options;
   const given = held.map(({ source }) => source);
-  if (use !== "" && !from.includes(use)) throw new Error(`--use ${use} is none of --from`);
+  if (use !== "" && !from.includes(use)) throw new Error(`--use ${use} is not one of the --from sources`);
   const comparison = await compareSources(platform, given);
   // With --use the operator has decided, whatever the other sources hold.
   const sources = given.map((source, at) => (from[at] === use ? source : withoutCorrupt(source, comparison)));

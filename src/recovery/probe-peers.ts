@@ -79,9 +79,9 @@ export function refuseLiveQuorum(probes: readonly PeerProbe[]): string | undefin
   const quorum = Math.floor(voters.length / 2) + 1;
   if (voters.length === 0 || living.length < quorum) return undefined;
   return (
-    `the cluster is not lost: ${living.length} of ${voters.length} voters answer (${living.map(shownName).join(", ")}), and ${quorum} are enough. ` +
-    "Check their server logs and the network between them; a failed member can be replaced. " +
-    "To recover anyway, stop them first"
+    `the cluster is not lost: ${living.length} of ${voters.length} voters respond ` +
+    `(${living.map(shownName).join(", ")}), and ${quorum} are enough. Check their server logs and the ` +
+    "network between them; a failed member can be replaced. To recover anyway, stop them first"
   );
 }
 

@@ -58,7 +58,7 @@ export class InUseError extends Error {
 export async function readDataDir(disk: Disk, dataDir: string, dedicated?: string): Promise<LockedSource> {
   const { snapDir, walDir } = memberPaths(dataDir, dedicated);
   if (!disk.exists(join(dataDir, "member"))) {
-    throw new DiskError("ENOENT", dataDir, `${dataDir} is no data directory of a member: there is no member/ in it`);
+    throw new DiskError("ENOENT", dataDir, `${dataDir} is not a member's data directory: there is no member/ in it`);
   }
   const release = await lockSource(disk, dataDir, dedicated);
   try {

@@ -52,7 +52,7 @@ export class Workspace {
     this.#isParentNew = !this.#disk.exists(this.#parent);
     this.#disk.makeDirectory(own);
     this.#lock = await this.#disk.tryLockDirectory(own);
-    if (this.#lock === undefined) throw new Error(`another recovery works in ${own}: wait until it finishes`);
+    if (this.#lock === undefined) throw new Error(`another recovery is running in ${own}: wait until it finishes`);
     for (const name of this.#disk.list(own).filter((name) => !isLockSocket(name))) {
       this.#disk.remove(join(own, name), { recursive: true });
     }

@@ -135,7 +135,9 @@ function rolesOf({ members }: ClusterHealth, wish: Replacement, isUnderWay: bool
   if (occupant !== undefined && occupant === old) return sameAddress(old, wish);
   if (occupant !== undefined) {
     if (occupant.name !== "" && occupant.name !== wish.name) {
-      return refuse(`${wish.peerUrls.join(",")} is the address of ${nameOf(occupant)}: give ${wish.name} its own`);
+      return refuse(
+        `${wish.peerUrls.join(",")} is the address of ${nameOf(occupant)}: give ${wish.name} a different one`,
+      );
     }
     if (old !== undefined && old.isUp && !occupant.isLearner && !isReplacing) {
       return refuse(

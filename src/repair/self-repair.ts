@@ -90,7 +90,7 @@ async function replaceDatabase(repair: SelfRepair): Promise<Repaired> {
   const directory = join(config.dataDir, "member", "snap");
   refuseSecond(repair, directory, "db");
   const self = storedIdentity(disk, config.dataDir, config.walDir);
-  if (self === undefined) throw new Error("its log does not say who it is");
+  if (self === undefined) throw new Error("its WAL does not contain its member ID");
   const access = accessTo(repair, await askOthers(repair, self));
   const aside = join(directory, brokenName("db", clock));
   return withVerifiedCopy(repair, access, async ({ source, path, corrupt }) => {
@@ -112,8 +112,7 @@ async function withVerifiedCopy<T>(
   const { config, platform, log } = repair;
   const { members, leaderId } = await lookAtCluster(access);
   const peers = members.filter((member) => member.name !== "" && !isOwn(config, member));
-  if (!peers.some(({ id, isUp }) => id === leaderId && isUp))
-    throw new Error("the others have no leader that could be asked");
+  if (!peers.some(({ id, isUp }) => id === leaderId && isUp)) throw new Error("the peers have no reachable leader");
   const sources = await independentSources(
     repair,
     peers.filter(({ isUp }) => isUp),
@@ -173,11 +172,12 @@ async function rejoin(repair: SelfRepair): Promise<Repaired> {
   const { disk, clock } = platform;
   if (!mayRejoin) {
     throw new Error(
-      "its vote may be lost with the log, so it would have to join anew: start it with --quorate-repair to allow that",
+      "its vote may be lost with the WAL, so it would have to rejoin as a new member: start it with " +
+        "--quorate-repair to allow that",
     );
   }
   if (!hasWal(disk, config.dataDir, config.walDir)) {
-    throw new Error(`there is no log in ${walDirOf(config)}: look at --wal-dir, and whether its volume is mounted`);
+    throw new Error(`there is no WAL in ${walDirOf(config)}: check --wal-dir, and whether its volume is mounted`);
   }
   refuseSecond(repair, config.dataDir, "member");
   const moves = [[join(config.dataDir, "member"), join(config.dataDir, brokenName("member", clock))]];
@@ -208,13 +208,14 @@ function refuseSecond({ platform: { disk, clock } }: SelfRepair, directory: stri
   const earlier = quarantinedToday(disk, directory, name, clock);
   if (earlier === undefined) return;
   throw new Error(
-    `it has done so within a day (${join(directory, earlier)}): look at the disk first; to try again now, remove that one`,
+    `it was already repaired within the last day (${join(directory, earlier)}): check the disk first; to ` +
+      "retry now, remove that path",
   );
 }
 
 function accessTo({ config, platform, connect }: SelfRepair, { members }: ClusterMembers): ClusterAccess {
   const endpoints = members.filter((member) => !isOwn(config, member)).flatMap(({ clientUrls }) => clientUrls);
-  if (endpoints.length === 0) throw new Error("the others tell no client URL");
+  if (endpoints.length === 0) throw new Error("the peers advertise no client URL");
   const ownPeerUrls = config.initialAdvertisePeerUrls;
   return { clock: platform.clock, endpoints, connect, timeoutMs: requestMs, ownPeerUrls };
 }
@@ -243,7 +244,7 @@ function askOthers(repair: SelfRepair, self: { readonly clusterId: bigint } | un
         reasons.push(messageOf(error));
       }
     }
-    throw new Error(`no other member answers: ${reasons.join("; ")}`);
+    throw new Error(`no other member responds: ${reasons.join("; ")}`);
   });
 }
 

@@ -52,7 +52,7 @@ function isDataDirFree(disk: Disk, { dataDir, memberDir, newWalDir }: RestorePat
 function checkWalDir(disk: Disk, { dataDir, walDir }: RestorePaths, written: string): void {
   if (disk.exists(walDir)) throw new Error(`wal-dir ${quote(written)} exists`);
   if (holds(walDir, join(dataDir, "member", "snap"))) {
-    throw new Error(`wal-dir ${quote(written)} would hold the database; the WAL needs a directory of its own`);
+    throw new Error(`wal-dir ${quote(written)} would contain the database; the WAL needs a separate directory`);
   }
   const parent = dirname(walDir);
   if (!disk.exists(parent)) return;

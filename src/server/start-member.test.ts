@@ -376,7 +376,7 @@ describe("a directory that cannot be used", () => {
     await put(member, "k", "v");
     await member.stop();
     removeDirectory(join(directory, "member", "wal"));
-    await expect(refusal({ dataDir: directory })).rejects.toThrow(/holds data of a member but there is no log/);
+    await expect(refusal({ dataDir: directory })).rejects.toThrow(/holds data of a member but there is no WAL/);
     expect(existsSync(join(directory, "member", "wal"))).toBe(false);
   });
 

@@ -113,7 +113,7 @@ test("with --quorate-repair a running member with other data gets the others' in
   await corrupt(changed);
   await cluster.start(changed);
   const { process } = changed;
-  expect(await process?.waitForLine("starting again, to get theirs")).toBe(true);
+  expect(await process?.waitForLine("restarting to download their data")).toBe(true);
   await eventually("the alarm ends", async () => expect(await alarms(leader)).toEqual([]));
   await withClient(leader.endpoint, (client) => put(client, "after", "it"));
   const { revision } = await leader.status();

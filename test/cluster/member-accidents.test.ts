@@ -244,7 +244,7 @@ describe("a replacement is refused, with the reason", () => {
       what: "the address is another member's",
       old: "m1",
       url: "http://10.0.0.3:2380",
-      reason: "http://10.0.0.3:2380 is the address of m3: give m4 its own",
+      reason: "http://10.0.0.3:2380 is the address of m3: give m4 a different one",
     },
     {
       what: "the name is another member's",

@@ -74,7 +74,7 @@ test("a damaged database comes back from the leader, and the member keeps its id
   fleet.kill("m2");
   overwrite("m2", database, 0, 8192);
   await expect(fleet.run(fleet.restart("m2"))).rejects.toThrow(database);
-  expect(fleet.machine("m2").said("it has done so within a day")).toBe(true);
+  expect(fleet.machine("m2").said("it was already repaired within the last day")).toBe(true);
   fleet.diskOf("m2").rename(`${snapshots}/${aside[0]}`, `${snapshots}/db.20200101T000000Z.broken`);
   await fleet.run(fleet.restart("m2"));
   await expectEqualData("m1", "m2", "m3");
@@ -87,7 +87,7 @@ test("a damaged log: the member leaves and joins again as a learner, when that w
   fleet.kill("m2");
   // A volume that is not mounted is no damage.
   fleet.diskOf("m2").rename("/etcd/member/wal", "/wal");
-  await expect(fleet.run(fleet.restart("m2", ["--quorate-repair"]))).rejects.toThrow("there is no log in");
+  await expect(fleet.run(fleet.restart("m2", ["--quorate-repair"]))).rejects.toThrow("there is no WAL in");
   expect(fleet.machine("m2").said("whether its volume is mounted")).toBe(true);
   fleet.kill("m2");
   fleet.diskOf("m2").rename("/wal", "/etcd/member/wal");
@@ -164,7 +164,7 @@ test("a running member whose data the leader finds to differ ends, and gets the 
   await falsify("m2");
   await fleet.run(fleet.restart("m2"));
   await fleet.scheduler.runUntil(() => m2.failure !== undefined);
-  expect(m2.failure?.message).toContain("a majority has other data than");
+  expect(m2.failure?.message).toContain("differs from that of a majority");
   await fleet.run(fleet.restart("m2"));
   const { alarms } = fleet.machine("m1").running!.member;
   await fleet.scheduler.runUntil(() => !alarms.isRaised(AlarmType.Corrupt));

@@ -106,7 +106,7 @@ const table: Damage[] = [
   {
     what: "log: the file is gone",
     damage: ({ wal }) => rmSync(wal),
-    refusal: ({ dataDir }) => [new RegExp(`no log in ${dataDir}/member/wal`), advice],
+    refusal: ({ dataDir }) => [new RegExp(`no WAL in ${dataDir}/member/wal`), advice],
   },
   {
     what: "log: cut off far before what the database has applied",

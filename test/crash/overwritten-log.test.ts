@@ -141,7 +141,7 @@ describe("one member", () => {
     const dataDir = copyOf(long);
     for (const path of segmentsOf(dataDir)) overwrite(disk, path, repeated, placed);
     const killed = await ServerProcess.launch({ dataDir, ports });
-    await killed.waitForLine("the log begins anew");
+    await killed.waitForLine("restarted the WAL from a snapshot");
     await killed.kill();
     const server = await expectAll(dataDir, long);
     expect(segmentsOf(dataDir).length).toBe(1);

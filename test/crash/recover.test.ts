@@ -376,7 +376,7 @@ test("a majority that is only cut off is found, and the cluster is left alone; o
   const rescue = new Rescue({ m2: wreck.last[2] });
   const refused = await rescue.prepare({ from: ["/m2"] });
   expect(refused.work).toBeUndefined();
-  expect(refused.refusal).toMatch(/^the cluster is not lost: 2 of 3 voters answer \(m0, m1\), and 2 are enough/);
+  expect(refused.refusal).toMatch(/^the cluster is not lost: 2 of 3 voters respond \(m0, m1\), and 2 are enough/);
   refused.release();
 
   cluster.crash(m1);

@@ -264,10 +264,10 @@ test.each([
 test.each([
   ["missing/../full", "wal", "not empty or could not be read"],
   ["data", "missing/../full", "exists"],
-  ["data", "data/", "the WAL needs a directory of its own"],
-  ["lib/data", "lib", "the WAL needs a directory of its own"],
-  ["data", "data/member", "the WAL needs a directory of its own"],
-  ["data", "data/member/snap", "the WAL needs a directory of its own"],
+  ["data", "data/", "the WAL needs a separate directory"],
+  ["lib/data", "lib", "the WAL needs a separate directory"],
+  ["data", "data/member", "the WAL needs a separate directory"],
+  ["data", "data/member/snap", "the WAL needs a separate directory"],
 ])("a restore into %s with its log in %s is refused, and changes nothing", async (dataDir, walDir, reason) => {
   unpack("plain", join(work, "good.db"));
   mkdirSync(join(work, "full", "x"), { recursive: true });

@@ -103,7 +103,7 @@ test("writes: the member stops and says why; with space again it starts and has 
   const log = first.server.lines.join("\n");
   expect(log).toMatch(noSpace);
   expect(log).toContain(join(disk, "data/member/"));
-  expect(log).toContain("free space on the file system, then start the member again");
+  expect(log).toContain("free space on the file system, then restart the member");
   rmSync(ballast);
   const again = await start();
   await expectAll(again.client, acknowledged);

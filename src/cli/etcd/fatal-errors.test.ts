@@ -18,10 +18,10 @@ test.each([
 
 test.each([
   [new LogMismatchError("tocommit(50) is out of range"), "its log is not the one", "is an older copy"],
-  [new CorruptionError({ path: "/data/member/snap/db" }, "page 7"), "its data is damaged", undefined],
+  [new CorruptionError({ path: "/data/member/snap/db" }, "page 7"), "its data is corrupt", undefined],
   [new DiskError("ENOSPC", "/data", "no space left"), "could not be kept", "free space"],
   [new DiskError("EIO", "/data", "input/output error"), "could not be kept", undefined],
-  [new StartError("invalid downgrade"), "what its cluster has decided", undefined],
+  [new StartError("invalid downgrade"), "cannot apply a committed entry", undefined],
   [new InvariantError("no voter"), "please report it", undefined],
 ])("why a member stops: %s", (error, message, advice) => {
   const { message: said, fields } = runtimeError(error);

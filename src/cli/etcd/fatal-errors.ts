@@ -36,26 +36,26 @@ export function runtimeError(error: Error): FatalError {
 
 function reasonOf(error: Error): string {
   if (error instanceof LogMismatchError) return "its log is not the one that it had when the others last heard of it";
-  if (error instanceof CorruptionError) return "its data is damaged";
-  if (error instanceof DifferentDataError) return "its data is not that of the others";
-  if (error instanceof StartError) return "it cannot carry out what its cluster has decided";
+  if (error instanceof CorruptionError) return "its data is corrupt";
+  if (error instanceof DifferentDataError) return "its data differs from that of its peers";
+  if (error instanceof StartError) return "it cannot apply a committed entry";
   if (error instanceof InvariantError) return "internal error, please report it";
   return "what it was told to keep could not be kept";
 }
 
 function adviceFor(error: Error): { advice?: string; stacktrace?: string | undefined } {
   if (error instanceof DiskError && ["ENOSPC", "EDQUOT"].includes(error.code)) {
-    return { advice: "free space on the file system, then start the member again; what was acknowledged is safe" };
+    return { advice: "free space on the file system, then restart the member; acknowledged writes are safe" };
   }
   if (error instanceof LogMismatchError) {
     return {
       advice:
-        "its data directory is an older copy, or of another cluster: remove the member from the cluster, " +
+        "its data directory is an older copy or belongs to another cluster: remove the member from the cluster, " +
         "and add it again with an empty directory",
     };
   }
   if (error instanceof DifferentDataError) {
-    return { advice: "start the member again: it gets the data of the others then" };
+    return { advice: "restart the member: it then downloads the data from a peer" };
   }
   return error instanceof InvariantError ? { stacktrace: error.stack } : {};
 }

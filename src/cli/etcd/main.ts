@@ -65,8 +65,8 @@ async function main(args: readonly string[]): Promise<void> {
       log.fatal("the member has been permanently removed from the cluster", {
         "data-dir": settings.values["data-dir"],
         advice:
-          "remove its data directory, which is worthless now; to have the member back, run `etcdctl member add`, and start " +
-          "it with an empty directory and what that prints",
+          "remove its data directory, which can no longer be used; to rejoin, run `etcdctl member add` and start " +
+          "the member with an empty directory and the settings that the command prints",
       });
       process.exit(exitCodes.failed);
     };
@@ -104,7 +104,7 @@ async function main(args: readonly string[]): Promise<void> {
     };
     const startAgain = (difference: Error): void => {
       if (isStopping) return;
-      const message = "the data of this member is not that of the others: starting again, to get theirs";
+      const message = "the data of this member differs from that of its peers: restarting to download their data";
       log.error(message, { error: difference });
       void restart();
     };

@@ -27,5 +27,5 @@ export async function freeShift(ports: readonly number[]): Promise<number> {
   for (const shift of shifts) {
     if ((await firstTaken(ports.map((port) => port + shift))) === undefined) return shift;
   }
-  throw new Error(`port ${await firstTaken(ports)} is in use, and so are those further up`);
+  throw new Error(`port ${await firstTaken(ports)} and the higher candidate ports are in use`);
 }

@@ -104,7 +104,7 @@ test("an old file that cannot be removed does not keep the others", async () => 
   const complaints: string[] = [];
   await open({ maxAgeDays: 3 }, complaints).settled();
   expect(names()).toEqual(["etcd-2026-11-21T00-00-00.000.log", "etcd.log"]);
-  expect(complaints).toEqual([expect.stringContaining("11-21T00-00-00.000.log is not tidied")]);
+  expect(complaints).toEqual([expect.stringContaining("11-21T00-00-00.000.log: ")]);
 });
 
 test("old files are compressed", async () => {

@@ -98,7 +98,7 @@ export class RotatingFile {
     }
     this.#tidying = this.#removeAndCompress()
       .catch((error: unknown) => {
-        this.#complain(`old log files are not tidied: ${messageOf(error)}`);
+        this.#complain(`failed to clean up old log files: ${messageOf(error)}`);
       })
       .finally(() => {
         this.#tidying = undefined;
@@ -119,7 +119,7 @@ export class RotatingFile {
         if (!keptTimes.has(time) || this.#epochOf(time) < oldest) await unlink(path);
         else if (compress && !isCompressed) await gzip(path);
       } catch (error) {
-        this.#complain(`${path} is not tidied: ${messageOf(error)}`);
+        this.#complain(`failed to clean up ${path}: ${messageOf(error)}`);
       }
     }
   }

@@ -240,7 +240,7 @@ export function tlsPolicy(
 ): TlsMaterial {
   const names = values["cipher-suites"].map((name) => {
     const openssl = cipherNames[name];
-    if (brokenCiphers.test(name)) throw new Error(`TLS cipher suite ${name} is broken and no longer exists here`);
+    if (brokenCiphers.test(name)) throw new Error(`TLS cipher suite ${name} is insecure and is not supported`);
     if (openssl === undefined) throw new Error(`unexpected TLS cipher suite ${JSON.stringify(name)}`);
     return openssl;
   });

@@ -83,8 +83,8 @@ function refuseForeign(membership: Membership, memberId: bigint): void {
   if (membership.member(memberId) !== undefined) return;
   const reason = membership.isRemoved(memberId)
     ? "it has been removed from the cluster"
-    : "the cluster does not know it";
-  throw new MismatchedDataError(`the leader's database is none for member ${formatId(memberId)}: ${reason}`);
+    : "it is not a member of the cluster";
+  throw new MismatchedDataError(`the leader's database cannot be used for member ${formatId(memberId)}: ${reason}`);
 }
 
 /**
@@ -94,7 +94,8 @@ function refuseForeign(membership: Membership, memberId: bigint): void {
 function sharedEntries(entries: readonly Entry[], from: WalSnapshot, at: WalSnapshot): readonly Entry[] {
   if (at.index < from.index) {
     throw new MismatchedDataError(
-      `the leader's database is at index ${at.index}, and this member's log begins behind ${from.index}: try again later`,
+      `the leader's database is at index ${at.index}, and this member's WAL begins after index ${from.index}: ` +
+        "try again later",
     );
   }
   const term = at.index === from.index ? from.term : entries.find(({ index }) => index === at.index)?.term;

@@ -157,7 +157,7 @@ async function register(config: MemberConfig, log: Logger): Promise<MemberConfig
   const found = { ...config, initialCluster: founders };
   // Members with the same name would be merged into one with the URLs of both.
   if (initialCluster(found).memberId === memberId) return found;
-  throw new StartError(`another member registered as ${JSON.stringify(config.name)}; give each a --name of its own`);
+  throw new StartError(`another member registered as ${JSON.stringify(config.name)}; give each a unique --name`);
 }
 
 /** Restarts a member from its data directory. */
@@ -265,11 +265,12 @@ async function completeBootstrap(
   const cluster = initialCluster(await register(await lookUpMembers(config), log));
   if (cluster.memberId !== found.memberId || entries.length > cluster.entries.length) {
     throw new StartError(
-      `the log in this directory belongs to member ${formatId(found.memberId)} and is empty, but the flags describe ` +
-        `member ${formatId(cluster.memberId)}; remove the directory, or start with the flags of the first start`,
+      `the WAL in this directory belongs to member ${formatId(found.memberId)} and is empty, but the flags ` +
+        `describe member ${formatId(cluster.memberId)}; remove the directory, or start with the flags of the ` +
+        "first start",
     );
   }
-  log.warn("the first start of this member was interrupted; founding the cluster again");
+  log.warn("the first start of this member was interrupted; bootstrapping the cluster again");
   await save(wal, cluster.hardState, cluster.entries);
   return { snapshot, hardState: cluster.hardState, entries: cluster.entries };
 }
@@ -338,8 +339,8 @@ async function openBackendFor(context: Context, snapshot: Snapshot | undefined):
   const hasReceived = index > 0 && platform.disk.exists(received);
   if (!dirs.hasBackend && index > 0 && !hasReceived) {
     throw new LostDatabaseError(
-      `database file (${dirs.backendPath}) of the backend is missing, and the log begins behind the snapshot at index ` +
-        `${index}; restore the member from a backup, or remove it from its cluster and add it again`,
+      `database file (${dirs.backendPath}) of the backend is missing, and the WAL begins after the snapshot at ` +
+        `index ${index}; restore the member from a backup, or remove it from its cluster and add it again`,
     );
   }
   let backend = await openBackend(context);

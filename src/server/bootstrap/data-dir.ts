@@ -67,8 +67,8 @@ export async function openDataDir(disk: Disk, log: Logger, config: MemberConfig)
  */
 export function refuseWithoutWal(remains: string, walDir: string): never {
   throw new MismatchedDataError(
-    `${remains} holds data of a member but there is no log in ${walDir}; give the log's place with --wal-dir, ` +
-      "restore the directory from a backup, or remove it to start an empty member",
+    `${remains} holds data of a member but there is no WAL in ${walDir}; specify its location with ` +
+      "--wal-dir, restore the directory from a backup, or remove it to start an empty member",
   );
 }
 

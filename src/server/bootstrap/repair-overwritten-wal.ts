@@ -52,7 +52,7 @@ export async function repairOverwrittenWal(repair: Repair): Promise<void> {
   } catch (error) {
     // Startup itself reports a corrupt database.
     if (!(error instanceof CorruptionError) && !(error instanceof CannotRepairError)) throw error;
-    log.error("the log was overwritten by an earlier version, and cannot be mended", { reason: error.message });
+    log.error("the WAL was overwritten by an earlier version and cannot be repaired", { reason: error.message });
   }
 }
 
@@ -98,7 +98,7 @@ async function rewriteWal({ config, platform, log, dirs }: Repair, backend: Back
   const index = readConsistentIndex(backend);
   const found = index === 0 ? undefined : readOverwrittenWal(disk, dirs.walDir, index);
   if (found === undefined || found.hardState.term < readTerm(backend)) {
-    throw new CannotRepairError(`the database goes up to index ${index}, and of the entries behind it some are lost`);
+    throw new CannotRepairError(`the database ends at index ${index}, and some of the entries after it are lost`);
   }
   const membership = Membership.open(backend, config.maxLearners);
   const history = behindDatabase({ ...found, snapshot: undefined }, { backend, membership });
@@ -107,7 +107,7 @@ async function rewriteWal({ config, platform, log, dirs }: Repair, backend: Back
   await saveSnapshot(disk, dirs.snapDir, snapshot);
   const segment = await resetWal(disk, dirs.walDir, { metadata, snapshot: snapshot.metadata, entries, hardState });
   const { NodeID, ClusterID } = Metadata.decode(metadata);
-  log.info("the log begins anew behind a snapshot of the database", {
+  log.info("restarted the WAL from a snapshot of the database", {
     path: join(dirs.walDir, segment.name),
     "snapshot-index": index,
     "last-index": entries.at(-1)?.index ?? index,
@@ -128,6 +128,6 @@ async function metadataOf(
     const { memberId, clusterId } = await lostIdentity(config, platform, members);
     return Metadata.encode({ NodeID: memberId, ClusterID: clusterId }).finish();
   } catch (error) {
-    throw new CannotRepairError(`it does not say any more whose it is; ${messageOf(error)}`, { cause: error });
+    throw new CannotRepairError(`it no longer contains its member ID; ${messageOf(error)}`, { cause: error });
   }
 }

@@ -27,6 +27,6 @@ export async function createBuckets(db: BoltDb): Promise<void> {
   } catch (cause) {
     db.close();
     if (!(cause instanceof BucketError)) throw cause;
-    throw new CorruptionError({ path: db.path }, "a bucket of etcd's is an ordinary pair", undefined, { cause });
+    throw new CorruptionError({ path: db.path }, "an etcd bucket name refers to an ordinary key", undefined, { cause });
   }
 }

@@ -120,7 +120,7 @@ export class Wal {
    * @throws {DiskError} `EEXIST` if a WAL already exists.
    */
   static async create(disk: Disk, directory: string, metadata: Uint8Array, options: WalOptions): Promise<Wal> {
-    if (walExists(disk, directory)) throw new DiskError("EEXIST", directory, `${directory}: a log is there already`);
+    if (walExists(disk, directory)) throw new DiskError("EEXIST", directory, `${directory}: a WAL already exists`);
     // etcd builds the directory under this name; an interrupted start leaves it.
     const remains = `${directory}.tmp`;
     if (disk.exists(remains)) disk.remove(remains, { recursive: true });
@@ -285,7 +285,7 @@ export class Wal {
 
   #refuse(done: Done): boolean {
     const error =
-      this.#failure ?? (this.#isClosed ? new DiskError("EBADF", this.#directory, "the log is closed") : undefined);
+      this.#failure ?? (this.#isClosed ? new DiskError("EBADF", this.#directory, "the WAL is closed") : undefined);
     if (error === undefined) return false;
     queueMicrotask(() => done(error));
     return true;
@@ -385,7 +385,7 @@ export class Wal {
 
   #fail(error: Error): void {
     this.#failure = error;
-    this.#options.log.error("failed to write the log; this member stops", { path: this.#writer.path, error });
+    this.#options.log.error("failed to write the WAL; stopping the member", { path: this.#writer.path, error });
     const waiters = [...this.#sealed.flatMap((batch) => batch.waiters), ...this.#filling.waiters];
     this.#sealed = [];
     this.#filling = emptyBatch();

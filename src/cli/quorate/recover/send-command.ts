@@ -15,7 +15,7 @@ import { sendRemote } from "../../../recovery/send-remote.ts";
 export const sendCommand: Command = {
   name: "send",
   synopsis: "<new data directory> <[user@]host:/path>",
-  summary: "Takes a data directory that recover has made to its machine; what is there gets another name",
+  summary: "Copies a data directory created by recover to its machine; existing data there is renamed",
   flags: [
     ...sshFlags,
     {
@@ -29,12 +29,13 @@ export const sendCommand: Command = {
 };
 
 async function send({ args, flags, terminal }: Invocation): Promise<void> {
-  if (args.length !== 2) throw badArguments("recover send needs a new data directory and its place on another machine");
+  if (args.length !== 2)
+    throw badArguments("recover send needs a new data directory and its destination on another machine");
   const [dataDir, target] = args;
   const disk = new NodeDisk(new ConsoleLogger(terminal.error, "recover/send-command.ts"));
   try {
     const to = parseRemotePath(disk, target);
-    if (to === undefined) throw new Error(`${target} is no place on another machine: write [user@]host:/path`);
+    if (to === undefined) throw new Error(`${target} is not a remote path: use [user@]host:/path`);
     // No member may start on it meanwhile.
     const { source, release } = await readDataDir(disk, dataDir);
     try {
@@ -50,7 +51,7 @@ async function send({ args, flags, terminal }: Invocation): Promise<void> {
         previousWalName: previousWalName(names),
         reach: sshOptionsOf(flags),
       });
-      terminal.output.write(`Done. What was there before is in ${previousMemberName(names)} now.\n`);
+      terminal.output.write(`Done. The previous data is now in ${previousMemberName(names)}.\n`);
     } finally {
       release();
     }

@@ -13,9 +13,9 @@ const limitMax = 100n;
 
 export const spaceCommand: Command = {
   name: "space",
-  summary: "Shows what fills the database: live data, history, the largest prefixes and keys, growth and forecast",
+  summary: "Shows database usage: live data, history, the largest prefixes and keys, growth and a forecast",
   sharedFlags: [clusterFlag],
-  flags: [{ name: "limit", type: "unsigned", initial: 10n, usage: "prefixes and keys to name, 1 to 100 of each kind" }],
+  flags: [{ name: "limit", type: "unsigned", initial: 10n, usage: "number of prefixes and keys to list, 1 to 100" }],
   run,
 };
 

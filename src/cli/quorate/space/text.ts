@@ -15,7 +15,7 @@ export function spaceText(members: readonly MemberSpace[]): string {
   const sentence = teller.filling === undefined ? "" : describeUsage(teller.filling);
   const parts = [sentence === "" ? "" : `${sentence}\n`, ...new Set(members.flatMap(({ status }) => alarms(status)))];
   parts.push(...shortages(members), columns([memberHeader, ...members.map(memberRow)]));
-  const source = members.length > 1 ? `As ${teller.endpoint} has it; the data of all members is the same.\n` : "";
+  const source = members.length > 1 ? `Reported by ${teller.endpoint}; all members hold the same data.\n` : "";
   if (teller.usage !== undefined) parts.push(source + usageText(teller.usage));
   else if (teller.counts !== undefined) parts.push(source + countsText(teller.counts));
   return parts.filter((part) => part !== "").join("\n");
@@ -23,7 +23,7 @@ export function spaceText(members: readonly MemberSpace[]): string {
 
 function alarms({ errors }: MemberSpace["status"]): string[] {
   return errors.some((error) => error.includes("NOSPACE"))
-    ? ["The alarm NOSPACE is raised: writes are refused.\n"]
+    ? ["The NOSPACE alarm is raised: writes are rejected.\n"]
     : [];
 }
 
@@ -110,8 +110,7 @@ function usageText({ total, prefixes, largestKeys, mostRevisedKeys }: UsageRespo
 function countsText({ keys, prefixes, isComplete }: KeyCounts): string {
   const rows = prefixes.map((one) => [printableKey(one.prefix, keyWidth), `${one.keys}`, percent(one.keys / keys)]);
   return (
-    "This member is not quorate: it tells the size of its file, and not what takes the space.\n" +
-    `It has ${keys} keys${isComplete ? "" : "; not all of their prefixes were counted"}.\n\n` +
+    `This member is not quorate: it reports its file size but no usage breakdown.\nIt has ${keys} keys${isComplete ? "" : "; not all of their prefixes were counted"}.\n\n` +
     columns([["PREFIX", "KEYS", "SHARE"], ...rows])
   );
 }
