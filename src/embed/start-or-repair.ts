@@ -77,7 +77,7 @@ export function tellWhenOutvoted(member: Member, onOutvoted: (error: Error) => v
         if (isOutvoted) return onOutvoted(differentData(memberId));
       } catch (error) {
         if (error instanceof CorruptionError && !life.isStopping) return onOutvoted(error);
-        log.warn("cannot compare the data with that of the others; trying again", { error: asError(error) });
+        log.warn("cannot compare this member's data with its peers; retrying", { error: asError(error) });
       }
     }
     life.after(alarmLookMs, () => void look());

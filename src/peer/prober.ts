@@ -102,7 +102,7 @@ export class Prober {
   #record(body: string, tookMs: number): string {
     const answer = /"OK":\s*true/.test(body) ? /"Now":\s*"([^"]+)"/.exec(body) : null;
     const peerMs = answer === null ? Number.NaN : Date.parse(answer[1]);
-    if (Number.isNaN(peerMs)) return "the answer to a probe is not one";
+    if (Number.isNaN(peerMs)) return "invalid probe response";
     this.#isHealthy = true;
     this.#error = "";
     const { counters } = this.#parts;

@@ -27,7 +27,7 @@ export function promoteWhenReady(member: Member): void {
     if (sinceMs === undefined || now - sinceMs < caughtUpMs) return member.life.after(lookMs, () => void look());
     try {
       await member.changes.promote(member.memberId, undefined);
-      log.info("this learner has kept up, and votes from now on", local);
+      log.info("promoted this learner to a voting member", local);
     } catch (error) {
       if (member.life.isStopping) return;
       const advice =
@@ -38,7 +38,10 @@ export function promoteWhenReady(member: Member): void {
     }
   };
   if (!isLearner(member)) return;
-  log.info("this learner asks for a vote when it has kept up", { ...local, for: `${caughtUpMs / 1_000}s` });
+  log.info("this learner will request its promotion once it has caught up", {
+    ...local,
+    for: `${caughtUpMs / 1_000}s`,
+  });
   void look();
 }
 

@@ -195,7 +195,9 @@ async function rejoin(repair: SelfRepair): Promise<Repaired> {
   for (const [path, aside] of moves) disk.rename(path, aside);
   await disk.syncDirectory(config.dataDir);
   const aside = moves.map(([, path]) => path);
-  log.warn("this member joins its cluster anew; its old data is set aside, and may be removed", { "set-aside": aside });
+  log.warn("this member rejoins its cluster as a learner; its old data is quarantined and may be removed", {
+    "set-aside": aside,
+  });
   const { members } = await askOthers(repair, cluster);
   const own = members.find(({ peerUrls }) => peerUrls.some((url) => wish.peerUrls.includes(url)));
   if (own === undefined) throw new Error("the cluster has not added it yet");

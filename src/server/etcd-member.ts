@@ -209,7 +209,7 @@ export class EtcdMember implements Member {
     if (this.config.initialCorruptCheck) return corruption.beforeStart();
     // Whose alarm it is tells little: a leader with wrong data accuses the others.
     if (!this.alarms.isRaised(AlarmType.Corrupt) || !(await this.isOutvoted())) return;
-    throw new DifferentDataError(`a majority has other data than ${formatId(this.memberId)}`, true);
+    throw new DifferentDataError(`the data of ${formatId(this.memberId)} differs from that of a majority`, true);
   }
 
   async isOutvoted(): Promise<boolean> {

@@ -21,7 +21,7 @@ import {
 } from "../support/process.ts";
 
 const { disk } = testPlatform();
-const mended = "it is mended and nothing is lost";
+const mended = "repaired a WAL that an earlier version had partly overwritten";
 const everyKey = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 /** The database gets nothing more from here on. */
 const neverCommits = ["--backend-batch-interval=1h", "--backend-batch-limit=1000000"];

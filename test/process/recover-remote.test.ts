@@ -84,7 +84,7 @@ test("who may not read the files becomes root there, when told to; where a copy 
   const disk = { place: { host: "node1", path: dataDir }, walDir: "", reach: { ssh: [ssh], isSudo: false } };
   const copied = copyRemote(disk, { into, freeBytes: 20 << 20, onProgress: () => undefined });
   await expect(copied).rejects.toThrow(
-    /^not enough disk space for a copy of node1:.* it has \d+ MB, .* has room for 21 MB/,
+    /^not enough disk space for a copy of node1:.* it needs \d+ MB, .* has 21 MB free/,
   );
   expect(readdirSync(into)).toEqual([]);
 });

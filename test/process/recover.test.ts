@@ -104,7 +104,7 @@ test("clients that were never stopped see no version go back, and begin again by
 
     const asked = recover(["--from", dataDir], `${clusterId}\n`);
     expect(asked.code, asked.stderr).toBe(0);
-    expect(asked.stdout).toContain(`type the id of the cluster that is given up (${clusterId}): `);
+    expect(asked.stdout).toContain(`type the id of the cluster that will be abandoned (${clusterId}): `);
     const start = /^ {2}etcd (.*)$/m.exec(asked.stdout)?.[1].split(" ") ?? [];
     const { port, peerUrl } = server;
     server = ServerProcess.spawn({ command: program("etcd"), flags: start, env: {}, port, peerUrl });

@@ -153,7 +153,7 @@ class SyncThread {
     this.#waiting = undefined;
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    this.#log?.warn("the thread that writes the log has ended; writing goes on without it", { error });
+    this.#log?.warn("the WAL writer thread has exited; continuing without it", { error });
   }
 }
 

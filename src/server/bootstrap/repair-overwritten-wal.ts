@@ -70,7 +70,7 @@ async function repairWal(repair: Repair, backend: Backend): Promise<void> {
   const first = whole?.first ?? (await rewriteWal(repair, backend));
   const quarantined = await quarantineSegmentsBefore(disk, dirs.walDir, first, damaged);
   log.warn(
-    "an earlier version had overwritten a part of the log; it is mended and nothing is lost. The old files may be removed",
+    "repaired a WAL that an earlier version had partly overwritten; nothing is lost, and the old files may be removed",
     { "set-aside": quarantined },
   );
 }

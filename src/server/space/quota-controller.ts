@@ -173,7 +173,7 @@ export class QuotaController {
     if (!this.#isArmed || nowMs - this.#explainedMs < EXPLAIN_MS) return;
     this.#explainedMs = nowMs;
     const silent = members.filter(({ space }) => space === undefined).map(({ id }) => formatId(id));
-    log.warn("the space alarm is raised, and nobody can write until there is room", {
+    log.warn("the space alarm is raised; writes are rejected until space is freed", {
       ...this.#fullest(members),
       ...describe(),
       ...(silent.length === 0 ? {} : { "members-without-answer": silent }),

@@ -40,7 +40,7 @@ import { Workspace } from "../../../recovery/workspace.ts";
 
 export const recoverCommand: Command = {
   name: "recover",
-  summary: "Makes a new cluster from what is left of one after permanent quorum loss",
+  summary: "Creates a new cluster from the surviving disks or backups after permanent quorum loss",
   flags: [
     {
       name: "from",
@@ -64,7 +64,8 @@ export const recoverCommand: Command = {
       type: "string",
       initial: "",
       usage:
-        "a member's configuration file, variables, unit or manifest: the commands to start members take their TLS flags from it",
+        "a member's configuration file, environment file, systemd unit or manifest, from which the printed start " +
+        "commands take their TLS flags",
     },
     { name: "identity-file", type: "string", initial: "", usage: "file with age identities, for encrypted backups" },
     { name: "yes", type: "string", initial: "", usage: "id of the old cluster, for scripts: skips the confirmation" },
@@ -72,7 +73,7 @@ export const recoverCommand: Command = {
       name: "to",
       type: "string",
       initial: "",
-      usage: "where to make the new data directories; without it, each where the old one is",
+      usage: "directory for the new data directories; default: next to each old one",
     },
     {
       name: "initial-cluster",
@@ -100,7 +101,7 @@ export const recoverCommand: Command = {
 };
 
 async function run({ args, flags, terminal }: Invocation): Promise<void> {
-  if (args.length > 0) throw badArguments(`recover takes no arguments, and got ${args[0]}: give disks with --from`);
+  if (args.length > 0) throw badArguments(`recover takes no arguments, but got ${args[0]}: specify disks with --from`);
   const platform = createNodePlatform({ log: quiet(new ConsoleLogger(terminal.error, "recover/command.ts")) });
   try {
     await recoverFrom(platform, flags, terminal);
@@ -191,7 +192,7 @@ async function finish(
   } finally {
     for (const release of releases) release();
   }
-  const text = `A recovery was interrupted here. It is finished now.\n\n${describeNext(plan, tlsFlags)}`;
+  const text = `An interrupted recovery was found and has been completed.\n\n${describeNext(plan, tlsFlags)}`;
   terminal.output.write(isJson ? `${JSON.stringify(planToJson(plan, { isMade: true, tlsFlags }))}\n` : text);
   return true;
 }
@@ -229,7 +230,10 @@ async function recover(platform: Platform, options: RecoveryOptions, conversatio
     say(conversation, describeDisks(findings));
     if (work === undefined) {
       tellJson(false);
-      throw new CommandFailure(ExitCode.Error, `${refusal ?? "there is nothing to begin with"}. Nothing was changed`);
+      throw new CommandFailure(
+        ExitCode.Error,
+        `${refusal ?? "there is no source to recover from"}. Nothing was changed`,
+      );
     }
     say(
       conversation,
@@ -252,7 +256,7 @@ async function recover(platform: Platform, options: RecoveryOptions, conversatio
 async function isConfirmed(id: string, given: string, terminal: Terminal | undefined): Promise<boolean> {
   let answer = given;
   if (answer === "" && terminal !== undefined) {
-    terminal.output.write(`To go on, type the id of the cluster that is given up (${id}): `);
+    terminal.output.write(`To continue, type the id of the cluster that will be abandoned (${id}): `);
     terminal.flush();
     // Not by a call that waits: Ctrl-C has to be heard, as copies are to be removed.
     for await (const { text } of terminal.lines()) {
