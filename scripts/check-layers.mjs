@@ -145,7 +145,7 @@ const allowed = {
   http: [...protocols, "http1", "alarm", "membership", "server", ...rooms],
   client: protocols,
   discovery: ["base", "platform", "wire", "http1", "membership", "peer", "client"],
-  proxy: [...protocols, "client", "discovery", "http"],
+  proxy: [...protocols, "http1", "client", "discovery", "http"],
   backup: [...protocols, ...formats, ...replicated, "server", ...rooms],
   repair: [...member, "client", "server", ...rooms],
   inspect: ["base", "wire", ...formats, "mvcc"],

@@ -1,52 +1,37 @@
-/** A page of a member, read over a connection of its own: HTTP/1.0, whose answers end with the connection. */
-import { asBuffer, copyBytes } from "../base/bytes.ts";
+/** A GET request to an HTTP endpoint of one of the proxy's members. */
+import { Url } from "../base/url.ts";
 import { parseEndpoint, usesTls } from "../client/endpoint.ts";
+import { type Dial, HttpDialer } from "../http1/client.ts";
+import { fetchWhole } from "../http1/fetch.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { ClientTls } from "../platform/tls.ts";
 
-/** For all of it. */
-const timeoutMs = 10_000;
-const bytesMax = 64 << 20;
+const limits = { timeoutMs: 10_000, bodyBytesMax: 64 << 20 };
+/** A client endpoint need not be a URL, so the address and the Host header are supplied separately. */
+const base = Url.parse("http://member");
 
 /**
- * @param tls - for an endpoint that is reached over TLS; undefined when there is none.
- * @returns the body of an answer with status 200.
- * @throws {Error} by rejection.
+ * @param tls - settings for endpoints that use TLS, if any.
+ * @returns the response body.
+ * @throws {Error} by rejection, if the request fails or the status is not 200.
  */
 export async function httpGet(
   endpointText: string,
   path: string,
-  { network, clock }: Pick<Platform, "network" | "clock">,
+  platform: Platform,
   tls: Omit<ClientTls, "serverName"> | undefined,
 ): Promise<Uint8Array> {
   const endpoint = parseEndpoint(endpointText);
   if (endpoint.problem !== undefined) throw new Error(endpoint.problem);
   const isSecure = usesTls(endpoint, endpoint, tls !== undefined);
-  const connection = await network.connect(endpoint.address, {
-    timeoutMs,
-    tls: isSecure && tls !== undefined ? { ...tls, serverName: endpoint.serverName } : undefined,
-  });
-  return new Promise((resolve, reject) => {
-    const chunks: Uint8Array[] = [];
-    let size = 0;
-    const timer = clock.setTimer(() => connection.destroy(), timeoutMs);
-    connection.setHandlers({
-      data(chunk) {
-        size += chunk.length;
-        if (size > bytesMax) connection.destroy();
-        else chunks.push(copyBytes(chunk));
-      },
-      end: () => connection.end(),
-      drained: () => undefined,
-      closed() {
-        timer.cancel();
-        const answer = asBuffer(Buffer.concat(chunks));
-        const end = answer.indexOf("\r\n\r\n");
-        const isGood = /^HTTP\/1\.[01] 200 /.test(answer.toString("latin1", 0, Math.max(0, end)));
-        if (isGood && size <= bytesMax) resolve(answer.subarray(end + 4));
-        else reject(new Error(`no page ${path} from ${endpointText}`));
-      },
+  const dial: Dial = (_url, _address, timeoutMs) =>
+    platform.network.connect(endpoint.address, {
+      timeoutMs,
+      tls: isSecure && tls !== undefined ? { ...tls, serverName: endpoint.serverName } : undefined,
     });
-    connection.write(Buffer.from(`GET ${path} HTTP/1.0\r\nHost: ${endpoint.authority}\r\n\r\n`));
-  });
+  const dialer = new HttpDialer({ platform, dialTimeoutMs: limits.timeoutMs, dial });
+  const request = { method: "GET", base, host: endpoint.authority, path, fields: [] } as const;
+  const { head, body } = await fetchWhole(dialer, request, limits);
+  if (head.status !== 200) throw new Error(`GET ${path} from ${endpoint.authority} returned status ${head.status}`);
+  return body;
 }
