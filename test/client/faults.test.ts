@@ -188,7 +188,7 @@ test.each([
   const successor = other.lock("job", { ttlSeconds: 60 }).then(({ token }) => ({ token, wasAborted: signal.aborted }));
   await fleet.pass(6000);
   expect(signal.aborted).toBe(false);
-  await fault();
+  await Promise.resolve(fault());
   const faultMs = fleet.scheduler.nowMs;
   expect(await fleet.run(aborted(signal))).toBeInstanceOf(LeaseLostError);
   expect(fleet.scheduler.nowMs - faultMs).toBeLessThan(7000);
