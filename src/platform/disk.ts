@@ -68,8 +68,11 @@ export function isLockSocket(name: string): boolean {
   return /^lock-[0-9a-f]{12}\.sock$/.test(name);
 }
 
-/** `none`: the path leads to another file or to nothing. `only`: it is the file's only name. `shared`: the file has other names. */
-export type LinkStatus = "none" | "only" | "shared";
+/**
+ * `only`: the path is the file's only name. `shared`: it is one of several. `none`: it leads to another file or to nothing.
+ * `deleted`: as `none`, and the file is known to have no name at all.
+ */
+export type LinkStatus = "only" | "shared" | "none" | "deleted";
 
 /** Bytes that this process may still write, and all there are. */
 export interface VolumeSpace {

@@ -67,7 +67,8 @@ class NodeDirectoryLock implements DirectoryLock {
 
   /** False when the directory was replaced while it was being locked. */
   isCurrent(): boolean {
-    return idOf(fs.statSync(this.#path, { bigint: true })) === this.#id();
+    // Not the device: stat and fstat can report different ones on Windows.
+    return fs.statSync(this.#path, { bigint: true }).ino === fs.fstatSync(this.#descriptor, { bigint: true }).ino;
   }
 
   release(): void {
@@ -140,12 +141,9 @@ class NodeDirectoryLock implements DirectoryLock {
     this.#log.warn(message, { path: this.#path, error });
   }
 
+  /** The same for every path, symbolic link and bind mount that leads to the directory. */
   #id(): string {
-    return idOf(fs.fstatSync(this.#descriptor, { bigint: true }));
+    const { dev, ino } = fs.fstatSync(this.#descriptor, { bigint: true });
+    return `${dev.toString(16)}-${ino.toString(16)}`;
   }
-}
-
-/** The same for every path, symbolic link and bind mount that leads to the directory. */
-function idOf({ dev, ino }: fs.BigIntStats): string {
-  return `${dev.toString(16)}-${ino.toString(16)}`;
 }

@@ -146,7 +146,8 @@ export class NodeFile implements DiskFile {
     return inPool(path, async () => {
       const own = await fstat(this.#descriptor, { bigint: true });
       const named = await fs.promises.stat(path, { bigint: true }).catch(ignoring("ENOENT"));
-      if (named?.ino !== own.ino || named.dev !== own.dev) return "none";
+      // Not the device: stat and fstat can report different ones on Windows.
+      if (named?.ino !== own.ino) return own.nlink === 0n ? "deleted" : "none";
       return named.nlink === 1n && !(await fs.promises.lstat(path)).isSymbolicLink() ? "only" : "shared";
     });
   }

@@ -5,6 +5,7 @@ import { eventually } from "../../../test/support/eventually.ts";
 import { removeDirectory, temporaryDirectory } from "../../../test/support/fixture.ts";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
 import { testPlatform } from "../../../test/support/member.ts";
+import { runToEnd } from "../../../test/support/process.ts";
 import { Backend } from "../../storage/backend/backend.ts";
 import { BoltDb } from "../../storage/bbolt/db.ts";
 import { memberConfig } from "../contract/config.ts";
@@ -103,6 +104,21 @@ test.each(["hard", "symbolic"])("a replaced database with a %s link stays intact
   expect(await isFlocked(other)).toBe(true);
   lock.release();
   expect(await isFlocked(other)).toBe(false);
+});
+
+test.runIf(process.platform === "linux")("a quarantined database is closed once an operator deletes it", async () => {
+  const clock = new ManualClock();
+  lock.release();
+  lock = await DataDirLock.acquire({ disk, clock, log }, { dataDir });
+  renameSync(path, `${path}.broken`);
+  await lock.lockDatabase();
+  const isOpen = (): boolean => runToEnd("ls", ["-l", `/proc/${process.pid}/fd`]).stdout.includes(`${path}.broken`);
+  expect(isOpen()).toBe(true);
+  unlinkSync(`${path}.broken`);
+  await eventually("the file is closed", () => {
+    clock.advance(5_000);
+    return !isOpen();
+  });
 });
 
 test("a member whose --wal-dir is its data directory does not lock itself out", async () => {

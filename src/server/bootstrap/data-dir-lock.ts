@@ -7,7 +7,7 @@
  */
 import { join } from "node:path";
 import { formatDuration } from "../../base/duration.ts";
-import type { Clock } from "../../platform/clock.ts";
+import type { Clock, Timer } from "../../platform/clock.ts";
 import { type DirectoryLock, type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { DatabaseLock } from "../../storage/backend/database-lock.ts";
@@ -19,6 +19,8 @@ const RETRY_MS = 50;
 const WARNING_AFTER_MS = 1_000;
 /** As upstream. */
 const HINT_AFTER_MS = 10_000;
+/** How long a retained file can occupy disk space after an operator has deleted it. */
+const SWEEP_MS = 5_000;
 
 export interface LockTarget {
   /** Must exist. */
@@ -46,7 +48,10 @@ export class DataDirLock implements DatabaseLock {
   /** Replaced databases that have no name left. */
   readonly #unlinked: DiskFile[] = [];
   /** Former databases that must stay intact. They stay locked instead. */
-  readonly #retained: DiskFile[] = [];
+  readonly #retained = new Set<DiskFile>();
+  /** Set for holders that can run for a long time. */
+  #clock: Clock | undefined;
+  #sweeper: Timer | undefined;
 
   private constructor(disk: Disk, path: string, directory: DirectoryLock) {
     this.#disk = disk;
@@ -95,7 +100,10 @@ export class DataDirLock implements DatabaseLock {
     const startedMs = clock.monotonic();
     for (let previousMs = 0; ;) {
       const lock = await DataDirLock.tryAcquire(disk, target);
-      if (lock !== undefined) return lock;
+      if (lock !== undefined) {
+        lock.#clock = clock;
+        return lock;
+      }
       const tookMs = clock.monotonic() - startedMs;
       if (timeoutMs > 0 && tookMs >= timeoutMs) throw new DataDirLockedError(path);
       if (previousMs < WARNING_AFTER_MS && tookMs >= WARNING_AFTER_MS) {
@@ -117,10 +125,10 @@ export class DataDirLock implements DatabaseLock {
    */
   async lockDatabase(): Promise<void> {
     const previous = this.#database;
-    if (previous !== undefined && (await previous.linkAt(this.#path)) !== "none") return;
+    if (previous !== undefined && (await this.#isDatabase(previous))) return;
     if (!(await this.#tryLockDatabase("create"))) throw new DataDirLockedError(this.#path);
     if (previous === undefined) return;
-    this.#retained.push(previous);
+    this.#retain(previous);
     await this.#database?.copyOwnerAndMode(previous, this.#path);
   }
 
@@ -132,7 +140,8 @@ export class DataDirLock implements DatabaseLock {
       if (previous !== undefined) await next.copyOwnerAndMode(previous, from);
       const losesLastName = (await previous?.linkAt(this.#path)) === "only";
       await this.#disk.renameAsync(from, this.#path);
-      if (previous !== undefined) (losesLastName ? this.#unlinked : this.#retained).push(previous);
+      if (previous !== undefined && losesLastName) this.#unlinked.push(previous);
+      else if (previous !== undefined) this.#retain(previous);
       this.#database = next;
     } catch (error) {
       await next.closeAsync();
@@ -145,21 +154,16 @@ export class DataDirLock implements DatabaseLock {
    * file as soon as that is closed here, and would then write to the WAL. Invalid meta pages make it exit instead.
    */
   async releaseReplaced(): Promise<void> {
-    for (const file of this.#unlinked.splice(0)) {
-      try {
-        await invalidateMetaPages(file);
-        await file.closeAsync();
-      } catch (error) {
-        if (!(error instanceof DiskError)) throw error;
-        this.#retained.push(file);
-      }
-    }
+    for (const file of this.#unlinked.splice(0)) await this.#discard(file);
   }
 
   /** Idempotent. */
   release(): void {
     this.#stopInheriting?.();
-    const files = [...this.#unlinked.splice(0), ...this.#retained.splice(0), this.#database];
+    this.#sweeper?.cancel();
+    this.#clock = undefined;
+    const files = [...this.#unlinked.splice(0), ...this.#retained, this.#database];
+    this.#retained.clear();
     this.#database = undefined;
     try {
       for (const file of files) file?.close();
@@ -168,11 +172,39 @@ export class DataDirLock implements DatabaseLock {
     }
   }
 
+  async #discard(file: DiskFile): Promise<void> {
+    try {
+      await invalidateMetaPages(file);
+      this.#retained.delete(file);
+      await file.closeAsync();
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      this.#retain(file);
+    }
+  }
+
+  #retain(file: DiskFile): void {
+    this.#retained.add(file);
+    this.#sweeper ??= this.#clock?.setTimer(() => void this.#sweep(), SWEEP_MS);
+  }
+
+  async #sweep(): Promise<void> {
+    for (const file of this.#retained) {
+      const status = await file.linkAt(this.#path).catch(() => undefined);
+      if (status === "deleted") await this.#discard(file);
+    }
+    this.#sweeper = this.#retained.size > 0 ? this.#clock?.setTimer(() => void this.#sweep(), SWEEP_MS) : undefined;
+  }
+
+  async #isDatabase(file: DiskFile): Promise<boolean> {
+    return ["only", "shared"].includes(await file.linkAt(this.#path));
+  }
+
   async #tryLockDatabase(mode: "read" | "write" | "create"): Promise<boolean> {
     const file = this.#disk.open(this.#path, mode);
     try {
       // The previous holder may have replaced the file between the open and the lock.
-      if ((await file.tryLock()) && (await file.linkAt(this.#path)) !== "none") this.#database = file;
+      if ((await file.tryLock()) && (await this.#isDatabase(file))) this.#database = file;
       return this.#database === file;
     } finally {
       if (this.#database !== file) file.close();
