@@ -8,7 +8,10 @@ import { program, removeFolder, runBeside, runToEnd, ServerProcess, temporaryFol
 
 const isRoot = process.getuid?.() === 0;
 const isolation = ["--net", "--pid", "--fork", "--kill-child", "--mount", "--mount-proc"];
-const canIsolate = isRoot && runToEnd("sh", ["-c", `unshare ${isolation.join(" ")} true`]).code === 0;
+const withoutProc = 'mount -t tmpfs none /proc && PATH=$0 exec "$@"';
+const isolated = (path: string): string[] => ["unshare", ...isolation, "sh", "-c", withoutProc, path, process.execPath];
+/** A Node.js that is linked against libnode needs /proc to find it. */
+const canIsolate = isRoot && runToEnd("env", [...isolated(""), "--version"]).code === 0;
 
 const servers: ServerProcess[] = [];
 let folder: string;
@@ -71,8 +74,7 @@ test("without flock, a member excludes tools and members across a defragmentatio
 describe.runIf(canIsolate)("from other network and PID namespaces without /proc", () => {
   const defragment = (path: string): ReturnType<typeof runBeside> => {
     const tool = [program("etcdutl"), "defrag", "--data-dir", dataDir, "--timeout=1ms"];
-    const script = 'mount -t tmpfs none /proc && PATH=$0 exec "$@"';
-    return runBeside("unshare", [...isolation, "sh", "-c", script, path, process.execPath, ...tool]);
+    return runBeside("env", [...isolated(path), ...tool]);
   };
 
   test.each(["with", "without"])("a member %s flock excludes tools with and without it", async (kind) => {
