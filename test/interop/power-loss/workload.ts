@@ -41,7 +41,11 @@ export async function runWorkload(recorder: Recorder, dataDir: string, ports: Po
   };
   const serve = async (work: (client: Client) => Promise<void>): Promise<void> => {
     const server = await ServerProcess.start({ dataDir, ports, args: memberFlags, env: recorder.env });
-    await withClient(server.endpoint, work).finally(() => server.stop());
+    try {
+      await withClient(server.endpoint, work);
+    } finally {
+      await server.stop();
+    }
   };
 
   recorder.phase("bootstrap");
