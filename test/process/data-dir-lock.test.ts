@@ -110,6 +110,13 @@ test.runIf(isRoot)("root leaves only files that belong to the owner of the data 
     await client.call(methods.defragment, {});
   });
   expect(runToEnd(program("etcdctl"), ["--endpoints", server.endpoint, "snapshot", "save", snapshot]).code).toBe(0);
+  const backups = join(folder, "backups");
+  const save = ["backup", "save", "--endpoints", server.endpoint, "--dir", backups];
+  expect(runToEnd(program("quorate"), save).code).toBe(0);
+  for (const path of [backups, ...entries(backups)]) chownSync(path, owner, owner);
+  await withClient(server.endpoint, (client) => put(client, "key", "value"));
+  expect(runToEnd(program("quorate"), save).code).toBe(0);
+  expect(foreign(backups)).toEqual([]);
   await server.stop();
   expect(entries(dataDir).some((path) => path.endsWith(".snap"))).toBe(true);
   expect(runToEnd(program("etcdutl"), ["defrag", "--data-dir", dataDir]).code).toBe(0);

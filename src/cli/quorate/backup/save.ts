@@ -17,7 +17,14 @@ import { downloadSnapshot } from "../../../client/snapshot-download.ts";
 import { cleaningUp } from "../../shared/clean-up.ts";
 import { hex } from "../../shared/go-number.ts";
 import type { FileHash } from "../../../inspect/hash-kv.ts";
-import { backupName, type BackupFacts, removeOld, removeRemains, writeFacts } from "../../../backup/catalog.ts";
+import {
+  backupName,
+  type BackupFacts,
+  listBackups,
+  removeOld,
+  removeRemains,
+  writeFacts,
+} from "../../../backup/catalog.ts";
 import { drill } from "../../../restore/drill.ts";
 import { createEncrypter, digestFile, encryptFile } from "../../../backup/encrypt.ts";
 
@@ -56,6 +63,9 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
   const sealed = `${part}.age`;
   const remains = [part, sealed, scratchOf(part)];
   const cleanUp = (): void => remains.forEach((path) => void tryRemove(disk, path, host.log, { recursive: true }));
+  // A member that writes its backups here must be able to read and prune one that root adds.
+  const earlier = process.geteuid?.() === 0 ? listBackups(disk, directory).at(-1) : undefined;
+  const stopInheriting = earlier && disk.inheritOwner(join(directory, earlier.name), [directory]);
   return cleaningUp(cleanUp, async () => {
     const hash = await downloadVerified(host, options, part);
     await compareWithPeers(host, options, hash);
@@ -83,7 +93,7 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
     const retention = { count: options.keep, ageMs: 0 };
     const removed = await removeOld(host, directory, clusterId, retention, host.clock.now());
     return { name, facts, removed };
-  });
+  }).finally(stopInheriting);
 }
 
 /** Where the copy is restored to. */
