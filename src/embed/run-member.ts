@@ -1,6 +1,6 @@
 /**
- * A member with its doors: binds the listeners, starts the member behind them, serves when it is ready, and stops in
- * etcd's order. The command line runs one of these a process.
+ * Runs a member with its listeners: binds them, starts the member, serves clients once it is ready, and shuts down
+ * gracefully (shutdown.ts). The command line runs one per process.
  */
 import { asError } from "../base/errors.ts";
 import type { HandledListener } from "../grpc/calls.ts";
@@ -34,7 +34,7 @@ import { shutDown } from "./shutdown.ts";
 import type { StallMonitor } from "./stall-monitor.ts";
 import { Tracer } from "./tracing/tracer.ts";
 
-/** gRPC's own share on top of the largest request, as etcd. */
+/** gRPC overhead allowed in addition to the largest request, as in etcd. */
 const grpcOverheadBytes = 512 * 1024;
 const statusChanged = "grpc service status changed";
 
@@ -45,33 +45,36 @@ export interface RunOptions {
   readonly backupHost?: BackupHost;
   /** Started when the member has opened its data. */
   readonly stalls?: StallMonitor;
-  /** The member asks a discovery service, and waits there for the other founders. */
+  /** Called when the member contacts a discovery service, where it waits for the other initial members. */
   readonly onDiscovery?: () => void;
-  /** The member stopped by itself and cannot go on. */
+  /** Called when the member has stopped after a fatal error. */
   readonly onFatal: (error: Error) => void;
-  /** With `--quorate-repair`: a majority has other data. The next start brings it here; without this it is as {@link onFatal}. */
+  /**
+   * With `--quorate-repair`, called when the member's data differs from a majority's. The next start downloads their
+   * data. Defaults to {@link onFatal}.
+   */
   readonly onOutvoted?: (error: Error) => void;
   /** The cluster has removed the member: it must be stopped. */
   readonly onRemoved: () => void;
-  /** The member takes part in its cluster, and is not ready yet. */
+  /** Called when the member has joined its cluster and is not ready yet. */
   readonly onStarted?: (member: Member) => void;
-  /** How long running calls may take to end on a stop; 5 s when left out. */
+  /** Time that in-flight calls get to finish at shutdown. Default 5 s. */
   readonly drainTimeoutMs?: number;
 }
 
 export interface RunningMember {
   readonly member: Member;
   readonly backups: RunningBackups | undefined;
-  /** Refuses new work, lets running calls end, makes everything durable. Idempotent. */
+  /** Graceful shutdown: rejects new work, drains in-flight calls and makes everything durable. Idempotent. */
   stop(): Promise<void>;
-  /** Ends every connection at once and makes nothing durable: for a member whose disk has died under it. */
+  /** Closes every connection immediately and makes nothing durable. For a member whose disk has failed. */
   abandon(): void;
 }
 
 /**
  * Resolves when the member serves clients.
  *
- * @throws {ListenError} before anything is written, when a port cannot be had.
+ * @throws {ListenError} before anything is written, when a port cannot be bound.
  * @throws {Error} when the data directory cannot be used.
  */
 export async function runMember(options: RunOptions): Promise<RunningMember> {
@@ -199,7 +202,7 @@ function grpcServerOf(
   });
 }
 
-/** With the gate on, load balancers that look at the health service go elsewhere while the database is copied. */
+/** With the gate enabled, load balancers that check the health service avoid the member during defragmentation. */
 function onDefragment({ gates: { StopGRPCServiceOnDefrag } }: Settings, health: HealthService, log: Logger) {
   return (isActive: boolean): void => {
     if (!StopGRPCServiceOnDefrag) return;
@@ -209,7 +212,7 @@ function onDefragment({ gates: { StopGRPCServiceOnDefrag } }: Settings, health: 
   };
 }
 
-/** The health service says SERVING from the start; test libraries wait for this line. */
+/** The health service reports SERVING from the start; test libraries wait for this line. */
 function logServing(log: Logger): void {
   log.info(statusChanged, { service: "", status: "SERVING" });
 }

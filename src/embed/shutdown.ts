@@ -12,7 +12,7 @@ import type { Member } from "../server/contract/member.ts";
 import type { Servers } from "./listeners/servers.ts";
 import type { Tracer } from "./tracing/tracer.ts";
 
-/** How long running calls may take to end on a graceful stop before their connections are closed. */
+/** Time that in-flight calls get to finish before their connections are closed. */
 const drainTimeoutMs = 5_000;
 
 interface ShutdownContext {
@@ -38,11 +38,11 @@ export async function shutDown(context: ShutdownContext): Promise<void> {
   };
   log.info("closing etcd server", fields);
   health.shutdown();
-  // First, while everybody is served: clients that are sent away find a leader at the others.
+  // Transfer leadership first, while clients are still served, so that disconnected clients find a leader on a peer.
   await member.handOver();
   await backups?.scheduled?.stop();
   await servers.close();
-  // Streams (watches) have no end of their own: what has not ended by then is closed.
+  // Streams such as watches never end on their own, so close whatever remains after the timeout.
   const timer = platform.clock.setTimer(() => grpc.close(), context.drainTimeoutMs ?? drainTimeoutMs);
   await grpc.drain();
   timer.cancel();

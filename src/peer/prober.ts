@@ -98,7 +98,7 @@ export class Prober {
     this.#exchange = exchange;
   }
 
-  /** Returns what is wrong with the answer, or an empty text. */
+  /** Returns the problem with the response, or an empty string. */
   #record(body: string, tookMs: number): string {
     const answer = /"OK":\s*true/.test(body) ? /"Now":\s*"([^"]+)"/.exec(body) : null;
     const peerMs = answer === null ? Number.NaN : Date.parse(answer[1]);
@@ -127,7 +127,7 @@ export class Prober {
       ...(this.#error === "" ? {} : { error: this.#error }),
     };
     if (!this.#isHealthy) log.warn("prober detected unhealthy status", fields);
-    // etcd looks at one direction only; a peer that is ahead is as wrong as one that is behind.
+    // etcd checks only one direction; drift in either is a problem.
     if (Math.abs(this.#clockDifferenceMs) > clockDriftMaxMs) {
       log.warn("prober found high clock drift", { ...fields, "clock-drift": formatDuration(this.#clockDifferenceMs) });
     }

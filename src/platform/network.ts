@@ -6,7 +6,7 @@ import type { ClientTls, ServerTls, TlsMaterial } from "./tls.ts";
 
 export interface Network {
   /**
-   * @param options.places - a connection that finds none is closed at once; undefined = no limit.
+   * @param options.places - the connection limit; connections beyond it are closed immediately; undefined = no limit.
    * @param options.tls - `onConnection` gets connections whose handshake is done and whose certificate is accepted.
    * @throws {NetworkError} `EADDRINUSE`, `EACCES`, ...; `ETLS` for certificate files that cannot be used. By rejection.
    */
@@ -80,7 +80,7 @@ export interface Connection {
   resume(): void;
   /** Sends what is queued, then closes the sending side. */
   end(): void;
-  /** Closes at once; queued bytes are lost. */
+  /** Closes immediately; queued bytes are lost. */
   destroy(): void;
   /**
    * Gives the connection away as a Node stream, paused and without our handlers: Node's own server speaks HTTP/1.1 on it.
@@ -99,7 +99,7 @@ export interface ConnectionHandlers {
   drained(): void;
   /**
    * `waitingBytes` fell to zero, whatever `write` returned. Connections that hand nothing to the system within `write`
-   * (TLS) say so each time; others need not.
+   * (TLS) report it each time; others need not.
    */
   emptied?(): void;
   /** Exactly once, last. */
@@ -109,7 +109,7 @@ export interface ConnectionHandlers {
 export interface TlsIdentity {
   /** The peer presented a certificate that our roots verify. */
   readonly verified: boolean;
-  /** Of that certificate; the last one when it has several, as in Go. */
+  /** The certificate's common name; the last if it has several, as in Go. */
   readonly commonName: string | undefined;
   /** What both ends agreed to speak; undefined when the client did not ask. */
   readonly alpn: string | undefined;

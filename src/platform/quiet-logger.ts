@@ -1,4 +1,4 @@
-/** A log that says only what somebody has to know. */
+/** A logger that writes only what an operator must know. */
 import type { Logger } from "./logger.ts";
 
 /** Warnings only: for steps inside another command that are not worth a line each. */

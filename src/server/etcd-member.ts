@@ -1,8 +1,8 @@
 /**
- * The running member: puts the parts together from the bottom up, starts them in order, and stops them in order.
+ * The running member: constructs the components bottom-up and orders their startup and shutdown.
  *
- *     start   state (leases, store, alarms) ► raft, peers ► replay ► leader ► publish own attributes ► ready
- *     stop    hand leadership over ► refuse new requests ► finish what is in the log ► peers, raft, WAL ► backend
+ *     start   state (leases, store, alarms) ► Raft, peers ► replay ► leader ► publish own attributes ► ready
+ *     stop    transfer leadership ► reject new requests ► drain pending proposals ► peers, Raft, WAL ► backend
  */
 import { type AlarmStore, AlarmType } from "../alarm/alarm-store.ts";
 import type { AuthStore } from "../auth/auth-store.ts";
@@ -62,7 +62,7 @@ import type { SpaceCounters, SpaceGate } from "./contract/space.ts";
 import type { RequestDurations } from "./contract/request-durations.ts";
 import { SpaceComponents } from "./space/space-components.ts";
 
-/** Requests that wait for an entry which their token names; a token may name any. */
+/** Maximum number of requests that wait for the index in their auth token, which may be arbitrary. */
 const APPLIED_WAITERS_MAX = 1_000;
 
 export class EtcdMember implements Member {
@@ -174,7 +174,7 @@ export class EtcdMember implements Member {
     };
   }
 
-  /** Starts time and the raft loop. */
+  /** Starts the timers and the Raft loop. */
   run(): void {
     const { config, lifecycle } = this.#base;
     const { clock, failpoints } = this.platform;
@@ -202,12 +202,15 @@ export class EtcdMember implements Member {
     this.#consensus.turns.ask();
   }
 
-  /** Of a member that has run before. @throws {DifferentDataError} by rejection: its data is not that of the others. */
+  /**
+   * The initial corruption check. @throws {DifferentDataError} by rejection if this member's data differs from its
+   * peers'.
+   */
   async checkBeforeStart(hasRunBefore: boolean): Promise<void> {
     const { corruption } = this.#cluster;
     if (!hasRunBefore) return;
     if (this.config.initialCorruptCheck) return corruption.beforeStart();
-    // Whose alarm it is tells little: a leader with wrong data accuses the others.
+    // The alarm's member ID is unreliable: a corrupt leader raises it for its followers.
     if (!this.alarms.isRaised(AlarmType.Corrupt) || !(await this.isOutvoted())) return;
     throw new DifferentDataError(`the data of ${formatId(this.memberId)} differs from that of a majority`, true);
   }
@@ -371,7 +374,7 @@ export class EtcdMember implements Member {
 
   handOver(): Promise<void> {
     const { term } = this.raft;
-    // Once a term: what could not be done is not tried again.
+    // Try once per term; a failed transfer is not retried.
     if (this.#handedOver?.term !== term) {
       this.#handedOver = { term, done: this.#cluster.transfer.beforeStop(this.requestTimeoutMs) };
     }
@@ -386,7 +389,7 @@ export class EtcdMember implements Member {
   async #stop(): Promise<void> {
     const { lifecycle } = this.#base;
     if (!lifecycle.hasFailed) {
-      // It may have been elected again while its clients were sent away.
+      // The member may have been re-elected while its clients were being drained.
       if (this.#handedOver === undefined || this.raft.isLeader) await this.handOver();
       lifecycle.beginStop();
       await this.#consensus.drain();

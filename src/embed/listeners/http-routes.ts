@@ -1,9 +1,10 @@
 /**
- * What a member's ports show to browsers, probes and Prometheus, from the first moment on:
+ * The HTTP routes of a member, which are available as soon as the ports are bound:
  *
- *     ports bound ─► alive, no leader ─► (its data is open) the member's own state ─► (ready) the JSON gateway too
+ *     ports bound ─► alive, no leader ─► (data is open) the member's own state ─► (ready) the JSON gateway too
  *
- * Requests for what is not there yet wait for it on the client port; the metrics port has the same pages all the time.
+ * On the client port, a request for a route that is not available yet waits for it. The metrics port always has the
+ * same routes.
  */
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { AccessRules } from "../../http/access.ts";
@@ -28,9 +29,9 @@ import type { Settings } from "../settings/settings.ts";
 import { etcdVersion } from "../../membership/version.ts";
 
 export class HttpRoutes {
-  /** Of the client port. */
+  /** The server for the client port. */
   readonly client: HttpServer;
-  /** Of the metrics port. */
+  /** The server for the metrics port. */
   readonly metrics: HttpServer;
   readonly #settings: Settings;
   readonly #log: Logger;
@@ -41,7 +42,7 @@ export class HttpRoutes {
   readonly #prefixes: readonly (readonly [string, Handler])[];
   #member: Member | undefined;
 
-  /** @param pprof - what is below `/debug/pprof/`, if anything. */
+  /** @param pprof - the handler for `/debug/pprof/`, if anything. */
   constructor(settings: Settings, { clock, disk, log }: Platform, pprof: Handler | undefined) {
     this.#settings = settings;
     this.#log = log.withCaller("http/health.ts");
@@ -59,7 +60,7 @@ export class HttpRoutes {
     this.client = new HttpServer({ clock, access: this.#accessRules(), isOpening: true, ...this.#clientSite(pages) });
   }
 
-  /** The member runs, and may wait for the others. */
+  /** Call when the member has started; it may still be waiting for its peers. */
   showMember(member: Member, services: Services, grpc: GrpcServer): void {
     this.#member = member;
     this.#showMetrics({ member, services, grpc, backups: undefined });
@@ -68,7 +69,7 @@ export class HttpRoutes {
     this.client.show({ isOpening: true, ...this.#clientSite(pages) });
   }
 
-  /** The member serves clients: nothing is missing any more. */
+  /** Call when the member is ready. Adds the remaining routes. */
   complete(shown: ShownMember): void {
     const { member, grpc, backups } = shown;
     if (backups !== undefined) this.#showMetrics(shown);

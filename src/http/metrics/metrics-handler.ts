@@ -1,4 +1,4 @@
-/** `/metrics`: everything there is to know in numbers. */
+/** The `/metrics` handler. */
 import { gzip } from "node:zlib";
 import type { Disk } from "../../platform/disk.ts";
 import type { Handler } from "../handler.ts";
@@ -27,17 +27,17 @@ export interface MetricsSources extends MemberMetricsSources {
   readonly startedAt: number;
 }
 
-/** What is known before the member is. */
+/** The sources that are available before the member starts. */
 export type EarlyMetricsSources = Pick<MetricsSources, "features" | "health" | "startedAt"> & { readonly disk: Disk };
 
-/** The page. What is on it is registered when it is read for the first time: a start need not wait for that. */
+/** Registers the metrics lazily, at the first scrape, so that they do not delay startup. */
 export class MetricsHandler {
   #register: (registry: MetricsRegistry) => void;
   #registry: MetricsRegistry | undefined;
   #requests = 0;
   #inFlight = 0;
 
-  /** Shows what there is to say before the member runs: the process, and that no leader is known. */
+  /** Until the member starts, exports the process metrics and reports that there is no leader. */
   constructor({ disk, startedAt, ...sources }: EarlyMetricsSources) {
     this.#register = (registry) => {
       registerEarlyMetrics(registry, sources);
@@ -45,7 +45,7 @@ export class MetricsHandler {
     };
   }
 
-  /** Shows a running member from now on. */
+  /** Exports the metrics of a running member from now on. */
   show(sources: MetricsSources): void {
     this.#registry = undefined;
     this.#register = (registry) => {

@@ -1,11 +1,10 @@
 /**
- * Applies committed log entries, one after the other, each exactly once: the state in the backend moves only for
- * entries beyond the consistent index; those up to it were applied before the last stop, and only raft's own
- * configuration has to follow them again.
+ * Applies committed log entries, in order and exactly once. Only entries above the consistent index change the backend.
+ * Earlier entries were applied before the last stop, and are replayed only into Raft's configuration.
  *
  *     entry ─┬─ empty          a leader's first entry in its term
- *            ├─ conf change    validated on the membership as of this entry, then told to raft
- *            └─ request        membership and versions, or the chain of applier.ts; then the waiter is answered
+ *            ├─ conf change    validated on the membership as of this entry, then passed to Raft
+ *            └─ request        membership and versions, or the chain of applier.ts; then the waiter gets its response
  */
 import type { Steps } from "../../base/steps.ts";
 import { assert, InvariantError } from "../../base/assert.ts";
@@ -38,7 +37,7 @@ export interface EntryApplierParts {
   readonly peers: { changed(change: ConfChange, member: ClusterMember | undefined): void };
   /** The first entry of a term was applied. */
   readonly leadership: { termStarted(): void };
-  /** Raises the NOSPACE alarm through the log, then calls back; at once when it is raised already. */
+  /** Raises the NOSPACE alarm through Raft, then calls back; immediately if it is already raised. */
   readonly spaceAlarm: { raiseFirst(callback: () => void): void };
 }
 
@@ -46,7 +45,7 @@ interface LastRequest {
   /** Undefined if the entry contained no request that had to be applied. */
   request: EntryRequest | undefined;
   hasSucceeded: boolean;
-  /** To be used before the loop turns. */
+  /** Valid only during the current event loop iteration. */
   result: ApplyResult | undefined;
   error: EtcdError | undefined;
 }
@@ -59,8 +58,11 @@ export class EntryApplier {
   readonly #applied: Applied;
   readonly #consensus: Consensus;
   readonly #groupChanges: ConfChangeApplier;
-  /** Answers to proposers of changes, kept until raft knows that these are applied: the next change is refused before. */
-  #answers: (() => void)[] = [];
+  /**
+   * Responses to ConfChange proposers, held until Raft knows that the change is applied. Before that it rejects the
+   * next change.
+   */
+  #responses: (() => void)[] = [];
   /** What the last entry was and gave. */
   readonly lastRequest: LastRequest = { request: undefined, hasSucceeded: true, result: undefined, error: undefined };
 
@@ -72,10 +74,10 @@ export class EntryApplier {
     this.#groupChanges = new ConfChangeApplier(bootstrapped, platform.log.withCaller("server/apply/conf-change.ts"));
   }
 
-  /** Answers those whose change was applied. Call it when raft knows that. */
+  /** Sends the held ConfChange responses. Call it after Raft has been notified of the apply. */
   answerConfChanges(): void {
-    if (this.#answers.length === 0) return;
-    for (const answer of this.#answers.splice(0)) answer();
+    if (this.#responses.length === 0) return;
+    for (const respond of this.#responses.splice(0)) respond();
   }
 
   /** @throws whatever is not an outcome for a client: the member cannot go on. */
@@ -132,7 +134,7 @@ export class EntryApplier {
       if (!(error instanceof EtcdError)) throw error;
       this.lastRequest.result = undefined;
       this.lastRequest.error = error;
-      // As etcd counts: an answer that something is compacted is a good answer.
+      // As in etcd, a `compacted` error counts as a success.
       this.lastRequest.hasSucceeded = error.reason === "compacted";
       if (error.reason === "noSpace") {
         this.#parts.spaceAlarm.raiseFirst(() => proposals.settle(sequence, error, undefined));
@@ -157,7 +159,7 @@ export class EntryApplier {
       const fields = { "member-id": formatId(change.nodeId), shouldApplyV3: isNew, error };
       log.error("Validation on configuration change failed", fields);
       consensus.applyConfChange({ ...change, nodeId: NONE });
-      this.#answers.push(() => proposals.settle(sequence, error, undefined));
+      this.#responses.push(() => proposals.settle(sequence, error, undefined));
       return;
     }
     applied.regroup(consensus.applyConfChange(change));
@@ -167,7 +169,7 @@ export class EntryApplier {
     }
     consistentIndex.setConfState(applied.confState);
     const member = this.#groupChanges.apply(change);
-    this.#answers.push(() => proposals.settle(sequence, undefined, { kind: "confChange" }));
+    this.#responses.push(() => proposals.settle(sequence, undefined, { kind: "confChange" }));
     this.#parts.peers.changed(change, member);
     if (member === undefined && change.nodeId === bootstrapped.memberId) base.lifecycle.removed();
   }

@@ -1,8 +1,8 @@
 /**
- * The member as services, HTTP endpoints and programs see it: what it is, what it knows, and the two doors into the
- * log (`propose`) and past it (`readIndex`). `startMember` in start-member.ts makes one.
+ * The member as services, HTTP endpoints and programs see it: its identity, its state, and the entry points for writes
+ * (`propose`) and linearizable reads (`readIndex`). `startMember` in start-member.ts creates one.
  *
- * Nothing here allocates a promise for a request: answers come by callback, each exactly once.
+ * Requests allocate no promises here. Results are delivered by callback, exactly once.
  */
 import type { AlarmStore } from "../../alarm/alarm-store.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
@@ -36,9 +36,9 @@ import type { SnapMetrics } from "../../storage/snap/snap-metrics.ts";
 import type { DecodedRequest, RequestKind } from "../../wire/hot/raft-request.ts";
 
 /**
- * Outcome of one proposal, called exactly once; when it is refused before the log, possibly before `propose` has
- * returned. A caller whose client has gone ignores it: what is in the log is applied all the same. `error` is set when the request was refused before the log, when its outcome is unknown (`timeout`, `stopped`), or
- * when applying it failed; `result` is set otherwise.
+ * Receives the outcome of a proposal, exactly once. If the proposal is rejected up front, this may be before `propose`
+ * returns. A committed entry is applied even if its client has gone. `error` is set if the request was rejected, if its
+ * outcome is unknown (`timeout`, `stopped`), or if applying it failed; otherwise `result` is set.
  */
 export type ProposalCallback = (error: EtcdError | undefined, result: ApplyResult | undefined) => void;
 
@@ -80,11 +80,11 @@ export interface MemberCounters {
   readonly snapshotsInstalling: number;
   /** Learners made voters by this member as the leader. */
   readonly learnersPromoted: number;
-  /** Promotions that this member refused as the leader, or that failed, by the text of the error. */
+  /** Promotions that this member rejected as the leader, or that failed, by error message. */
   readonly learnerPromotionFailures: ReadonlyMap<string, number>;
 }
 
-/** How often the disk of the log stalled, and what came of it. */
+/** Counters of WAL stalls and of the leader's reactions. */
 export interface DiskStallCounters {
   /** Stalls noticed, whatever this member was. */
   readonly stalls: number;
@@ -93,10 +93,10 @@ export interface DiskStallCounters {
   readonly resignations: number;
 }
 
-/** Answer to the renewal of a lease: what it lasts now. */
+/** Receives the result of a lease renewal: the new TTL. */
 export type RenewCallback = (error: EtcdError | undefined, ttlSeconds: number) => void;
 
-/** Work that takes tens of milliseconds on purpose, and is done beside the loop. */
+/** Password hashing, which is deliberately slow and runs off the event loop. */
 export interface PasswordWork {
   /** @throws {EtcdError} by rejection: `passwordTooLong`, `tooManyRequests`, `stopped`. */
   hash(password: string): Promise<string>;
@@ -117,9 +117,12 @@ export interface SpaceUse {
   readonly growth: Growth;
   /** Undefined in the first moments. */
   readonly latest: UsageReport | undefined;
-  /** As of now; takes some turns of the loop. */
+  /** Measures current usage, over several event loop iterations. */
   look(): Promise<UsageReport>;
-  /** The largest prefix, its growth, and how long there is room, for messages (`describeUsage`); undefined as `latest`. */
+  /**
+   * The largest prefix, its growth, and the time until the quota is reached, for messages (`describeUsage`); undefined
+   * as `latest`.
+   */
   whatFills(): UsageSummary | undefined;
 }
 
@@ -166,25 +169,28 @@ export interface Member {
   /** Everything raft knows, copied; for reports. */
   raftStatus(): RaftStatus;
 
-  /** The release of etcd that this member says it is ("3.6.17"); changes with the cluster, see cluster/own-version.ts. */
+  /** The etcd version that this member reports; it changes with the cluster, see cluster/own-version.ts. */
   readonly serverVersion: string;
-  /** Text of the storage version ("3.6.0"), or undefined when the files do not say. */
+  /** Text of the storage version ("3.6.0"), or undefined if the database has none. */
   readonly storageVersion: string | undefined;
   /** True once attributes are published: client requests are served from here on. Never goes back except on stop. */
   readonly isReady: boolean;
   /** Settles when {@link isReady} becomes true; rejects when the member stops before. */
   whenReady(): Promise<void>;
-  /** Whether a majority of the cluster has equal data, and this member has other data. Who cannot be asked is not counted. */
+  /**
+   * Whether a majority of the cluster has equal data that differs from this member's. Unreachable members do not count.
+   */
   isOutvoted(): Promise<boolean>;
   readonly integrity: DataIntegrity;
 
   /**
-   * Puts one request into the log and answers when it is applied here.
+   * Proposes a request and calls back when it is applied locally.
    *
    * @param kind - which field of InternalRaftRequest the request is.
-   * @param request - canonical bytes of that field's message; borrowed until the call returns (copied once, into the log entry).
-   * @param caller - whose request it is; nobody's when absent. Applying it checks what the caller may do.
-   * @param decoded - the same request, decoded from bytes that nobody changes: it need not be decoded again.
+   * @param request - canonical bytes of that field's message; borrowed until the call returns (copied once, into the
+   *   log entry).
+   * @param caller - the authenticated caller; anonymous if absent. Applying it checks what the caller may do.
+   * @param decoded - the same request, decoded from immutable bytes, so that it need not be decoded again.
    * @param callback - see {@link ProposalCallback}. Etcd's reasons: `requestTooLarge`, `tooManyRequests`, `timeout`,
    *   `noLeader`, `stopped`, and whatever applying the request gives.
    */
@@ -197,8 +203,8 @@ export interface Member {
   ): void;
 
   /**
-   * Goes on when this member has applied the entry at `index`, at once when it has; after a second, or when too many
-   * wait, all the same.
+   * Calls `proceed` once the entry at `index` is applied. It is also called after a second, or if there are too many
+   * waiters.
    */
   whenApplied(index: number, proceed: () => void): void;
 
@@ -222,8 +228,8 @@ export interface Member {
   renewLeaseAtOnce(leaseId: bigint): number | undefined;
 
   /**
-   * Renews a lease on the primary lessor without using the log; calls back with its TTL in seconds.
-   * Reasons: `leaseNotFound`, `noLeader`, `timeout`, `stopped`.
+   * Renews a lease on the primary lessor without a Raft proposal; calls back with its TTL in seconds. Reasons:
+   * `leaseNotFound`, `noLeader`, `timeout`, `stopped`.
    */
   renewLease(leaseId: bigint, callback: RenewCallback): void;
 
@@ -254,7 +260,7 @@ export interface Member {
   /** Puts the endpoints for other members on the peer port. Once. */
   registerPeerEndpoints(server: PeerServer): void;
 
-  /** How far its start or end has come, and whom it tells. */
+  /** The lifecycle state and callbacks. */
   readonly life: MemberLifecycle;
 
   /** Called on every change of leader or of readiness; returns the unsubscribe function. */
@@ -266,7 +272,7 @@ export interface Member {
    */
   handOver(): Promise<void>;
 
-  /** Stops in etcd's order: refuse, finish what is in the log, sync, close files. Idempotent. */
+  /** Shuts down in etcd's order: reject new requests, drain pending proposals, fsync, close files. Idempotent. */
   stop(): Promise<void>;
 }
 

@@ -42,8 +42,8 @@ import {
 import { WideTxnQueue } from "./wide-txn-queue.ts";
 
 /**
- * Transactions up to this size are copied and kept until they are answered: they are decoded once, and shown should they turn out slow.
- * To decode a larger one twice costs less than to copy it once more.
+ * Transactions up to this size are copied and kept until the response, so that they are decoded once and can be logged
+ * if they are slow. To decode a larger one twice costs less than to copy it once more.
  */
 const ownBytesMax = 4096;
 
@@ -240,7 +240,7 @@ export class KvService {
     this.#proposeTxn(call, caller, canonical, undefined);
   }
 
-  /** Members that do not answer the client skip top-level ranges, so whether those fail is decided before the proposal. */
+  /** Members other than the proposer skip top-level ranges, so whether those fail is decided before the proposal. */
   #mustCheckRanges(request: TxnRequest, bytes: Uint8Array): boolean {
     const canFail = this.#context.member.auth.isEnabled ? hasRange(request) : hasRevisionRange(request);
     return canFail && !this.#isRefusedAnyway(request, bytes);
@@ -327,9 +327,9 @@ export class KvService {
       "compaction",
       CompactionRequest.encode(request).finish(),
       (error, result) => {
-        // Who asks for a clean disk is told that the revision is compacted when it is clean, and not while that goes on.
-        const isUnderWay = request.physical && error?.reason === "compacted";
-        if (isUnderWay) member.store.whenCompacted(() => answer(error, result));
+        // A physical compaction reports `compacted` only after a compaction in progress has finished.
+        const mayBeInProgress = request.physical && error?.reason === "compacted";
+        if (mayBeInProgress) member.store.whenCompacted(() => answer(error, result));
         else answer(error, result);
       },
       this.#context.callers.of(call),
@@ -337,7 +337,7 @@ export class KvService {
   }
 }
 
-/** What is kept of a put until it is answered: all but the value. */
+/** The fields of a put that are retained until the response: all but the value. */
 function summaryOf({ key, value, lease, prevKv, ignoreValue, ignoreLease }: PutRequest): PutSummary {
   return { key: copyBytes(key), valueBytes: value.length, lease, prevKv, ignoreValue, ignoreLease };
 }

@@ -1,4 +1,4 @@
-/** `etcdserverpb.Lease`. Keep-alives do not go through the log: the primary renews them in memory. */
+/** `etcdserverpb.Lease`. Keep-alives do not go through Raft: the primary renews them in memory. */
 import { requireLeaseRead, requireLeaseWrite } from "../../auth/request-permissions.ts";
 import { copyBytes } from "../../base/bytes.ts";
 import { runAtOnce, type Steps } from "../../base/steps.ts";
@@ -30,7 +30,7 @@ import type { ServiceContext } from "./service-context.ts";
 import { MessageGate, type MethodRegistry } from "./token-gate.ts";
 
 const positive63 = (1n << 63n) - 1n;
-/** Renewals of one stream that wait for an answer; more would only be a client that does not read. */
+/** Maximum pending renewals per stream; only a client that does not read would exceed it. */
 const waitingRenewalsMax = 10_000;
 /** The permissions for a lease with more keys are checked in slices. */
 const checkedImmediatelyMax = 32;
@@ -79,7 +79,7 @@ export class LeaseService {
     if (refusal !== undefined) {
       return this.#context.refuseForSpace(call, refusal, new Uint8Array(), () => this.#grant(request, reply, call));
     }
-    // The id is chosen before the log, so that every member grants the same one.
+    // The id is chosen before the proposal, so that every member grants the same one.
     while (request.ID === 0n) request.ID = member.nextRequestId() & positive63;
     call.request = request;
     member.propose(
@@ -104,7 +104,10 @@ export class LeaseService {
     );
   }
 
-  /** Times may be asked by anybody known, keys by who may read them all, also when the answer has come. */
+  /**
+   * Any authenticated caller may query a TTL. Listing keys needs read permission for all of them, checked again on the
+   * result.
+   */
   async #timeToLivePermitted(request: LeaseTimeToLiveRequest, call: UnaryCall): Promise<TimeToLive> {
     const { callers, leases, member } = this.#context;
     const { auth } = member;
@@ -117,7 +120,7 @@ export class LeaseService {
     return answer;
   }
 
-  /** A lease that is not there is an answer as well. */
+  /** A missing lease is a valid response, not an error. */
   async #timeToLive({ ID, keys }: LeaseTimeToLiveRequest): Promise<TimeToLive> {
     try {
       const left = await this.#context.member.leaseTimeToLive(ID, keys);
@@ -134,7 +137,7 @@ export class LeaseService {
     }
   }
 
-  /** Whoever may read the keys of all leases may know of all leases. */
+  /** Listing leases needs read permission for the keys of all leases. */
   *#leases(call: UnaryCall): Steps<Uint8Array> {
     const { callers, leases, member, meter } = this.#context;
     const items = yield* member.lessor.leaseIds();
@@ -164,7 +167,7 @@ export class LeaseService {
   }
 }
 
-/** Answers the renewals of one stream in the order in which they came. */
+/** Responds to the renewals of one stream in arrival order. */
 class Renewals {
   readonly #context: ServiceContext;
   readonly #call: StreamCall;
@@ -173,7 +176,7 @@ class Renewals {
   #isFinished = false;
   #isClosed = false;
   #permissionCheck: Job | undefined;
-  /** Of the renewal that is under way. */
+  /** Ends the span of the renewal in flight. */
   #endSpan: EndSpan | undefined;
 
   constructor(context: ServiceContext, call: StreamCall) {
@@ -188,7 +191,7 @@ class Renewals {
     this.#next();
   }
 
-  /** The client sends no more: end after the last answer. */
+  /** The client has half-closed; end the stream after the last response. */
   finish(): void {
     this.#isFinished = true;
     this.#next();
@@ -219,7 +222,7 @@ class Renewals {
     });
   }
 
-  /** Whoever may write all keys of a lease may keep it alive. */
+  /** Renewing a lease needs write permission for all of its keys. */
   #checkAndRenew(id: bigint): void {
     const { callers, leases, member } = this.#context;
     callers.require(this.#call);

@@ -1,11 +1,11 @@
 /**
- * Who may call what while authentication is on, decided before a request is looked at:
+ * The permission that each method needs when authentication is enabled, checked before the request is decoded:
  *
  *     admin    a holder of the role root
- *     caller   anybody with credentials
- *     later    decided on what is asked for: on keys when the request is served or its entry applied (key-value, leases,
- *              watches, users and roles), on the action of an alarm request, behind the URLs of a new member, or nobody need be
- *              known (Authenticate)
+ *     caller   any authenticated user
+ *     later    depends on the request: on keys when the request is served or its entry applied (key-value, leases,
+ *              watches, users and roles), on the action of an alarm request, after validating a new member's URLs, or it needs no
+ *              credentials (Authenticate)
  *
  * A method that is not named here is for admins: a new one cannot be left open by mistake.
  *

@@ -1,11 +1,11 @@
 /**
- * `KV.RangeStream`: the answer of `Range` in messages that are made as the client takes them.
+ * `KV.RangeStream`: the response of `Range` in messages that are produced as the client reads them.
  *
  *     pairs | pairs | ... | pairs, header, more, count
  *
  * The first messages are small, so that a client soon has something to do; later ones are limited by their bytes.
- * Source: etcd server/etcdserver/v3_server.go, release 3.7. There each piece is a range of its own, and a compaction between two ends
- * the stream with an error; here all of it is read from one state of the store.
+ * Source: etcd server/etcdserver/v3_server.go, release 3.7. There each piece is a range of its own, and a compaction
+ * between two ends the stream with an error; here all of it is read from one state of the store.
  */
 import { hasFilter } from "../../mvcc/range.ts";
 import type { Steps } from "../../base/steps.ts";

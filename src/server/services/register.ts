@@ -36,16 +36,16 @@ export interface Services {
 }
 
 export interface ServiceOptions {
-  /** Told when a defragmentation begins (true) and ends (false). */
+  /** Called when a defragmentation begins (true) and ends (false). */
   readonly onDefragment?: (isActive: boolean) => void;
-  /** Keeps the count of slow reads; the same that the server tells of its calls. */
+  /** Counts slow reads; the same instance that the gRPC server reports its calls to. */
   readonly requestLog?: RequestLog;
   /** The same: it has spans of its calls. */
   readonly streamTracer?: StreamTracer | undefined;
   readonly process?: ProcessSources;
 }
 
-/** Registers every method of the etcd API, and ours, and connects the watch hub to the store. */
+/** Registers every method of the etcd API, and quorate's extensions, and connects the watch hub to the store. */
 export function registerServices(server: GrpcServer, member: Member, options: ServiceOptions = {}): Services {
   const hub = createWatchHub(member);
   const statistics = new MemberStatistics(member, () => hub.watcherCount, options.process);

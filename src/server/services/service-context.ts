@@ -77,7 +77,7 @@ export class ServiceContext {
     this.#headers = new HeaderEncoder({ clusterId: member.clusterId, memberId: member.memberId });
   }
 
-  /** The encoded header field of an answer; not to be changed, and good until the next one. */
+  /** The encoded header field of a response. It must not be modified and is valid until the next call. */
   header(revision: number): Uint8Array {
     return this.#headers.encode(revision, this.member.raft.term);
   }
@@ -125,7 +125,7 @@ export class ServiceContext {
     }
   }
 
-  /** For a read that is served past the log. @throws {EtcdError} */
+  /** Checks permission for a read that is served without a proposal. @throws {EtcdError} */
   requireRead(caller: Caller, key: Uint8Array, rangeEnd: Uint8Array): void {
     if (!this.member.auth.isEnabled) return;
     this.member.auth.requireRead(caller, key, rangeEnd);
@@ -133,8 +133,8 @@ export class ServiceContext {
   }
 
   /**
-   * What is served past the log is served at the caller's auth revision exactly: a signed token may name a later one, of
-   * changes that this member has not seen. @throws {EtcdError} `authOldRevision`.
+   * A request served without a proposal needs exactly the caller's auth revision. A signed token may carry a later one
+   * that this member has not applied. @throws {EtcdError} `authOldRevision`.
    */
   requireCurrent({ revision }: Caller): void {
     if (revision !== 0 && revision !== this.member.auth.revision) throw new EtcdError("authOldRevision");
@@ -200,8 +200,8 @@ export class ServiceContext {
   }
 
   /**
-   * As {@link attempt} for a step that takes time. What the disk refuses to such a step (a copy for which there is no
-   * room) harms nobody else, so the client is told; a failing log or commit is fatal where it happens.
+   * Like {@link attempt}, for an asynchronous step. A disk error here, such as no space for a copy, affects only this
+   * client and is returned to it. WAL and commit failures are fatal where they occur.
    */
   attemptLater(call: AnyCall, step: () => Promise<void>): void {
     step().catch((error: unknown) => {
@@ -241,7 +241,7 @@ export class ServiceContext {
     };
   }
 
-  /** A bug found in a promise: make it surface as an uncaught error, not as an unhandled rejection of somebody else. */
+  /** Rethrows a bug from a promise as an uncaught exception instead of an unhandled rejection. */
   raise(error: unknown): void {
     this.member.platform.clock.nextTurn(() => {
       throw error;

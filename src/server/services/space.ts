@@ -1,4 +1,4 @@
-/** `quoratepb.Space`: what fills this member's database, for `quorate space`. Ours alone, so etcd's clients never ask. */
+/** `quoratepb.Space`: this member's database usage, for `quorate space`. A quorate extension. */
 import type { PrefixUsage, Usage } from "../../mvcc/usage/usage.ts";
 import { DiskError, type VolumeSpace } from "../../platform/disk.ts";
 import { slicerOf } from "../../platform/slicer.ts";
@@ -46,7 +46,7 @@ async function usageOf(context: ServiceContext, count: number): Promise<UsageRes
   };
 }
 
-/** Undefined when the system does not say. */
+/** Undefined when the system does not report it. */
 async function volumeOf({ platform, config }: Member): Promise<VolumeSpace | undefined> {
   try {
     return await platform.disk.volume(config.dataDir);

@@ -2,7 +2,7 @@
  * `etcdserverpb.Watch`: one bidirectional stream carries any number of watches. Events come from the hub encoded and
  * shared; here each response gets its own head and, when asked for, is cut into fragments.
  *
- * @see etcd server/etcdserver/api/v3rpc/watch.go; compat: api.md section 6.
+ * @see etcd server/etcdserver/api/v3rpc/watch.go.
  */
 import { isVerified } from "../../base/assert.ts";
 import { copyBytes } from "../../base/bytes.ts";
@@ -74,7 +74,7 @@ export class WatchService {
   }
 }
 
-/** What a watch of this stream asked for beside its range. */
+/** The options of a watch other than its range. */
 interface WatchSettings {
   readonly prefix: Label;
   readonly fragment: boolean;
@@ -97,7 +97,7 @@ class WatchSession implements WatchSink {
   /** All that is sent, for a failpoint to hold; undefined in a process without failpoints. */
   readonly #path: FailpointPath | undefined;
   #progress: Timer | undefined;
-  /** Whom events came for last, and what it asked for: most streams have one watch, and need no look-up then. */
+  /** Caches the last watcher and its options. Most streams have one watch and so need no lookup. */
   #lastWatcher: Watcher | undefined;
   #lastSettings: WatchSettings | undefined;
   /** The statistics count the stream's traffic under this prefix. */
@@ -229,7 +229,7 @@ class WatchSession implements WatchSink {
     this.#send({ watchId: watcher.id, created: true }, this.#context.member.store.currentRevision);
   }
 
-  /** As etcd, when a watch is made: whoever loses the permission keeps the watches there are. */
+  /** As in etcd, permission is checked only at creation; revoking it does not cancel existing watches. */
   #requirePermission(key: Uint8Array, rangeEnd: Uint8Array): void {
     const { callers, member } = this.#context;
     if (!member.auth.isEnabled) return;
@@ -288,7 +288,7 @@ class WatchSession implements WatchSink {
     }
   }
 
-  /** An answer without events. @param histogram - of how long it takes. */
+  /** Sends a response without events. @param histogram - records its latency. */
   #send(
     response: Partial<WatchResponse> & { watchId: bigint },
     revision: number,
