@@ -110,8 +110,8 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     const discovery = announced(discoveryOf(values, platform), options.onDiscovery);
     const config = { ...settings.member, ...discovery, peerTls: tls.peerDial, peerLocalAddress };
     const member = await startOrRepair(config, values, platform);
-    member.life.onFatal = onFatal;
-    member.life.onRemoved = onRemoved;
+    member.lifecycle.onFatal = onFatal;
+    member.lifecycle.onRemoved = onRemoved;
     tracer?.follow(member);
     const health = new HealthService();
     health.register(grpc);

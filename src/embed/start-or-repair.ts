@@ -64,7 +64,7 @@ async function startOrRepairLocked(
  * restart, which repairs it. An alarm raised before the start was already checked at startup.
  */
 export function tellWhenOutvoted(member: Member, onOutvoted: (error: Error) => void): void {
-  const { alarms, memberId, life, platform } = member;
+  const { alarms, memberId, lifecycle, platform } = member;
   const log = platform.log.withCaller("embed/start-or-repair.ts");
   let isSeen = alarms.isRaised(AlarmType.Corrupt);
   const look = async (): Promise<void> => {
@@ -73,14 +73,14 @@ export function tellWhenOutvoted(member: Member, onOutvoted: (error: Error) => v
       try {
         const isOutvoted = await member.isOutvoted();
         isSeen = true;
-        if (life.isStopping) return;
+        if (lifecycle.isStopping) return;
         if (isOutvoted) return onOutvoted(differentData(memberId));
       } catch (error) {
-        if (error instanceof CorruptionError && !life.isStopping) return onOutvoted(error);
+        if (error instanceof CorruptionError && !lifecycle.isStopping) return onOutvoted(error);
         log.warn("cannot compare this member's data with its peers; retrying", { error: asError(error) });
       }
     }
-    life.after(alarmLookMs, () => void look());
+    lifecycle.after(alarmLookMs, () => void look());
   };
   void look();
 }

@@ -24,17 +24,17 @@ export function promoteWhenReady(member: Member): void {
     const now = clock.monotonic();
     if (!isWithLeader || !member.integrity.isVerified || now - startedMs > lookMs) sinceMs = undefined;
     else sinceMs ??= startedMs;
-    if (sinceMs === undefined || now - sinceMs < caughtUpMs) return member.life.after(lookMs, () => void look());
+    if (sinceMs === undefined || now - sinceMs < caughtUpMs) return member.lifecycle.after(lookMs, () => void look());
     try {
       await member.changes.promote(member.memberId, undefined);
       log.info("promoted this learner to a voting member", local);
     } catch (error) {
-      if (member.life.isStopping) return;
+      if (member.lifecycle.isStopping) return;
       const advice =
         `run \`etcdctl member promote ${formatId(member.memberId)}\`; with authentication enabled this requires ` +
         "root, unless the leader also has --quorate-auto-promote";
       log.warn("the leader does not promote this learner", { ...local, error: messageOf(error), advice });
-      member.life.after(refusedMs, () => void look());
+      member.lifecycle.after(refusedMs, () => void look());
     }
   };
   if (!isLearner(member)) return;

@@ -82,7 +82,7 @@ export class EtcdMember implements Member {
   readonly requestTimeoutMs: number;
   readonly raft: RaftState;
   readonly walMetrics: WalMetrics;
-  readonly life: MemberLifecycle;
+  readonly lifecycle: MemberLifecycle;
   readonly integrity: Member["integrity"];
   /** Called when {@link stop} has closed the WAL and the database. */
   onClosed: (() => void) | undefined = undefined;
@@ -152,7 +152,7 @@ export class EtcdMember implements Member {
     });
     const install = new SnapshotInstall({ base, state, snapshotter, peers, publication });
     this.#loop = new RaftLoop({ base, entries, peers, leadership, snapshotter, snapshots: install });
-    this.life = lifecycle;
+    this.lifecycle = lifecycle;
     this.integrity = cluster.integrity;
     this.raft = new RaftView(consensus.node, applied, membership);
     this.#base = base;
@@ -232,7 +232,7 @@ export class EtcdMember implements Member {
   }
 
   get isReady(): boolean {
-    return this.life.isReady;
+    return this.lifecycle.isReady;
   }
 
   get serverVersion(): string {
@@ -311,7 +311,7 @@ export class EtcdMember implements Member {
   }
 
   whenReady(): Promise<void> {
-    return this.life.whenReady();
+    return this.lifecycle.whenReady();
   }
 
   propose(

@@ -198,7 +198,7 @@ describe("while the disk hangs", () => {
     const disk = holdSyncs(platform.disk, "wal");
     const member = await startReadyMember({ dataDir: dataDir() }, platform);
     running.push(member);
-    const failed = new Promise<Error>((resolve) => (member.life.onFatal = resolve));
+    const failed = new Promise<Error>((resolve) => (member.lifecycle.onFatal = resolve));
     disk.hold();
     const lost = put(member, "k", "v");
     await disk.whenHeld();

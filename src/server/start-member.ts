@@ -30,7 +30,7 @@ export async function startLockedMember(config: MemberConfig, platform: Platform
   const early: { member?: EtcdMember; error?: Error } = {};
   const bootstrapped = await bootstrap(config, platform, lock, (error) => {
     early.error ??= error;
-    early.member?.life.fail(error);
+    early.member?.lifecycle.fail(error);
   });
   const { backend, wal } = bootstrapped;
   try {

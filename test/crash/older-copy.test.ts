@@ -17,7 +17,7 @@ test("a member on an older copy of its data directory stops, and says so", async
   copyContents(copy.root, target.drive.root);
   await cluster.run(cluster.start(target));
   let reason: Error | undefined;
-  target.member.life.onFatal = (error) => (reason = error);
+  target.member.lifecycle.onFatal = (error) => (reason = error);
   await cluster.scheduler.runUntil(() => reason !== undefined);
   expect(reason).toBeInstanceOf(LogMismatchError);
   expect(reason?.message).toMatch(/^tocommit\(\d+\) is out of range/);

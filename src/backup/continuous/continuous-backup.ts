@@ -153,7 +153,7 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   }
 
   #tick(): void {
-    if (this.#member.life.isStopping) return this.abandon();
+    if (this.#member.lifecycle.isStopping) return this.abandon();
     this.#markUnseen();
     if (this.#running !== undefined || this.#clock.monotonic() < this.#retryAtMs) return;
     this.#running = this.#step()

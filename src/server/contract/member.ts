@@ -261,7 +261,7 @@ export interface Member {
   registerPeerEndpoints(server: PeerServer): void;
 
   /** The lifecycle state and callbacks. */
-  readonly life: MemberLifecycle;
+  readonly lifecycle: MemberLifecycle;
 
   /** Called on every change of leader or of readiness; returns the unsubscribe function. */
   onLeadershipChange(callback: () => void): () => void;

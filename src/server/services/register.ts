@@ -50,7 +50,7 @@ export function registerServices(server: GrpcServer, member: Member, options: Se
   const hub = createWatchHub(member);
   const statistics = new MemberStatistics(member, () => hub.watcherCount, options.process);
   const context = new ServiceContext(member, statistics, options.streamTracer);
-  member.life.onCongested = (isCongested) => server.holdWindows(isCongested);
+  member.lifecycle.onCongested = (isCongested) => server.holdWindows(isCongested);
   const guard = new LeaderGuard(member);
   const methods = tokenGate(server, member, context.callers);
   new KvService(context, guard).register(methods);

@@ -15,17 +15,17 @@ const retryMs = 100;
 export function createWatchHub(member: Member): WatchHub {
   const hub = new WatchHub(watchContext(member));
   member.store.onCommit = (main, changes) => hub.onCommit(main, changes);
-  member.life.onReloaded = (revision) => hub.resync(revision);
+  member.lifecycle.onReloaded = (revision) => hub.resync(revision);
   pollBlockedStreams(hub, member);
   return hub;
 }
 
-export function watchContext({ store, platform, config, life }: Member): WatchContext {
+export function watchContext({ store, platform, config, lifecycle }: Member): WatchContext {
   const slicer = slicerOf(platform.clock);
   /** The backend closes after the member stops. */
   function* whileRunning(steps: Steps<void>): Steps<void> {
     try {
-      while (!life.isStopping && steps.next().done !== true) yield;
+      while (!lifecycle.isStopping && steps.next().done !== true) yield;
     } finally {
       steps.return();
     }
