@@ -1,6 +1,6 @@
 /**
- * Alarms that are raised: which member has run out of space, which one holds corrupt data. Replicated through the log
- * and kept in the `alarm` bucket, one row an alarm: the key is the encoded AlarmMember, the value empty.
+ * Alarms that are raised: which member has run out of space, which one holds corrupt data. Replicated through Raft and
+ * kept in the `alarm` bucket, one row per alarm: the key is the encoded AlarmMember, the value empty.
  *
  *     AlarmMember: field 1 memberID (varint u64), field 2 alarm (varint); zero fields are left out
  *

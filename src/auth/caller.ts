@@ -10,5 +10,5 @@ export const nobody: Caller = { username: "", revision: 0 };
 
 /** The member itself, which revokes leases that have run out. */
 export const rootUser = "root";
-/** Whoever holds this role may do everything. */
+/** A user with this role has all permissions. */
 export const rootRole = "root";

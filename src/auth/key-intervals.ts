@@ -5,7 +5,7 @@
  *     runs      [a ────── d)       [f, f\0)     [m ──────
  *
  * A range is open when runs hold all of it; they need not belong to one permission or role. Source: etcd
- * server/auth/range_perm_cache.go, whose interval tree answers the same.
+ * server/auth/range_perm_cache.go, whose interval tree gives the same results.
  */
 import { assert } from "../base/assert.ts";
 import { compareBytes } from "../base/bytes.ts";
@@ -19,8 +19,8 @@ export interface KeyInterval {
 }
 
 /**
- * The keys meant by a key and a range end of the API: one key when the end is empty, everything from the key on when it is
- * a zero byte. Undefined when there are none: no key, or an end that is not behind it.
+ * The keys meant by a key and a range end of the API: one key when the end is empty, everything from the key on when it
+ * is a zero byte. Undefined when there are none: no key, or an end that is not after it.
  */
 export function keyInterval(key: Uint8Array, rangeEnd: Uint8Array): KeyInterval | undefined {
   if (key.length === 0) return undefined;
@@ -34,7 +34,7 @@ export function isOpenEnd(rangeEnd: Uint8Array): boolean {
   return rangeEnd.length === 1 && rangeEnd[0] === 0;
 }
 
-/** The key right behind `key`. */
+/** The key immediately after `key`. */
 function successor(key: Uint8Array): Uint8Array {
   const next = new Uint8Array(key.length + 1);
   next.set(key);
@@ -60,9 +60,10 @@ export class KeyIntervals {
   /**
    * Whether all keys of a range of the API are open; `rangeEnd` is not empty.
    *
-   * A range without keys (`rangeEnd` not behind `key`) is open when `key` is: nothing would be read or written, but members
-   * must agree on whether the transaction around it is refused. (etcd agrees where `rangeEnd` is `key` itself; where it lies
-   * before, its tree may miss the permission, depending on the order in which permissions were put into it.)
+   * A range without keys (`rangeEnd` not after `key`) is open when `key` is: nothing would be read or written, but
+   * members must agree on whether the transaction around it is rejected. (etcd agrees where `rangeEnd` is `key` itself;
+   * where it lies before, its tree may miss the permission, depending on the order in which permissions were put into
+   * it.)
    */
   hasRange(key: Uint8Array, rangeEnd: Uint8Array): boolean {
     assert(rangeEnd.length > 0, "a range has an end; ask for a single key otherwise");

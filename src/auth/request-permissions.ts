@@ -1,6 +1,7 @@
 /**
- * What a request needs to be permitted: the same when its entry is applied, before it is proposed, and when it is served
- * past the log. Order matters, the first refusal is the answer. Source: etcd server/etcdserver/apply/apply_auth.go.
+ * What a request needs to be permitted: the same when its entry is applied, before it is proposed, and when it is
+ * served without a proposal. Order matters: the first rejection is returned. Source: etcd
+ * server/etcdserver/apply/apply_auth.go.
  */
 import { unreachable } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";

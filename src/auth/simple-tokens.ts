@@ -1,9 +1,10 @@
 /**
- * Simple tokens: `<16 random letters>.<log index>`, kept in memory by every member, because the entry that assigns one is
- * applied by all. The index is that of the entry before it. They live for a time after their last use and do not survive a restart.
+ * Simple tokens: `<16 random letters>.<log index>`, kept in memory by every member, because the entry that assigns one
+ * is applied by all. The index is that of the entry before it. They live for a time after their last use and do not
+ * survive a restart.
  *
- * Every use moves a token to the end of the map, so the oldest stand in front and expiry needs no timer: whoever asks or
- * adds takes away what has run out. Source: etcd server/auth/simple_token.go.
+ * Every use moves a token to the end of the map, so the oldest come first and expiry needs no timer: each lookup or
+ * addition removes expired tokens. Source: etcd server/auth/simple_token.go.
  */
 import type { Caller } from "./caller.ts";
 import type { TokenAssignment, Tokens } from "./tokens.ts";

@@ -15,7 +15,7 @@ export interface TokenAssignment {
   readonly revision: number;
   /** Chosen by the member that proposed the entry. */
   readonly prefix: string;
-  /** Of the log entry in front of the one that assigns the token. */
+  /** Index of the log entry before the one that assigns the token. */
   readonly index: number;
   /** Whether a client waits for the token on this member. */
   readonly isProposer: boolean;
@@ -24,7 +24,7 @@ export interface TokenAssignment {
 export interface Tokens {
   /** Random letters for the proposal of a token, or nothing when tokens of this kind need none. */
   newPrefix(): string;
-  /** Applies the entry that assigns a token. @returns the token; empty when nobody waits. @throws {EtcdError} */
+  /** Applies the entry that assigns a token. @returns the token; empty if no local client waits. @throws {EtcdError} */
   assign(assignment: TokenAssignment): string;
   /** The entry that must be applied before this member can know the token; 0 when it can at once. */
   awaitedIndex(token: string): number;
@@ -36,7 +36,7 @@ export interface Tokens {
   forgetAll(): void;
 }
 
-/** `--auth-token=`: nobody can authenticate; users are known by their certificates. */
+/** `--auth-token=`: password authentication is disabled; users are identified by their certificates. */
 export const noTokens: Tokens = {
   newPrefix: () => "",
   assign: () => {

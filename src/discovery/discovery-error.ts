@@ -1,4 +1,4 @@
-/** The cluster cannot be founded with what the discovery service says; trying again changes nothing. */
+/** The cluster cannot be bootstrapped from the discovery service's data; retrying does not help. */
 import { messageOf } from "../base/errors.ts";
 export class DiscoveryError extends Error {
   override readonly name = "DiscoveryError";

@@ -6,8 +6,8 @@
  *     _etcd-client-ssl._tcp.example.com.  SRV  0 0 2379 infra0.example.com.      endpoints for clients
  *     _etcd-client._tcp.example.com.      SRV  0 0 2379 infra1.example.com.
  *
- * With a service name, `-name` is put behind the service: `_etcd-server-ssl-blue._tcp`. Records say nothing of names:
- * a member knows itself by the address of one of its peer URLs, and numbers the others.
+ * With a service name, `-name` is appended to the service: `_etcd-server-ssl-blue._tcp`. Records contain no member
+ * names: a member recognizes itself by the address of one of its peer URLs, and numbers its peers.
  *
  * Source: etcd client/pkg/srv/srv.go, server/embed/config.go (`GetDNSClusterNames`).
  */

@@ -1,12 +1,12 @@
 /**
- * Finding a cluster by a registry: another etcd cluster, in which each founding member registers under a token that
- * somebody made for this cluster, together with the number of members:
+ * Finding a cluster by a registry: another etcd cluster, in which each initial member registers under a token that the
+ * operator created for this cluster, together with the number of members:
  *
  *     /_etcd/registry/<token>/_config/size        3
  *     /_etcd/registry/<token>/members/<hex id>    infra0=http://10.0.0.10:2380
  *
- * The first that register found the cluster, in the order of registration; whoever comes later is refused.
- * Source: etcd server/etcdserver/api/v3discovery/discovery.go.
+ * The first members to register bootstrap the cluster, in registration order; later ones are rejected. Source: etcd
+ * server/etcdserver/api/v3discovery/discovery.go.
  */
 import { posix } from "node:path";
 import { asError } from "../base/errors.ts";
@@ -40,9 +40,9 @@ interface Registered {
 
 /**
  * Registers `own` and waits until as many members as the registry asks for have done so. A registry that cannot be
- * reached is tried for ever.
+ * reached is retried indefinitely.
  *
- * @returns the founders, `own` among them. @throws {DiscoveryError} by rejection.
+ * @returns the initial members, `own` among them. @throws {DiscoveryError} by rejection.
  */
 export async function joinByRegistry(options: RegistryOptions, memberId: bigint, own: NamedUrls): Promise<NamedUrls[]> {
   const log = options.log.withCaller("discovery/registry.ts");
@@ -101,7 +101,7 @@ class Registry {
     this.#client.close();
   }
 
-  /** @returns the founders as one text. */
+  /** @returns the initial members as one text. */
   async join(own: string): Promise<string> {
     await this.#check();
     await this.#untilDone("register member itself", async () => {
@@ -116,7 +116,7 @@ class Registry {
     }
   }
 
-  /** Who is registered. @throws {Error} when there is no room (any more) for this member. */
+  /** The registered members. @throws {Error} if the cluster is full without this member. */
   async #check(): Promise<{ size: number; members: Registered[]; revision: bigint }> {
     const { size, members, revision } = await this.#untilDone("cluster status check", async () => ({
       size: await this.#readSize(),

@@ -3,7 +3,7 @@
  *
  *     GET /<key>?quorum=false&recursive=false&sorted=false      {"action":"get","node":{"key":..,"nodes":[..]}}
  *     PUT /<key>?prevExist=false     value=<text>               201, or 412 {"errorCode":105,...}
- *     GET /<key>?recursive=true&wait=true&waitIndex=<n>         answered with the first change from n on
+ *     GET /<key>?recursive=true&wait=true&waitIndex=<n>         responds with the first change from n on
  *
  * The index of the whole store is in `X-Etcd-Index`. Source: etcd server/internal/clientv2/{client,keys}.go.
  */
@@ -33,7 +33,7 @@ export interface Node {
 export interface KeysAnswer {
   readonly action: string;
   readonly node: Node;
-  /** Of the store when it answered; 0 when it does not say. */
+  /** The store's index at the time of the response; 0 if it is not reported. */
   readonly index: number;
 }
 
@@ -53,7 +53,7 @@ export class UnavailableError extends Error {
   override readonly name = "UnavailableError";
 }
 
-/** What answers is no such service. */
+/** The server is not a v2 keys service. */
 export class NotKeysServiceError extends Error {
   override readonly name = "NotKeysServiceError";
 }
@@ -104,7 +104,7 @@ export class V2Keys {
     const url = this.#url(key, { recursive: `${isRecursive}`, wait: "true", waitIndex: `${from}` });
     for (;;) {
       const answer = await this.#fetch("GET", url, undefined);
-      // A service that ends a wait without a change answers with nothing.
+      // A service that ends a wait without a change sends an empty response.
       if (answer.body.length > 0) return this.#read(answer);
     }
   }

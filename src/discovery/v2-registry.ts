@@ -1,12 +1,12 @@
 /**
- * Finding a cluster by a v2 discovery service (`--discovery`), a directory of the keys API of etcd 2 that somebody made
- * for this cluster together with the number of its members:
+ * Finding a cluster by a v2 discovery service (`--discovery`), a directory of the keys API of etcd 2 that the operator
+ * created for this cluster together with the number of its members:
  *
  *     https://discovery.example.com/<token>/_config/size    3
  *     https://discovery.example.com/<token>/<hex id>        infra0=http://10.0.0.10:2380
  *
- * The first that register found the cluster; whoever comes later is refused. Deprecated, and still spoken by etcd 3.6.
- * Source: etcd server/etcdserver/api/v2discovery/discovery.go.
+ * The first members to register bootstrap the cluster; later ones are rejected. Deprecated, and still spoken by etcd
+ * 3.6. Source: etcd server/etcdserver/api/v2discovery/discovery.go.
  */
 import { posix } from "node:path";
 import { quote } from "../base/quote.ts";
@@ -29,7 +29,7 @@ export interface V2RegistryOptions {
   readonly proxy: string;
 }
 
-/** Somebody registered under this member's id: this member before, as a rule. */
+/** This member's ID is already registered, usually by an earlier run of this member. */
 export class DuplicateIdError extends Error {
   override readonly name = "DuplicateIdError";
 }
@@ -40,9 +40,9 @@ export class DuplicateNameError extends Error {
 
 /**
  * Registers `own` and waits until as many members as the service asks for have done so. A service that cannot be
- * reached, or has no leader, is tried for ever.
+ * reached, or has no leader, is retried indefinitely.
  *
- * @returns the founders, `own` among them. @throws {DiscoveryError} by rejection.
+ * @returns the initial members, `own` among them. @throws {DiscoveryError} by rejection.
  */
 export async function joinByV2Registry(
   { platform, url, proxy }: V2RegistryOptions,
@@ -133,7 +133,7 @@ class V2Registry {
     }
   }
 
-  /** Who is registered. @throws {Error} by rejection, when there is no room (any more) for this member. */
+  /** The registered members. @throws {Error} by rejection, if the cluster is full without this member. */
   async #check(): Promise<Found> {
     const size = await this.#readSize();
     const { node, index } = await this.#keys.get(this.#directory);
@@ -171,7 +171,7 @@ class V2Registry {
       this.#log.info("found peers from discovery server; waiting for more", fields);
       const { node } = await this.#keys.wait(this.#directory, next, true);
       next = node.modifiedIndex + 1;
-      // A change of what is known already, or of the configuration, is nobody new.
+      // A change to a known member or to the configuration adds no member.
       if (!node.value.includes("=") || all.some(({ key }) => key === node.key)) continue;
       this.#log.info("found peer from discovery server", { ...at, peer: posix.basename(node.key) });
       all.push(node);

@@ -1,6 +1,6 @@
 /**
- * Who may call the client's HTTP pages: the host whitelist (against DNS rebinding, CVE-2018-5702), CORS, and who must not
- * take the gateway for a place where a certificate makes a user.
+ * Access control for the client HTTP endpoints: the host whitelist (against DNS rebinding, CVE-2018-5702), CORS, and
+ * rejection of gateway callers that expect their certificate to identify a user.
  *
  * @see etcd server/embed/serve.go, `accessController`
  */
@@ -17,7 +17,7 @@ export interface AccessRules {
   readonly onRefusedHost?: (host: string) => void;
   /**
    * Common names of certificates are user names for gRPC now, and the gateway below this path does not honour them: a
-   * caller with one is told so, rather than being served as nobody.
+   * caller with one gets an error instead of being served anonymously.
    */
   readonly namelessPath?: () => string | undefined;
 }
@@ -30,7 +30,7 @@ export interface AccessSubject {
   readonly path: string | undefined;
 }
 
-/** Sets the CORS headers and answers what needs no page. @returns true when the request was answered. */
+/** Sets the CORS headers and responds to requests that need no handler. @returns true if it responded. */
 export function answeredByRules(
   rules: AccessRules,
   request: HandlerRequest,

@@ -54,7 +54,7 @@ test.each([
   ["a body, which stays as it is", "POST /a HTTP/1.0\nX-A: 1\nContent-Length: 5\n\na\nb\r\n", "POST /a 1 a\nb\r\n"],
   ["CRLF everywhere", "POST /a HTTP/1.0\r\nX-A: 1\r\nContent-Length: 3\r\n\r\na\nb", "POST /a 1 a\nb"],
   ["a long head", `GET /a HTTP/1.0\nX-B: ${"b".repeat(20_000)}\nX-A: 1\n\n`, "GET /a 1 "],
-])("a request whose lines have %s is answered, in one piece, by line and by letter", async (_, text, answer) => {
+])("a request whose lines have %s gets a response, whether sent whole, by line or by byte", async (_, text, answer) => {
   const port = await start();
   expect(await say(port, [text])).toEqual(["200", answer]);
   if (text.length > 1000) return;

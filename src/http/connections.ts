@@ -1,11 +1,11 @@
 /**
  * The open connections of an HTTP/1.1 server. Node's own bookkeeping (`headersTimeout`, `closeIdleConnections`,
- * `closeAllConnections`) begins with `listen`, and our servers never listen: their sockets were accepted by others.
+ * `closeAllConnections`) begins with `listen`, and these servers never listen: they are given accepted sockets.
  *
- *     handleSocket ─► a head is awaited ─► a request is under way ─► idle ─► (first byte) a head is awaited ...
+ *     handleSocket ─► a head is awaited ─► a request is in flight ─► idle ─► (first byte) a head is awaited ...
  *                         └ too long: closed
  *
- * A client that sends its head byte by byte ("slowloris") holds its place for a limited time only.
+ * A client that sends its head byte by byte ("slowloris") holds its connection for a limited time only.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
@@ -19,9 +19,11 @@ const checkPeriodMaxMs = 1000;
 type CountingSocket = Duplex & { readonly bytesRead?: number };
 
 interface Place {
-  /** When the head that is awaited began; undefined while a request is under way or nothing of the next one has come. */
+  /**
+   * When the head that is awaited began; undefined while a request is in flight or nothing of the next one has come.
+   */
   awaitingSinceMs: number | undefined;
-  /** Requests that are not answered yet; more than one when they were sent ahead. */
+  /** Requests without a response yet; more than one if they are pipelined. */
   underWay: number;
   /** What had been read when the connection became idle. */
   idleAtBytes: number;
@@ -75,7 +77,7 @@ export class HttpConnections {
     place.underWay++;
   }
 
-  /** Ends connections without a request now, the others after their answer. */
+  /** Closes idle connections now, and the rest after their response. */
   close(): void {
     this.#isClosing = true;
     for (const [socket, place] of this.#places) if (place.underWay === 0) socket.destroy();

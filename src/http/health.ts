@@ -57,7 +57,7 @@ const kinds: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
   },
 };
 
-/** The health pages by path. */
+/** The health handlers by path. */
 export function healthHandlers(source: HealthSource, counters: HealthCounters, log: Logger): Map<string, Handler> {
   const pages = new Map<string, Handler>();
   pages.set("/health", healthHandler(source, counters, log));

@@ -25,7 +25,7 @@ const probe: RangeRequest = {
   maxCreateRevision: 0,
 };
 
-/** Of a process that still opens its data or looks for the others: alive, and without a leader. */
+/** The health of a process that is still opening its data or discovering its peers: alive, without a leader. */
 export const healthBeforeStart: HealthSource = {
   hasLeader: false,
   isLearner: false,
@@ -55,7 +55,7 @@ export function memberHealth(member: Member): HealthSource {
     },
     read(serializable, callback) {
       if (serializable) readLocally(callback);
-      // Whoever waits for the other members to come up is told so at once, rather than after the time that a read has.
+      // A member that is waiting for its peers reports that immediately, instead of after the read timeout.
       else if (!member.isReady && member.raft.leaderId === 0n) callback(new EtcdError("noLeader"));
       else member.readIndex((error) => (error === undefined ? readLocally(callback) : callback(error)));
     },

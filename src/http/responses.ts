@@ -1,4 +1,7 @@
-/** How etcd's HTTP pages answer: plain text with a final newline for errors, as Go's `http.Error` writes them. */
+/**
+ * Responses in the format of etcd's HTTP handlers: plain text with a final newline for errors, as Go's `http.Error`
+ * writes them.
+ */
 import type { HandlerRequest, HandlerResponse } from "./handler.ts";
 
 const plainText = "text/plain; charset=utf-8";
@@ -30,7 +33,7 @@ export function notFound(response: HandlerResponse): void {
   sendError(response, 404, "404 page not found");
 }
 
-/** Go's answer to a request of HTTP/1.1 that does not say which host it is for. */
+/** Go's response to an HTTP/1.1 request without a Host header. */
 export function refuseWithoutHost(response: HandlerResponse): void {
   const text = "400 Bad Request: missing required Host header";
   send(response, 400, text, { "Content-Type": plainText, Connection: "close" });
@@ -44,7 +47,7 @@ export function redirect(request: HandlerRequest, response: HandlerResponse, loc
   send(response, 307, body, { Location: location, ...(isRead ? { "Content-Type": "text/html; charset=utf-8" } : {}) });
 }
 
-/** Answers 405 and returns false unless the request is a GET. */
+/** Responds with 405 and returns false unless the request is a GET. */
 export function onlyGet(request: HandlerRequest, response: HandlerResponse): boolean {
   if (request.method === "GET") return true;
   response.setHeader("Allow", "GET");

@@ -1,6 +1,6 @@
 /**
- * HTTP/1.1 on sockets that others accepted: routes by path to pages, applies the access rules, and closes cleanly.
- * Go's timeouts: five minutes for the head of a request, none for the rest.
+ * An HTTP/1.1 server for already accepted sockets: routes by path to handlers, applies the access rules, and closes
+ * cleanly. Go's timeouts: five minutes for the head of a request, none for the rest.
  */
 import { createServer, ServerResponse, type IncomingMessage, type Server } from "node:http";
 import type { Duplex } from "node:stream";
@@ -22,9 +22,7 @@ const headerBytesMax = 1024 * 1024;
 const formerPrefix = "/v3beta/";
 const presentPrefix = "/v3/";
 
-/**
- * Takes over the socket of a request that asks for another protocol; `head` are bytes that came behind the request.
- */
+/** Takes over the socket of a request that asks for another protocol; `head` are bytes that came after the request. */
 export type Upgrade = (request: IncomingMessage, socket: Duplex, head: Uint8Array, url: URL) => void;
 
 /** What there is to see. */
@@ -33,19 +31,19 @@ export interface Site {
   readonly pages: ReadonlyMap<string, Handler>;
   /** Tried in order when no exact path fits; a prefix ends with `/`. */
   readonly prefixes?: readonly (readonly [string, Handler])[];
-  /** WebSockets, by prefix; an upgrade to anything else, or elsewhere, is answered as if it had not been asked for. */
+  /** WebSockets, by prefix; an upgrade to anything else, or elsewhere, is handled as an ordinary request. */
   readonly upgrades?: readonly (readonly [string, Upgrade])[];
 }
 
 export interface HttpServerOptions extends Site {
   readonly clock: Clock;
-  /** True: more pages come with {@link HttpServer.show}, and requests for what is not there wait for them. Default false. */
+  /** If true, {@link HttpServer.show} will add routes, and requests for unknown paths wait for them. Default false. */
   readonly isOpening?: boolean;
   /** Undefined: no host or origin checks (metrics and peer listeners). */
   readonly access?: AccessRules | undefined;
 }
 
-/** Most requests that wait for pages to come; more are refused. */
+/** Maximum number of requests that wait for routes; further ones are rejected. */
 const waitingMax = 1024;
 
 export class HttpServer {
@@ -54,7 +52,7 @@ export class HttpServer {
   readonly #access: AccessRules | undefined;
   #site: Site;
   #isOpening: boolean;
-  /** Requests for pages that are not there yet, by their connection: what serves them. */
+  /** Requests for routes that do not exist yet, by connection, each with the function that serves it. */
   readonly #waiting = new Map<HandlerResponse | Duplex, () => void>();
   readonly #identities = new WeakMap<Duplex, TlsIdentity>();
   readonly #connections: HttpConnections;
@@ -79,7 +77,7 @@ export class HttpServer {
     }
   }
 
-  /** Shows these pages from now on. @param site.isOpening - more are to come. */
+  /** Serves these routes from now on. @param site.isOpening - more will follow. */
   show({ isOpening = false, ...site }: Site & { readonly isOpening?: boolean }): void {
     this.#site = site;
     this.#isOpening = isOpening;
@@ -88,7 +86,7 @@ export class HttpServer {
     for (const serve of waiting) serve();
   }
 
-  /** Whether there is a page by this exact path. @param target - path and query. */
+  /** Whether there is a handler for this exact path. @param target - path and query. */
   hasPage(target: string): boolean {
     return this.#site.pages.has(target.replace(/[?#].*$/s, ""));
   }
@@ -112,7 +110,7 @@ export class HttpServer {
     });
   }
 
-  /** Answers one request, of whatever version of HTTP. @param tls - what the client proved, under TLS. */
+  /** Serves one request of any HTTP version. @param tls - what the client proved, under TLS. */
   serve(request: HandlerRequest, response: HandlerResponse, tls: TlsIdentity | undefined): void {
     const { pages, prefixes = [] } = this.#site;
     const access = this.#access;
@@ -128,7 +126,7 @@ export class HttpServer {
     else notFound(response);
   }
 
-  /** Ends idle connections now and the others after their answer. */
+  /** Closes idle connections now, and the rest after their response. */
   close(): void {
     this.#connections.close();
   }
@@ -139,7 +137,7 @@ export class HttpServer {
     this.#connections.destroy();
   }
 
-  /** The page may be there soon. A request on a stream of HTTP/2 cannot wait: its body has nowhere to stay. */
+  /** The route may be added soon. An HTTP/2 request cannot wait, because its body is not buffered. */
   #await(request: HandlerRequest, response: HandlerResponse, tls: TlsIdentity | undefined): void {
     if (request.httpVersion === undefined || this.#waiting.size >= waitingMax) {
       sendError(response, 503, "the member is starting");
@@ -183,7 +181,7 @@ export class HttpServer {
     this.handleSocket(socket, Buffer.concat([Buffer.from(`${lines.join("\r\n")}\r\n\r\n`, "latin1"), head]));
   }
 
-  /** Applies the rules to a request whose answer is not Node's to give any more. */
+  /** Applies the access rules to a request whose response Node no longer sends. */
   #refusedByRules(access: AccessRules, request: IncomingMessage, socket: Duplex, url: URL): boolean {
     const response = new ServerResponse(request);
     this.#date(response);
@@ -210,7 +208,7 @@ export class HttpServer {
     let url: URL;
     try {
       url = new URL(target.startsWith("/") ? `http://member${target}` : target);
-      // Go looks pages up by the path that is meant, however it is written.
+      // Like Go's router, look up the handler by the normalized path.
       if (url.pathname.includes("%")) url.pathname = decodeURIComponent(url.pathname);
     } catch {
       return undefined;

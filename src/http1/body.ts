@@ -72,7 +72,7 @@ export class BodyReader {
   /**
    * Gives the payload in `chunk` from `position` on to `sink`, as views.
    *
-   * @returns the position behind the body, or the chunk's end when the body goes on.
+   * @returns the position after the body, or the chunk's end when the body goes on.
    * @throws {HttpSyntaxError}
    */
   push(chunk: Uint8Array, position: number, sink: (view: Uint8Array) => void): number {
@@ -167,7 +167,7 @@ function hexDigit(byte: number): number {
 
 /** Longest head of a chunk that {@link writeChunkHead} writes: eight hex digits and a line break. */
 export const chunkHeadBytes = 10;
-/** The line break behind a chunk. */
+/** The line break after a chunk. */
 export const chunkTailBytes = 2;
 /** Ends a chunked body. */
 export const lastChunk: Uint8Array = Buffer.from("0\r\n\r\n", "latin1");
@@ -189,7 +189,7 @@ export function writeChunkHead(size: number, target: Uint8Array, end: number): n
   return end;
 }
 
-/** Writes the line break behind a chunk at `offset`; returns the end. */
+/** Writes the line break after a chunk at `offset`; returns the end. */
 export function writeChunkTail(target: Uint8Array, offset: number): number {
   target[offset++] = carriageReturn;
   target[offset++] = newline;

@@ -32,7 +32,7 @@ export interface HttpRequest {
   readonly body?: Uint8Array | undefined;
   /** The caller sends a body of its own in chunks, from `connected` on. */
   readonly streamsBody?: boolean | undefined;
-  /** Comes often: the connection may be one that answered before, and is kept for the next. Not with `streamsBody`. */
+  /** A frequent request: it may reuse a connection, which is kept for the next. Not with `streamsBody`. */
   readonly isFrequent?: boolean | undefined;
 }
 
@@ -85,7 +85,7 @@ export class HttpDialer {
     return exchange;
   }
 
-  /** Gives up all requests that are under way; their handlers hear of it. No connection is kept any more. */
+  /** Fails all in-flight requests, notifying their handlers, and stops keeping connections. */
   close(): void {
     this.isClosed = true;
     this.#idle.close();
@@ -98,11 +98,11 @@ function isDenialByProxy({ status, fields }: ResponseHead): boolean {
   return (status === 403 || status === 410) && !fields.has("x-etcd-cluster-id");
 }
 
-/** One request under way. */
+/** One request in flight. */
 export class HttpExchange {
   /** Monotonic time of the last byte that came; the time of connecting before. */
   lastReceivedMs: number;
-  /** The connection had answered another request before: it may be broken without anybody knowing. */
+  /** The connection is reused, so it may have broken unnoticed. */
   isReused = false;
   readonly #request: HttpRequest;
   readonly #handlers: ResponseHandlers;

@@ -1,4 +1,4 @@
-/** A whole request and its whole answer. */
+/** Sends a request and buffers its whole response. */
 import { joinBytes } from "../base/bytes.ts";
 import { reusedAnswerMs } from "./limits.ts";
 import type { HttpDialer, HttpRequest } from "./client.ts";
@@ -17,10 +17,10 @@ export interface FetchLimits {
 }
 
 /**
- * A GET that fails on a reused connection before any response is repeated on a new one. Other methods are not idempotent: they fail
- * as on a broken network, and the caller decides whether to retry.
+ * A GET that fails on a reused connection before any response is repeated on a new one. Other methods are not
+ * idempotent: they fail as on a broken network, and the caller decides whether to retry.
  *
- * @throws by rejection: a NetworkError, or an {@link HttpSyntaxError} for an answer that is none or too large.
+ * @throws by rejection: a NetworkError, or an {@link HttpSyntaxError} for a malformed or oversized response.
  */
 export function fetchWhole(dialer: HttpDialer, request: HttpRequest, limits: FetchLimits): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {

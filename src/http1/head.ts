@@ -5,7 +5,7 @@
 import { asBuffer, copyBytes, emptyBytes } from "../base/bytes.ts";
 import { headBytesMax } from "./limits.ts";
 
-/** The other side does not speak HTTP/1.1, or says too much. `status` is what a server answers. */
+/** The remote end sent invalid or oversized HTTP/1.1. `status` is the status that a server responds with. */
 export class HttpSyntaxError extends Error {
   override readonly name = "HttpSyntaxError";
   readonly status: number;
@@ -131,7 +131,7 @@ const statusTexts: Readonly<Record<number, string>> = {
   501: "Not Implemented",
 };
 
-/** Go's text of a status; empty for one that nobody here uses. */
+/** Go's text of a status; empty for statuses that are not used here. */
 export function statusText(status: number): string {
   return statusTexts[status] ?? "";
 }

@@ -1,8 +1,8 @@
 /**
- * Connections that have answered and wait for the next request to the same place. The newest is taken first.
+ * Idle connections that wait for the next request to the same server. The newest is taken first.
  *
- * There is no timer for each: the other side drops what is silent for {@link connectionTimeoutMs}, and what has waited for more than
- * a part of that is not used any more, as a request could cross its end.
+ * There is no timer for each: the other side drops what is silent for {@link connectionTimeoutMs}, and what has waited
+ * for more than a part of that is not used any more, as a request could cross its end.
  */
 import type { Clock } from "../platform/clock.ts";
 import type { Connection } from "../platform/network.ts";

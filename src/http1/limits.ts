@@ -3,8 +3,8 @@
 /** A connection on which nothing moves for this long is broken. etcd: `ConnReadTimeout`, `ConnWriteTimeout`. */
 export const connectionTimeoutMs = 5000;
 /**
- * An answer on a connection that was kept: its other end may be gone without a word, which a dial would have found out. Leaders
- * answer in milliseconds.
+ * Response timeout on a reused connection, whose remote end may have vanished silently. Leaders respond in
+ * milliseconds.
  */
 export const reusedAnswerMs = 1000;
 /** Largest head (request or status line and fields) of a message. Go allows a megabyte; peers send under a kilobyte. */

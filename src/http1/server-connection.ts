@@ -1,6 +1,6 @@
 /**
  * The accepting side of HTTP/1.1: requests of one connection, one after the other. Each becomes an {@link Exchange},
- * which answers at once, later, or with a stream that takes the connection over.
+ * which responds immediately, later, or with a stream that takes the connection over.
  *
  * A connection that is silent for five seconds while we wait for it is dropped, as etcd's peer listener does; so is one
  * whose head comes byte by byte without end.
@@ -33,7 +33,7 @@ export class Http1Connection {
   readonly #closed: (self: Http1Connection) => void;
   readonly #head = new HeadReader();
   #exchange: Exchange | undefined;
-  /** Received behind the present request. */
+  /** Received after the current request. */
   #ahead: Uint8Array = emptyBytes;
   #lastMovedMs: number;
   /** When the head that is being read began; undefined while none is. */
@@ -91,13 +91,13 @@ export class Http1Connection {
         this.#begin(this.#head.request());
       }
       const exchange = this.#exchange;
-      if (exchange === undefined) continue; // answered at once
+      if (exchange === undefined) continue; // already responded to
       position = exchange.receive(chunk, position);
       if (position < chunk.length && this.#exchange === exchange) return this.#putAside(chunk.subarray(position));
     }
   }
 
-  /** The next request came before this one was answered. */
+  /** The next request arrived before this one's response. */
   #putAside(rest: Uint8Array): void {
     if (this.#ahead.length + rest.length > headBytesMax) throw new HttpSyntaxError("too many requests ahead", 431);
     this.#ahead = Buffer.concat([this.#ahead, rest]);
@@ -118,7 +118,7 @@ export class Http1Connection {
     this.#exchange = undefined;
     this.#lastMovedMs = this.#clock.monotonic();
     if (!keep) return this.#end();
-    if (this.#ahead.length > 0) this.#clock.nextTurn(this.#nextAhead); // not from within the handler's answer
+    if (this.#ahead.length > 0) this.#clock.nextTurn(this.#nextAhead); // not from within the handler's response
   }
 
   readonly #nextAhead = (): void => {
@@ -134,7 +134,7 @@ export class Http1Connection {
     this.#closed(this);
   }
 
-  /** Go's answer to a request that is none. */
+  /** Go's response to a malformed request. */
   #refuse(error: HttpSyntaxError): void {
     const status = `${error.status} ${statusText(error.status)}`;
     const fields: HeaderFields = [
@@ -153,7 +153,7 @@ export class Http1Connection {
     this.#watch = this.#clock.setTimer(() => this.#connection.destroy(), lingerMs);
   }
 
-  /** The other side goes on sending although it has its answer, or before it has read it. */
+  /** The client keeps sending after its response, or before reading it. */
   #drop(count: number): void {
     this.#droppedBytes += count;
     if (this.#droppedBytes > lingerBytesMax) this.#connection.pause();
@@ -165,7 +165,7 @@ export class Http1Connection {
       exchange?.abort(new Error("unexpected EOF"));
       this.#connection.destroy();
     }
-    // Else the peer has said all and waits for the answer.
+    // Otherwise the client has sent everything and waits for the response.
   }
 
   #onClosed(): void {
@@ -193,7 +193,7 @@ interface ExchangeOwner {
   taken(): void;
 }
 
-/** One request and its answer. Answer exactly once: {@link respond}, {@link stream}, or {@link drop}. */
+/** One request and its response. Respond exactly once: {@link respond}, {@link stream}, or {@link drop}. */
 export class Exchange {
   readonly method: string;
   /** Without the query; always starts with `/`. */
@@ -257,7 +257,7 @@ export class Exchange {
     this.#connection.resume();
   }
 
-  /** Answers with a whole body. Ignored when the peer has gone. */
+  /** Responds with a whole body. Ignored when the peer has gone. */
   respond(status: number, fields: HeaderFields, body: Uint8Array = emptyBytes): void {
     if (this.#isAnswered || this.#aborted !== undefined) return;
     this.#isAnswered = true;
@@ -272,7 +272,7 @@ export class Exchange {
     this.#owner.answered(keep);
   }
 
-  /** Answers 200 with an open-ended chunked body; the connection belongs to the caller from now on. */
+  /** Responds with 200 and an open-ended chunked body; the connection belongs to the caller from now on. */
   stream(fields: HeaderFields): Connection {
     this.#isAnswered = true;
     const all = [...fields, ["Date", this.#owner.date()], ["Transfer-Encoding", "chunked"]] as const;

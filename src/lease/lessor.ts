@@ -328,7 +328,7 @@ export class Lessor {
     return expired;
   }
 
-  /** Whether a lease that was taken as expired still is: not if it was granted anew, or its primary changed since. */
+  /** Whether a lease that was taken as expired still is: not if it was granted again, or its primary changed since. */
   isExpired(id: bigint, nowMs: number): boolean {
     const lease = this.#find(id);
     return lease !== undefined && lease.expiryMs <= nowMs;

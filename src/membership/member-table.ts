@@ -1,7 +1,7 @@
 /**
- * Who belongs to the cluster, as a pure table: which configuration changes are valid on it, and what they do.
- * All members apply the same changes in the same order, so all answers here must be the same everywhere.
- * Source: etcd server/etcdserver/api/membership/cluster.go, `ValidateConfigurationChange` and the methods below it.
+ * Who belongs to the cluster, as a pure table: which configuration changes are valid on it, and what they do. All
+ * members apply the same changes in the same order, so all results here must be the same everywhere. Source: etcd
+ * server/etcdserver/api/membership/cluster.go, `ValidateConfigurationChange` and the methods below it.
  */
 import { assert, unreachable } from "../base/assert.ts";
 import type { ReasonName } from "../wire/errors.ts";

@@ -1,6 +1,6 @@
 /**
- * One member of the cluster, and its JSON in the three places where etcd keeps it: the `members` bucket, the context
- * of a configuration change in the log, and the old store inside `.snap` files (v2store.ts).
+ * One member of the cluster, and its JSON in the three places where etcd keeps it: the `members` bucket, the context of
+ * a configuration change in the log, and the v2 store inside `.snap` files (v2store.ts).
  *
  *     {"id":8161,"peerURLs":["http://10.0.0.1:2380"],"isLearner":true,"name":"m1","clientURLs":["http://10.0.0.1:2379"]}
  *
@@ -61,7 +61,7 @@ function memberFields(member: ClusterMember, peerUrls: readonly string[] | undef
   );
 }
 
-/** `{"name":...,"clientURLs":[...]}` of the old store. */
+/** `{"name":...,"clientURLs":[...]}` of the v2 store. */
 export function attributesToJson(member: ClusterMember): string {
   return `{${attributeFields(member, "").replace(/^,/, "")}}`;
 }
@@ -71,7 +71,7 @@ function attributeFields(member: ClusterMember, first: string): string {
   return name + (member.clientUrls.length === 0 ? "" : `,"clientURLs":${quoteList(member.clientUrls)}`);
 }
 
-/** `{"peerURLs":[...]}` of the old store. */
+/** `{"peerURLs":[...]}` of the v2 store. */
 export function raftAttributesToJson(member: ClusterMember): string {
   return `{"peerURLs":${quoteList(member.peerUrls)}${member.isLearner ? ',"isLearner":true' : ""}}`;
 }

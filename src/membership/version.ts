@@ -1,4 +1,4 @@
-/** Versions as far as etcd compares them: `major.minor.patch`, anything behind a dash or plus ignored. */
+/** Versions as far as etcd compares them: `major.minor.patch`, anything after a dash or plus ignored. */
 
 export interface Version {
   readonly major: number;
@@ -13,7 +13,7 @@ export const newestVersion: Version = { major: 3, minor: 7, patch: 5 };
 /** What `--version` prints. Scripts decide by it which flags and methods exist. */
 export const etcdVersion = formatVersion(usualVersion);
 export const apiVersion = formatMinor(usualVersion);
-/** The cluster version that is decided on while nobody knows better. */
+/** The cluster version that is decided on while the members' versions are unknown. */
 export const minClusterVersion: Version = { major: 3, minor: 0, patch: 0 };
 
 /** Accepts `3.6.17`, and `3.6` as `3.6.0`. Undefined for anything else. */

@@ -118,7 +118,7 @@ test("/members lists members as etcd does, ids of 64 bits exact", async () => {
   expect(await client.members(url, timeoutMs)).toEqual({ clusterId: 0xabcn, members });
 });
 
-test("/version answers without a newline", async () => {
+test("/version responds without a newline", async () => {
   expect((await ask("GET", "/version")).body).toBe(
     '{"etcdserver":"3.6.17","etcdcluster":"not_decided","storage":"unknown"}',
   );
@@ -135,7 +135,7 @@ test("only the method that etcd knows is served", async () => {
   expect(await ask("GET", "/nowhere")).toMatchObject({ status: 404, body: "404 page not found\n" });
 });
 
-test("promotions answer with the members, or with the text by which the caller knows the reason", async () => {
+test("promotions respond with the members, or with the text by which the caller knows the reason", async () => {
   expect(await client.promoteMember(url, 5n, undefined, timeoutMs)).toEqual(members);
   expect(await client.promoteMember(url, 4n, "secret", timeoutMs)).toEqual(members);
   await expect(client.promoteMember(url, 1n, undefined, timeoutMs)).rejects.toMatchObject({ reason: "memberNotFound" });
@@ -210,7 +210,7 @@ test("hashes are asked with a body in a GET, and refused with the store's text",
   }
 });
 
-test("/downgrade/enabled answers with a bare word", async () => {
+test("/downgrade/enabled responds with a bare word", async () => {
   expect((await ask("GET", "/downgrade/enabled")).body).toBe("true");
   expect(await client.downgradeEnabled(url, timeoutMs)).toBe(true);
 });
@@ -246,7 +246,7 @@ test("one connection serves requests one after the other, also when they come ah
   expect(order[0]).toBeGreaterThan(0);
 });
 
-test("what is not HTTP is answered with 400 and closed", async () => {
+test("input that is not HTTP gets a 400 and is closed", async () => {
   for (const garbage of [
     "nonsense\r\n\r\n",
     "GET / HTTP/1.1\r\n\r\n",
@@ -268,7 +268,7 @@ test("what is not HTTP is answered with 400 and closed", async () => {
   }
 });
 
-test("an answer that is none, or too late, is an error and not a crash", async () => {
+test("a malformed or late response is an error and not a crash", async () => {
   await listener.close();
   const answers = [
     "HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\n{}!",

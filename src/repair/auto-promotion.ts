@@ -1,7 +1,7 @@
 /**
- * `--quorate-auto-promote`: a learner asks for its own vote, as `etcdctl member promote` would, when it has kept up for ten
- * seconds. It keeps up while it learns within a second what the leader has committed, and has applied it. Nobody is ever removed
- * so: a partition looks like a death.
+ * `--quorate-auto-promote`: a learner requests its own promotion, as `etcdctl member promote` would, once it has stayed
+ * caught up for ten seconds. It is caught up while it learns the leader's commit index within a second and has applied
+ * it. Members are never removed automatically, because a partition is indistinguishable from a failure.
  */
 import { messageOf } from "../base/errors.ts";
 import { formatId } from "../membership/member.ts";

@@ -18,13 +18,16 @@ export interface ClusterAccess {
   readonly connect: (endpoints: readonly string[], voter?: Pick<Client, "token">) => Promise<Client>;
   /** For each request. */
   readonly timeoutMs: number;
-  /** Peer URLs of a member that looks at its cluster before it serves: it is down, and would only wait for its own answer. */
+  /**
+   * Peer URLs of a member that checks its cluster before it serves. It counts as down, since it would only wait for
+   * itself.
+   */
   readonly ownPeerUrls?: readonly string[];
 }
 
 export interface MemberReport extends MemberHealth {
   readonly clientUrls: readonly string[];
-  /** Undefined when it does not answer. */
+  /** Undefined when it does not respond. */
   readonly status: StatusResponse | undefined;
 }
 
@@ -32,7 +35,7 @@ export interface ClusterReport extends ClusterHealth {
   readonly members: readonly MemberReport[];
 }
 
-/** An election takes a second; who follows nobody after so many looks is on its own. */
+/** An election takes a second; a member without a leader after this many polls is isolated. */
 const looksMax = 5;
 const betweenLooksMs = 500;
 
@@ -76,7 +79,7 @@ async function lookOnce(access: ClusterAccess): Promise<ClusterReport> {
     leaderId,
     members: members.map(({ ID, name, peerURLs, clientURLs, isLearner }, position) => {
       const status = statuses[position];
-      // Where nobody leads, who answers is there to elect somebody.
+      // Without a leader, any responding member can take part in an election.
       const isUp = status !== undefined && (leaderId === undefined || status.leader === leaderId);
       return { id: ID, name, peerUrls: peerURLs, clientUrls: clientURLs, isLearner, isUp, status };
     }),
@@ -91,13 +94,13 @@ function listMembers(
   return withMembers(access, endpoints, async (client) => {
     const list = async (linearizable: boolean): Promise<readonly Member[]> =>
       (await client.call(methods.memberList, { linearizable }, { timeoutMs })).members;
-    // What is wrong with the cluster shows in the members' own answers.
+    // Cluster problems show in the members' own responses.
     const members = await list(true).catch(() => list(false));
     return { members, token: client.token };
   });
 }
 
-/** At the first of its URLs that answers. Another member may have moved there: that is not this one. */
+/** Uses the first URL that responds. A different member that now has that address does not count. */
 async function statusOf(
   access: ClusterAccess,
   { ID, peerURLs, clientURLs, isLearner }: Member,

@@ -1,15 +1,15 @@
 /**
- * What a new member can tell from the list of a running cluster's members, so that nobody has to copy it: which of them it is,
- * `--initial-cluster`, and client URLs like those of the others.
+ * Derives a new member's settings from a running cluster's member list: which member it is, `--initial-cluster`, and
+ * client URLs modelled on its peers'.
  */
 import { Url } from "../base/url.ts";
 import { type ClusterMember, formatId } from "../membership/member.ts";
 
 export interface Newcomer {
   readonly name: string;
-  /** It has been here before: the id is in its log. */
+  /** It has run before, and this ID is in its WAL. */
   readonly id: bigint | undefined;
-  /** There is a log here, though it may be damaged and not say whose. */
+  /** A WAL exists, though it may be corrupt and lack its metadata. */
   readonly hasRun: boolean;
   /** `--initial-advertise-peer-urls`; empty: not given. */
   readonly peerUrls: readonly string[];

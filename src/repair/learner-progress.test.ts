@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { LearnerProgress, caughtUpMs } from "./learner-progress.ts";
 
-test("a learner keeps up when it always has what the leader had a look ago", () => {
+test("a learner is caught up if it always has what the leader had at the previous poll", () => {
   const learner = new LearnerProgress();
   let leader = 1_000;
   // A busy cluster: the learner is never at the end.
@@ -12,7 +12,7 @@ test("a learner keeps up when it always has what the leader had a look ago", () 
   expect(learner.sees({ applied: leader - 200, leader }, caughtUpMs + 1_000)).toBe(true);
 });
 
-test("one that falls behind or does not answer begins anew", () => {
+test("the timer restarts if the learner lags or does not respond", () => {
   const learner = new LearnerProgress();
   learner.sees({ applied: 10, leader: 10 }, 0);
   learner.sees({ applied: 10, leader: 500 }, 5_000);

@@ -43,7 +43,7 @@ async function addMember(...flags: string[]): Promise<GuideMember> {
   return member;
 }
 
-test("the page's start commands: one member, also with five client URLs", async () => {
+test("the guide's start commands: one member, also with five client URLs", async () => {
   cluster = await GuideCluster.prepare(1);
   const [clientPort, peerPort] = await freePorts(2);
   for (const addresses of [1, 5]) {
@@ -79,7 +79,7 @@ test("the page's start commands: one member, also with five client URLs", async 
   }
 });
 
-test("five members: with one lost, then two, the rest serve; with three nobody writes; back they catch up", async () => {
+test("five members: with one lost, then two, the rest serve; with three, writes fail; restarted members catch up", async () => {
   cluster = await GuideCluster.found(5);
   const load = startWriting();
   await load.goesOn();

@@ -10,7 +10,7 @@ afterEach(() => member.running.abandon());
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 const post = (body: object) => ({ method: "POST", body: Buffer.from(JSON.stringify(body)) }) as const;
 
-test("pages, metrics and the gateway answer, at the time that the member has", async () => {
+test("HTTP handlers, metrics and the gateway respond in the member's virtual time", async () => {
   member = await VirtualProcess.start();
   const { clientUrl, metricsUrl } = member;
   for (const base of [clientUrl, metricsUrl]) {
@@ -67,7 +67,7 @@ const onTheWay = [
   "afterIsMemberExist",
 ] as const;
 
-test("a failpoint that sleeps on the way of a write holds the write; reads, pages and the control port go on", async () => {
+test("a failpoint that sleeps on the way of a write holds the write; reads, HTTP handlers and the control port continue", async () => {
   member = await VirtualProcess.start();
   const { clientUrl, controlUrl, failpoints, scheduler, client } = member;
   await member.run(client.put("a", "0"));

@@ -42,7 +42,7 @@ class PagePeer extends RawPeer {
   }
 }
 
-test("rapid reset of pages ends the connection as that of calls does (CVE-2023-44487)", async () => {
+test("rapid reset of HTTP requests ends the connection, as for gRPC calls (CVE-2023-44487)", async () => {
   const peer = new PagePeer();
   await peer.open();
   let code: number | undefined;
@@ -53,13 +53,13 @@ test("rapid reset of pages ends the connection as that of calls does (CVE-2023-4
   expect(code).toBe(ErrorCode.enhanceYourCalm);
 });
 
-test("pages count among the streams that a client may have open", async () => {
+test("HTTP requests count among the streams that a client may have open", async () => {
   const peer = new PagePeer({ maxConcurrentStreams: 2 });
   const heard = await peer.open(...[1, 3, 5].map((id) => peer.request(id, "/silent")));
   expect([1, 3, 5].map((id) => resetCodes(heard, id))).toEqual([[], [], [ErrorCode.refusedStream]]);
 });
 
-test("a head above the limit resets its stream, and no page sees it", async () => {
+test("a head above the limit resets its stream, and no handler sees it", async () => {
   const peer = new PagePeer();
   const more = Array.from({ length: 200 }, (): HeaderPair => ["n", "x".repeat(1900)]);
   const heard = await peer.open(peer.request(1, "/silent", END_HEADERS, more));
@@ -116,7 +116,7 @@ test("a body longer than a request may be is refused before it is complete", asy
   expect(resetCodes(peer.heard(), 1)).toEqual([ErrorCode.noError]);
 });
 
-test("in clear text pages are refused as grpc-go refuses them", async () => {
+test("without TLS, HTTP/2 requests for handlers are rejected as grpc-go rejects them", async () => {
   const peer = new RawPeer();
   const block = peer.headerBlock([
     [":method", "GET"],

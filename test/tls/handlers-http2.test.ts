@@ -99,14 +99,14 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     ["/v3/kv/range", {}, 501, { ...cors, ...json }, /^\{"code":12,"message":"Method Not Allowed"\}$/],
     ["/v3/kv/range", { body: "{" }, 400, { ...cors, ...json }, /^\{"code":3,"message":"unexpected EOF"\}$/],
     ["/etcdserverpb.KV/Range", { body: "{}", ...json }, 404, { ...cors, ...error }, /^404 page not found\n$/],
-  ])("%s %j is answered with %i", async (path, request, status, headers, body) => {
+  ])("%s %j gets status %i", async (path, request, status, headers, body) => {
     const answer = await ask(open(pagesPort), path, request);
     const { "content-length": length, ...fields } = answer.headers;
     expect({ ...answer, headers: fields }).toEqual({ status, headers, body: expect.stringMatching(body) as string });
     if (request[":method" as keyof typeof request] !== "HEAD") expect(Number(length)).toBe(answer.body.length);
   });
 
-  test("pages, gateway and calls share a connection, and it goes on after each", async () => {
+  test("HTTP handlers, gateway and calls share a connection, and it goes on after each", async () => {
     const session = open(pagesPort);
     const put = JSON.stringify({ key: "Zm9v", value: "YmFy" });
     const answers = await Promise.all([
@@ -157,7 +157,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
       .toMatch(/^etcd_debugging_mvcc_watcher_total 0$/m);
   });
 
-  test("an answer that comes before the end of its request is no failure for the client", async () => {
+  test("a response that comes before the end of its request is no failure for the client", async () => {
     const session = open(pagesPort);
     const stream = session.request({ ":method": "POST", ":path": "/v3/kv/nope" });
     let status: number | undefined;
@@ -170,7 +170,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     expect({ status, code: stream.rstCode }).toEqual({ status: 404, code: 0 });
   });
 
-  test("a large answer of the gateway goes to a slow reader piece by piece, complete", async () => {
+  test("a large response of the gateway goes to a slow reader piece by piece, complete", async () => {
     const session = open(pagesPort);
     const value = Buffer.alloc(500_000, "x").toString("base64");
     for (let index = 0; index < 8; index++) {
@@ -188,7 +188,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     expect((JSON.parse(body) as { count: string }).count).toBe("8");
   });
 
-  test("the metrics listener shows its pages over HTTP/2, and takes no calls", async () => {
+  test("the metrics listener serves its handlers over HTTP/2, and takes no calls", async () => {
     const session = open(metricsPort);
     expect((await ask(session, "/health")).status).toBe(200);
     const call = { body: "", "content-type": "application/grpc" };

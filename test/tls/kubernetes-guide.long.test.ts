@@ -86,32 +86,24 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
       expect(saved.code, saved.stderr).toBe(0);
     });
 
-    test.skipIf(tool === undefined)(
-      "nobody without, with a strange, an expired or a revoked certificate gets in",
-      () => {
-        const endpoint = `--endpoints=https://127.0.0.1:${member.port}`;
-        const revoked = authority.sign("revoked");
-        const put = (pair: Pair | undefined): number | null => {
-          const own = pair === undefined ? [] : [`--cert=${pair.cert}`, `--key=${pair.key}`];
-          return etcdctl(endpoint, "--cacert=etcd.ca", ...own, "put", "a", "b").code;
-        };
-        expect(put(revoked)).toBe(0);
-        authority.revoke(revoked);
-        for (const pair of [
-          undefined,
-          stranger.sign("k8sclient"),
-          authority.sign("old", { isExpired: true }),
-          revoked,
-        ]) {
-          expect(put(pair)).toBe(1);
-        }
-        expect(etcdctl(endpoint, ...identity, "put", "a", "b").code).toBe(0);
-        expect(etcdctl(`--endpoints=http://127.0.0.1:${member.port}`, "put", "a", "b").code).toBe(1);
-      },
-    );
+    test.skipIf(tool === undefined)("a missing, untrusted, expired or revoked certificate is rejected", () => {
+      const endpoint = `--endpoints=https://127.0.0.1:${member.port}`;
+      const revoked = authority.sign("revoked");
+      const put = (pair: Pair | undefined): number | null => {
+        const own = pair === undefined ? [] : [`--cert=${pair.cert}`, `--key=${pair.key}`];
+        return etcdctl(endpoint, "--cacert=etcd.ca", ...own, "put", "a", "b").code;
+      };
+      expect(put(revoked)).toBe(0);
+      authority.revoke(revoked);
+      for (const pair of [undefined, stranger.sign("k8sclient"), authority.sign("old", { isExpired: true }), revoked]) {
+        expect(put(pair)).toBe(1);
+      }
+      expect(etcdctl(endpoint, ...identity, "put", "a", "b").code).toBe(0);
+      expect(etcdctl(`--endpoints=http://127.0.0.1:${member.port}`, "put", "a", "b").code).toBe(1);
+    });
   });
 
-  test("the log says who was turned away, and why", async () => {
+  test("the server log reports each rejected client and the reason", async () => {
     for (const reason of [
       "tls: client didn't provide a certificate",
       "tls: failed to verify certificate: x509: certificate signed by unknown authority",
@@ -123,7 +115,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     }
   });
 
-  test("the pages are guarded like the rest", async () => {
+  test("the HTTP endpoints require a certificate too", async () => {
     const pair = { cert: join(folder, "k8sclient.cert"), key: join(folder, "k8sclient.key") };
     const page = { port: member.port, path: "/health", authority };
     expect((await fetchPage({ ...page, pair })).text).toContain('"health":"true"');

@@ -1,4 +1,4 @@
-/** The database, the log and raft's snapshots on disk, by the names of etcd 3.6. */
+/** The database, the WAL and Raft snapshots on disk, by the names of etcd 3.6. */
 import { exponentialBounds, Histogram } from "../../base/histogram.ts";
 import type { Member } from "../../server/contract/member.ts";
 import type { MetricsRegistry } from "./registry.ts";

@@ -20,7 +20,7 @@ export function registerGrpcMetrics(
   server: GrpcCounters,
   isFilled: (service: string) => boolean,
 ): void {
-  // All methods are registered by now. Their labels are made once: they are most of the page.
+  // All methods are registered by now. Their labels are made once: they are most of the output.
   const labelled = server.methods.map((stats) => {
     const labels = methodLabels(stats);
     return {

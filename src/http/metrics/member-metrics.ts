@@ -34,7 +34,7 @@ export function registerMemberMetrics(registry: MetricsRegistry, sources: Member
   registerServiceMetrics(registry, sources.services);
 }
 
-/** What is true while the member still opens its data, or looks for the others. */
+/** The metrics while the member is still opening its data or discovering its peers. */
 export function registerEarlyMetrics(
   registry: MetricsRegistry,
   { features, health }: Pick<MemberMetricsSources, "features" | "health">,

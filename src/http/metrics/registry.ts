@@ -1,7 +1,7 @@
 /**
- * Prometheus text (format 0.0.4) out of plain numbers: every metric is a function that is asked when `/metrics` is read,
- * so that what counts on the hot path is a field and not a library call. As in Go, metrics come in the order of their
- * names, and one whose labels nobody has used yet is not there at all.
+ * Prometheus text (format 0.0.4) out of plain numbers: every metric is a function that is asked when `/metrics` is
+ * read, so that what counts on the hot path is a field and not a library call. As in Go, metrics come in the order of
+ * their names, and a labelled metric is absent until it has a sample.
  */
 import { assert } from "../../base/assert.ts";
 import type { Histogram } from "../../base/histogram.ts";

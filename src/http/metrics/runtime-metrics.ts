@@ -187,7 +187,7 @@ function readLimits(disk: Disk): { openFiles: number; addressSpace: number } {
   return { openFiles: soft("Max open files"), addressSpace: soft("Max address space") };
 }
 
-/** Columns of /proc/net/dev behind the name of the interface. */
+/** Columns of /proc/net/dev after the name of the interface. */
 const receivedColumn = 0;
 const sentColumn = 8;
 

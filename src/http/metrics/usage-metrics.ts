@@ -1,8 +1,8 @@
 /**
- * `quorate_usage_*`: what fills the database, as of the last look (see `SpaceUse`).
+ * `quorate_usage_*`: database usage as of the last sample (see `SpaceUse`).
  *
- * The labels are prefixes of users' keys: 20 at most, of visible characters, and cut. Whoever reads this page has not said who
- * he is, so there are none while authentication is on.
+ * The labels are prefixes of users' keys: 20 at most, of visible characters, and cut. `/metrics` is unauthenticated, so
+ * they are omitted while authentication is enabled.
  */
 import { printableKey } from "../../base/printable-key.ts";
 import type { Member, SpaceUse } from "../../server/contract/member.ts";

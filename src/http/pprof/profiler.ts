@@ -55,10 +55,10 @@ export class Profiler {
   }
 
   /**
-   * Everything that is allocated within so long, or until `signal`, whether it lives on or not. V8 has one sampler: the
-   * heap's begins anew afterwards, and knows what was allocated from then on.
+   * Samples all allocations for the given time or until `signal`, including collected ones. V8 has one sampler, so the
+   * heap profile restarts afterward.
    *
-   * @throws {ProfilerBusyError} by rejection, while another one is under way.
+   * @throws {ProfilerBusyError} by rejection, while another one is in progress.
    */
   async allocations(durationMs: number, signal: AbortSignal): Promise<Uint8Array> {
     if (this.#watchesAllocations) throw new ProfilerBusyError("allocations are being sampled");
@@ -75,9 +75,9 @@ export class Profiler {
   }
 
   /**
-   * Samples the CPU for so long, or until `signal` says that nobody waits any more.
+   * Samples the CPU for the given time or until `signal` aborts.
    *
-   * @throws {ProfilerBusyError} by rejection, while another one is under way.
+   * @throws {ProfilerBusyError} by rejection, while another one is in progress.
    */
   async cpu(durationMs: number, signal: AbortSignal): Promise<Uint8Array> {
     if (this.#isBusy) throw new ProfilerBusyError("cpu profiling already in use");

@@ -83,7 +83,7 @@ test("a change that the database holds already is told as such, and changes noth
   ]);
 });
 
-test("a promotion that etcd 3.5 lost on the way to the database is made good when the log is read again", () => {
+test("a promotion that etcd 3.5 lost on the way to the database is repaired when the WAL is replayed", () => {
   const membership = Membership.open(backend, 1);
   membership.apply(change(ConfChangeType.AddLearnerNode, learner));
   changes(membership, [learner]).replay(promotion);

@@ -216,7 +216,7 @@ test("a primary that cannot make sure that it leads does not renew", async () =>
   expect([passedOn.outcome, forwarded]).toEqual([77, [1n]]);
 });
 
-test("a primary that is sure that it leads renews within the call and asks nobody", () => {
+test("a primary with a valid leader lease renews synchronously, without contacting a quorum", () => {
   grant(1n, 10);
   isSure = true;
   expect(loop.renewAtOnce(1n)).toBeUndefined();
@@ -262,7 +262,7 @@ test("without FastLeaseKeepAlive every renewal waits until all is applied", asyn
   expect(loop.renewAtOnce(1n)).toBe(10);
 });
 
-test("what takes an entry of the log, or waits for a revocation, is not renewed within the call", () => {
+test("a renewal that needs a proposal or waits for a revocation is not synchronous", () => {
   lessor.promote(0, clock.monotonic());
   isSure = true;
   grant(1n, 1_000);

@@ -23,7 +23,7 @@ test("keys of version 2 are refused in etcd's words, with the file and a way out
   expect(JSON.parse(lines[0])).toMatchObject({ level: "error", msg: "illegal v2store content" });
 });
 
-test("--v2-deprecation=write-only-skip-check leaves them behind, with a warning", () => {
+test("--v2-deprecation=write-only-skip-check discards them, with a warning", () => {
   const lines: string[] = [];
   const { log } = testPlatform(lines);
   checkOldKeys(withKey, { snapDir: "/data/snap", log, skips: true });

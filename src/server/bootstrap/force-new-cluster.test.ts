@@ -31,7 +31,7 @@ test("what is not known to be committed stays, and everybody else is removed", (
   expect(forced.hardState).toEqual({ term: 3, vote: 2n, commit: 7 });
 });
 
-test("its own removal, which nobody has confirmed, does not happen; what came behind it stays", () => {
+test("its own uncommitted removal is dropped, and later entries are kept", () => {
   const entries = [change(1, AddNode, 1n), change(2, AddNode, 2n), normal(3), normal(4), change(5, RemoveNode, 2n)];
   const log = { memberId: 2n, snapshot: undefined, entries: [...entries, normal(6)], hardState, consistentIndex: 3 };
   const forced = forceNewCluster(log);

@@ -19,7 +19,7 @@ const three = memberConfig({
   ],
 });
 
-test("every founder writes the same entries: one a member, sorted by id, committed in term 1", () => {
+test("every initial member writes the same entries: one per member, sorted by id, committed in term 1", () => {
   const cluster = initialCluster(three);
   expect(cluster.memberId).toBe(0xc23c7b205e0a015bn);
   expect(cluster.clusterId).toBe(0xbebe5fdc20949fcfn);

@@ -35,6 +35,6 @@ test("a learner that was promoted keeps its URLs", () => {
   expect(membersOfLog(storage, 1n)).toMatchObject([{ id: 2n, peerUrls: ["http://10.0.0.2:2380"] }]);
 });
 
-test("an empty log names nobody", () => {
+test("an empty Raft log has no members", () => {
   expect(membersOfLog(new MemoryStorage(), 1n)).toEqual([]);
 });

@@ -196,7 +196,7 @@ test.each([
   ["M+?", "remove 2", 1, 2],
   ["M??l", "promote 4", 2, 3],
 ])(
-  "%s: the log says that after %s there would be %i started of a quorum of %i",
+  "%s: the server log reports that after %s there would be %i started of a quorum of %i",
   async (members, text, started, quorum) => {
     const cluster = clusterOf(members);
     await cluster.outcome(request(cluster, text));

@@ -49,7 +49,7 @@ const txn = (...puts: PutRequest[]): TxnRequest => ({
   failure: [],
 });
 
-test("in the reserve only what makes room, or keeps a lock, may write", () => {
+test("in the reserve only writes that free space or keep a lock are admitted", () => {
   const gate = gateOf({ size: 990 * mebibyte });
   expect(gate.refusalOfPut(put("new", 10))?.kind).toBe("full");
   expect(gate.refusalOfPut(put("compact_rev_key", 10))).toBeUndefined();

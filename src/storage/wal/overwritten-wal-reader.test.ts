@@ -81,14 +81,14 @@ test.each<[string, readonly (Fate | number)[], number]>([
   ["one that stands there alone, newer than what the database has", [20, "repeated", "misplaced", 3], 20],
   ["the last ones stand there alone", [27, "repeated", "misplaced", "misplaced"], 25],
   ["one that is lost, and that the database has", [20, "repeated", "lost"], 23],
-])("%s: all behind the database is found", (_, fates, index) => {
+])("%s: every entry after the database's index is found", (_, fates, index) => {
   const saves = plain(30);
   const disk = write(rewrite(encode(saves), [head, ...fatesOf(...fates)]));
   expect(overwrittenSegments(disk, directory)).toHaveLength(1);
   expect(readOverwrittenWal(disk, directory, index)).toEqual({ metadata: undefined, ...truth(saves, index) });
 });
 
-test("what is missing behind the database is noticed", () => {
+test("a missing record after the database's index is detected", () => {
   const saves = plain(30);
   const overwritten = write(rewrite(encode(saves), [head, ...fatesOf(20, "repeated")]));
   expect(readOverwrittenWal(overwritten, directory, 0)).toBeUndefined();
@@ -98,7 +98,7 @@ test("what is missing behind the database is noticed", () => {
   expect(readOverwrittenWal(lost, directory, 31)).toBeUndefined();
 });
 
-test("zeros behind a copy may reach over it all: what was written later is left", () => {
+test("zeros after a copy may reach over it all: what was written later is left", () => {
   const saves = plain(30);
   const segment = encode(saves);
   const batches = [head, ...fatesOf(20), { fate: "repeated" as const, zeros: segment.length - roomBehind }];
@@ -135,7 +135,7 @@ const lives = fc.array(
   { minLength: 2, maxLength: 40 },
 );
 
-test("whatever became of the batches, the log is read as it was written or not at all", () => {
+test("whatever became of the batches, the WAL is read as it was written or not at all", () => {
   let read = 0;
   const check = (life: typeof lives extends fc.Arbitrary<infer T> ? T : never, applied: number): void => {
     const saves: Save[] = [];

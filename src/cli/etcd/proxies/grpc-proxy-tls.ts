@@ -68,7 +68,7 @@ export async function listenTls(given: FlagSet, platform: Platform): Promise<Ser
   };
 }
 
-/** How the proxy calls itself through its own door, to see whether clients can. */
+/** How the proxy connects to its own listener for its health check. */
 export function ownSecurity({ certFile, keyFile, caFile }: ServerTls, isSelfMade: boolean): ClientSecurity {
   return { certFile, keyFile, caFile, verifiesServer: !isSelfMade };
 }
@@ -97,7 +97,7 @@ export function memberSecurity(given: FlagSet, { log }: Platform): ClientSecurit
   return { certFile: orNone(certFile), keyFile: orNone(keyFile), caFile: orNone(caFile), verifiesServer };
 }
 
-/** The same for pages of members. */
+/** The same for the members' HTTP endpoints. */
 export function pageTls(security: ClientSecurity, { log }: Platform): Omit<ClientTls, "serverName"> {
   return { ...security, verifiesServer: security.verifiesServer ?? true, alpn: ["http/1.1"], log };
 }

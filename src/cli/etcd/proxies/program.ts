@@ -1,4 +1,6 @@
-/** `etcd gateway` and `etcd grpc-proxy`: programs of their own behind the server's name, with cobra's command lines. */
+/**
+ * `etcd gateway` and `etcd grpc-proxy`: separate programs run as subcommands of the server, with cobra's command lines.
+ */
 import type { Program } from "../../shared/command.ts";
 import { apiVersion, etcdVersion } from "../../shared/version.ts";
 import { gatewayCommand } from "./gateway.ts";

@@ -27,12 +27,12 @@ const triesMax = 50;
 type Execve = (file: string, args: readonly string[], env: NodeJS.ProcessEnv) => never;
 
 export interface NotifySocket {
-  /** Sends lines such as `READY=1`. Rejects when nobody takes them. */
+  /** Sends lines such as `READY=1`. Rejects if they cannot be delivered. */
   send(message: string): Promise<void>;
 }
 
 /**
- * To be called first of all: may not return, and start the process anew with the socket open.
+ * Call this first: it may re-execute the process with the socket open, and then does not return.
  *
  * @returns undefined when no service manager listens.
  */
