@@ -1,10 +1,10 @@
 /** The MVCC history of a running cluster. Uses only Range and Watch, so it also works against upstream etcd. */
 import type { Client } from "../client/client.ts";
-import { ClientError } from "../client/client-error.ts";
+import { ClientError, isClientError } from "../client/client-error.ts";
 import { methods } from "../client/methods.ts";
 import { Watches } from "../client/watches.ts";
 import type { Timer } from "../platform/clock.ts";
-import { Code } from "../wire/errors.ts";
+import { Code, reasons } from "../wire/errors.ts";
 import type { WatchResponse } from "../wire/gen/etcdserverpb/rpc.ts";
 import { Event_EventType, type KeyValue } from "../wire/gen/mvccpb/kv.ts";
 import type { Change, History, KeyRange, ReadOptions } from "./history.ts";
@@ -38,11 +38,16 @@ export class ClusterHistory implements History {
   static async open(client: Client, key: Uint8Array, timeoutMs: number): Promise<ClusterHistory> {
     const { header } = await client.call(methods.range, { key, countOnly: true }, { timeoutMs });
     let compactRevision = 0n;
-    // Only the cancellation of a watch reports the compaction revision.
-    await watchUntil(client, { key, startRevision: 1n }, timeoutMs, (response) => {
-      compactRevision = response.compactRevision;
-      return !response.canceled || compactRevision > 0n;
-    });
+    try {
+      await client.call(methods.range, { key, countOnly: true, revision: 1n }, { timeoutMs });
+    } catch (error) {
+      if (!isCompacted(error)) throw error;
+      // Only the cancellation of a watch reports the compaction revision.
+      await watchUntil(client, { key, startRevision: 1n }, timeoutMs, (response) => {
+        compactRevision = response.compactRevision;
+        return compactRevision > 0n;
+      });
+    }
     return new ClusterHistory(client, timeoutMs, header, compactRevision);
   }
 
@@ -84,6 +89,10 @@ export class ClusterHistory implements History {
       return (response.events.at(-1)?.kv?.modRevision ?? response.header?.revision ?? 0n) >= until;
     });
   }
+}
+
+export function isCompacted(error: unknown): boolean {
+  return isClientError(error, reasons.compacted.message);
 }
 
 /** Watches until `isDone` returns true for a response, which may be a progress notification or the cancellation. */

@@ -35,10 +35,17 @@ export interface History {
 /** History that the cluster has compacted. */
 export interface Archive {
   /**
-   * The history that ends at `revision` or, if the archive has a gap there, at the closest revision before it. It reaches back
-   * before `revision` if the archive does, and is readable until the next call.
+   * The history that ends at `revision` or, if the archive has a gap there, at the closest revision before it. It is readable
+   * until the next call.
    */
   historyUpTo(revision: bigint): Promise<History | undefined>;
+}
+
+/** A history that begins before `oldest` and ends as close to it as possible. */
+export async function historyBefore(archive: Archive, oldest: bigint): Promise<History | undefined> {
+  if (oldest <= 1n) return undefined;
+  const history = await archive.historyUpTo(oldest);
+  return history === undefined || history.oldest < oldest ? history : archive.historyUpTo(oldest - 1n);
 }
 
 export function prefixRange(prefix: Uint8Array): KeyRange {

@@ -3,7 +3,7 @@ import { emptyBytes } from "../base/bytes.ts";
 import type { Client } from "../client/client.ts";
 import type { KeyValue } from "../wire/gen/mvccpb/kv.ts";
 import { ClusterHistory } from "./cluster-history.ts";
-import { type Archive, type History, ownedKeyValue } from "./history.ts";
+import { type Archive, type History, historyBefore, ownedKeyValue } from "./history.ts";
 
 export interface KeyVersion {
   readonly revision: bigint;
@@ -20,6 +20,7 @@ export interface KeyHistory {
   readonly compactRevision: bigint;
   /** The cluster's current revision. */
   readonly revision: bigint;
+  readonly clusterId: bigint;
 }
 
 export interface KeyHistoryOptions {
@@ -45,8 +46,14 @@ export async function readKeyHistory(client: Client, key: Uint8Array, options: K
     versions.push({ revision: kv.modRevision, kv });
     revision = kv.modRevision - 1n;
   }
-  const { compactRevision, newest } = history;
-  return { versions: versions.slice(0, limit), more: versions.length > limit, compactRevision, revision: newest };
+  const { compactRevision, newest, clusterId } = history;
+  return {
+    versions: versions.slice(0, limit),
+    more: versions.length > limit,
+    compactRevision,
+    revision: newest,
+    clusterId,
+  };
 }
 
 /** The last `limit` versions up to a revision, newest first. */
@@ -77,9 +84,9 @@ export async function extendKeyHistory(
 ): Promise<KeyHistory> {
   const versions = [...recent.versions];
   let oldest = recent.compactRevision;
-  while (!recent.more && versions.length <= limit && oldest > 1n) {
-    const history = await archive.historyUpTo(before !== undefined && before <= oldest ? before - 1n : oldest);
-    if (history === undefined || history.oldest >= oldest) break;
+  while (!recent.more && versions.length <= limit) {
+    const history = await historyBefore(archive, before !== undefined && before < oldest ? before : oldest);
+    if (history === undefined) break;
     const known = versions.at(-1)?.revision ?? before;
     const older = await replayVersions(history, key, history.newest, limit + 2 - versions.length);
     versions.push(...older.filter(({ revision }) => known === undefined || revision < known));

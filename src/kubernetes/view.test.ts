@@ -131,7 +131,7 @@ metadata:
     };
     const { text } = viewValue(stored(JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", data })));
     expect(text).toMatch(/^[ -~\n]+$/);
-    expect(Object.entries((parse(text) as { data: object }).data).sort()).toEqual(Object.entries(data).sort());
+    expect(new Map(Object.entries((parse(text) as { data: object }).data))).toEqual(new Map(Object.entries(data)));
     expect(terminalText("é\t😀\n\r\x7f")).toBe("é\t😀\n\\u000d\\u007f");
   });
 });

@@ -71,9 +71,8 @@ export function warningsOf(plan: Plan, live: LiveState, choice: Choice): Warning
       keys: choice.clusterScoped.filter((key) => !live.objects.has(key)),
     },
   ].filter(({ keys }) => keys.length > 0);
-  if (choice.deletion?.start !== "uncertain") return warnings;
-  const message = `The deletion may have begun before revision ${choice.history.oldest}, where the available history begins.`;
-  return [...warnings, { code: "history-incomplete", message, keys: [] }];
+  if (choice.doubt !== undefined) warnings.push({ code: "history-incomplete", message: choice.doubt, keys: [] });
+  return warnings;
 }
 
 /** Whether an object keeps a UID that the garbage collector may have cached as that of an absent owner. */

@@ -26,6 +26,8 @@ export interface ChangeLog {
   readonly first: ReadonlySet<string>;
   readonly last: ReadonlyMap<string, KeyState>;
   readonly newest: bigint;
+  /** Revisions whose changes are unknown, with inclusive bounds. */
+  readonly gaps: readonly { readonly first: bigint; readonly last: bigint }[];
   /** For a namespace: deletions of cluster-scoped objects, which may be a consequence of deleting it. */
   readonly clusterScoped: readonly { readonly revision: bigint; readonly key: string }[];
 }
@@ -77,20 +79,25 @@ export async function readChangeLog(history: History, { range, filter, etcdPrefi
       if (isRelevant) clusterScoped.push({ revision, key });
     }
   });
-  return { oldest, newest, entries, first, last: states, clusterScoped };
+  return { oldest, newest, entries, first, last: states, gaps: [], clusterScoped };
 }
 
-/** Joins two logs. Keys that disappeared in a gap between them count as deleted in its first revision. */
+/** Joins two logs. A deletion that began in a gap between them is placed at the first revision of the gap. */
 export function joinChangeLogs(older: ChangeLog, newer: ChangeLog): ChangeLog {
   const revision = older.newest + 1n;
   const vanished = [...older.last].flatMap(([key, state]): LogEntry[] =>
     newer.first.has(key) ? [] : [{ type: "delete", revision, key, state }],
   );
+  const later = newer.entries.flatMap((entry) => {
+    if (entry.type !== "mark" || entry.isExact) return entry;
+    return older.last.get(entry.key)?.isTerminating === true ? [] : { ...entry, revision, isExact: true };
+  });
   return {
     ...newer,
     oldest: older.oldest,
     first: older.first,
-    entries: [...older.entries, ...vanished, ...newer.entries],
+    gaps: [...(revision < newer.oldest ? [{ first: revision, last: newer.oldest }] : []), ...newer.gaps],
+    entries: [...older.entries, ...vanished, ...later],
     clusterScoped: [...older.clusterScoped, ...newer.clusterScoped],
   };
 }

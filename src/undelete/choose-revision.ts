@@ -1,5 +1,5 @@
 /** Chooses the revision whose state an undelete restores, and the history that can read it. */
-import type { Archive, History } from "../history/history.ts";
+import { type Archive, type History, historyBefore } from "../history/history.ts";
 import { type ChangeLog, joinChangeLogs, readChangeLog } from "./change-log.ts";
 import { type Deletion, findDeletions } from "./deletions.ts";
 import type { Scope } from "./scope.ts";
@@ -7,6 +7,8 @@ import type { Scope } from "./scope.ts";
 export interface Choice {
   readonly revision: bigint;
   readonly history: History;
+  /** Why the revision may not be the last one before the deletion. */
+  readonly doubt: string | undefined;
   /** Undefined if the user gave the revision. */
   readonly deletion: Deletion | undefined;
   /** The other deletions in the history that was searched, newest first. */
@@ -18,7 +20,7 @@ export interface Choice {
 /** @throws {Error} if neither the cluster nor the archive has the revision. */
 export async function givenRevision(revision: bigint, cluster: History, archive: Archive | undefined): Promise<Choice> {
   const history = await historyAt(revision, cluster, archive);
-  return { revision, history, deletion: undefined, others: [], clusterScoped: [] };
+  return { revision, history, doubt: undefined, deletion: undefined, others: [], clusterScoped: [] };
 }
 
 /**
@@ -29,15 +31,12 @@ export async function givenRevision(revision: bigint, cluster: History, archive:
  */
 export async function chooseRevision(scope: Scope, cluster: History, archive: Archive | undefined): Promise<Choice> {
   const { namespace } = scope;
-  let history = cluster;
   let log = await readChangeLog(cluster, scope);
   if (namespace !== undefined && log.last.get(namespace.key)?.isTerminating === true) throw terminating(namespace.name);
   let found = latestDeletion(log, scope);
-  while (archive !== undefined && log.oldest > 1n && needsOlderHistory(found.deletion)) {
-    const older = await archive.historyUpTo(log.oldest);
+  while (archive !== undefined && needsOlderHistory(found.deletion)) {
+    const older = await historyBefore(archive, log.oldest);
     if (older === undefined) break;
-    history = older;
-    if (older.oldest >= log.oldest) break;
     log = joinChangeLogs(await readChangeLog(older, scope), log);
     found = latestDeletion(log, scope);
   }
@@ -56,11 +55,11 @@ export async function chooseRevision(scope: Scope, cluster: History, archive: Ar
     );
   }
   const revision = deletion.began - 1n;
-  const isLoaded = revision < cluster.oldest && revision >= history.oldest && revision <= history.newest;
   const during = log.clusterScoped.filter((each) => each.revision >= deletion.began && each.revision <= deletion.ended);
   return {
     revision,
-    history: isLoaded ? history : await historyAt(revision, cluster, archive),
+    history: await historyAt(revision, cluster, archive),
+    doubt: doubtAbout(deletion, log),
     deletion,
     others: all.filter((other) => other !== deletion).reverse(),
     clusterScoped: deletion.isNamespace ? during.map(({ key }) => key) : [],
@@ -81,6 +80,16 @@ function latestDeletion(log: ChangeLog, { namespace }: Scope): { deletion: Delet
     deletion: all.findLast(({ isNamespace }) => isNamespace) ?? (mustBeNamespace ? undefined : all.at(-1)),
     all,
   };
+}
+
+function doubtAbout({ began, start }: Deletion, { oldest, gaps }: ChangeLog): string | undefined {
+  const gap = gaps.find(({ first }) => first === began);
+  if (gap !== undefined) {
+    return `The deletion lies in revisions ${gap.first} to ${gap.last}, which the repository lacks. Other changes in them are not restored.`;
+  }
+  return start === "uncertain"
+    ? `The deletion may have begun before revision ${oldest}, where the history begins.`
+    : undefined;
 }
 
 function needsOlderHistory(deletion: Deletion | undefined): boolean {

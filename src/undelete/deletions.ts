@@ -61,9 +61,7 @@ function deletedKeys({ entries }: ChangeLog): DeletedKey[] {
   for (const entry of entries) {
     if (entry.type === "write") lastWrite = entry.revision;
     else if (entry.type === "mark") {
-      // A joined log repeats the marks at the start of its newer part.
-      const isRepeated = !entry.isExact && marks.has(entry.key);
-      if (!isRepeated) marks.set(entry.key, { began: entry.revision, isExact: entry.isExact, lastWrite });
+      marks.set(entry.key, { began: entry.revision, isExact: entry.isExact, lastWrite });
     } else {
       const start = marks.get(entry.key) ?? { began: entry.revision, isExact: true, lastWrite };
       keys.push({ key: entry.key, state: entry.state, ended: entry.revision, ...start });

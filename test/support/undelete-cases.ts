@@ -1,7 +1,9 @@
 /** `quorate get`, `history` and `undelete` against one member, which may be quorate's or upstream's. */
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
+import { once } from "node:events";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { prefixEnd } from "../../src/base/bytes.ts";
 import { closeClients } from "../../src/cli/etcdctl/connect.ts";
 import { program as quorateProgram } from "../../src/cli/quorate/program.ts";
@@ -9,6 +11,7 @@ import type { Client } from "../../src/client/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { bytes, connect, get, put } from "./client.ts";
 import { runHere } from "./command-line.ts";
+import { eventually } from "./eventually.ts";
 import { message, protobufObject } from "./kubernetes-values.ts";
 import { program, removeFolder, runBeside, ServerProcess, temporaryFolder } from "./process.ts";
 
@@ -220,6 +223,44 @@ revision ${first}: created (version 1, text, 7 B)
       await remove("/many/");
       expect(await undelete("/many/")).toMatchObject({ restored: 253 });
       expect(await pairs("/many/")).toEqual(before);
+    });
+
+    function start(...args: string[]): { child: ChildProcessWithoutNullStreams; output: () => string } {
+      const child = spawn(program("quorate"), [
+        "undelete",
+        ...args,
+        `--endpoints=${server.endpoint}`,
+        "--command-timeout=60s",
+      ]);
+      onTestFinished(() => void child.kill("SIGKILL"));
+      let output = "";
+      child.stdout.on("data", (chunk: Buffer) => (output += chunk.toString()));
+      return { child, output: () => output };
+    }
+
+    test("does not overwrite a key that appears while the question is open", async () => {
+      for (const name of ["a", "b"]) await put(client, `/race/${name}`, "old");
+      await remove("/race/");
+      const { child, output } = start("/race/");
+      await eventually("it asks", () => output().includes("[y/N]"));
+      await put(client, "/race/a", "new");
+      child.stdin.end("y\n");
+      await once(child, "close");
+      expect(output()).toMatch(/exists again[^]*\/race\/a[^]*Restored 1 key /);
+      expect(await pairs("/race/")).toEqual({ a: "new", b: "old" });
+    });
+
+    test("continues after it was killed", async () => {
+      await Promise.all(Array.from({ length: 200 }, (_, index) => put(client, `/killed/${index}`, String(index))));
+      const before = await pairs("/killed/");
+      await remove("/killed/");
+      const { child } = start("/killed/", "--yes", "--max-txn-ops=1");
+      const closed = once(child, "close");
+      await eventually("it writes", async () => (await get(client, "/killed/0")) !== undefined, { pauseMs: 1 });
+      child.kill("SIGKILL");
+      await closed;
+      await undelete("/killed/");
+      expect(await pairs("/killed/")).toEqual(before);
     });
 
     test.each([[[]], [[""]], [["/a", "--namespace=b"]], [["--namespace=a/b"]], [["/a", "--rev=0"]]])(

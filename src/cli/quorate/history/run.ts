@@ -1,6 +1,6 @@
 /** Reads and prints the versions of `quorate history`. */
 import { terminalText } from "../../../base/terminal-text.ts";
-import { type KeyHistory, type KeyVersion, readKeyHistory } from "../../../history/key-history.ts";
+import { extendKeyHistory, type KeyHistory, type KeyVersion, readKeyHistory } from "../../../history/key-history.ts";
 import { diffValues, formatDiff } from "../../../kubernetes/diff.ts";
 import { jsonText } from "../../../kubernetes/json.ts";
 import { type ViewOptions, viewValue } from "../../../kubernetes/view.ts";
@@ -10,6 +10,7 @@ import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { keyFields, shownKey, viewOptions, wantsJson } from "../get/value-flags.ts";
 import { valueFields } from "../get/value-json.ts";
+import { withArchive } from "./archive.ts";
 
 /** All listed versions are held in memory. */
 const limitMax = 1000;
@@ -24,7 +25,10 @@ export async function runHistory(invocation: Invocation): Promise<void> {
   const isJson = wantsJson(flags);
   // One more version, as the base of the last diff.
   const options = { limit: limit + 1, timeoutMs, before: flags.integer("before") || undefined };
-  const history = await readKeyHistory(await connect(), key, options);
+  const recent = await readKeyHistory(await connect(), key, options);
+  const history = await withArchive(invocation, recent.clusterId, async (archive) =>
+    archive === undefined ? recent : extendKeyHistory(recent, archive, key, options),
+  );
 
   const { versions, compactRevision, revision } = history;
   const described = versions

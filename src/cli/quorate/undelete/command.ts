@@ -1,5 +1,6 @@
 /** `quorate undelete`. The decoder is loaded only when the command runs. */
 import type { Command } from "../../shared/command.ts";
+import { archiveFlags } from "../history/archive-flags.ts";
 
 export const undeleteCommand: Command = {
   name: "undelete",
@@ -8,6 +9,7 @@ export const undeleteCommand: Command = {
   description: `Restores the keys that existed just before the latest deletion and are absent now. Prints a plan and asks for
 confirmation. Never overwrites a key, and can be repeated after an interruption.`,
   example: `  quorate undelete --namespace shop
+  quorate undelete --namespace shop --from s3://backups/etcd
   quorate undelete /config/ --rev 4711 --dry-run`,
   flags: [
     { name: "namespace", shorthand: "n", type: "string", initial: "", usage: "Kubernetes namespace to restore" },
@@ -17,6 +19,12 @@ confirmation. Never overwrites a key, and can be repeated after an interruption.
       type: "unsigned",
       initial: 0n,
       usage: "restore the keys of this revision (default: the one before the latest deletion)",
+    },
+    {
+      name: "time",
+      type: "string",
+      initial: "",
+      usage: 'restore the keys of this time, such as "20m ago"; needs --from',
     },
     { name: "dry-run", type: "bool", initial: false, usage: "print the plan and change nothing" },
     { name: "yes", shorthand: "y", type: "bool", initial: false, usage: "do not ask for confirmation" },
@@ -38,6 +46,7 @@ confirmation. Never overwrites a key, and can be repeated after an interruption.
       initial: 128n,
       usage: "keys in one transaction; raise it if the members allow more",
     },
+    ...archiveFlags,
   ],
   run: async (invocation) => (await import("./run.ts")).runUndelete(invocation),
 };

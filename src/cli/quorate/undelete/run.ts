@@ -1,7 +1,8 @@
 /** The steps of `quorate undelete`: choose a revision, plan, ask, write. */
 import { messageOf } from "../../../base/errors.ts";
+import { parseUserTime } from "../../../base/user-time.ts";
 import type { Client } from "../../../client/client.ts";
-import { ClusterHistory } from "../../../history/cluster-history.ts";
+import { ClusterHistory, isCompacted } from "../../../history/cluster-history.ts";
 import { jsonText } from "../../../kubernetes/json.ts";
 import { normalizeEtcdPrefix } from "../../../kubernetes/registry-key.ts";
 import { needsControllerRestart, warningsOf } from "../../../undelete/advice.ts";
@@ -25,8 +26,12 @@ import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import type { Terminal } from "../../shared/terminal.ts";
 import { counted, wantsJson } from "../get/value-flags.ts";
+import { withArchive } from "../history/archive.ts";
 import { reportJson } from "./report-json.ts";
 import { outcomeText, planText, type Report } from "./report.ts";
+
+/** A compaction may remove the history while it is being read. */
+const readAttemptsMax = 3;
 
 export async function runUndelete(invocation: Invocation): Promise<void> {
   const { flags, terminal } = invocation;
@@ -36,8 +41,7 @@ export async function runUndelete(invocation: Invocation): Promise<void> {
   const client = await connect();
   const scope = await scopeOf(invocation, client, timeoutMs);
   const openCluster = (): Promise<ClusterHistory> => ClusterHistory.open(client, scope.range.key, timeoutMs);
-  const cluster = await openCluster();
-  const { choice, candidates } = await readPast(invocation, scope, cluster);
+  const { cluster, choice, candidates } = await readPast(invocation, scope, openCluster);
   const readLive = async (): Promise<LiveState> =>
     readLiveState(candidates, scope.etcdPrefix, { client, cluster: await openCluster(), timeoutMs });
   let live = await readLive();
@@ -102,6 +106,9 @@ function checkArguments({ args, flags }: Invocation): void {
       `${jsonText(flags.text("namespace"))} is not the name of a namespace: use lowercase letters, digits and "-"`,
     );
   }
+  if (flags.changed("time") && (flags.changed("rev") || !flags.changed("from"))) {
+    throw badArguments("--time needs --from, because only a backup repository records times, and excludes --rev");
+  }
   for (const name of ["rev", "max-txn-ops"]) {
     if (flags.changed(name) && flags.integer(name) === 0n) throw badArguments(`--${name} must be at least 1`);
   }
@@ -120,13 +127,35 @@ async function scopeOf({ args, flags }: Invocation, client: Client, timeoutMs: n
 async function readPast(
   invocation: Invocation,
   scope: Scope,
-  cluster: ClusterHistory,
-): Promise<{ choice: Choice; candidates: Candidate[] }> {
-  const revision = invocation.flags.integer("rev");
-  const choice = await (revision > 0n
-    ? givenRevision(revision, cluster, undefined)
-    : chooseRevision(scope, cluster, undefined));
-  return { choice, candidates: await readCandidates(scope, choice.history, choice.revision, cluster) };
+  openCluster: () => Promise<ClusterHistory>,
+): Promise<{ cluster: ClusterHistory; choice: Choice; candidates: Candidate[] }> {
+  const { flags } = invocation;
+  const timeMs = timeOf(invocation);
+  for (let attempt = 1; ; attempt++) {
+    const cluster = await openCluster();
+    try {
+      return await withArchive(invocation, cluster.clusterId, async (archive) => {
+        const revision = timeMs === undefined ? flags.integer("rev") : ((await archive?.revisionAt(timeMs)) ?? 0n);
+        const choice = await (revision > 0n
+          ? givenRevision(revision, cluster, archive)
+          : chooseRevision(scope, cluster, archive));
+        return { cluster, choice, candidates: await readCandidates(scope, choice.history, choice.revision, cluster) };
+      });
+    } catch (error) {
+      if (!isCompacted(error) || attempt === readAttemptsMax) throw error;
+    }
+  }
+}
+
+function timeOf({ flags, terminal }: Invocation): number | undefined {
+  if (!flags.changed("time")) return undefined;
+  try {
+    const { ms, zone } = parseUserTime(flags.text("time"), Date.now());
+    terminal.error.write(`--time is ${new Date(ms).toISOString()} (read in ${zone}).\n`);
+    return ms;
+  } catch (error) {
+    throw badArguments(`--time: ${messageOf(error)}`);
+  }
 }
 
 function checkNamespace(

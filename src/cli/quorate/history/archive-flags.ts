@@ -1,0 +1,13 @@
+/** The flags with which `history` and `undelete` read compacted history from a backup repository. */
+import type { FlagSpec } from "../../shared/flags.ts";
+import { repositoryFlags } from "../backup/repository-flags.ts";
+
+export const archiveFlags: readonly FlagSpec[] = [
+  {
+    name: "from",
+    type: "string",
+    initial: "",
+    usage: "backup repository for compacted history: a directory or s3://bucket/prefix",
+  },
+  ...repositoryFlags,
+];

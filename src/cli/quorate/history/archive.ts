@@ -1,0 +1,36 @@
+/** Opens the repository of `--from` as an archive, with a temporary directory for the databases rebuilt from it. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { terminalText } from "../../../base/terminal-text.ts";
+import { RepositoryArchive } from "../../../history/repository-archive.ts";
+import { createNodePlatform } from "../../../platform/node/index.ts";
+import { mute } from "../../../platform/quiet-logger.ts";
+import { cleaningUp } from "../../shared/clean-up.ts";
+import type { Invocation } from "../../shared/command.ts";
+import { badArguments } from "../../shared/failure.ts";
+import { repositoryFlags, withRepository } from "../backup/repository-flags.ts";
+
+/** Calls `use` without an archive if `--from` is not given. */
+export async function withArchive<Result>(
+  { flags, terminal }: Invocation,
+  clusterId: bigint,
+  use: (archive: RepositoryArchive | undefined) => Promise<Result>,
+): Promise<Result> {
+  if (!flags.changed("from")) {
+    const stray = repositoryFlags.find(({ name }) => flags.changed(name));
+    if (stray !== undefined) throw badArguments(`--${stray.name} needs --from`);
+    return use(undefined);
+  }
+  const platform = createNodePlatform({ log: mute });
+  return withRepository(flags.text("from"), flags, platform, async (repository) => {
+    const directory = mkdtempSync(join(tmpdir(), "quorate-history-"));
+    const report = (message: string): void => terminal.error.write(`${terminalText(message)}\n`);
+    const archive = new RepositoryArchive({ platform, repository, clusterId, path: join(directory, "db"), report });
+    const cleanUp = (): void => {
+      archive.close();
+      rmSync(directory, { recursive: true, force: true });
+    };
+    return cleaningUp(cleanUp, () => use(archive));
+  });
+}
