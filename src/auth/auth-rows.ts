@@ -11,9 +11,10 @@
 import { asBuffer, copyBytes } from "../base/bytes.ts";
 import { CorruptionError } from "../base/corruption.ts";
 import type { Steps, WorkMeter } from "../base/steps.ts";
-import { type BackendReader, type Bucket, buckets } from "../storage/backend/bucket.ts";
+import { type BackendReader, type Bucket, buckets, keySizeMax } from "../storage/backend/bucket.ts";
 import { scanBucket } from "../storage/backend/scan-bucket.ts";
 import type { BackendWriter } from "../storage/backend/schema.ts";
+import { EtcdError } from "../wire/errors.ts";
 import { Permission, Role, User } from "../wire/gen/authpb/auth.ts";
 import { decodeWithList, encodeWithList } from "../wire/long-list.ts";
 
@@ -104,4 +105,9 @@ export function* readNames(reader: AuthReader, bucket: Bucket, meter: WorkMeter)
 function corruptRow(bucket: string, cause: unknown): CorruptionError {
   const advice = "restore the member from a backup";
   return new CorruptionError({ path: bucket }, "a row is not in etcd's format", advice, { cause });
+}
+
+/** A name is a database key. @throws {EtcdError} `nameTooLong`. */
+export function checkNameLength(name: string): void {
+  if (Buffer.byteLength(name) > keySizeMax) throw new EtcdError("nameTooLong");
 }

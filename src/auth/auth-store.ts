@@ -22,6 +22,7 @@ import type {
 import {
   type AuthBackend,
   type AuthReader,
+  checkNameLength,
   deleteRole,
   deleteUser,
   readEnabled,
@@ -247,6 +248,7 @@ export class AuthStore {
   addUser(request: AuthUserAddRequest): void {
     const { name } = request;
     if (name === "") throw new EtcdError("userEmpty");
+    checkNameLength(name);
     if (readUser(this.#backend, name) !== undefined) throw new EtcdError("userAlreadyExists");
     const options = request.options ?? { noPassword: false };
     const password = options.noPassword ? new Uint8Array(0) : this.#storedPassword(request);
@@ -302,6 +304,7 @@ export class AuthStore {
   /** @throws {EtcdError} `roleEmpty`, `roleAlreadyExists`. */
   addRole(name: string): void {
     if (name === "") throw new EtcdError("roleEmpty");
+    checkNameLength(name);
     if (this.#roles.has(name)) throw new EtcdError("roleAlreadyExists");
     runAtOnce(this.#saveRole(name, []));
     this.#options.info("created a role", { "role-name": name });

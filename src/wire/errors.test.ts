@@ -8,9 +8,10 @@ const observed = readFileSync(new URL("testdata/errors.tsv", import.meta.url), "
   .split("\n")
   .sort();
 
-test("the table holds exactly the statuses known of etcd, and quorate's limit on a response", () => {
-  const { responseTooLarge, ...upstream } = reasons;
+test("the table holds exactly the statuses known of etcd, and quorate's own limits", () => {
+  const { responseTooLarge, nameTooLong, ...upstream } = reasons;
   expect(responseTooLarge.code).toBe(Code.ResourceExhausted);
+  expect(nameTooLong.code).toBe(Code.InvalidArgument);
   const table = Object.values(upstream).map(({ code, message }) => `${code}\t${message}`);
   expect(table.sort()).toEqual(observed);
 });

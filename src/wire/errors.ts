@@ -134,6 +134,8 @@ export const reasons = {
   roleAlreadyExists: { code: Code.FailedPrecondition, message: "etcdserver: role name already exists" },
   roleNotFound: { code: Code.FailedPrecondition, message: "etcdserver: role name not found" },
   roleEmpty: { code: Code.InvalidArgument, message: "etcdserver: role name is empty" },
+  /** Only quorate: upstream commits the entry and then exits at every attempt to apply it. */
+  nameTooLong: { code: Code.InvalidArgument, message: "etcdserver: user or role name is longer than 32768 bytes" },
   roleNotGranted: { code: Code.FailedPrecondition, message: "etcdserver: role is not granted to the user" },
   permissionNotGranted: {
     code: Code.FailedPrecondition,

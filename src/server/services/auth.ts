@@ -2,6 +2,7 @@
  * `etcdserverpb.Auth`: users and roles. Every request goes through Raft, including reads. Passwords are never proposed:
  * an entry contains a bcrypt hash, or the name of a user whose password was right.
  */
+import { checkNameLength } from "../../auth/auth-rows.ts";
 import { promised } from "../../base/promised.ts";
 import { assert } from "../../base/assert.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
@@ -45,6 +46,7 @@ export class AuthService {
     server.unary(
       path("UserAdd"),
       unary(rpc.AuthUserAddRequest, rpc.AuthUserAddResponse, async (request, reply, call) => {
+        checkNameLength(request.name);
         if (request.options?.noPassword !== true) await this.#hash(request);
         const bytes = rpc.AuthUserAddRequest.encode(request).finish();
         reply({ header: await this.#change("authUserAdd", bytes, call) });
@@ -77,7 +79,13 @@ export class AuthService {
     change("UserDelete", "authUserDelete", rpc.AuthUserDeleteRequest, rpc.AuthUserDeleteResponse);
     change("UserGrantRole", "authUserGrantRole", rpc.AuthUserGrantRoleRequest, rpc.AuthUserGrantRoleResponse);
     change("UserRevokeRole", "authUserRevokeRole", rpc.AuthUserRevokeRoleRequest, rpc.AuthUserRevokeRoleResponse);
-    change("RoleAdd", "authRoleAdd", rpc.AuthRoleAddRequest, rpc.AuthRoleAddResponse);
+    server.unary(
+      path("RoleAdd"),
+      this.#context.unary(rpc.AuthRoleAddRequest, rpc.AuthRoleAddResponse, async (request, reply, call) => {
+        checkNameLength(request.name);
+        reply({ header: await this.#change("authRoleAdd", rpc.AuthRoleAddRequest.encode(request).finish(), call) });
+      }),
+    );
     change("RoleDelete", "authRoleDelete", rpc.AuthRoleDeleteRequest, rpc.AuthRoleDeleteResponse);
     change(
       "RoleGrantPermission",

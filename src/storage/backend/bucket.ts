@@ -85,3 +85,6 @@ export interface PinnedView extends BackendReader {
   /** Lets pages be reused. Idempotent; the view must not be read afterwards. While held, the file can only grow. */
   release(): void;
 }
+
+/** A longer key in any bucket fails the commit. */
+export { keySizeMax } from "../bbolt/format.ts";
