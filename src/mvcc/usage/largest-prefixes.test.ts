@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { runAtOnce } from "../../base/steps.ts";
 import { KeyIndex } from "../index/key-index.ts";
 import { describeUsage, whatFills } from "./summary.ts";
@@ -151,4 +151,20 @@ test("the walk finds what a map of all prefixes finds, over folders of every siz
     }),
     { numRuns: 5 },
   );
+});
+
+test("the scan reads only the beginning of long keys", () => {
+  const index = indexOf(Array.from({ length: 200 }, (_, at) => [`/k/${"x".repeat(5_000)}${at}`, 100] as const));
+  const keyOf = index.key.bind(index);
+  let reads = 0;
+  const counting: ProxyHandler<Uint8Array> = {
+    get(key, name) {
+      reads++;
+      const value: unknown = Reflect.get(key, name);
+      return typeof value === "function" ? value.bind(key) : value;
+    },
+  };
+  vi.spyOn(index, "key").mockImplementation((slot) => new Proxy(keyOf(slot), counting));
+  expect(listed(index)).toEqual(["/k/ keys=200 live=20000 history=0"]);
+  expect(reads).toBeLessThan(200 * 2_000);
 });

@@ -23,7 +23,7 @@ import type { Steps } from "../../base/steps.ts";
 import type { KeyIndex } from "../index/key-index.ts";
 import type { OrderPosition } from "../index/sorted-slots.ts";
 import { isResource, mainPrefix } from "./main-prefix.ts";
-import { PrefixSeparator, levelsMax } from "./prefix-separator.ts";
+import { PrefixSeparator, levelsMax, prefixBytesMax } from "./prefix-separator.ts";
 import { bytesOf, type PrefixUsage, type Usage, type UsageReport } from "./usage.ts";
 
 /** See the file header. */
@@ -278,7 +278,7 @@ function sampleKeys(index: KeyIndex): Uint8Array[] {
 }
 
 function commonLength(a: Uint8Array, b: Uint8Array): number {
-  const end = Math.min(a.length, b.length);
+  const end = Math.min(a.length, b.length, prefixBytesMax);
   let at = 0;
   while (at < end && a[at] === b[at]) at++;
   return at;

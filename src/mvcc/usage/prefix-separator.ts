@@ -9,7 +9,8 @@ const separators: readonly number[] = [...Buffer.from("/:|.,;#\0_-", "latin1")];
 
 /** Longer prefixes are counted with the last shorter one: a key may have a million separators. */
 export const levelsMax = 16;
-const prefixBytesMax = 256;
+/** Later bytes of a key are never read. */
+export const prefixBytesMax = 256;
 
 export class PrefixSeparator {
   /** Undefined if no separator occurs in most keys. */
@@ -18,7 +19,8 @@ export class PrefixSeparator {
   /** @param sample - some keys, spread over all of them. */
   constructor(sample: readonly Uint8Array[]) {
     this.#separator = separators.find(
-      (separator) => sample.filter((key) => key.includes(separator)).length * 2 > sample.length,
+      (separator) =>
+        sample.filter((key) => key.subarray(0, prefixBytesMax).includes(separator)).length * 2 > sample.length,
     );
   }
 
