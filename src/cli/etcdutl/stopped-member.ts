@@ -13,6 +13,8 @@ import type { Terminal } from "../shared/terminal.ts";
 
 /** A running member keeps its database locked; the person is told after so long. */
 const lockHintMs = 1_000;
+/** The tools read each page about once. */
+const pageCacheBytes = 4 << 20;
 
 export interface StoppedMember {
   readonly disk: Disk;
@@ -61,7 +63,7 @@ export async function openStoppedMember(
     disk.stat(path);
     removeTemporaryCopies(disk, snapDir, log);
     const failpoints = failpointsOfProcess(process.env)?.slots ?? failpointsOff;
-    const backend = await Backend.open(disk, clock, log, path, { failpoints, lock });
+    const backend = await Backend.open(disk, clock, log, path, { failpoints, lock, pageCacheBytes });
     return { disk, log, backend, walDir, snapDir, close: () => backend.close().finally(() => lock.release()) };
   } catch (error) {
     lock.release();

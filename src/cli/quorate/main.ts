@@ -1,7 +1,7 @@
 /** `quorate`: the command of our own, beside those that carry etcd's names. */
 import { messageOf } from "../../base/errors.ts";
 import { quorateVersion, versionText } from "../../embed/version.ts";
-import { bufferCollector, limitHeap, toolHeapBudget } from "../../platform/node/heap.ts";
+import { limitToolMemory } from "../../platform/node/heap.ts";
 import { showAsProgram } from "../../platform/node/program-name.ts";
 import { closeClients } from "../etcdctl/connect.ts";
 import { restoreHangupDisposition } from "../shared/hangup.ts";
@@ -35,7 +35,6 @@ Other programs, each with its own --help:
   etcdutl    operate on a member's files offline
 `;
 
-const bufferCheckMs = 10;
 const helpWords = ["--help", "-help", "-h", "help"];
 
 async function main(word: string, rest: readonly string[]): Promise<void> {
@@ -44,8 +43,7 @@ async function main(word: string, rest: readonly string[]): Promise<void> {
   } else if (word === "local-cluster") {
     await localCluster(rest);
   } else if (program.root.commands?.some(({ name }) => name === word) || (word.startsWith("-") && rest.length > 0)) {
-    limitHeap(toolHeapBudget);
-    setInterval(bufferCollector(toolHeapBudget.garbageBytes / 2), bufferCheckMs).unref();
+    limitToolMemory();
     // Flags may stand before the command, as with etcdctl.
     await runProgram(program, closeClients);
   } else if (rest.length === 0 && ["--version", "-version", "version"].includes(word)) {

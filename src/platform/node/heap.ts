@@ -11,8 +11,8 @@ export interface HeapBudget {
   readonly garbageBytes: number;
 }
 
-/** For commands that stream a snapshot: they keep few objects, and must fit a small container. */
-export const toolHeapBudget: HeapBudget = { semiSpaceBytes: 2 << 20, garbageBytes: 8 << 20 };
+const toolBudget: HeapBudget = { semiSpaceBytes: 2 << 20, garbageBytes: 8 << 20 };
+const toolBufferCheckMs = 10;
 
 /** Growth of the old generation between full collections. The minimum bounds the collector's CPU time on a large heap. */
 const growthPercent = { min: 30, max: 300 };
@@ -81,6 +81,12 @@ export function limitHeap({ semiSpaceBytes, garbageBytes }: HeapBudget): void {
     setYoungGrowth(2 * currentSemiSpaceBytes() <= semiSpaceBytes ? 2 : 1);
     if (isFull) sizeOldGeneration();
   });
+}
+
+/** For commands that stream a snapshot: they keep few objects, and must fit a small container. */
+export function limitToolMemory(): void {
+  limitHeap(toolBudget);
+  setInterval(bufferCollector(toolBudget.garbageBytes / 2), toolBufferCheckMs).unref();
 }
 
 /**

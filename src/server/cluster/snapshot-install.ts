@@ -91,7 +91,8 @@ export class SnapshotInstall {
     const fields = { "current-applied-index": applied.index, "incoming-leader-snapshot-index": metadata.index };
     const path = join(dirs.snapDir, snapshotDatabaseName(metadata.index));
     log.info("applying snapshot", { ...fields, "incoming-leader-snapshot-term": metadata.term });
-    if (!disk.exists(path)) throw new CorruptionError({ path }, "the database file of a received snapshot is missing");
+    if ((await disk.statAsync(path)) === undefined)
+      throw new CorruptionError({ path }, "the database file of a received snapshot is missing");
     await failpoints.applyBeforeOpenSnapshot?.pass();
     await state.backend.replaceBy(
       path,

@@ -7,7 +7,7 @@ import { createNodePlatform, createStderrLogger } from "../../platform/node/inde
 import { checkDatabase } from "../bbolt/check.ts";
 import { BoltDb } from "../bbolt/db.ts";
 import { Backend, type BackendOptions } from "./backend.ts";
-import { type BackendReader, buckets, type PinnedView } from "./bucket.ts";
+import { allBuckets, type BackendReader, buckets, type PinnedView } from "./bucket.ts";
 import { hashIgnores, readConsistentIndex, readTerm, writeConsistentIndex } from "./schema.ts";
 
 const { disk, clock, log } = createNodePlatform({ log: createStderrLogger("fatal") });
@@ -259,6 +259,17 @@ test("a failed write is fatal: waiters get the error, and nothing more is commit
   expect(rowsOf(again)[0]).toBe("2.0=v");
 });
 
+test("a defragmentation holds only a few MiB of large values at a time", async () => {
+  const backend = await openBackend();
+  for (let main = 2; main < 26; main++) backend.putRow(main, 0, false, new Uint8Array(1 << 20));
+  await backend.defragment();
+  await backend.close();
+  // The copy starts at transaction 1, and every bucket takes at least one transaction.
+  const copy = BoltDb.open(disk, join(directory, "db"), { readOnly: true });
+  expect(copy.meta.txid).toBeGreaterThanOrEqual(allBuckets.length + 24 / 4);
+  copy.close();
+});
+
 test("when the name of a defragmented file may be forgotten, nothing more is committed", async () => {
   const failures: string[] = [];
   const failing = { ...bound(disk), syncDirectory: () => Promise.reject(new Error("input/output error")) };
@@ -284,6 +295,8 @@ function bound<T extends object>(target: T): T {
       "list",
       "makeDirectory",
       "renameAsync",
+      "openAsync",
+      "statAsync",
       "remove",
       "syncDirectory",
       "syncDirectorySync",

@@ -322,7 +322,8 @@ export class Backend implements BackendReader {
     this.#commits.begin({ kind: "replacement" });
     try {
       const options = boltOptions(this.#options, 0);
-      const next = await slicerOf(this.#clock).run("database open", BoltDb.openInSteps(this.#disk, path, options));
+      const file = await this.#disk.openAsync(path, "write");
+      const next = await slicerOf(this.#clock).run("database open", BoltDb.load(file, path, options));
       await createBuckets(next);
       let prepared: T;
       try {

@@ -65,7 +65,8 @@ export function snapshotImage(db: BoltDb): SnapshotImage {
 
 /** Rows between two commits of the copy, as in etcd: bounds what is in memory. */
 const rowsPerCommit = 10_000;
-const bytesPerCommit = 32 << 20;
+/** A transaction holds its values twice, as read and as new pages, and must fit the smallest memory budget. */
+const bytesPerCommit = 4 << 20;
 const rowsPerAppend = 256;
 const bytesPerAppend = 128 << 10;
 /** Maximum bytes written between fsyncs. One large fsync at the end would delay the WAL's fsyncs. */

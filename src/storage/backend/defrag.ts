@@ -26,12 +26,12 @@ export interface DefragParts {
 export async function defragmentOnline(db: BoltDb, parts: DefragParts): Promise<BoltDb> {
   const { disk, clock, log, path, lock, options, failed } = parts;
   const { defragOpenFileError, defragBeforeCopy, defragdbFail, defragBeforeRename } = parts.failpoints;
-  const temporary = temporaryPath(disk, path);
+  const temporary = await temporaryPath(disk, path);
   await failAt(defragOpenFileError, temporary);
   let copy: BoltDb | undefined;
   try {
     // Nothing needs to be durable before the copy is complete.
-    copy = BoltDb.open(disk, temporary, { ...options, noSync: true });
+    copy = await BoltDb.createUnsynced(disk, temporary, options);
     await failAt(defragBeforeCopy, temporary);
     await failAt(defragdbFail, temporary);
     await copyDatabase(db, copy, slicerOf(clock).pace("defragmentation"), options.noSync !== true);
@@ -54,10 +54,10 @@ export function removeTemporaryCopies(disk: Disk, snapDir: string, log: Logger):
   }
 }
 
-function temporaryPath(disk: Disk, path: string): string {
+async function temporaryPath(disk: Disk, path: string): Promise<string> {
   for (let number = 0; ; number++) {
     const temporary = `${path}.tmp.${number}`;
-    if (!disk.exists(temporary)) return temporary;
+    if ((await disk.statAsync(temporary)) === undefined) return temporary;
   }
 }
 

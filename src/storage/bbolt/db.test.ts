@@ -2,10 +2,11 @@ import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import * as fc from "fast-check";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { createNodePlatform, createStderrLogger } from "../../platform/node/index.ts";
 import { checkDatabase } from "./check.ts";
 import { BoltDb } from "./db.ts";
+import { PageCache } from "./page-cache.ts";
 import type { Bucket } from "./bucket.ts";
 
 let directory: string;
@@ -264,4 +265,29 @@ test("random transactions agree with a map, before and after reopening, and ever
     ),
     { numRuns: 60 },
   );
+});
+
+test("opening and checking a file of large values neither caches them nor reads many in one step", async () => {
+  const path = join(directory, "db");
+  const written = BoltDb.open(disk, path, { noSync: true });
+  const tx = written.begin(true);
+  const bucket = tx.root.createBucket(bytes("key"));
+  for (let index = 10; index < 50; index++) bucket.put(bytes(`${index}`), new Uint8Array(600_000));
+  await tx.commit();
+  written.close();
+
+  const added = vi.spyOn(PageCache.prototype, "add");
+  onTestFinished(() => added.mockRestore());
+  const file = disk.open(path, "write");
+  const reads = vi.spyOn(file, "readSync");
+  const steps = BoltDb.load(file, path, {});
+  let step;
+  do {
+    reads.mockClear();
+    step = steps.next();
+    expect(reads.mock.calls.reduce((sum, [target]) => sum + target.length, 0)).toBeLessThan(6 << 20);
+  } while (step.done !== true);
+  expect(checkDatabase(step.value)).toEqual([]);
+  step.value.close();
+  expect(added.mock.calls.filter(([page]) => page.bytes.length > 4096).length).toBe(0);
 });

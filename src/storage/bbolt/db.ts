@@ -85,11 +85,6 @@ export class BoltDb {
    * @throws {CorruptionError} @throws {DiskError}
    */
   static open(disk: Disk, path: string, options: BoltOptions = {}): BoltDb {
-    return runAtOnce(BoltDb.openInSteps(disk, path, options));
-  }
-
-  /** As {@link open}, with pauses while the file is read. What it throws comes from a step. */
-  static *openInSteps(disk: Disk, path: string, options: BoltOptions = {}): Steps<BoltDb> {
     const readOnly = options.readOnly === true;
     const file = disk.open(path, readOnly ? "read" : "create", options.permissions ?? 0o600);
     try {
@@ -97,9 +92,31 @@ export class BoltDb {
         file.writeSync(encodeNewFile(options.pageSize ?? defaultPageSize), 0);
         file.datasyncSync();
       }
+    } catch (error) {
+      file.close();
+      throw error;
+    }
+    return runAtOnce(BoltDb.load(file, path, options));
+  }
+
+  /** Creates an empty database without blocking. Nothing is durable until {@link startSyncing}. @throws {DiskError} */
+  static async createUnsynced(disk: Disk, path: string, options: BoltOptions): Promise<BoltDb> {
+    const file = await disk.openAsync(path, "createNew", options.permissions ?? 0o600);
+    try {
+      await file.write(encodeNewFile(options.pageSize ?? defaultPageSize), 0);
+    } catch (error) {
+      await file.closeAsync();
+      throw error;
+    }
+    return runAtOnce(BoltDb.load(file, path, { ...options, noSync: true }));
+  }
+
+  /** Reads an existing database in steps. Takes ownership of `file`, and closes it if a step throws. */
+  static *load(file: DiskFile, path: string, options: BoltOptions): Steps<BoltDb> {
+    try {
       const db = new BoltDb(file, path, options, readMeta(file));
       db.#checkBounds();
-      if (!readOnly) db.#host.freelist = yield* db.#findFree();
+      if (options.readOnly !== true) db.#host.freelist = yield* db.#findFree();
       db.#freeAfterCommit = db.#host.freelist.freeCount;
       return db;
     } catch (error) {
@@ -328,12 +345,15 @@ export class BoltDb {
     const freelist = new Freelist();
     const { highWater, freelist: stored } = this.#host.meta;
     freelist.grow(highWater);
+    const scan = this.#readAhead(highWater, true);
     const reachable = yield* reachablePages({
       file: this.#file,
       meta: this.#host.meta,
       page: (id) => this.#page(id, highWater),
+      transientPage: (id) => scan.page(id),
       corrupt: (what, page) => this.#corrupt(what, page),
     });
+    scan.close();
     if (stored === undefined) {
       for (let id = 2; id < highWater; id++) {
         if (reachable[id] === 0) freelist.addFree(id);

@@ -1,7 +1,7 @@
 /**
  * Which pages the tree of a meta uses. The file is read once from front to back in big pieces; each page's header is
- * noted and its contents are checked on the way. Then the tree is walked: only branch pages, and leaves that hold
- * buckets, are read again. What lies in pages that the walk does not reach is garbage and does not matter.
+ * noted and its contents are checked on the way. Then the tree is walked: only branch pages, leaves that hold
+ * buckets and leaves that span two pieces are read again. Pages that the walk does not reach do not matter.
  */
 import type { Steps } from "../../base/steps.ts";
 import type { DiskFile } from "../../platform/disk.ts";
@@ -12,12 +12,14 @@ export interface ReachableOptions {
   readonly file: DiskFile;
   readonly meta: Meta;
   page(id: number): Page;
+  /** As `page`, but a leaf is valid only until the next call and is not cached. */
+  transientPage(id: number): Page;
   corrupt(what: string, page?: number): never;
 }
 
 const pieceBytes = 1 << 20;
-/** Branch pages read between two yields; each has a few hundred children. */
-const branchesPerStep = 16;
+/** Pages read between two yields of the walk; a branch has a few hundred children. */
+const pagesPerStep = 16;
 
 /** What the first pass saw at a page position. */
 const Seen = { unknown: 0, leaf: 1 } as const;
@@ -50,9 +52,13 @@ export function* reachablePages(options: ReachableOptions): Steps<Uint8Array> {
       use(id, overflow[id] + 1);
       return;
     }
-    if (++walked % branchesPerStep === 0) yield;
-    const page = options.page(id);
-    use(id, page.bytes.length / meta.pageSize);
+    const page = pageOfWalk(id, options);
+    const run = page.bytes.length / meta.pageSize;
+    use(id, run);
+    if ((walked += run) >= pagesPerStep) {
+      walked = 0;
+      yield;
+    }
     for (let index = 0; index < page.count; index++) {
       if (!page.isLeaf) {
         // Most pages are such leaves, so avoid a generator for each.
@@ -67,6 +73,14 @@ export function* reachablePages(options: ReachableOptions): Steps<Uint8Array> {
   };
   yield* walk(meta.root, 0);
   return used;
+}
+
+/** A leaf with buckets is still needed after they were walked. */
+function pageOfWalk(id: number, options: ReachableOptions): Page {
+  const page = options.transientPage(id);
+  if (!page.isLeaf) return page;
+  for (let index = 0; index < page.count; index++) if (page.isBucketAt(index)) return options.page(id);
+  return page;
 }
 
 function bucketRoot(value: Uint8Array, options: ReachableOptions, page: number): number {
