@@ -11,7 +11,8 @@ mkdir -p "$folder"
 for program; do
   cp "dist/tools/$program.cjs" "$work"
   case $program in
-    etcd | quorate) cp dist/tools/s3.cjs "$work" && assets='{"s3.cjs":"s3.cjs"}' ;;
+    etcd) cp dist/tools/s3.cjs "$work" && assets='{"s3.cjs":"s3.cjs"}' ;;
+    quorate) cp dist/tools/s3.cjs dist/tools/console.json "$work" && assets='{"s3.cjs":"s3.cjs","console.json":"console.json"}' ;;
     *) assets='{}' ;;
   esac
   printf '{"main":"%s.cjs","output":"blob","useCodeCache":true,"disableExperimentalSEAWarning":true,"assets":%s}' \

@@ -1,8 +1,8 @@
 // Bundles etcdctl and etcdutl into one file each (dist/tools) with V8's code cache beside it: they are started
 // thousands of times by scripts, and loading some hundred modules would take longer than their work.
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
 import { build } from "esbuild";
 import { bundleOptions, cacheName } from "./bundle-options.mjs";
 import { root } from "./setup.mjs";
@@ -32,7 +32,7 @@ script.runInThisContext()({}, require, {}, filename, dirname(filename));
 export async function bundleTools() {
   const target = join(root, "dist", "tools");
   mkdirSync(target, { recursive: true });
-  const metafiles = [];
+  const metafiles = [await bundleConsolePage(target)];
   for (const [name, warmUp] of Object.entries(warmUps)) {
     const filename = join(target, `${name}.cjs`);
     const { metafile } = await build({
@@ -66,5 +66,25 @@ async function bundleS3(target) {
     minify: true,
     lineLimit: 160,
   });
+  return metafile;
+}
+
+/** The web console's files, in the form that src/console/server/assets.ts reads. */
+async function bundleConsolePage(target) {
+  const { outputFiles, metafile } = await build({
+    absWorkingDir: root,
+    entryPoints: ["index.html", "icon.svg", "style.css", "main.tsx"].map((name) => `src/console/page/${name}`),
+    loader: { ".html": "copy", ".svg": "copy" },
+    outdir: "console",
+    write: false,
+    bundle: true,
+    minify: true,
+    target: "es2022",
+    legalComments: "none",
+    metafile: true,
+    logLevel: "warning",
+  });
+  const files = outputFiles.map(({ path, text }) => [basename(path), text]);
+  writeFileSync(join(target, "console.json"), JSON.stringify(Object.fromEntries(files)));
   return metafile;
 }

@@ -17,6 +17,10 @@ const host = [
   "cli/",
   "embed/",
   "testing/",
+  // Runs in a browser, or serves it.
+  "console/page/",
+  "console/server/http-server.ts",
+  "console/server/assets.ts",
   "client/api/connect.ts",
   // Starts child processes and reads key files and free space.
   "backup/backup-scheduler.ts",
@@ -156,10 +160,14 @@ const allowed = {
   restore: [...member, ...rooms, "backup", "inspect"],
   recovery: [...member, ...rooms, "backup", "repair", "inspect", "restore"],
   diagnosis: [...member, "client", "server/contract", "server/statistics"],
+  console: ["base", "diagnosis"],
+  "console/page": ["base", "diagnosis", "console"],
+  "console/server": ["base", "platform", "wire", "mvcc", "client", "diagnosis", "kubernetes", "history", "console"],
   embed: around,
   cli: [
     ...around,
     "diagnosis",
+    "console/server",
     "proxy",
     "embed",
     "inspect",

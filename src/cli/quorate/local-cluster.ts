@@ -11,8 +11,12 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { createNodePlatform, createStderrLogger } from "../../platform/node/index.ts";
 import { commandOf } from "../../platform/node/own-program.ts";
+import { closeClients } from "../etcdctl/connect.ts";
 import { httpGet } from "../shared/http-get.ts";
+import { runCommandLine } from "../shared/run-program.ts";
+import { processTerminal } from "../shared/terminal.ts";
 import { firstTaken, freeShift } from "./free-ports.ts";
+import { program as quorateProgram } from "./program.ts";
 
 const portStep = 10;
 const defaultBasePort = 2379;
@@ -29,6 +33,7 @@ export interface Options {
   /** Undefined: the first place from {@link defaultBasePort} on where all members find theirs free. */
   readonly basePort?: number;
   readonly dataDir?: string;
+  readonly console?: { readonly allowsWrites: boolean };
 }
 
 interface LocalMember {
@@ -42,12 +47,13 @@ interface LocalMember {
 export const localClusterHelp = `quorate local-cluster: run a cluster of real processes on this machine until Ctrl-C.
 
 Usage:
-  quorate local-cluster [--members 1|3|5] [--base-port PORT] [--data-dir FOLDER]
+  quorate local-cluster [--members 1|3|5] [--base-port PORT] [--data-dir FOLDER] [--console [--allow-writes]]
 
   --members     number of members; default 3
   --base-port   client port of the first member; further members follow in steps of ${portStep}; default ${defaultBasePort}, or
                 12379, 22379 and so on if those ports are in use
   --data-dir    directory in which to retain the data; by default the data is removed on exit
+  --console     also serve the web console, and print its URL; with --allow-writes it can change keys
 `;
 
 /** @throws {Error} naming the argument that is wrong. */
@@ -58,6 +64,8 @@ export function parseLocalCluster(args: readonly string[]): Options {
       members: { type: "string", default: "3" },
       "base-port": { type: "string" },
       "data-dir": { type: "string" },
+      console: { type: "boolean", default: false },
+      "allow-writes": { type: "boolean", default: false },
     },
   });
   const members = Number(values.members);
@@ -67,7 +75,14 @@ export function parseLocalCluster(args: readonly string[]): Options {
     throw new Error(`--base-port must be a port up to ${basePortMax}, not ${values["base-port"]}`);
   }
   const dataDir = values["data-dir"];
-  return { members, ...(basePort === undefined ? {} : { basePort }), ...(dataDir === undefined ? {} : { dataDir }) };
+  const allowsWrites = values["allow-writes"];
+  if (allowsWrites && !values.console) throw new Error("--allow-writes requires --console");
+  return {
+    members,
+    ...(basePort === undefined ? {} : { basePort }),
+    ...(dataDir === undefined ? {} : { dataDir }),
+    ...(values.console ? { console: { allowsWrites } } : {}),
+  };
 }
 
 /** Flags of a member of the cluster. */
@@ -116,7 +131,8 @@ async function findBasePort(count: number, wanted: number | undefined): Promise<
  * Resolves when the cluster is up, or could not come up; the process lives as long as its members.
  * @throws {Error} before anything is started, when it has no place.
  */
-export async function runLocalCluster({ members: count, basePort: wanted, dataDir }: Options): Promise<void> {
+export async function runLocalCluster(options: Options): Promise<void> {
+  const { members: count, basePort: wanted, dataDir } = options;
   const basePort = await findBasePort(count, wanted);
   // The members live on when nobody reads what is printed here, and so does this program, which stops them.
   for (const stream of [process.stdout, process.stderr]) stream.on("error", () => undefined);
@@ -150,6 +166,18 @@ export async function runLocalCluster({ members: count, basePort: wanted, dataDi
   const endpoints = members.map(({ endpoint }) => endpoint).join(",");
   process.stdout.write(`${members.map(describe).join("\n")}\n\n`);
   process.stdout.write(`export ETCDCTL_ENDPOINTS=${endpoints}\n\nCtrl-C stops all members.\n`);
+  if (options.console === undefined || isStopping) return;
+  process.exitCode = await serveConsole(endpoints, options.console.allowsWrites);
+  await stop();
+}
+
+/** Runs `quorate console` in this process until a signal stops it. @returns its exit code. */
+async function serveConsole(endpoints: string, allowsWrites: boolean): Promise<number> {
+  const args = ["console", `--endpoints=${endpoints}`, `--allow-writes=${allowsWrites}`];
+  // The ETCDCTL_* variables describe another cluster.
+  const exitCode = await runCommandLine(quorateProgram, args, { ...processTerminal(), environment: {} });
+  closeClients();
+  return exitCode;
 }
 
 function describe({ name, endpoint, logPath }: LocalMember): string {

@@ -3,6 +3,7 @@ import { globalFlags } from "../etcdctl/global-flags.ts";
 import type { Program } from "../shared/command.ts";
 import { apiVersion, etcdVersion } from "../shared/version.ts";
 import { backupCommand } from "./backup/command.ts";
+import { consoleCommand } from "./console/command.ts";
 import { defragCommand } from "./defrag/command.ts";
 import { doctorCommand } from "./doctor/command.ts";
 import { getCommand } from "./get/command.ts";
@@ -22,6 +23,7 @@ export const program: Program = {
     sharedFlags: globalFlags,
     commands: [
       backupCommand,
+      consoleCommand,
       defragCommand,
       doctorCommand,
       getCommand,

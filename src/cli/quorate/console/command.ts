@@ -1,0 +1,28 @@
+/** `quorate console`: flags and help. The server and the page's assets are loaded only when it runs. */
+import type { Command } from "../../shared/command.ts";
+
+export const consoleCommand: Command = {
+  name: "console",
+  summary: "Serves a web console for the cluster's health, keys, load and space, and prints its URL",
+  description:
+    "Serves a web console until it is interrupted. The console acts with the credentials of the connection flags, " +
+    "so the printed URL contains a random access token. It is read-only unless --allow-writes is given.",
+  example: "  quorate console --endpoints=127.0.0.1:2379",
+  flags: [
+    {
+      name: "allow-writes",
+      type: "bool",
+      initial: false,
+      usage: "allow creating, editing, deleting and restoring keys",
+    },
+    {
+      name: "listen",
+      type: "string",
+      initial: "127.0.0.1:0",
+      usage: "HOST:PORT to serve on; port 0 picks a free port, and an address other than loopback requires TLS",
+    },
+    { name: "listen-cert", type: "string", initial: "", usage: "serve HTTPS with this certificate file" },
+    { name: "listen-key", type: "string", initial: "", usage: "key file of --listen-cert" },
+  ],
+  run: async (invocation) => (await import("./run.ts")).runConsole(invocation),
+};

@@ -1,0 +1,239 @@
+/** The JSON API between the console's page and its server. It is private to them, and changes with both. */
+import type { Diagnosis, History as MetricHistory, LoadOrder, LoadReport } from "../diagnosis/types.ts";
+
+/** `POST /api/METHOD`: the request and the response of each method. */
+export interface Api {
+  session: [object, Session];
+  diagnosis: [object, Diagnosis];
+  metrics: [object, MetricHistory];
+  backups: [object, BackupStatus];
+  load: [{ windowSeconds: number; order: LoadOrder }, LoadReport];
+  space: [object, { members: readonly Space[] }];
+  list: [ListRequest, Listing];
+  change: [{ prefix: ByteString; revision: number }, object];
+  key: [{ key: ByteString }, KeyState];
+  value: [VersionRequest & { isRaw: boolean }, Value];
+  history: [{ key: ByteString; before: number }, History];
+  diff: [VersionRequest, Diff & { isPreviousCompacted: boolean }];
+  leases: [{ from: string }, LeasePage];
+  lease: [{ id: string }, LeaseDetail];
+  draft: [VersionRequest, Draft];
+  preview: [WriteRequest & ViewOptions, Preview];
+  write: [WriteRequest & { isConfirmed: boolean }, { revision: number }];
+}
+
+/** The body of every error response. */
+export interface Failure {
+  readonly kind: FailureKind;
+  readonly message: string;
+}
+
+/** `rejected` comes from the console, and `not-permitted` from the cluster. */
+export type FailureKind =
+  | "invalid"
+  | "no-token"
+  | "rejected"
+  | "not-permitted"
+  | "not-found"
+  | "conflict"
+  | "compacted"
+  | "too-large"
+  | "failed"
+  | "unreachable"
+  | "outcome-unknown";
+
+export interface Session {
+  readonly endpoints: readonly string[];
+  readonly user: string | undefined;
+  readonly allowsWrites: boolean;
+}
+
+/** Bytes as a string with one character, up to U+00FF, per byte. */
+export type ByteString = string;
+
+/** A key or a prefix. */
+export interface Name {
+  readonly id: ByteString;
+  /** Printable, and shortened if it is very long. */
+  readonly text: string;
+}
+
+export interface ListRequest {
+  readonly prefix: ByteString;
+  /** Unless empty, lists the keys at any depth whose name contains it, ignoring case. */
+  readonly contains: string;
+  /** The `next` of the previous page, or empty. */
+  readonly from: ByteString;
+  readonly limit: number;
+}
+
+export type Entry =
+  | { readonly type: "folder"; readonly name: Name; keys: number }
+  | { readonly type: "key"; readonly name: Name; readonly modRevision: number; readonly hasLease: boolean };
+
+export interface Listing {
+  /** May be fewer than the limit, also when there is a `next`. */
+  readonly entries: readonly Entry[];
+  readonly next?: ByteString | undefined;
+  /** Keys that a search examined. */
+  readonly searched?: number;
+  /** Readable keys with the prefix. */
+  readonly total: number;
+  /** The folders that lead to the prefix, from the top. */
+  readonly folders: readonly Name[];
+  readonly revision: number;
+  /** Whether the user's roles cover only a part of the prefix. */
+  readonly isFiltered: boolean;
+  /** Whether it was read without a quorum. */
+  readonly isStale: boolean;
+}
+
+export interface KeyState {
+  readonly name: Name;
+  readonly isStale: boolean;
+  /** Absent if the key does not exist. */
+  readonly current?: {
+    readonly createRevision: number;
+    readonly modRevision: number;
+    readonly version: number;
+    readonly leaseId?: string;
+    readonly lease?: Lease | undefined;
+  };
+}
+
+export interface ViewOptions {
+  readonly revealSecrets: boolean;
+  readonly showManagedFields: boolean;
+}
+
+export interface VersionRequest extends ViewOptions {
+  readonly key: ByteString;
+  /** The revision that wrote the version. */
+  readonly revision: number;
+}
+
+export interface Value {
+  readonly label: string;
+  readonly syntax: "yaml" | "json" | "plain";
+  /** Control characters are escaped. */
+  readonly text: string;
+  readonly isTruncated: boolean;
+  readonly isKubernetes: boolean;
+  readonly isMasked: boolean;
+  readonly isEditable: boolean;
+  readonly isEncrypted: boolean;
+  readonly problem: string | undefined;
+}
+
+export interface History {
+  /** Newest first. A deletion has version 0. */
+  readonly versions: readonly { readonly revision: number; readonly version: number; readonly bytes: number }[];
+  readonly hasMore: boolean;
+  readonly compactRevision: number;
+}
+
+export interface Diff {
+  readonly hunks: readonly {
+    readonly oldStart: number;
+    readonly newStart: number;
+    readonly lines: readonly { readonly type: "context" | "added" | "removed"; readonly text: string }[];
+  }[];
+  readonly isMasked: boolean;
+  readonly isTruncated: boolean;
+}
+
+export interface Lease {
+  readonly id: string;
+  /** Negative if the lease has expired. */
+  readonly secondsLeft: number;
+  readonly grantedSeconds: number;
+}
+
+export interface LeasePage {
+  readonly leases: readonly Lease[];
+  readonly total: number;
+  readonly next: string | undefined;
+}
+
+export interface LeaseDetail extends Lease {
+  readonly keys: readonly Name[];
+  readonly total: number;
+}
+
+export interface Draft {
+  readonly encoding: "text" | "text-crlf" | "base64";
+  readonly text: string;
+}
+
+export type Change =
+  | ({ readonly type: "put" } & Draft)
+  | { readonly type: "delete" }
+  | { readonly type: "restore"; readonly fromRevision: number };
+
+export type WriteRequest = {
+  readonly key: ByteString;
+  /** The key's revision that the operator saw; 0 if it did not exist. */
+  readonly modRevision: number;
+} & Change;
+
+export interface Preview {
+  readonly name: Name;
+  readonly diff: Diff;
+  readonly notes: readonly string[];
+  /** Whether the write needs `isConfirmed`. */
+  readonly isKubernetes: boolean;
+}
+
+export interface SpaceUsage {
+  readonly keys: number;
+  readonly liveBytes: number;
+  readonly historyBytes: number;
+}
+
+/** A part of the key space. The parts of a member are disjoint. */
+export interface SpacePart extends SpaceUsage {
+  /** Undefined for all keys outside the other parts. */
+  readonly name: Name | undefined;
+  readonly isKey: boolean;
+  /** Whether longer prefixes were subtracted, because they are parts themselves. */
+  readonly isRemainder: boolean;
+  readonly bytesPerMinute: number | undefined;
+}
+
+export interface Space {
+  readonly endpoint: string;
+  readonly fileBytes: number;
+  readonly freeBytes: number;
+  readonly quotaBytes: number | undefined;
+  readonly volumeFreeBytes: number | undefined;
+  /** False for upstream etcd, which reports only key counts. */
+  readonly hasSizes: boolean;
+  readonly total: SpaceUsage;
+  readonly bytesPerMinute: number | undefined;
+  /** Such as "3 hours". Undefined unless the database grows. */
+  readonly timeUntilFull: string | undefined;
+  readonly shortage: { readonly reason: string; readonly until: string; readonly command: string } | undefined;
+  /** Largest first. */
+  readonly parts: readonly SpacePart[];
+  readonly largestKeys: readonly (SpaceUsage & { readonly name: Name })[];
+  readonly mostRevisedKeys: readonly (SpaceUsage & { readonly name: Name; readonly oldRevisions: number })[];
+}
+
+/** Instants are milliseconds since 1970; 0 means never. */
+export interface BackupStatus {
+  readonly at: number;
+  /** Whether any member's metrics were read. */
+  readonly isKnown: boolean;
+  /** Undefined unless a member backs up continuously. */
+  readonly continuous:
+    | {
+        /** The newest restorable window. */
+        readonly window: { fromAt: number; fromRevision: number; toAt: number; toRevision: number } | undefined;
+        readonly lagSeconds: number;
+        readonly lastBaseAt: number;
+        readonly lastVerifiedAt: number;
+      }
+    | undefined;
+  /** Undefined unless a member has a backup schedule. */
+  readonly lastSnapshotAt: number | undefined;
+}

@@ -1,0 +1,205 @@
+/** Who uses the cluster, and what is slow? */
+import { useState } from "preact/hooks";
+import type { LoadOrder, LoadReport, LoadRow, SlowRequest, WatcherGroup } from "../../../diagnosis/types.ts";
+import { call } from "../client.ts";
+import { Badge, Bar, Card, Choice, Figures, Legend } from "../components/controls.tsx";
+import { Limitations, Loaded, State } from "../components/states.tsx";
+import { type Column, Table } from "../components/table.tsx";
+import { clockTime, count, counted, duration, latency, percent, rate, size } from "../format.ts";
+import { useQuery } from "../query.ts";
+import { ClientName, PrefixName } from "./cells.tsx";
+import { HeatMap } from "./heat-map.tsx";
+
+const refreshMs = 3_000;
+const slowRequestsShown = 20;
+const windows = [
+  [60, "1 min"],
+  [300, "5 min"],
+  [900, "15 min"],
+  [3_600, "1 hour"],
+] as const;
+const orders = [
+  ["time", "Time"],
+  ["requests", "Requests"],
+  ["bytes", "Bytes"],
+  ["errors", "Errors"],
+] as const;
+const weights: Readonly<Record<LoadOrder, (row: LoadRow) => number>> = {
+  time: (row) => row.timeMs,
+  requests: (row) => row.requests,
+  bytes: (row) => row.sentBytes + row.receivedBytes,
+  errors: (row) => row.errors,
+};
+const phases = [
+  ["queueMs", "series-5", "Queueing"],
+  ["fsyncMs", "series-2", "fsync"],
+  ["replicationMs", "series-3", "Replication"],
+  ["applyMs", "series-1", "Apply"],
+  ["sendMs", "series-4", "Sending"],
+] as const;
+
+export function LoadScreen() {
+  const [windowSeconds, setWindowSeconds] = useState(60);
+  const [order, setOrder] = useState<LoadOrder>("time");
+  const query = useQuery(
+    "load",
+    async (signal) => ({ ...(await call("load", { windowSeconds, order }, signal)), order }),
+    {
+      refresh: refreshMs,
+      generation: `${windowSeconds} ${order}`,
+    },
+  );
+  return (
+    <>
+      <div class="controls">
+        <span class="muted">Last</span>
+        <Choice label="Period" options={windows} value={windowSeconds} onChange={setWindowSeconds} />
+        <span class="muted">Rank by</span>
+        <Choice label="Rank by" options={orders} value={order} onChange={setOrder} />
+      </div>
+      <Loaded query={query}>{(report) => <Report {...report} />}</Loaded>
+    </>
+  );
+}
+
+function Report(report: LoadReport & { order: LoadOrder }) {
+  const { members, total, seconds, watchers, limitations } = report;
+  const has = (access: string): boolean => members.some(({ statistics }) => statistics === access);
+  if (!has("available") && !has("unsupported")) {
+    return has("not-permitted") ? (
+      <State icon="lock" title="Not permitted">
+        Request statistics name clients and keys, so they require the root role.
+      </State>
+    ) : (
+      <State icon="offline" title="The cluster is unreachable">
+        Retrying.
+      </State>
+    );
+  }
+  const perSecond = (value: number): number => (seconds > 0 ? value / seconds : 0);
+  const empty = seconds > 0 ? "No requests in this period." : "Waiting for the next sample.";
+  const top = (title: string, rows: readonly LoadRow[], name: Column<LoadRow>) => (
+    <Card title={title}>
+      <Table label={title} rows={rows} columns={loadColumns(report, name)} empty={empty} />
+    </Card>
+  );
+  const slowWatchers = watchers.reduce((sum, group) => sum + group.slowWatchers, 0);
+  return (
+    <>
+      <Limitations sentences={limitations} />
+      <Figures
+        items={[
+          ["Requests", `${rate(perSecond(total.requests))}/s`, `${count(total.requests)} in ${duration(seconds)}`],
+          ["Errors", count(total.errors), `${percent(total.errors / (total.requests || 1))} of requests`],
+          ["Sent", `${size(perSecond(total.sentBytes))}/s`, `${size(total.sentBytes)} in total`],
+          ["Received", `${size(perSecond(total.receivedBytes))}/s`, `${size(total.receivedBytes)} in total`],
+          [
+            "Slow watchers",
+            count(slowWatchers),
+            slowWatchers === 0 ? "all have caught up" : "behind the current revision",
+          ],
+        ]}
+      />
+      {has("available") && (
+        <>
+          {top("Top clients", report.clients, { title: "Client", cell: (row) => <ClientName client={row.client} /> })}
+          <HeatMap />
+          {top("Top prefixes", report.prefixes, {
+            title: "Prefix",
+            cell: (row) => <PrefixName prefix={row.prefix} absent="No key" />,
+          })}
+          <Card
+            title="Slow requests"
+            hint="Newest first, from the last hour"
+            actions={<Legend items={phases.map(([, colour, label]) => [colour, label])} />}
+          >
+            <Table
+              label="Slow requests"
+              rows={report.slowRequests.slice(0, slowRequestsShown)}
+              columns={slowColumns}
+              empty="No slow requests in the last hour."
+            />
+          </Card>
+        </>
+      )}
+      {top("Methods", report.methods, { title: "Method", cell: (row) => row.method })}
+      <Card title="Watchers" hint="Most lag first">
+        <Table label="Watchers" rows={watchers} columns={watcherColumns} empty="No watchers." />
+      </Card>
+    </>
+  );
+}
+
+function loadColumns(
+  { seconds, total, order }: LoadReport & { order: LoadOrder },
+  name: Column<LoadRow>,
+): Column<LoadRow>[] {
+  const share = (row: LoadRow): number => weights[order](row) / (weights[order](total) || 1);
+  return [
+    { ...name, kind: "wide", cell: (row) => (row.isOther ? <span class="muted">Other</span> : name.cell(row)) },
+    {
+      title: `Share of ${order}`,
+      kind: "number",
+      cell: (row) => (
+        <span class="with-bar">
+          {percent(share(row))}
+          <Bar parts={[[share(row), "series-1"]]} />
+        </span>
+      ),
+    },
+    { title: "Requests/s", kind: "number", cell: (row) => rate(row.requests / seconds) },
+    { title: "Total time", kind: "number", cell: (row) => latency(row.timeMs) },
+    { title: "Slowest", kind: "number", cell: (row) => latency(row.maxMs || undefined) },
+    { title: "Sent/s", kind: "number", cell: (row) => size(row.sentBytes / seconds) },
+    { title: "Received/s", kind: "number", cell: (row) => size(row.receivedBytes / seconds) },
+    { title: "Errors", kind: "number", cell: (row) => count(row.errors) },
+  ];
+}
+
+const slowColumns: readonly Column<SlowRequest>[] = [
+  { title: "Time", cell: ({ at }) => clockTime(at) },
+  { title: "Member", cell: ({ member }) => member },
+  {
+    title: "Method",
+    cell: ({ method, code }) => (
+      <>
+        {method} {code !== "OK" && <Badge tone="critical">{code}</Badge>}
+      </>
+    ),
+  },
+  { title: "Client", kind: "wide", cell: ({ client }) => <ClientName client={client} /> },
+  { title: "Prefix", kind: "wide", cell: ({ prefix }) => <PrefixName prefix={prefix} absent="No key" /> },
+  { title: "Sent", kind: "number", cell: ({ sentBytes }) => size(sentBytes) },
+  { title: "Duration", kind: "number", cell: ({ totalMs }) => latency(totalMs) },
+  { title: "Longest phase", kind: "number", cell: Phases },
+];
+
+function Phases({ phases: times, totalMs }: SlowRequest) {
+  const [[, , longest]] = phases.toSorted(([a], [b]) => times[b] - times[a]);
+  return (
+    <span class="with-bar">
+      {longest}
+      <Bar
+        parts={phases.map(([phase, colour, label]) => [
+          times[phase] / totalMs,
+          colour,
+          `${label}: ${latency(times[phase])}`,
+        ])}
+      />
+    </span>
+  );
+}
+
+const watcherColumns: readonly Column<WatcherGroup>[] = [
+  { title: "Client", kind: "wide", cell: ({ client }) => <ClientName client={client} /> },
+  { title: "Prefix", kind: "wide", cell: ({ prefix }) => <PrefixName prefix={prefix} absent="Any prefix" /> },
+  { title: "Member", cell: ({ member }) => member },
+  { title: "Watchers", kind: "number", cell: ({ watchers }) => count(watchers) },
+  { title: "Slow", kind: "number", cell: ({ slowWatchers }) => count(slowWatchers) },
+  {
+    title: "Lag",
+    kind: "number",
+    cell: ({ client, lagRevisions }) => (client ? counted(lagRevisions, "revision") : "–"),
+  },
+  { title: "Buffered", kind: "number", cell: ({ client, bufferedBytes }) => size(client && bufferedBytes) },
+];

@@ -1,0 +1,130 @@
+/** Is the cluster healthy? Findings first, then members, charts and backups. */
+import type { Diagnosis, Finding, MemberSummary } from "../../../diagnosis/types.ts";
+import { call } from "../client.ts";
+import { Badge, Bar, Card, Command } from "../components/controls.tsx";
+import { Icon } from "../components/icon.tsx";
+import { Limitations, Loaded, toneIcons } from "../components/states.tsx";
+import { type Column, Table } from "../components/table.tsx";
+import { clockTime, count, counted, duration, size } from "../format.ts";
+import { useQuery } from "../query.ts";
+import { Backups } from "./backups.tsx";
+import { Charts } from "./charts.tsx";
+
+const refreshMs = 5_000;
+
+export function OverviewScreen() {
+  const query = useQuery("diagnosis", (signal) => call("diagnosis", {}, signal), { refresh: refreshMs });
+  return (
+    <Loaded query={query}>
+      {(diagnosis) => (
+        <>
+          <section class="card" aria-label="Findings">
+            <Verdict {...diagnosis} />
+            {diagnosis.findings.map((finding, index) => (
+              <FindingView key={`${finding.check} ${index}`} {...finding} isFirst={index === 0} />
+            ))}
+          </section>
+          <Limitations sentences={diagnosis.limitations} />
+          <Card title="Members" hint={diagnosis.clusterId && `Cluster ${diagnosis.clusterId}`}>
+            <Table label="Members" columns={memberColumns(diagnosis.at)} rows={diagnosis.members} empty="No members." />
+          </Card>
+          <Charts />
+          <Backups />
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+function Verdict({ at, findings, members, hasQuorum }: Diagnosis) {
+  const [critical, warnings] = ["critical", "warning"].map(
+    (level) => findings.filter((f) => f.severity === level).length,
+  );
+  const reachable = members.filter(({ isReachable }) => isReachable).length;
+  const tone = critical > 0 || !hasQuorum ? "critical" : warnings > 0 ? "warning" : "good";
+  const problems = [
+    critical > 0 && counted(critical, "critical problem"),
+    warnings > 0 && counted(warnings, "warning"),
+  ];
+  const title =
+    reachable === 0
+      ? "The cluster is unreachable"
+      : hasQuorum
+        ? problems.filter(Boolean).join(" and ") || "No problems found"
+        : "The cluster has no quorum";
+  return (
+    <div class={`verdict ${tone}`}>
+      <Icon name={toneIcons[tone]} />
+      <h2 aria-live="polite">{title}</h2>
+      <span class="muted">
+        {reachable} of {counted(members.length, "member")} reachable · checked at {clockTime(at)}
+      </span>
+    </div>
+  );
+}
+
+function FindingView({ severity, summary, evidence, advice, commands, isFirst }: Finding & { isFirst: boolean }) {
+  return (
+    <details class="finding" open={severity === "critical" || (isFirst && severity === "warning")}>
+      <summary>
+        <Badge tone={severity}>{severity}</Badge>
+        <h3>{summary}</h3>
+      </summary>
+      <div class="finding-body">
+        <ul>
+          {evidence.map((line, index) => (
+            <li key={index}>{line}</li>
+          ))}
+        </ul>
+        <div>
+          <p>{advice}</p>
+          {commands.map((command) => (
+            <Command key={command} text={command} />
+          ))}
+        </div>
+      </div>
+    </details>
+  );
+}
+
+function memberColumns(now: number): Column<MemberSummary>[] {
+  return [
+    { title: "Name", cell: ({ name, id }) => <strong title={id}>{name}</strong> },
+    { title: "Role", cell: Role },
+    { title: "Endpoint", kind: "wide", cell: ({ endpoint }) => <span class="mono">{endpoint ?? "not started"}</span> },
+    { title: "Version", cell: ({ version }) => version ?? "–" },
+    { title: "Term", kind: "number", cell: ({ term }) => count(term) },
+    { title: "Revision", kind: "number", cell: ({ revision }) => revision ?? "–" },
+    { title: "Lag (entries)", kind: "number", cell: ({ lagEntries }) => count(lagEntries) },
+    { title: "Database", kind: "number", cell: Database },
+    {
+      title: "Uptime",
+      kind: "number",
+      cell: ({ startedAt }) => (startedAt ? duration((now - startedAt) / 1000) : "–"),
+    },
+  ];
+}
+
+function Role({ role, isReachable, error }: MemberSummary) {
+  return (
+    <span title={error}>
+      {isReachable ? (
+        <Badge tone={role === "leader" ? "info" : "neutral"}>{role}</Badge>
+      ) : (
+        <Badge tone="critical">unreachable</Badge>
+      )}
+    </span>
+  );
+}
+
+function Database({ dbBytes, quotaBytes }: MemberSummary) {
+  if (dbBytes === undefined || quotaBytes === undefined) return size(dbBytes);
+  return (
+    <span class="with-bar">
+      <span>
+        {size(dbBytes)} <span class="muted">of {size(quotaBytes)}</span>
+      </span>
+      <Bar parts={[[dbBytes / quotaBytes, "series-1"]]} />
+    </span>
+  );
+}

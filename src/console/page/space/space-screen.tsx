@@ -1,0 +1,177 @@
+/** What fills the database, and when will it be full? Members scan their index for this, so it is loaded on request. */
+import { useState } from "preact/hooks";
+import type { Space, SpacePart } from "../../api.ts";
+import { call } from "../client.ts";
+import { Bar, Card, Command, Figures, Legend } from "../components/controls.tsx";
+import { Loaded, Notice, State } from "../components/states.tsx";
+import { type Column, Table } from "../components/table.tsx";
+import { clockTime, count, counted, growth, percent, size } from "../format.ts";
+import { useQuery } from "../query.ts";
+import { keyLink } from "../route.ts";
+import { bytesOf, partLink, partName, Treemap } from "./treemap.tsx";
+
+const legend = [
+  ["live", "Live data"],
+  ["old", "History"],
+] as const;
+
+export function SpaceScreen() {
+  const [loads, setLoads] = useState(0);
+  const [endpoint, setEndpoint] = useState<string>();
+  const query = useQuery("space", async (signal) => ({ ...(await call("space", {}, signal)), at: Date.now() }), {
+    generation: loads,
+  });
+  const members = query.data?.members ?? [];
+  const member =
+    members.find((each) => each.endpoint === endpoint) ?? members.find(({ hasSizes }) => hasSizes) ?? members[0];
+  return (
+    <Loaded query={query}>
+      {({ at }) => (
+        <>
+          <div class="controls">
+            <label class="muted" for="member">
+              Member
+            </label>
+            <select id="member" value={member.endpoint} onChange={(event) => setEndpoint(event.currentTarget.value)}>
+              {members.map((each) => (
+                <option key={each.endpoint}>{each.endpoint}</option>
+              ))}
+            </select>
+            <div class="actions">
+              <span class="muted">Measured at {clockTime(at)}</span>
+              <button onClick={() => setLoads(loads + 1)}>Refresh</button>
+            </div>
+          </div>
+          <MemberSpace {...member} />
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+function MemberSpace(space: Space) {
+  const { hasSizes, shortage, parts } = space;
+  return (
+    <>
+      {shortage && (
+        <Notice tone="critical">
+          <p>
+            Writes are rejected: {shortage.reason}. This lasts until {shortage.until}.
+          </p>
+          {shortage.command !== "" && <Command text={shortage.command} />}
+        </Notice>
+      )}
+      {!hasSizes && (
+        <Notice tone="neutral">
+          This member reports neither sizes by prefix nor growth, as is usual for upstream etcd. Key counts are shown
+          instead.
+        </Notice>
+      )}
+      <Figures items={figuresOf(space)} />
+      <Card title={hasSizes ? "Space by prefix" : "Keys by prefix"} actions={hasSizes && <Legend items={legend} />}>
+        {parts.length === 0 ? (
+          <State icon="folder" title="The database has no keys" />
+        ) : (
+          <>
+            <Treemap parts={parts} hasSizes={hasSizes} />
+            <Table label="Prefixes" rows={parts} columns={partColumns(space)} empty="" />
+          </>
+        )}
+      </Card>
+      {hasSizes && (
+        <div class="columns">
+          <Card title="Largest keys">
+            <Table
+              label="Largest keys"
+              rows={space.largestKeys}
+              columns={[keyColumn, { title: "Size", kind: "number", cell: (key) => size(key.liveBytes) }]}
+              empty="No keys."
+            />
+          </Card>
+          <Card title="Most revised keys">
+            <Table
+              label="Most revised keys"
+              rows={space.mostRevisedKeys}
+              columns={[
+                keyColumn,
+                { title: "Old revisions", kind: "number", cell: (key) => count(key.oldRevisions) },
+                { title: "History", kind: "number", cell: (key) => size(key.historyBytes) },
+              ]}
+              empty="No key has old revisions."
+            />
+          </Card>
+        </div>
+      )}
+    </>
+  );
+}
+
+function figuresOf(space: Space): [string, string, string][] {
+  const { fileBytes, freeBytes, quotaBytes, total, bytesPerMinute, timeUntilFull, volumeFreeBytes } = space;
+  const quota = quotaBytes === undefined ? "" : `${percent(fileBytes / quotaBytes)} of the ${size(quotaBytes)} quota`;
+  const file: [string, string, string] = ["Database file", size(fileBytes), quota];
+  const free: [string, string, string] = ["Free pages", size(freeBytes), "released by defragmentation"];
+  if (!space.hasSizes) return [file, ["Keys", count(total.keys), ""], free];
+  const steady = bytesPerMinute === undefined ? "Measuring" : bytesPerMinute > 0 ? "No limit" : "Not growing";
+  const trend = [bytesPerMinute && growth(bytesPerMinute), volumeFreeBytes && `${size(volumeFreeBytes)} free on disk`];
+  return [
+    file,
+    ["Live data", size(total.liveBytes), counted(total.keys, "key")],
+    ["History", size(total.historyBytes), "released by compaction"],
+    free,
+    ["Forecast", timeUntilFull === undefined ? steady : `Full in ${timeUntilFull}`, trend.filter(Boolean).join(" · ")],
+  ];
+}
+
+function partColumns({ hasSizes, total }: Space): Column<SpacePart>[] {
+  const whole = hasSizes ? bytesOf(total) : total.keys;
+  const shares = (part: SpacePart): number[] =>
+    hasSizes ? [part.liveBytes / whole, part.historyBytes / whole] : [part.keys / whole, 0];
+  const columns: Column<SpacePart>[] = [
+    {
+      title: "Prefix",
+      kind: "wide",
+      cell: (part) => (
+        <a class={part.name && "mono"} href={partLink(part)}>
+          {partName(part)}
+        </a>
+      ),
+    },
+    {
+      title: "Share",
+      kind: "number",
+      cell: (part) => {
+        const [live, history] = shares(part);
+        return (
+          <span class="with-bar">
+            {percent(live + history)}
+            <Bar
+              parts={[
+                [live, "live"],
+                [history, "old"],
+              ]}
+            />
+          </span>
+        );
+      },
+    },
+    { title: "Keys", kind: "number", cell: (part) => count(part.keys) },
+  ];
+  if (!hasSizes) return columns;
+  return [
+    ...columns,
+    { title: "Live data", kind: "number", cell: (part) => size(part.liveBytes) },
+    { title: "History", kind: "number", cell: (part) => size(part.historyBytes) },
+    { title: "Growth", kind: "number", cell: (part) => growth(part.bytesPerMinute) },
+  ];
+}
+
+const keyColumn: Column<Space["largestKeys"][number]> = {
+  title: "Key",
+  kind: "wide",
+  cell: ({ name }) => (
+    <a class="mono" href={keyLink(name.id)} title={name.text}>
+      {name.text}
+    </a>
+  ),
+};

@@ -1,0 +1,106 @@
+/** The methods of the console's API: each validates its parameters and calls the code that does the work. */
+import type { Inspector } from "../../diagnosis/inspector.ts";
+import type { Api, VersionRequest, ViewOptions, WriteRequest } from "../api.ts";
+import { ApiError } from "./api-error.ts";
+import { backupStatus } from "./backups.ts";
+import type { Connection } from "./connection.ts";
+import type { Handler } from "./http-server.ts";
+import { awaitChange } from "./key-changes.ts";
+import { listKeys } from "./key-listing.ts";
+import { readDiff, readDraft, readHistory, readKeyState, readValue } from "./key-values.ts";
+import { applyWrite, previewWrite } from "./key-writes.ts";
+import { describeLease, listLeases } from "./leases.ts";
+import type { Parameters } from "./parameters.ts";
+import { Reader } from "./reader.ts";
+import { spaceOf } from "./space.ts";
+
+const entriesMax = 200;
+const windowSecondsMax = 3_600;
+const loadRows = 10;
+const spacePrefixes = 100;
+
+export interface Backend {
+  readonly connection: Connection;
+  readonly inspector: Inspector;
+  readonly allowsWrites: boolean;
+}
+
+type Handlers = { [Method in keyof Api]: (parameters: Parameters, signal: AbortSignal) => Promise<Api[Method][1]> };
+
+export function createHandlers({ connection, inspector, allowsWrites }: Backend): Map<string, Handler> {
+  const { endpoints, user } = connection;
+  const reading =
+    <Result>(use: (reader: Reader, parameters: Parameters) => Promise<Result>) =>
+    async (parameters: Parameters, signal: AbortSignal) =>
+      use(await Reader.open(connection, signal), parameters);
+  const writing: typeof reading = (use) => (allowsWrites ? reading(use) : rejectWrite);
+  const handlers: Handlers = {
+    session: async () => ({ endpoints, user, allowsWrites }),
+    diagnosis: () => inspector.diagnose(),
+    metrics: () => inspector.history(),
+    backups: async () => {
+      const { at, members } = await inspector.observe();
+      return backupStatus(
+        at,
+        members.flatMap(({ metrics }) => metrics ?? []),
+      );
+    },
+    load: (p) =>
+      inspector.load({
+        windowSeconds: clamp(p.count("windowSeconds"), windowSecondsMax),
+        order: p.choice("order", ["time", "requests", "bytes", "errors"]),
+        limit: loadRows,
+      }),
+    space: async () => ({ members: (await inspector.space({ limit: spacePrefixes })).map(spaceOf) }),
+    list: reading((reader, p) => {
+      const limit = clamp(p.count("limit", entriesMax), entriesMax);
+      const request = {
+        prefix: p.bytes("prefix", ""),
+        contains: p.text("contains", ""),
+        from: p.bytes("from", ""),
+        limit,
+      };
+      return listKeys(reader, request, user);
+    }),
+    change: reading(async (reader, p) => {
+      await awaitChange(reader, { prefix: p.bytes("prefix"), revision: p.count("revision") }, user);
+      return {};
+    }),
+    key: reading((reader, p) => readKeyState(reader, p.key())),
+    value: reading((reader, p) => readValue(reader, { ...versionRequest(p), isRaw: p.flag("isRaw") })),
+    history: reading((reader, p) => readHistory(reader, p.key(), p.count("before", 0))),
+    diff: reading((reader, p) => readDiff(reader, versionRequest(p))),
+    leases: reading((reader, p) => listLeases(reader, p.text("from", ""))),
+    lease: reading((reader, p) => describeLease(reader, p.text("id"))),
+    draft: writing((reader, p) => readDraft(reader, versionRequest(p))),
+    preview: writing((reader, p) => previewWrite(reader, writeRequest(p), viewOptions(p))),
+    write: writing(async (reader, p) => ({
+      revision: await applyWrite(reader, writeRequest(p), p.flag("isConfirmed")),
+    })),
+  };
+  return new Map(Object.entries(handlers));
+}
+
+function rejectWrite(): Promise<never> {
+  return Promise.reject(new ApiError("rejected", "The console is read-only. Start it with --allow-writes."));
+}
+
+function clamp(value: number, max: number): number {
+  return Math.min(Math.max(value, 1), max);
+}
+
+function viewOptions(p: Parameters): ViewOptions {
+  return { revealSecrets: p.flag("revealSecrets"), showManagedFields: p.flag("showManagedFields") };
+}
+
+function versionRequest(p: Parameters): VersionRequest {
+  return { key: p.key(), revision: p.count("revision"), ...viewOptions(p) };
+}
+
+function writeRequest(p: Parameters): WriteRequest {
+  const target = { key: p.key(), modRevision: p.count("modRevision") };
+  const type = p.choice("type", ["put", "delete", "restore"]);
+  if (type === "delete") return { ...target, type };
+  if (type === "restore") return { ...target, type, fromRevision: p.count("fromRevision") };
+  return { ...target, type, text: p.text("text"), encoding: p.choice("encoding", ["text", "text-crlf", "base64"]) };
+}
