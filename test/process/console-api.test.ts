@@ -65,7 +65,11 @@ test("the top level has the first and the last possible keys, and a leading slas
   await putAll(["\0", "/", "/top", "/dir/a", "\xff\xff/a"]);
   expect(await listAll({ limit: 2 })).toEqual(expect.arrayContaining(["\0", "/", "/dir/ 1", "/top", "\xff\xff/ 1"]));
   expect(await listAll({ prefix: "\xff\xff/" })).toEqual(["\xff\xff/a"]);
-  expect((await served.call("list", { prefix: "/a/b/c" })).folders.map(({ text }) => text)).toEqual(["/a/", "b/", "c*"]);
+  expect((await served.call("list", { prefix: "/a/b/c" })).folders.map(({ text }) => text)).toEqual([
+    "/a/",
+    "b/",
+    "c*",
+  ]);
 });
 
 test("a search finds keys at any depth, ignoring case and the folder's own name", async () => {
