@@ -20,6 +20,7 @@ const registry = Buffer.from("/registry/");
 /** Reuses labels, so a request for a known prefix allocates nothing. A label's key is the prefix in Latin-1. */
 export class KeyPrefixes {
   readonly #cache = Array.from({ length: cacheSize }, () => noLabel);
+  readonly #bytes = Buffer.alloc(prefixBytesMax);
 
   /** @param key - borrowed. */
   of(key: Uint8Array): Label {
@@ -29,12 +30,12 @@ export class KeyPrefixes {
     hash = finishHash(hash);
     const cached = this.#cache[hash % cacheSize];
     if (cached.hash === hash && spells(cached.key, key, length)) return cached;
-    const text = String.fromCharCode.apply(undefined, key.subarray(0, length) as unknown as number[]);
-    return (this.#cache[hash % cacheSize] = { key: text, hash });
+    for (let index = 0; index < length; index++) this.#bytes[index] = key[index];
+    return (this.#cache[hash % cacheSize] = { key: this.#bytes.toString("latin1", 0, length), hash });
   }
 }
 
-export function prefixLength(key: Uint8Array): number {
+function prefixLength(key: Uint8Array): number {
   const end = Math.min(key.length, prefixBytesMax);
   let length = 0;
   let segments = 0;

@@ -37,11 +37,14 @@ export interface Row {
 
 /** One request, one kilobyte and one millisecond count the same. */
 export function weightOf({ requests, receivedBytes, sentBytes, timeMs }: Totals): number {
-  return requests + (receivedBytes + sentBytes) / 1024 + timeMs;
+  return requests + (receivedBytes + sentBytes) * (1 / 1024) + timeMs;
 }
 
 /** The numbers of a slot, in the order of {@link Load}. */
 const figures = 6;
+
+/** `load` is borrowed. */
+type AddLoad = (client: Label, method: Label, prefix: Label, load: Load) => void;
 
 export class LoadTable {
   readonly #setMask: number;
@@ -52,8 +55,12 @@ export class LoadTable {
   /** Client, method and prefix of each slot. */
   readonly #labels: Label[];
 
+  readonly #onEvict: AddLoad | undefined;
+  readonly #evicted = new Load();
+
   /** @param size - a power of two, at least 8. */
-  constructor(size: number) {
+  constructor(size: number, onEvict?: AddLoad) {
+    this.#onEvict = onEvict;
     this.#setMask = size / ways - 1;
     this.#hashes = new Int32Array(size).fill(-1);
     this.#weights = new Float64Array(size);
@@ -80,9 +87,7 @@ export class LoadTable {
     const labels = this.#labels;
     for (let slot = 0; slot < this.#weights.length; slot++) {
       if (this.#weights[slot] === 0) continue;
-      const load = new Load();
-      [load.requests, load.errors, load.receivedBytes, load.sentBytes, load.timeMs, load.maxMs] =
-        this.#figures.subarray(slot * figures, (slot + 1) * figures);
+      const load = this.#read(slot, new Load());
       rows.push({ client: labels[slot * 3], method: labels[slot * 3 + 1], prefix: labels[slot * 3 + 2], load });
     }
     return rows;
@@ -91,6 +96,18 @@ export class LoadTable {
   clear(): void {
     this.#hashes.fill(-1);
     this.#weights.fill(0);
+  }
+
+  #read(slot: number, load: Load): Load {
+    const values = this.#figures;
+    const at = slot * figures;
+    load.requests = values[at];
+    load.errors = values[at + 1];
+    load.receivedBytes = values[at + 2];
+    load.sentBytes = values[at + 3];
+    load.timeMs = values[at + 4];
+    load.maxMs = values[at + 5];
+    return load;
   }
 
   #slotOf(client: Label, method: Label, prefix: Label): number {
@@ -105,6 +122,10 @@ export class LoadTable {
     const weights = this.#weights;
     let lightest = first;
     for (let slot = first + 1; slot < first + ways; slot++) if (weights[slot] < weights[lightest]) lightest = slot;
+    if (this.#onEvict !== undefined && weights[lightest] > 0) {
+      const at = lightest * 3;
+      this.#onEvict(labels[at], labels[at + 1], labels[at + 2], this.#read(lightest, this.#evicted));
+    }
     this.#hashes[lightest] = hash;
     labels[lightest * 3] = client;
     labels[lightest * 3 + 1] = method;

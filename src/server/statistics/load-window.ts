@@ -28,7 +28,17 @@ export interface Bucket extends Tables<readonly Row[]> {
 export class LoadWindow {
   readonly #clock: Pick<Clock, "now" | "monotonic">;
   readonly #meter: WorkMeter;
-  readonly #open = mapTables(() => new LoadTable(tableSize));
+  /** A request updates only `requests`. The other tables hold the rows that it evicted, each by one label. */
+  readonly #open: Tables<LoadTable> = {
+    clients: new LoadTable(tableSize),
+    methods: new LoadTable(tableSize),
+    prefixes: new LoadTable(tableSize),
+    requests: new LoadTable(tableSize, (client, method, prefix, load) => {
+      this.#open.clients.add(client, noLabel, noLabel, load);
+      this.#open.methods.add(noLabel, method, noLabel, load);
+      this.#open.prefixes.add(noLabel, noLabel, prefix, load);
+    }),
+  };
   #openTotal = new Load();
   #openedAt: number;
   #openedMs: number;
@@ -45,12 +55,8 @@ export class LoadWindow {
 
   /** @param load - borrowed; not empty. */
   add(client: Label, method: Label, prefix: Label, load: Load): void {
-    const open = this.#open;
     this.#openTotal.add(load);
-    open.clients.add(client, noLabel, noLabel, load);
-    open.methods.add(noLabel, method, noLabel, load);
-    open.prefixes.add(noLabel, noLabel, prefix, load);
-    open.requests.add(client, method, prefix, load);
+    this.#open.requests.add(client, method, prefix, load);
   }
 
   closeInterval(): void {
@@ -84,10 +90,26 @@ export class LoadWindow {
   }
 
   #openBucket(): Bucket {
-    const total = new Load();
-    total.add(this.#openTotal);
-    const durationMs = this.#clock.monotonic() - this.#openedMs;
-    return { startAt: this.#openedAt, durationMs, total, ...mapTables((name) => this.#open[name].rows()) };
+    const { clients, methods, prefixes, requests } = mapTables((name) => this.#open[name].rows());
+    const by = (label: "client" | "method" | "prefix"): Row[] =>
+      requests.map((row) => ({
+        client: noLabel,
+        method: noLabel,
+        prefix: noLabel,
+        load: row.load,
+        [label]: row[label],
+      }));
+    const sum = new BucketSum();
+    sum.add({
+      startAt: this.#openedAt,
+      durationMs: this.#clock.monotonic() - this.#openedMs,
+      total: this.#openTotal,
+      clients: [...clients, ...by("client")],
+      methods: [...methods, ...by("method")],
+      prefixes: [...prefixes, ...by("prefix")],
+      requests,
+    });
+    return sum.bucket();
   }
 }
 

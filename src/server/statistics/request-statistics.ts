@@ -36,6 +36,8 @@ export interface SlowCall {
 /** What is known about a call in progress; stored in `call.profile`. */
 export class CallProfile {
   prefix: Label = noLabel;
+  /** Set for a stream, which may outlive its token. */
+  client: Label | undefined = undefined;
   /** Overrides the operation of the call's method. */
   operation: Operation | undefined = undefined;
   /** When a read could start, on the monotonic clock: 0 if it did not wait, Infinity while it waits for the read index. */
@@ -51,7 +53,6 @@ export class CallProfile {
 
 export class RequestStatistics {
   readonly window: LoadWindow;
-  readonly clients: Clients;
   readonly prefixes = new KeyPrefixes();
   readonly slowCalls = new Recent<SlowCall>(slowRequestsMax);
   /** Totals since the start. */
@@ -60,6 +61,7 @@ export class RequestStatistics {
   reads = 0;
   writes = 0;
   readonly #member: Member;
+  readonly #clients: Clients;
   readonly #meter: WorkMeter;
   readonly #slowMs: number;
   readonly #operations = new Map<MethodStats, Operation>();
@@ -72,7 +74,7 @@ export class RequestStatistics {
     this.#meter = slicerOf(clock).meter;
     this.#slowMs = member.config.warningApplyDurationMs;
     this.window = new LoadWindow(clock, this.#meter);
-    this.clients = new Clients(member.auth);
+    this.#clients = new Clients(member.auth);
   }
 
   /** @param key - borrowed. */
@@ -107,6 +109,11 @@ export class RequestStatistics {
   /** For the callback of a proposal that responds in a later event loop iteration. */
   noteApplied(call: MeteredCall): void {
     profileOf(call).write = this.#applyingWrite();
+  }
+
+  clientOf(call: MeteredCall): Label {
+    if (call.method.type !== "bidi_stream") return this.#clients.of(call);
+    return (profileOf(call).client ??= this.#clients.of(call));
   }
 
   /** Counts what the stream transfers from now on under another prefix. */
@@ -186,7 +193,7 @@ export class RequestStatistics {
       load.requests = 1;
     }
     this.total.add(load);
-    this.window.add(this.clients.of(call), operation.label, prefix, load);
+    this.window.add(this.clientOf(call), operation.label, prefix, load);
   }
 
   #operationOf(method: MethodStats): Operation {
@@ -219,7 +226,7 @@ export class RequestStatistics {
   #addSlow(call: HandledCall, code: number, phases: Phases): void {
     const { prefix, operation = this.#operationOf(call.method) } = profileOf(call);
     const { totalReceivedBytes: receivedBytes, totalSentBytes: sentBytes } = call;
-    const [at, client] = [this.#member.platform.clock.now(), this.clients.of(call)];
+    const [at, client] = [this.#member.platform.clock.now(), this.clientOf(call)];
     this.slowCalls.add({ at, client, method: operation.label, prefix, code, receivedBytes, sentBytes, phases });
   }
 }

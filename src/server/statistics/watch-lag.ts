@@ -62,7 +62,7 @@ export class WatchLag {
       const { call, stream } = tracked;
       if (stream.watchers.size === 0) continue;
       const lag = yield* this.#measure(tracked);
-      const client = this.#requests.clients.of(call);
+      const client = this.#requests.clientOf(call);
       const prefix = lag.prefix ?? (call.profile as CallProfile | undefined)?.prefix ?? noLabel;
       const key = `${client.key}\0${prefix.key}`;
       let group = groups.get(key);
