@@ -82,7 +82,7 @@ export class Inspector {
         if (response === undefined) await this.#scraper.scrape(member);
         const history: MemberHistory = response
           ? { name, source: "member", points: response.history }
-          : { name, source: "sampled", points: this.#scraper.points(name, hourSeconds) };
+          : { name, source: "sampled", points: this.#scraper.points(member, hourSeconds) };
         return { name, access, history, minutes: heat.response?.minutes ?? [] };
       }),
     );
@@ -140,7 +140,7 @@ export class Inspector {
       access,
       health,
       metrics,
-      points: this.#scraper.points(member.name, historySeconds),
+      points: this.#scraper.points(member, historySeconds),
       clockOffset: scrape?.clockOffset,
       servedCertificate,
       hasQuorum: member.status === undefined ? metrics?.value("etcd_server_has_leader") === 1 : await probe,
@@ -167,7 +167,7 @@ export class Inspector {
     const result = await callStatistics(this.#connections, member, statisticsMethods.load, request);
     if (result.response !== undefined) return { name, ...result, increase: undefined, metrics: undefined };
     const metrics = (observed ?? (await this.#scraper.scrape(member)))?.metrics;
-    return { name, ...result, increase: metrics && this.#scraper.increase(name, windowSeconds), metrics };
+    return { name, ...result, increase: metrics && this.#scraper.increase(member, windowSeconds), metrics };
   }
 
   /** @returns the latest state that was complete a second before `startedMs`. */

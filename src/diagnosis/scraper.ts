@@ -48,7 +48,7 @@ interface Counters extends Omit<Increase, "seconds"> {
 
 export class Scraper {
   readonly #access: ClusterAccess;
-  /** By member name, oldest first. */
+  /** By endpoint, oldest first. */
   readonly #samples = new Map<string, Counters[]>();
 
   constructor(access: ClusterAccess) {
@@ -65,26 +65,26 @@ export class Scraper {
     const halfMs = (clock.monotonic() - sentMs) / 2;
     const metrics = new Metrics(Buffer.from(response.body).toString());
     if (metrics.value("etcd_server_has_leader") === undefined) return undefined;
-    this.#record(member.name, metrics);
+    this.#record(member.endpoint!, metrics);
     const ms = Date.parse(response.head.fields.get("date") ?? "") + dateErrorMs - (sentAt + halfMs);
     return { metrics, clockOffset: Number.isNaN(ms) ? undefined : { ms, errorMs: halfMs + dateErrorMs } };
   }
 
   /** Oldest first. */
-  points(name: string, seconds: number): HistoryPoint[] {
-    return this.#covering(name, seconds)
+  points(member: SurveyedMember, seconds: number): HistoryPoint[] {
+    return this.#covering(member, seconds)
       .slice(1)
       .flatMap(({ point }) => point ?? []);
   }
 
   /** Undefined before the second sample. */
-  increase(name: string, seconds: number): Increase | undefined {
-    const samples = this.#covering(name, seconds);
+  increase(member: SurveyedMember, seconds: number): Increase | undefined {
+    const samples = this.#covering(member, seconds);
     return samples.length < 2 ? undefined : increaseOf(samples[samples.length - 1], samples[0]);
   }
 
-  #covering(name: string, seconds: number): Counters[] {
-    const samples = this.#samples.get(name) ?? [];
+  #covering({ endpoint = "" }: SurveyedMember, seconds: number): Counters[] {
+    const samples = this.#samples.get(endpoint) ?? [];
     const startMs = (samples.at(-1)?.monotonicMs ?? 0) - seconds * 1000;
     return samples.slice(
       Math.max(
@@ -94,16 +94,16 @@ export class Scraper {
     );
   }
 
-  #record(name: string, metrics: Metrics): void {
+  #record(endpoint: string, metrics: Metrics): void {
     const { clock } = this.#access;
     const now = countersOf(metrics, clock.monotonic());
-    const samples = (this.#samples.get(name) ?? []).filter(
+    const samples = (this.#samples.get(endpoint) ?? []).filter(
       ({ startedAt, monotonicMs }) => startedAt === now.startedAt && now.monotonicMs - monotonicMs < keptMs,
     );
     const last = samples.at(-1);
     if (last !== undefined && now.monotonicMs - last.monotonicMs < sampleIntervalMinMs) return;
     if (last !== undefined) now.point = pointOf(now, last, metrics, clock.now());
-    this.#samples.set(name, [...samples, now]);
+    this.#samples.set(endpoint, [...samples, now]);
   }
 }
 

@@ -36,13 +36,13 @@ export function checkBackups(observation: Observation, options: BackupOptions): 
     return [{ ...stale, severity: "info", summary: "No backup is known", members: [], evidence: [], advice, commands }];
   }
   return [
-    ...checkContinuous(continuous),
+    ...checkContinuous(continuous, maxBackupAgeMs),
     ...scheduled.flatMap((member) => checkScheduled(member, nowOf(member, observation), maxBackupAgeMs)),
     ...(backupDirectory === undefined ? [] : checkDirectory(backupDirectory, observation.at, maxBackupAgeMs)),
   ];
 }
 
-function checkContinuous(members: readonly ObservedMember[]): Finding[] {
+function checkContinuous(members: readonly ObservedMember[], ageMaxMs: number): Finding[] {
   if (members.length === 0) return [];
   const uploaders = members.filter((member) => gauge(member, "uploader") === 1);
   const names = (uploaders.length > 0 ? uploaders : members).map(({ name }) => name);
@@ -52,7 +52,7 @@ function checkContinuous(members: readonly ObservedMember[]): Finding[] {
   const advice = `Check the repository's availability, free space and credentials. The server log of ${listNames(names)} has the cause.`;
   const finding = { ...stale, members: names, evidence, advice, commands: ["quorate backup save --dir BACKUP_DIR"] };
   const lagSeconds = Math.min(...members.map((member) => gauge(member, "lag_seconds")!));
-  if (lagSeconds > uploadLagMaxSeconds) {
+  if (lagSeconds > Math.min(uploadLagMaxSeconds, ageMaxMs / 1000)) {
     return [
       { ...finding, summary: `The continuous backup lacks the writes of the last ${duration(lagSeconds * 1000)}` },
     ];

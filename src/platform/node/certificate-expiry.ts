@@ -2,13 +2,15 @@
 import { once } from "node:events";
 import { constants, open } from "node:fs/promises";
 import { isIP } from "node:net";
-import { parseCertificate } from "../../x509/certificate.ts";
+import { setImmediate } from "node:timers/promises";
+import { type Certificate, parseCertificate } from "../../x509/certificate.ts";
 import { pemBlocks } from "../../x509/pem.ts";
 import type { Address } from "../address.ts";
 import type { ClientTls } from "../tls.ts";
 
 /** A system's whole trust store has about 220 kB. */
 const fileBytesMax = 512 * 1024;
+const certificatesPerIteration = 8;
 
 export interface Expiry {
   readonly subject: string;
@@ -23,10 +25,13 @@ export interface Expiry {
  */
 export async function readExpiry(path: string, kind: "chain" | "authorities"): Promise<Expiry | undefined> {
   try {
-    const certificates = pemBlocks(await readHead(path))
-      .filter(({ type }) => type === "CERTIFICATE")
-      .map(({ bytes }) => parseCertificate(bytes))
-      .sort((one, other) => one.notAfterMs - other.notAfterMs);
+    const certificates: Certificate[] = [];
+    for (const { type, bytes } of pemBlocks(await readHead(path))) {
+      if (type === "CERTIFICATE") certificates.push(parseCertificate(bytes));
+      // A bundle may have hundreds.
+      if (certificates.length % certificatesPerIteration === 0) await setImmediate();
+    }
+    certificates.sort((one, other) => one.notAfterMs - other.notAfterMs);
     const certificate = certificates.at(kind === "chain" ? 0 : -1);
     return certificate && { subject: certificate.subject.text, notAfter: certificate.notAfterMs };
   } catch {

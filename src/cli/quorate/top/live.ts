@@ -32,7 +32,7 @@ export async function showLive(report: LoadReport, options: LiveOptions): Promis
   const quit = new AbortController();
   let pause = new AbortController();
   const draw = (): void => {
-    const footer = `a:all ${views.map((name, index) => `${index + 1}:${name}`).join(" ")} s:sort(${order}) q:quit`;
+    const footer = `q:quit  s:sort(${order})  a:all tables  1-${views.length}:one table${view === undefined ? "" : ` (${view})`}`;
     const size = { columns: stdout.columns || 80, rows: stdout.rows || 24 };
     const lines = screenLines(report, view === undefined ? overview : [view], footer, size);
     terminal.output.write(`${home}${lines.map((line) => clearLine + line).join("\r\n")}${clearBelow}`);

@@ -1,0 +1,53 @@
+import { expect, test } from "vitest";
+import { runAtOnce } from "../../base/steps.ts";
+import { KeyIndex } from "../index/key-index.ts";
+import { Growth } from "./growth.ts";
+import { largestPrefixes } from "./largest-prefixes.ts";
+import { describeUsage, whatFills } from "./summary.ts";
+
+function summaryOf(sizes: Record<string, number>): string {
+  const index = new KeyIndex();
+  let revision = 2;
+  for (const [folder, count] of Object.entries(sizes)) {
+    for (let number = 0; number < count; number++) {
+      const key = Buffer.from(`${folder}/${number}`);
+      index.put(index.find(key), key, revision++, 0, false, 100);
+    }
+  }
+  const report = runAtOnce(largestPrefixes(index));
+  return describeUsage(whatFills(report, new Growth(), { usedBytes: 0, limitBytes: Infinity }));
+}
+
+function even(count: number, folder: (index: number) => string, keys: number): Record<string, number> {
+  return Object.fromEntries(Array.from({ length: count }, (_, index) => [folder(index), keys]));
+}
+
+test.each(["/registry", "/kubernetes.io", "/tenant/registry"])(
+  "the largest of many resources is named, not %s/",
+  (root) => {
+    const sizes = { ...even(17, (index) => `${root}/kind${index}`, 5), [`${root}/clusterroles`]: 15 };
+    expect(summaryOf(sizes)).toBe(`15 % is ${root}/clusterroles/`);
+  },
+);
+
+test("a resource is named although each of its namespaces is smaller than another resource", () => {
+  expect(summaryOf({ "/registry/pods/a": 30, "/registry/pods/b": 30, "/registry/minions": 40 })).toBe(
+    "60 % is /registry/pods/",
+  );
+});
+
+test("an API group is not a resource", () => {
+  const sizes = { ...even(9, (index) => `/registry/example.com/kind${index}`, 9), "/registry/example.com/widgets": 19 };
+  expect(summaryOf(sizes)).toBe("19 % is /registry/example.com/widgets/");
+});
+
+test("a namespace with nearly all of its resource, and larger data of another application, are named", () => {
+  expect(summaryOf({ "/registry/pods/a": 78, "/registry/pods/b": 2, "/registry/minions": 20 })).toBe(
+    "78 % is /registry/pods/a/",
+  );
+  expect(summaryOf({ "/registry/pods/a": 30, "/calico/ipam": 70 })).toBe("70 % is /calico/ipam/");
+});
+
+test("nothing is named if no resource has a hundredth", () => {
+  expect(summaryOf(even(200, (index) => `/registry/kind${index}`, 2))).toBe("");
+});

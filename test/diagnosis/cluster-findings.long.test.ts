@@ -1,0 +1,186 @@
+/** Produces each fault of a cluster on real processes, and checks that doctor names the right member. The tests run in order. */
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { connect, createServer, type Server, type Socket } from "node:net";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { methods } from "../../src/client/methods.ts";
+import { put, withClient } from "../support/client.ts";
+import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
+import { freePorts } from "../support/process.ts";
+import { expectFindings, expectHealthy, quorate, top } from "./support.ts";
+
+let cluster: TestCluster;
+let m1: ClusterMember, m2: ClusterMember, m3: ClusterMember;
+/** Controls the failpoints of m2. */
+let failpointsUrl: string;
+
+beforeAll(async () => {
+  // No fault of these tests lasts long enough to cause an election.
+  cluster = await TestCluster.found([undefined, undefined, undefined], ["--election-timeout=2000"]);
+  [m1, m2, m3] = cluster.members;
+  await cluster.moveLeader(m1);
+});
+
+afterAll(() => cluster.close());
+
+async function restart(member: ClusterMember, env: Record<string, string>): Promise<void> {
+  await member.kill();
+  await cluster.launch(member, env);
+  expect(await member.process?.becomesReady()).toBe(true);
+}
+
+async function withFailpoint(name: string, terms: string, action: () => Promise<unknown>): Promise<void> {
+  expect((await fetch(`${failpointsUrl}/${name}`, { method: "PUT", body: terms })).ok).toBe(true);
+  try {
+    await action();
+  } finally {
+    await fetch(`${failpointsUrl}/${name}`, { method: "DELETE" });
+  }
+}
+
+/** Repeats `fault` until `check` has settled. */
+async function during(fault: () => Promise<unknown>, check: Promise<unknown>): Promise<void> {
+  const done = new AbortController();
+  const settled = check.finally(() => done.abort());
+  const repeat = async (): Promise<void> => {
+    while (!done.signal.aborted) await fault();
+  };
+  await Promise.all([repeat(), settled]);
+}
+
+test("a healthy cluster yields no warning", async () => {
+  const { members, limitations } = await expectHealthy(m1.endpoint);
+  expect(members).toMatchObject(["m1", "m2", "m3"].map((name) => ({ name, statistics: "available", lagEntries: 0 })));
+  expect(limitations).toEqual([]);
+});
+
+test("a dead member is named, and so is the lost quorum margin", async () => {
+  await m2.kill();
+  const { findings } = await expectFindings("quorum", [{ severity: "warning", members: ["m2"] }], m1.endpoint);
+  expect(findings.filter(({ check }) => check === "unreachable-member")).toMatchObject([
+    { summary: "m2 is unreachable" },
+  ]);
+  const [port] = await freePorts(1);
+  failpointsUrl = `http://127.0.0.1:${port}`;
+  await restart(m2, { GOFAIL_HTTP: `127.0.0.1:${port}` });
+});
+
+test("a slow disk is attributed to its member, and slow writes to its fsync", async () => {
+  await withFailpoint("walBeforeSync", "sleep(600)", async () => {
+    const found = expectFindings("slow-disk", [{ members: ["m2"] }], m1.endpoint, "--window=10s");
+    await withClient(m2.endpoint, (client) => during(() => put(client, "/disk/key", "v"), found));
+  });
+  const { slowRequests } = await top(m1.endpoint, "--limit=100");
+  const puts = slowRequests.filter(({ prefix }) => prefix?.text === "/disk/");
+  expect(puts).not.toEqual([]);
+  for (const { member, method, phases } of puts) {
+    expect({ member, method }).toEqual({ member: "m2", method: "Put" });
+    expect(phases.fsyncMs).toBeGreaterThan(590);
+  }
+});
+
+test("a member that stops applying lags, and its reads wait for the read index", async () => {
+  await withFailpoint("beforeApplyOneEntryNormal", "sleep(700)", async () => {
+    const found = expectFindings("lagging-member", [{ members: ["m2"] }], m1.endpoint, "--command-timeout=1s");
+    const write = (): Promise<unknown> => withClient(m1.endpoint, (client) => put(client, "/lag/key", "v"));
+    await during(() => Promise.all([write(), sleep(200)]), found);
+  });
+  const { slowRequests } = await top(m1.endpoint, "--limit=100");
+  const waits = slowRequests.filter(({ member, prefix }) => member === "m2" && prefix?.text === "health");
+  expect(Math.max(...waits.map(({ phases }) => phases.replicationMs))).toBeGreaterThan(100);
+  await expectFindings("lagging-member", [], m1.endpoint);
+});
+
+test("a throttled member is starved of CPU, and preflight shares the finding", async () => {
+  const throttle = async (): Promise<void> => {
+    m3.process?.signal("SIGSTOP");
+    await sleep(400);
+    m3.process?.signal("SIGCONT");
+    await sleep(200);
+  };
+  await during(throttle, expectFindings("cpu-starvation", [{ members: ["m3"] }], m1.endpoint, "--window=2s"));
+  for (let round = 0; round < 4; round++) await throttle();
+  const { stdout } = await quorate("preflight", `--endpoints=${m1.endpoint}`, "-w=json");
+  expect(JSON.parse(stdout)).toContainEqual({
+    verdict: "warn",
+    text: "m3 does not get enough CPU time (see quorate doctor)",
+  });
+});
+
+test("a member with a wrong clock is named", async () => {
+  const script = join(cluster.folder, "fast-clock.cjs");
+  writeFileSync(script, "const { now } = Date; Date.now = () => now() + 30_000;");
+  await restart(m2, { NODE_OPTIONS: `--require=${script}` });
+  const summary: unknown = expect.stringMatching(/^The clock of m2 is \d\d s fast$/);
+  await expectFindings("clock-drift", [{ members: ["m2"], summary }], m1.endpoint);
+});
+
+test("frequent elections name the member that lost leadership most often", async () => {
+  for (const member of [m3, m1, m3, m2, m3, m1]) await cluster.moveLeader(member);
+  const members: unknown = expect.arrayContaining(["m3"]);
+  await expectFindings("frequent-elections", [{ members }], m1.endpoint);
+});
+
+test("a member behind a slow link is named", async () => {
+  const [port] = await freePorts(1);
+  await m3.kill();
+  const relay = await delayingRelay(m3.ports.peer, port, 120);
+  try {
+    await cluster.start(m3, undefined, [`--listen-peer-urls=http://127.0.0.1:${port}`]);
+    await expectFindings("slow-link", [{ members: ["m3"] }], m1.endpoint);
+  } finally {
+    await m3.kill();
+    relay.close();
+  }
+  await cluster.start(m3);
+});
+
+test("a learner that has caught up is reported with the command that promotes it", async () => {
+  const learner = await cluster.join("m4", { isLearner: true });
+  const { memberId } = await learner.status();
+  const commands = [`etcdctl member promote ${memberId.toString(16)}`];
+  await expectFindings("learner", [{ severity: "warning", members: ["m4"], commands }], m1.endpoint);
+  await learner.kill();
+});
+
+test("without a quorum doctor and top still work, and a password user gets what /metrics shows", async () => {
+  await withClient(m1.endpoint, async (client) => {
+    await client.call(methods.userAdd, { name: "root", password: "secret" });
+    await client.call(methods.userGrantRole, { user: "root", role: "root" });
+  });
+  await Promise.all([m2.kill(), m3.kill()]);
+  const lost = [{ severity: "critical", members: ["m2", "m3"] }];
+  expect(await expectFindings("quorum", lost, m1.endpoint, "--command-timeout=2s")).toMatchObject({ hasQuorum: false });
+  expect((await top(m1.endpoint, "--window=1h", "--limit=100")).prefixes.map(({ prefix }) => prefix?.text)).toContain(
+    "/lag/",
+  );
+
+  await cluster.start(m2);
+  await eventually("authentication is on", () =>
+    withClient(m1.endpoint, (client) => client.call(methods.authEnable, {})),
+  );
+  await m2.kill();
+  const flags = ["--user=root:secret", "--dial-timeout=1s", "--command-timeout=2s"];
+  const summary: unknown = expect.stringContaining("no quorum");
+  const { limitations } = await expectFindings("quorum", [{ severity: "critical", summary }], m1.endpoint, ...flags);
+  expect(limitations[0]).toContain("Logging in needs a quorum");
+});
+
+/** Forwards connections, and delays the bytes of both directions. */
+async function delayingRelay(port: number, targetPort: number, delayMs: number): Promise<Server> {
+  const forward = (from: Socket, to: Socket): void => {
+    from.on("data", (chunk) => setTimeout(() => to.write(chunk), delayMs));
+    from.on("close", () => setTimeout(() => to.destroy(), delayMs));
+    // "close" follows.
+    from.on("error", () => undefined);
+  };
+  const server = createServer((accepted) => {
+    const dialed = connect(targetPort, "127.0.0.1");
+    forward(accepted, dialed);
+    forward(dialed, accepted);
+  });
+  await once(server.listen(port, "127.0.0.1"), "listening");
+  return server;
+}

@@ -1,0 +1,127 @@
+/** `quorate top` and `quorate doctor` against one built member. The findings are tested in the long tests. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { gunzipSync } from "node:zlib";
+import { parseTar } from "nanotar";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { methods } from "../../src/client/methods.ts";
+import { bytes, put, withClient } from "../support/client.ts";
+import { removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { doctor, NamedClient, quorate, top } from "./support.ts";
+
+const hostileAgent = "evil\x9b2J\xff";
+const hostileKey = "/\x1b[2J\u202e/\x07/key";
+const onlyText = /^[\n\x20-\x7e]+$/;
+let folder: string;
+let server: ServerProcess;
+
+beforeAll(async () => {
+  folder = temporaryFolder();
+  server = await ServerProcess.start({ dataDir: join(folder, "data") });
+});
+
+afterAll(async () => {
+  await server.kill();
+  removeFolder(folder);
+});
+
+test("top attributes requests, bytes, errors and watchers to clients, methods and prefixes", async () => {
+  const client = new NamedClient(server.endpoint, "scheduler/1.0");
+  const pods = { key: bytes("/registry/pods/"), rangeEnd: bytes("/registry/pods0") };
+  try {
+    const watch = client.open(methods.watch, { createRequest: pods });
+    await new Promise((resolve) => watch.once("data", resolve));
+    // Larger than the transactions that the member copies.
+    const requestPut = { key: bytes("/registry/pods/default/web"), value: bytes("v".repeat(10_000)) };
+    for (let count = 0; count < 3; count++) await client.call(methods.txn, { success: [{ requestPut }] });
+    await client.call(methods.range, pods);
+    await client.call(methods.range, { ...pods, revision: 999n });
+    await client.call(methods.range, { key: bytes("/registry/pods") });
+    const report = await top(server.endpoint, "--sort=bytes", "--window=1h");
+    const rows = report.requests.filter((row) => row.client?.userAgent === "scheduler/1.0");
+    const kB = (size: number): number => Math.round(size / 1000);
+    expect(
+      rows
+        .map((row) => [
+          row.method,
+          row.prefix?.text,
+          row.requests,
+          row.errors,
+          kB(row.receivedBytes),
+          kB(row.sentBytes),
+        ])
+        .sort((one, other) => String(one[0]).localeCompare(String(other[0]))),
+    ).toEqual([
+      ["Range (list)", "/registry/pods/", 2, 1, 0, 10],
+      ["Range (revision probe)", "/registry/pods", 1, 0, 0, 0],
+      ["Txn", "/registry/pods/", 3, 0, 30, 0],
+      ["Watch", "/registry/pods/", 1, 0, 0, 30],
+    ]);
+    const identity = { user: "", address: "127.0.0.1", userAgent: "scheduler/1.0" };
+    expect(report.clients[0]).toMatchObject({ client: identity, requests: 7 });
+    expect(report.watchers).toMatchObject([{ client: identity, watchers: 1, slowWatchers: 0 }]);
+    const limited = await top(server.endpoint, "--limit=1", "--window=1h");
+    expect(limited.methods).toMatchObject([{}, { isOther: true }]);
+    expect(limited.methods[0].requests + limited.methods[1].requests).toBe(limited.total.requests);
+  } finally {
+    client.close();
+  }
+});
+
+test("a client's user agent and keys stay text in the terminal", async () => {
+  const client = new NamedClient(server.endpoint, hostileAgent);
+  await client.call(methods.put, { key: bytes(hostileKey) });
+  client.close();
+  const { stdout } = await quorate("top", "--once", "--limit=100", `--endpoints=${server.endpoint}`);
+  expect(stdout).toMatch(/evil\\x9b2J\\xff\) +Put +"\/\\x1b\[2J\\u202e\/\\a\/"/);
+  expect(stdout).toMatch(onlyText);
+});
+
+test.each([
+  ["top", "--by=nobody"],
+  ["top", "--sort=constructor"],
+  ["top", "--limit=0"],
+  ["top", "--window=2h"],
+  ["top", "--interval=0s"],
+  ["doctor", "--bundle="],
+  ["doctor", "--max-backup-age=-1s"],
+])("%s rejects %s", async (command, flag) => {
+  const { exit, stdout, stderr } = await quorate(command, flag, `--endpoints=${server.endpoint}`);
+  expect({ exit, stdout }).toEqual({ exit: 128, stdout: "" });
+  expect(stderr).toContain(flag.split("=")[0]);
+});
+
+test("with authentication only root reads the statistics, and the bundle has no values or credentials", async () => {
+  const { endpoint } = server;
+  await withClient(endpoint, async (client) => {
+    await put(client, "/registry/secrets/default/db", "secret-value");
+    for (const name of ["root", "guest"]) await client.call(methods.userAdd, { name, password: `${name}-password` });
+    await client.call(methods.userGrantRole, { user: "root", role: "root" });
+    await client.call(methods.authEnable, {});
+  });
+  const asGuest = await doctor(endpoint, "--user=guest:guest-password");
+  expect(asGuest).toMatchObject({ hasQuorum: true, members: [{ statistics: "not-permitted", role: "leader" }] });
+  expect(asGuest.limitations).toEqual([expect.stringContaining("Only root may read")]);
+  expect(JSON.stringify(asGuest)).not.toContain("/registry");
+  expect(await quorate("doctor", `--endpoints=${endpoint}`, "--user=root:wrong")).toMatchObject({
+    exit: 3,
+    stdout: "",
+  });
+
+  const path = join(folder, "bundle.tar.gz");
+  const withPassword = endpoint.replace("//", "//someone:url-password@");
+  const { stdout } = await quorate(
+    "doctor",
+    `--endpoints=${withPassword}`,
+    "--user=root:root-password",
+    `--bundle=${path}`,
+  );
+  expect(stdout).toMatch(onlyText);
+  const archive = gunzipSync(readFileSync(path));
+  const files = new Map(parseTar(archive).map(({ name, text }) => [name.replace("quorate-bundle/", ""), text]));
+  expect(files.get("load-last-hour.json")).toContain('"user": "guest"');
+  expect(files.get("load-last-hour.json")).toContain("/registry/secrets/");
+  expect(files.get("members/1-default/metrics.txt")).toContain("etcd_server_has_leader 1");
+  expect(JSON.parse(files.get("history.json")!)).toMatchObject({ members: [{ source: "member" }] });
+  expect(archive.toString()).not.toMatch(/secret-value|-password/);
+});

@@ -1,0 +1,168 @@
+/** Produces the findings that need only one member on a real process. */
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterAll, expect, onTestFinished, test } from "vitest";
+import { methods } from "../../src/client/methods.ts";
+import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
+import { bytes, put, withClient } from "../support/client.ts";
+import { eventually } from "../support/eventually.ts";
+import { program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { TlsMember } from "../support/tls-member.ts";
+import { expectFindings, NamedClient, quorate, top } from "./support.ts";
+
+const folder = temporaryFolder();
+const value = "v".repeat(100_000);
+
+afterAll(() => removeFolder(folder));
+
+async function start(name: string, ...args: string[]): Promise<string> {
+  const server = await ServerProcess.start({ dataDir: join(folder, name), args });
+  onTestFinished(() => server.kill());
+  return server.endpoint;
+}
+
+function namedClient(endpoint: string, userAgent: string): NamedClient {
+  const client = new NamedClient(endpoint, userAgent);
+  onTestFinished(() => client.close());
+  return client;
+}
+
+test("a heavy client and a slow watcher are named, and a slow reader's time is spent sending", async () => {
+  const endpoint = await start("clients");
+  const pods = { key: bytes("/registry/pods/"), rangeEnd: bytes("/registry/pods0") };
+  const [stuck, reading] = ["stuck-watcher", "good-watcher"].map((name) =>
+    namedClient(endpoint, name).open(methods.watch, { createRequest: pods }),
+  );
+  await Promise.all([once(stuck, "response"), once(reading.resume(), "response")]);
+  await withClient(endpoint, async (client) => {
+    for (let pod = 0; pod < 20; pod++) await put(client, `/registry/pods/default/${pod}`, value);
+  });
+  const lister = namedClient(endpoint, "lister");
+  for (let list = 0; list < 40; list++) await lister.call(methods.range, pods);
+  const evidence = [expect.stringMatching(/^Range \(list\) \/registry\/pods\/: 40 requests, .* 80 MB sent/)];
+  await expectFindings("heavy-client", [{ client: { userAgent: "lister", address: "127.0.0.1" }, evidence }], endpoint);
+
+  const paused = namedClient(endpoint, "slow-reader").open(methods.range, pods).end();
+  await once(paused, "response");
+  await expectFindings("slow-watcher", [{ client: { userAgent: "stuck-watcher" } }], endpoint);
+  await sleep(200);
+  await once(paused.resume(), "close");
+  const slow = (await top(endpoint)).slowRequests.find(({ client }) => client.userAgent === "slow-reader");
+  expect(slow?.phases.sendMs).toBeGreaterThan(1000);
+  stuck.resume();
+  await expectFindings("slow-watcher", [], endpoint);
+});
+
+test("missing compaction, a nearly full quota and an alarm are reported, and the suggested compaction works", async () => {
+  const endpoint = await start("space", "--quota-backend-bytes=8000000");
+  const write = (count: number, key: (index: number) => string): Promise<void> =>
+    withClient(endpoint, async (client) => {
+      for (let index = 0; index < count; index++) await put(client, key(index), value);
+    });
+  await write(20, () => "/registry/leases/one");
+  const summary = "The history has never been compacted";
+  await expectFindings("missing-compaction", [{ summary, commands: ["etcdctl compaction --physical 21"] }], endpoint);
+  await withClient(endpoint, (client) => client.call(methods.compact, { revision: 21n, physical: true }));
+  await expectFindings("missing-compaction", [], endpoint);
+
+  await write(62, (index) => `/registry/configmaps/${index % 2 === 0 ? "a" : "b"}/${index}`);
+  const evidence: unknown = expect.arrayContaining([expect.stringMatching(/^\d+ % is \/registry\/configmaps\/(,|$)/)]);
+  await expectFindings("space", [{ members: ["default"], evidence }], endpoint);
+
+  await withClient(endpoint, async (client) => {
+    const { header } = await client.call(methods.status, {});
+    await client.call(methods.alarm, { action: 1, alarm: 2, memberID: header?.memberId ?? 0n });
+  });
+  await expectFindings(
+    "alarm",
+    [{ severity: "critical", summary: "The CORRUPT alarm is raised for default" }],
+    endpoint,
+  );
+});
+
+test("stale backups are reported for a directory and for a member's schedule", async () => {
+  const directory = join(folder, "backups");
+  const endpoint = await start(
+    "backups-member",
+    "--quorate-backup-schedule=0 0 29 2 *",
+    `--quorate-backup-dir=${directory}`,
+  );
+  const none = { summary: `${directory} has no verified backup of this cluster` };
+  await expectFindings("stale-backup", [none], endpoint, `--dir=${directory}`);
+  expect(await quorate("backup", "save", `--endpoints=${endpoint}`, `--dir=${directory}`)).toMatchObject({ exit: 0 });
+  await expectFindings("stale-backup", [], endpoint, `--dir=${directory}`);
+  const old: unknown = expect.stringMatching(/^The newest verified backup in .* old$/);
+  const stale = [{ summary: "default has not completed a scheduled backup", members: ["default"] }, { summary: old }];
+  await expectFindings("stale-backup", stale, endpoint, `--dir=${directory}`, "--max-backup-age=1s");
+});
+
+test("a continuous backup that cannot upload is stale", async () => {
+  const repository = join(folder, "repository");
+  const endpoint = await start("continuous", `--quorate-backup-url=${repository}`);
+  await eventually(
+    "there is a restorable window",
+    async () => {
+      const metrics = await (await fetch(`${endpoint}/metrics`)).text();
+      return /^quorate_backup_window_end_timestamp_seconds [1-9]/m.test(metrics);
+    },
+    { pauseMs: 200 },
+  );
+  await expectFindings("stale-backup", [], endpoint);
+  renameSync(repository, `${repository}-moved`);
+  writeFileSync(repository, "");
+  await withClient(endpoint, (client) => put(client, "key", "not backed up"));
+  const summary: unknown = expect.stringContaining("The continuous backup lacks the writes");
+  const evidence = [expect.stringMatching(/^default: [1-9]\d* failed operation/)];
+  await expectFindings("stale-backup", [{ members: ["default"], summary, evidence }], endpoint, "--max-backup-age=1s");
+});
+
+test.skipIf(certificatesMissing)(
+  "expiring certificates are named by flag, and clients by their certificate",
+  async () => {
+    const authority = new CertificateAuthority(folder);
+    // These are valid for 30 days, and the authority for a year.
+    const own = authority.sign("member", { usage: ["serverAuth"], names: ["IP:127.0.0.1"] });
+    const user = authority.sign("kube-apiserver");
+    const member = await TlsMember.start({
+      folder,
+      flags: [
+        `--cert-file=${own.cert}`,
+        `--key-file=${own.key}`,
+        `--trusted-ca-file=${authority.cert}`,
+        "--client-cert-auth",
+      ],
+    });
+    onTestFinished(() => member.stop());
+    const flags = [`--cacert=${authority.cert}`, `--cert=${user.cert}`, `--key=${user.key}`];
+    const expiring = [
+      { members: ["default"], evidence: [expect.stringMatching(/^--cert-file: CN=member, valid until /)] },
+      { members: [], evidence: [expect.stringMatching(/^--cert: CN=kube-apiserver, /)] },
+    ];
+    await expectFindings("expiring-certificate", expiring, member.endpoint, ...flags);
+    await expectFindings("expiring-certificate", [], member.endpoint, ...flags, "--min-cert-validity=240h");
+    expect((await top(member.endpoint, ...flags)).clients).toMatchObject([{ client: { user: "kube-apiserver" } }]);
+  },
+);
+
+const hasScript = spawnSync("script", ["--version"]).status === 0;
+
+test.skipIf(!hasScript)("on a terminal top refreshes, switches tables, and restores the screen", async () => {
+  const endpoint = await start("live");
+  const command = `'${program("quorate")}' top --interval=1s --endpoints=${endpoint}`;
+  const env = { PATH: process.env["PATH"], TERM: "xterm" };
+  const child = spawn("script", ["--quiet", "--return", "--command", command, join(folder, "typescript")], { env });
+  onTestFinished(() => void child.kill("SIGKILL"));
+  let screen = "";
+  child.stdout.on("data", (chunk: Buffer) => (screen += chunk.toString()));
+  await eventually("top has drawn", () => screen.includes("q:quit"));
+  await withClient(endpoint, (client) => put(client, "/later/key", "v"));
+  await eventually("top has refreshed", () => screen.includes("/later/"));
+  child.stdin.write("4s");
+  await eventually("top shows the requests", () => /CLIENT +METHOD +PREFIX[^]*sort\(requests\)/.test(screen));
+  child.stdin.write("q");
+  expect(await once(child, "close")).toEqual([0, null]);
+  expect(screen.endsWith("\x1b[?25h\x1b[?1049l")).toBe(true);
+});

@@ -1,0 +1,87 @@
+/** Runs `quorate doctor` and `quorate top` inside the test process, and provides a gRPC client with any user agent. */
+import { once } from "node:events";
+import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
+import { expect } from "vitest";
+import { program } from "../../src/cli/quorate/program.ts";
+import type { Method } from "../../src/client/methods.ts";
+import type { CheckName, Diagnosis, Finding, LoadReport } from "../../src/diagnosis/types.ts";
+import { runHere } from "../support/command-line.ts";
+import { eventually } from "../support/eventually.ts";
+
+export async function quorate(...args: string[]): Promise<{ exit: number; stdout: string; stderr: string }> {
+  const { exit, stdout, stderr } = await runHere(program, ["--dial-timeout=20s", ...args]);
+  return { exit, stdout: stdout.toString(), stderr: stderr.toString() };
+}
+
+export async function doctor(endpoint: string, ...flags: string[]): Promise<Diagnosis & { exit: number }> {
+  const { exit, stdout, stderr } = await quorate("doctor", "-w=json", `--endpoints=${endpoint}`, ...flags);
+  expect(stderr).toBe("");
+  return { ...(JSON.parse(stdout) as Diagnosis), exit };
+}
+
+export async function top(endpoint: string, ...flags: string[]): Promise<LoadReport> {
+  const { stdout, stderr } = await quorate("top", "-w=json", `--endpoints=${endpoint}`, ...flags);
+  expect(stderr).toBe("");
+  return JSON.parse(stdout) as LoadReport;
+}
+
+/**
+ * Waits until doctor's findings of one check are exactly `expected`. Other checks are ignored: on a busy machine they may
+ * rightly report the disk or the CPU.
+ */
+export function expectFindings(
+  check: CheckName,
+  expected: readonly Partial<Record<keyof Finding, unknown>>[],
+  endpoint: string,
+  ...flags: string[]
+): Promise<Diagnosis & { exit: number }> {
+  return eventually(`doctor reports ${check} as expected`, async () => {
+    const diagnosis = await doctor(endpoint, ...flags);
+    const findings = diagnosis.findings.filter((finding) => finding.check === check);
+    expect(findings, JSON.stringify(diagnosis.findings)).toMatchObject(expected);
+    for (const { severity, commands } of findings) {
+      expect(commands).not.toEqual([]);
+      expect(diagnosis.exit).toBeGreaterThanOrEqual({ info: 0, warning: 1, critical: 2 }[severity]);
+    }
+    return diagnosis;
+  });
+}
+
+export function expectHealthy(endpoint: string, ...flags: string[]): Promise<Diagnosis> {
+  return eventually("doctor finds no problem", async () => {
+    const diagnosis = await doctor(endpoint, "--window=1s", ...flags);
+    expect(diagnosis.findings.filter(({ severity }) => severity !== "info")).toEqual([]);
+    expect(diagnosis).toMatchObject({ exit: 0, hasQuorum: true });
+    return diagnosis;
+  });
+}
+
+export class NamedClient {
+  readonly #session: ClientHttp2Session;
+  readonly #headers: Record<string, string>;
+
+  /** @param userAgent - one character per byte. */
+  constructor(endpoint: string, userAgent: string, token?: string) {
+    this.#session = connect(endpoint).on("error", () => undefined);
+    this.#headers = { "user-agent": userAgent, ...(token === undefined ? {} : { token }) };
+  }
+
+  /** Sends one message. The response is not read until the caller does. */
+  open<Request, Response>(method: Method<Request, Response>, fields: object): ClientHttp2Stream {
+    const grpc = { ":method": "POST", ":path": method.path, "content-type": "application/grpc", te: "trailers" };
+    const stream = this.#session.request({ ...grpc, ...this.#headers }).on("error", () => undefined);
+    const message = method.request.encode(method.request.fromPartial(fields as never)).finish();
+    const prefix = Buffer.alloc(5);
+    prefix.writeUInt32BE(message.length, 1);
+    stream.write(Buffer.concat([prefix, message]));
+    return stream;
+  }
+
+  async call<Request, Response>(method: Method<Request, Response>, fields: object): Promise<void> {
+    await once(this.open(method, fields).end().resume(), "close");
+  }
+
+  close(): void {
+    this.#session.destroy();
+  }
+}
