@@ -19,7 +19,7 @@ const suites = [
     ...common,
     name: "unit",
     include: ["{src,test,sim,bench}/**/*.test.ts"],
-    exclude: ["test/{console,interop,kubernetes,control-plane,installation}/**", "**/*.long.test.ts"],
+    exclude: ["test/{console,interop,kubernetes,control-plane,installation,s3}/**", "**/*.long.test.ts"],
     // Reloading the modules for each file takes longer than running most files.
     isolate: false,
     testTimeout: 120_000,
@@ -48,6 +48,14 @@ const suites = [
     globalSetup: ["test/control-plane/install-programs.ts"],
     // Most of the time is spent waiting for Kubernetes' controllers.
     fileParallelism: true,
+    maxWorkers: 2,
+    env: { QUORATE_KUBERNETES: join(import.meta.dirname, "node_modules/.cache/tools/kubernetes-server/bin") },
+  },
+  {
+    ...common,
+    name: "s3",
+    include: ["test/s3/*.test.ts"],
+    globalSetup: ["test/s3/install-programs.ts"],
     maxWorkers: 2,
     env: { QUORATE_KUBERNETES: join(import.meta.dirname, "node_modules/.cache/tools/kubernetes-server/bin") },
   },

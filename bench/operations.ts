@@ -8,9 +8,11 @@
  *     reclaim      after the same, free pages go back while 10 clients write 1,000 puts a second: ours by itself, as the file is
  *                  near its quota, Go's by a defragmentation; latency of the puts before and meanwhile
  *     compaction   of many revisions while 50 clients write 1,000 puts a second: their latency before and meanwhile
+ *     backup       quorate only: the cost, loss and replay speed of continuous backup; see backup.ts
  *
  *     npm run bench:operations -- [--megabytes 1024] [--revisions 1000000] [--rounds 3] [--only restore,snapshot,...]
- *                                 [--peers DIR] [--folder DIR] [--contender ours|go]
+ *                                 [--peers DIR] [--folder DIR] [--contender ours|go] [--backup-store directory|SeaweedFS]
+ *                                 [--backup-seconds 20] [--backup-writes 200000]
  */
 import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync } from "node:fs";
@@ -19,6 +21,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import type { Client } from "../src/client/client.ts";
 import { methods } from "../src/client/methods.ts";
+import { measureBackup } from "./backup.ts";
 import { connect } from "./connect.ts";
 import { type Contender, RunningServer } from "./servers.ts";
 
@@ -27,7 +30,10 @@ const { values: options } = parseArgs({
     megabytes: { type: "string", default: "1024" },
     revisions: { type: "string", default: "1000000" },
     rounds: { type: "string", default: "3" },
-    only: { type: "string", default: "restore,snapshot,defragment,reclaim,compaction" },
+    only: { type: "string", default: "restore,snapshot,defragment,reclaim,compaction,backup" },
+    "backup-store": { type: "string", default: "directory" },
+    "backup-seconds": { type: "string", default: "20" },
+    "backup-writes": { type: "string", default: "200000" },
     peers: { type: "string", default: join(process.cwd(), "node_modules", ".cache", "peers") },
     folder: { type: "string", default: tmpdir() },
     contender: { type: "string" },
@@ -316,13 +322,22 @@ async function compaction(programs: Programs): Promise<void> {
   await server.stop();
 }
 
+async function backup(programs: Programs): Promise<void> {
+  if (programs.name !== "ours") return;
+  const [seconds, writes] = [Number(options["backup-seconds"]), Number(options["backup-writes"])];
+  const store = options["backup-store"];
+  await measureBackup(programs, { work, store, seconds, writes }, (figure, value, digits) =>
+    note(`backup, ${figure}`, "ours", value, digits),
+  );
+}
+
 function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? NaN;
 }
 
 mkdirSync(work, { recursive: true });
 if (["restore", "snapshot", "defragment", "reclaim"].some((name) => chosen.has(name))) await makeImage();
-const steps = { restore, snapshot, defragment, reclaim, compaction };
+const steps = { restore, snapshot, defragment, reclaim, compaction, backup };
 for (let round = 1; round <= rounds; round++) {
   for (const [name, step] of Object.entries(steps)) {
     if (!chosen.has(name)) continue;

@@ -95,14 +95,16 @@ test("a member that lacks the entries reports the gap and starts a timeline with
   await cluster.write(5);
   await cluster.settle();
   const [first, second, third] = cluster.machines;
-  for (const machine of cluster.machines) machine.kill();
+  await scheduler.run(third.stop());
+  for (const machine of [first, second]) machine.kill();
   for (const machine of [first, second]) machine.flags = machine.flags.filter((flag) => !flag.includes("backup"));
   await scheduler.run(Promise.all([first.boot(), second.boot()]));
   await cluster.write(40, 20);
   const timeMs = first.platform!.clock.now();
   // It receives a snapshot instead of the entries.
   await scheduler.run(third.boot());
-  await scheduler.runUntil(() => third.backup?.window !== undefined);
+  for (let seconds = 0; seconds < 40 && third.backup?.window?.to.revision !== 46; seconds++)
+    await scheduler.runFor(1_000);
   expect(third.backup?.totals.gaps).toBe(1);
   const [old, next] = await cluster.timelines();
   expect(next.parent).toMatchObject({ timeline: old.id, revision: 6, reason: "gap" });

@@ -19,9 +19,6 @@ export interface TimelineSummary {
   readonly last: Point;
 }
 
-/** A timeline of the same cluster that ended this long before the target no longer competes with a newer one. */
-const endedMsMin = 60_000;
-
 /** The timelines that hold anything, oldest first. With `only`, the others are read for their last revision alone. */
 export async function summarizeTimelines(
   store: ObjectStore,
@@ -97,12 +94,13 @@ function competes(older: TimelineSummary, chosen: TimelineSummary, target: Resto
   const isContinued = parent?.reason === "gap" && parent.timeline === older.timeline.id;
   // Revisions and indexes repeat after a restore or a new bootstrap.
   if (target.kind === "revision" || target.kind === "index") return !isContinued;
-  // An unrelated cluster may be idle rather than gone.
-  if (parent === null && clusterId !== older.timeline.clusterId) return true;
+  // An unrelated cluster may be idle rather than gone. A recovered one continues above the old revisions.
+  const isUnrelated = parent === null && clusterId !== older.timeline.clusterId;
+  if (isUnrelated && chosen.bases[0].revision < older.last.revision) return true;
   if (older.last.timeMs <= Date.parse(createdAt)) return false;
-  const timeMs = Math.min(target.kind === "time" ? target.timeMs : Infinity, chosen.last.timeMs);
-  if (isContinued) return older.last.timeMs > timeMs && target.kind === "latest";
-  return clusterId !== older.timeline.clusterId || older.last.timeMs + endedMsMin >= timeMs;
+  if (clusterId !== older.timeline.clusterId) return true;
+  // After an outage two members may each start a timeline of the same history. All members then move to the newer one.
+  return older.last.timeMs > chosen.last.timeMs && older.last.index !== chosen.last.index;
 }
 
 function describe({ timeline, bases, last }: TimelineSummary): string {

@@ -2,10 +2,12 @@
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { eventually } from "../support/eventually.ts";
-import { freePorts, patienceMs, removeFolder, temporaryFolder } from "../support/process.ts";
+import { freePorts, patienceMs, removeFolder, runBeside, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 /** No HOME, no writable working directory and, if possible, a user that owns nothing. */
 const unprivileged = {
@@ -41,6 +43,7 @@ export async function expectWorkingPrograms(bin: string): Promise<void> {
     expect(etcdctl("get", "greeting", "--print-value-only")).toBe("hello\n");
     etcdctl("snapshot", "save", `${folder}/snapshot.db`);
     execute(join(bin, "etcdutl"), "snapshot", "restore", `${folder}/snapshot.db`, `--data-dir=${folder}/restored`);
+    await expectS3Client(bin);
     if (process.platform === "linux") expect(readFileSync(`/proc/${member.pid}/comm`, "utf8")).toBe("etcd\n");
   } finally {
     member.kill("SIGTERM");
@@ -48,6 +51,30 @@ export async function expectWorkingPrograms(bin: string): Promise<void> {
     removeFolder(folder);
   }
   expect(member.exitCode).toBe(0);
+}
+
+/** The AWS SDK is a separate bundle, which both programs must find. */
+async function expectS3Client(bin: string): Promise<void> {
+  const server = createServer((_, response) => response.writeHead(403).end("<Error><Code>AccessDenied</Code></Error>"));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const env = { AWS_ACCESS_KEY_ID: "key", AWS_SECRET_ACCESS_KEY: "secret", AWS_EC2_METADATA_DISABLED: "true" };
+  const folder = temporaryFolder();
+  const args = ["--quorate-backup-url=s3://bucket", `--quorate-backup-s3-endpoint=${endpoint}`];
+  const member = await ServerProcess.launch({ command: join(bin, "etcd"), dataDir: join(folder, "data"), args, env });
+  try {
+    const list = await runBeside(
+      join(bin, "quorate"),
+      ["backup", "list", "--dir=s3://bucket", `--s3-endpoint=${endpoint}`],
+      env,
+    );
+    expect(list.stderr).toContain("AccessDenied (HTTP 403)");
+    expect(await member.waitForLine("AccessDenied (HTTP 403)")).toBe(true);
+  } finally {
+    await member.kill();
+    server.close();
+    removeFolder(folder);
+  }
 }
 
 /** The body of an async function that has `startEtcd` and `connect` in scope. */

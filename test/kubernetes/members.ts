@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { Agent } from "node:https";
 import { join } from "node:path";
 import { CertificateAuthority, type Pair } from "../support/certificates.ts";
-import { freePorts, program, runBeside } from "../support/process.ts";
+import { freePorts, program, removeFolder, runBeside } from "../support/process.ts";
 import { clientFlags, fetchPage, memberFiles, TlsMember } from "../support/tls-member.ts";
 import { patiently } from "./patiently.ts";
 
@@ -25,11 +25,13 @@ export class Members {
   readonly #folder: string;
   readonly #ports: readonly number[];
   readonly #flags: readonly string[];
+  readonly #env: Readonly<Record<string, string>>;
   readonly #removed = new Set<number>();
   readonly #agent = new Agent({ keepAlive: true });
   #running: TlsMember[] = [];
 
-  private constructor(folder: string, ports: readonly number[], flags: readonly string[]) {
+  private constructor(folder: string, ports: readonly number[], flags: readonly string[], env: Record<string, string>) {
+    this.#env = env;
     this.#folder = folder;
     this.#ports = ports;
     this.authority = new CertificateAuthority(folder, "etcd-ca");
@@ -39,8 +41,12 @@ export class Members {
     this.client = this.authority.sign("kube-apiserver-etcd-client");
   }
 
-  static async start(folder: string, flags: readonly string[] = []): Promise<Members> {
-    const members = new Members(folder, await freePorts(2 * memberCount), flags);
+  static async start(
+    folder: string,
+    flags: readonly string[] = [],
+    env: Record<string, string> = {},
+  ): Promise<Members> {
+    const members = new Members(folder, await freePorts(2 * memberCount), flags, env);
     members.#running = await Promise.all(Array.from({ length: memberCount }, (_, index) => members.#launch(index)));
     await Promise.all(members.#running.map((member) => member.ready()));
     return members;
@@ -123,6 +129,18 @@ export class Members {
     return this.#running[index].stop();
   }
 
+  /** Deletes a stopped member's data directory. @returns the flags that restore it. */
+  eraseDisk(index: number): string[] {
+    const { dataDir, name, initialCluster, peerPort } = this.#running[index];
+    removeFolder(dataDir);
+    return [
+      `--data-dir=${dataDir}`,
+      `--name=${name}`,
+      `--initial-cluster=${initialCluster}`,
+      `--initial-advertise-peer-urls=https://127.0.0.1:${peerPort}`,
+    ];
+  }
+
   /** Goes on with its data. */
   async restart(index: number): Promise<void> {
     this.#running[index] = await this.#launch(index);
@@ -144,6 +162,7 @@ export class Members {
       peerScheme: "https",
       initialCluster: all.join(","),
       flags: this.#flags,
+      env: this.#env,
     });
   }
 }

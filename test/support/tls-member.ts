@@ -26,6 +26,7 @@ export interface TlsMemberOptions {
   readonly dataDir?: string;
   /** Working directory, for flags that name files in it. */
   readonly cwd?: string;
+  readonly env?: Readonly<Record<string, string>>;
 }
 
 export class TlsMember {
@@ -73,7 +74,7 @@ export class TlsMember {
     ];
     const child = spawn(command, all, {
       stdio: ["ignore", "ignore", "pipe"],
-      env: { PATH: process.env["PATH"], ETCD_VERIFY: "all" },
+      env: { PATH: process.env["PATH"], ETCD_VERIFY: "all", ...options.env },
       cwd: options.cwd,
     });
     return new TlsMember(child, { port: ports[0], peerPort: ports[1], endpoint, dataDir, name, initialCluster });

@@ -30,6 +30,7 @@ export class BaseKeeper {
   /** The last entry that a check found missing. Earlier bases do not lead to the present. */
   #missingIndex = 0;
   #sinceBase = { segments: 0, bytes: 0 };
+  #isNew = true;
   #running: Promise<void> | undefined;
   #checkDueMs = 0;
   #fullCheckDueMs: number;
@@ -55,7 +56,10 @@ export class BaseKeeper {
 
   /** Reads what other members and commands have written. */
   async refresh(): Promise<void> {
-    const { store } = this.#context;
+    const { store, member, log } = this.#context;
+    // A member that was killed while it took a base left an unencrypted copy.
+    if (this.#isNew) await tryRemoveAsync(member.platform.disk, scratchDirOf(member, "base"), log, { recursive: true });
+    this.#isNew = false;
     this.#bases = await listBases(store, this.#timeline.id, this.#signal);
     this.verification = await readVerification(store, this.#timeline.id, this.#signal);
   }

@@ -8,7 +8,7 @@ import { formatId } from "../../membership/member.ts";
 import type { Segment } from "../repository/keys.ts";
 import { readOrigin } from "../repository/origin.ts";
 import { formatTime } from "../repository/repository.ts";
-import { fingerprintOf } from "../repository/segment.ts";
+import { fingerprintOf, isRequest } from "../repository/segment.ts";
 import {
   findHead,
   listTimelineIds,
@@ -37,7 +37,7 @@ export class TimelineFinder {
   readonly #manifests = new Map<string, Timeline | null>();
   readonly #different = new Set<string>();
   #ids: readonly string[] = [];
-  /** The newest timeline whose last entry this member no longer has. */
+  /** The newest timeline that this member lacks the entries to continue. */
   #unreachable: TimelineHead | undefined;
 
   constructor(context: BackupContext) {
@@ -60,7 +60,8 @@ export class TimelineFinder {
       const { id, clusterId } = timeline;
       if (id <= after || clusterId !== formatId(member.clusterId) || this.#different.has(id)) continue;
       const head = await findHead(store, id, signal);
-      const verdict = head && (await this.compare(id, head));
+      let verdict = head && (await this.compare(id, head));
+      if (head !== undefined && verdict === "same" && !(await this.#canContinue(head))) verdict = "unknown";
       if (head !== undefined && verdict === "same") return { match: { timeline, head }, isUncertain };
       if (head !== undefined && verdict === "unknown") this.#unreachable ??= { timeline, head };
       isUncertain ||= verdict !== "different";
@@ -97,6 +98,17 @@ export class TimelineFinder {
     this.#manifests.set(timeline.id, timeline);
     this.#ids = [...this.#ids, timeline.id];
     return timeline;
+  }
+
+  /** False if a received snapshot replaced the entries between `head` and the next request. */
+  async #canContinue(head: Segment): Promise<boolean> {
+    const { committedLog, raft } = this.#context.member;
+    for (let index = head.index + 1; index <= raft.appliedIndex; index++) {
+      const entries = await committedLog.read(index, 1);
+      if (entries === undefined) return false;
+      if (entries.length === 0 || isRequest(entries[0])) break;
+    }
+    return true;
   }
 
   async #parent(): Promise<TimelineParent | null> {

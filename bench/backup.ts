@@ -1,0 +1,183 @@
+/**
+ * Continuous backup, for bench/operations.ts:
+ *
+ *     cost     three members at 1,000 writes a second, without and with backup: their CPU time, and the clients' p99
+ *     loss     the members with backup are killed: the age of the oldest acknowledged write that the restore lacks
+ *     replay   writes per second of a restore, and its peak memory for a quarter of the changes and for all of them
+ */
+import { spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Client } from "../src/client/client.ts";
+import { methods } from "../src/client/methods.ts";
+import { awsEnvironment, bucket, startS3Server } from "../test/s3/servers.ts";
+import { RunningCluster } from "./cluster.ts";
+import { connect } from "./connect.ts";
+import { type Contender, RunningServer } from "./servers.ts";
+
+export interface BackupOptions {
+  readonly work: string;
+  /** `directory`, or `SeaweedFS` after `.ci/install-tools seaweedfs`. */
+  readonly store: string;
+  readonly seconds: number;
+  readonly writes: number;
+}
+
+type Note = (figure: string, value: number, digits?: number) => void;
+
+const streams = 50;
+const writesPerSecond = 1_000;
+const warmUpMs = 10_000;
+const keys = 5_000;
+const compactionWrites = 10_000;
+const within = { timeoutMs: 60_000 };
+const noise = randomBytes(1 << 20).toString("hex");
+
+/** 1 KiB values that compress to about half. */
+async function write(client: Client, number: number): Promise<number> {
+  const start = (number * 7_919) % (noise.length - 1024);
+  const pair = {
+    key: Buffer.from(`/registry/pods/default/pod-${number % keys}`),
+    value: Buffer.from(noise.slice(start, start + 1024)),
+  };
+  return Number((await client.call(methods.put, pair, within)).header?.revision);
+}
+
+export async function measureBackup(ours: Contender, options: BackupOptions, note: Note): Promise<void> {
+  const { store } = options;
+  if (store !== "directory" && store !== "SeaweedFS") throw new Error("--backup-store is directory or SeaweedFS");
+  const work = mkdtempSync(join(options.work, "backup-"));
+  const server = store === "SeaweedFS" ? await startS3Server(store) : undefined;
+  if (server !== undefined) Object.assign(process.env, awsEnvironment, { AWS_ENDPOINT_URL: server.endpoint });
+  const root = server === undefined ? work : `s3://${bucket}`;
+  try {
+    await measureCost(ours, { ...options, work }, `${root}/cost`, note);
+    await measureReplay(ours, { ...options, work }, `${root}/replay`, note);
+  } finally {
+    await server?.stop();
+    rmSync(work, { recursive: true });
+  }
+}
+
+function withBackup(ours: Contender, url: string): Contender {
+  return { ...ours, args: [`--quorate-backup-url=${url}`] };
+}
+
+async function measureCost(ours: Contender, options: BackupOptions, url: string, note: Note): Promise<void> {
+  const plain = await steadyLoad(ours, options);
+  const backed = await steadyLoad(withBackup(ours, url), options);
+  note("writes per second", backed.rate);
+  note("CPU µs per write, without", plain.cpuPerWrite);
+  note("CPU µs per write, with", backed.cpuPerWrite);
+  note("CPU, % more (aim: 10)", 100 * (backed.cpuPerWrite / plain.cpuPerWrite - 1), 1);
+  note("p99 ms, without", plain.p99, 2);
+  note("p99 ms, with", backed.p99, 2);
+  note("p99, % more (aim: 10)", 100 * (backed.p99 / plain.p99 - 1), 1);
+  const { revision } = await restore(url, options.work, []);
+  const lost = backed.acknowledged.find((each) => each.revision > revision);
+  note(
+    "seconds of acknowledged writes lost (aim: 2)",
+    lost === undefined ? 0 : (backed.killedMs - lost.atMs) / 1000,
+    2,
+  );
+}
+
+/** Ends by killing all members under load. */
+async function steadyLoad(contender: Contender, { work, seconds }: BackupOptions) {
+  const cluster = await RunningCluster.start(contender, work, 3, { isSplit: false });
+  const client = connect(cluster.ports[0]);
+  const acknowledged: { revision: number; atMs: number; tookMs: number }[] = [];
+  const periodMs = (1000 * streams) / writesPerSecond;
+  let number = 0;
+  let isOver = false;
+  const stream = async (position: number): Promise<void> => {
+    for (let dueMs = performance.now() + (position * periodMs) / streams; !isOver; dueMs += periodMs) {
+      await sleep(Math.max(0, dueMs - performance.now()));
+      const startedMs = performance.now();
+      const revision = await write(client, number++).catch((error: unknown) => {
+        if (!isOver) throw error;
+      });
+      if (revision !== undefined)
+        acknowledged.push({ revision, atMs: performance.now(), tookMs: performance.now() - startedMs });
+    }
+  };
+  const load = Promise.all(Array.from({ length: streams }, (_, position) => stream(position)));
+  await sleep(warmUpMs);
+  const [first, cpuBefore] = [acknowledged.length, cluster.cpuSeconds()];
+  await sleep(seconds * 1000);
+  const cpuSeconds = cluster.cpuSeconds() - cpuBefore;
+  const latencies = acknowledged
+    .slice(first)
+    .map(({ tookMs }) => tookMs)
+    .sort((a, b) => a - b);
+  // The kill falls anywhere between two uploads.
+  await sleep(Math.random() * 1000);
+  isOver = true;
+  const killedMs = performance.now();
+  await cluster.stop("SIGKILL");
+  client.close();
+  await load;
+  const p99 = latencies[Math.floor(latencies.length * 0.99)];
+  return {
+    acknowledged,
+    killedMs,
+    p99,
+    rate: latencies.length / seconds,
+    cpuPerWrite: (1e6 * cpuSeconds) / latencies.length,
+  };
+}
+
+async function measureReplay(ours: Contender, { work, writes }: BackupOptions, url: string, note: Note): Promise<void> {
+  const server = await RunningServer.start(withBackup(ours, url), work);
+  const client = connect(server.port);
+  const gauge = async (name: string): Promise<number> => {
+    const text = await (await fetch(`http://127.0.0.1:${server.port}/metrics`)).text();
+    return Number(new RegExp(`^quorate_backup_${name} (.*)$`, "m").exec(text)?.[1]);
+  };
+  while (!((await gauge("window_start_revision")) > 0)) await sleep(200);
+  let next = 0;
+  const fill = async (): Promise<void> => {
+    while (next < writes) {
+      const revision = await write(client, next++);
+      if (revision % compactionWrites === 0) await client.call(methods.compact, { revision: BigInt(revision) }, within);
+    }
+  };
+  await Promise.all(Array.from({ length: 256 }, fill));
+  while ((await gauge("lag_seconds")) > 0) await sleep(200);
+  client.close();
+  await server.stop();
+  const quarter = await restore(url, work, [`--to-revision=${Math.floor(writes / 4)}`]);
+  const all = await restore(url, work, []);
+  note("replay, writes per second (aim: 20000)", all.replayed / all.seconds);
+  note("replay, writes per CPU second", all.replayed / all.cpuSeconds);
+  note("restore of a quarter of the changes, peak MB", quarter.peakBytes / 2 ** 20);
+  note("restore of all changes, peak MB", all.peakBytes / 2 ** 20);
+}
+
+/** Measures the whole command, with its start and the download of the base. */
+async function restore(url: string, work: string, flags: readonly string[]) {
+  const dataDir = join(work, "restored");
+  const startedMs = performance.now();
+  const args = ["bin/quorate", "restore", `--from=${url}`, `--data-dir=${dataDir}`, "-w=json", ...flags];
+  const child = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "pipe"] });
+  const printed = { stdout: "", stderr: "" };
+  for (const name of ["stdout", "stderr"] as const)
+    child[name].on("data", (chunk: Buffer) => (printed[name] += chunk.toString()));
+  let [peakBytes, cpuSeconds] = [0, 0];
+  const sampler = setInterval(() => {
+    const peak = /VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${child.pid}/status`, "utf8"));
+    const [user, system] = readFileSync(`/proc/${child.pid}/stat`, "utf8").split(" ").slice(13, 15).map(Number);
+    peakBytes = Math.max(peakBytes, 1024 * Number(peak?.[1] ?? 0));
+    cpuSeconds = (user + system) / 100;
+  }, 20);
+  child.once("exit", () => clearInterval(sampler));
+  await once(child, "close");
+  const seconds = (performance.now() - startedMs) / 1000;
+  if (child.exitCode !== 0) throw new Error(printed.stderr);
+  rmSync(dataDir, { recursive: true });
+  const { revision, base } = JSON.parse(printed.stdout) as { revision: number; base: { revision: number } };
+  return { revision, replayed: revision - base.revision, seconds, cpuSeconds, peakBytes };
+}

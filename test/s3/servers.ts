@@ -1,0 +1,135 @@
+/** Real S3 servers on the loopback interface. Garage ignores conditional writes. */
+import { execFile } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { promisify } from "node:util";
+import { CreateBucketCommand, PutObjectCommand, S3Client } from "@aws-sdk/client-s3";
+import { eventually } from "../support/eventually.ts";
+import { freePorts, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+
+export const accessKeyId = `GK${"0123456789ab".repeat(2)}`;
+export const secretAccessKey = "fedcba9876543210".repeat(4);
+export const bucket = "backups";
+const region = "us-east-1";
+
+/** Static credentials, and nothing else that the SDK could find on this machine or its network. */
+export const awsEnvironment = {
+  AWS_ACCESS_KEY_ID: accessKeyId,
+  AWS_SECRET_ACCESS_KEY: secretAccessKey,
+  AWS_SESSION_TOKEN: "",
+  AWS_PROFILE: "",
+  AWS_REGION: region,
+  AWS_CONFIG_FILE: "/nonexistent",
+  AWS_SHARED_CREDENTIALS_FILE: "/nonexistent",
+  AWS_EC2_METADATA_DISABLED: "true",
+};
+
+export interface S3Server {
+  readonly endpoint: string;
+  readonly port: number;
+  readonly process: ServerProcess;
+  stop(): Promise<void>;
+}
+
+type Launch = (folder: string) => Promise<{ readonly process: ServerProcess; readonly prepare?: () => Promise<void> }>;
+
+const tool = (name: string, program: string): string => resolve("node_modules/.cache/tools", name, "bin", program);
+
+const launchSeaweedFs: Launch = async (folder) => {
+  const ports = await freePorts(8);
+  const flags = [
+    "server",
+    `-dir=${folder}`,
+    "-ip=127.0.0.1",
+    "-ip.bind=127.0.0.1",
+    "-master.telemetry=false",
+    "-master.volumeSizeLimitMB=64",
+    "-volume.max=100",
+    "-volume.preStopSeconds=0",
+    "-s3",
+    "-s3.port.iceberg=0",
+    `-s3.localSocket=${folder}/s3.sock`,
+    `-filer.localSocket=${folder}/filer.sock`,
+    ...["s3", "master", "volume", "filer"].flatMap((part, at) => [
+      `-${part}.port=${ports[2 * at]}`,
+      `-${part}.port.grpc=${ports[2 * at + 1]}`,
+    ]),
+  ];
+  return {
+    process: ServerProcess.spawn({
+      command: tool("seaweedfs", "weed"),
+      flags,
+      env: awsEnvironment,
+      port: ports[0],
+      peerUrl: "",
+    }),
+  };
+};
+
+const launchGarage: Launch = async (folder) => {
+  const [port, rpcPort] = await freePorts(2);
+  const config = join(folder, "garage.toml");
+  writeFileSync(
+    config,
+    `metadata_dir = "${folder}/meta"
+data_dir = "${folder}/data"
+replication_factor = 1
+rpc_bind_addr = "127.0.0.1:${rpcPort}"
+rpc_public_addr = "127.0.0.1:${rpcPort}"
+rpc_secret = "${secretAccessKey}"
+[s3_api]
+s3_region = "${region}"
+api_bind_addr = "127.0.0.1:${port}"
+`,
+  );
+  const command = tool("garage", "garage");
+  const garage = async (...args: string[]): Promise<string> =>
+    (await promisify(execFile)(command, ["-c", config, ...args])).stdout;
+  return {
+    process: ServerProcess.spawn({ command, flags: ["-c", config, "server"], env: {}, port, peerUrl: "" }),
+    async prepare() {
+      await eventually("Garage responds", () => garage("status"), { pauseMs: 100 });
+      await garage("layout", "assign", "-z", "a", "-c", "1G", (await garage("node", "id", "-q")).slice(0, 16));
+      await garage("layout", "apply", "--version", "1");
+      await garage("key", "import", "--yes", accessKeyId, secretAccessKey);
+      await garage("key", "allow", "--create-bucket", accessKeyId);
+    },
+  };
+};
+
+const launchers = { SeaweedFS: launchSeaweedFs, Garage: launchGarage };
+export const serverNames = ["SeaweedFS", "Garage"] as const;
+
+/** Resolves when {@link bucket} accepts writes. */
+export async function startS3Server(name: keyof typeof launchers): Promise<S3Server> {
+  const folder = temporaryFolder();
+  const { process: server, prepare } = await launchers[name](folder);
+  const { endpoint, port } = server;
+  const stop = async (): Promise<void> => {
+    await server.kill();
+    removeFolder(folder);
+  };
+  process.env["AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED"] = "true";
+  const client = new S3Client({
+    endpoint,
+    region,
+    forcePathStyle: true,
+    credentials: { accessKeyId, secretAccessKey },
+  });
+  try {
+    await prepare?.();
+    const patience = { pauseMs: 200, limitMs: 100_000 };
+    await eventually("the bucket is created", () => client.send(new CreateBucketCommand({ Bucket: bucket })), patience);
+    await eventually(
+      "the bucket accepts writes",
+      () => client.send(new PutObjectCommand({ Bucket: bucket, Key: "ready", Body: "yes" })),
+      patience,
+    );
+    return { endpoint, port, process: server, stop };
+  } catch (cause) {
+    await stop();
+    throw new Error(`${name} did not start:\n${server.lines.slice(-20).join("\n")}`, { cause });
+  } finally {
+    client.destroy();
+  }
+}
