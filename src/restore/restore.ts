@@ -113,6 +113,7 @@ function holdsKubernetes(backend: Backend): boolean {
       found = Buffer.from(decodeKeyValue(row).key).indexOf(kubernetesPrefix) === 0;
       return !found;
     },
+    "transient",
   );
   return found;
 }
