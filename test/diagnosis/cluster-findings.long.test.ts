@@ -101,12 +101,12 @@ test("a throttled member is starved of CPU, and preflight shares the finding", a
     await sleep(200);
   };
   await during(throttle, expectFindings("cpu-starvation", [{ members: ["m3"] }], m1.endpoint, "--window=2s"));
-  for (let round = 0; round < 4; round++) await throttle();
-  const { stdout } = await quorate("preflight", `--endpoints=${m1.endpoint}`, "-w=json");
-  expect(JSON.parse(stdout)).toContainEqual({
-    verdict: "warn",
-    text: "m3 does not get enough CPU time (see quorate doctor)",
+  const warned = eventually("preflight warns", async () => {
+    const { stdout } = await quorate("preflight", `--endpoints=${m1.endpoint}`, "-w=json");
+    const text = "m3 does not get enough CPU time (see quorate doctor)";
+    expect(JSON.parse(stdout)).toContainEqual({ verdict: "warn", text });
   });
+  await during(throttle, warned);
 });
 
 test("a member with a wrong clock is named", async () => {

@@ -41,6 +41,11 @@ test("an API group is not a resource", () => {
   expect(summaryOf(sizes)).toBe("19 % is /registry/example.com/widgets/");
 });
 
+test("Services and Endpoints are two resources", () => {
+  const sizes = { "/registry/services/specs": 30, "/registry/services/endpoints": 30, "/registry/minions": 40 };
+  expect(summaryOf(sizes)).toBe("40 % is /registry/minions/");
+});
+
 test("a namespace with nearly all of its resource, and larger data of another application, are named", () => {
   expect(summaryOf({ "/registry/pods/a": 78, "/registry/pods/b": 2, "/registry/minions": 20 })).toBe(
     "78 % is /registry/pods/a/",

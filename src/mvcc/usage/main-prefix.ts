@@ -7,15 +7,15 @@ import { bytesOf, type PrefixUsage } from "./usage.ts";
 
 /** The default `--etcd-prefix`, also below a tenant's directory, and those of OpenShift. */
 const root = String.raw`^(?:/[^/]+)?/(?:registry|kubernetes\.io|openshift\.io)/`;
-/** The name of an API group contains a dot. */
-const group = String.raw`(?:[^/.]*\.[^/]*/)?`;
+/** The name of an API group contains a dot. `services/` holds two resources, `specs` and `endpoints`. */
+const group = String.raw`(?:[^/.]*\.[^/]*/|services/)?`;
 const resourcePattern = new RegExp(`${root}${group}[^/.]+/$`);
 const containerPattern = new RegExp(`^/?$|${root}${group}$`);
 /** A namespace or key with this much of its resource is the more precise name. */
 const dominantShare = 0.9;
 
 export function isResource(prefix: Uint8Array): boolean {
-  return resourcePattern.test(asBuffer(prefix).toString("latin1"));
+  return resourcePattern.test(asBuffer(prefix).toString("latin1")) && !isContainer(prefix);
 }
 
 /** Whether the prefix only contains resources, and so explains nothing. */

@@ -11,6 +11,7 @@ test.each([
     "/registry/apiextensions.k8s.io/customresourcedefinitions/",
   ],
   ["/registry/example.com/widgets", "/registry/example.com/widgets"],
+  ["/registry/services/endpoints/default/web", "/registry/services/endpoints/"],
   ["/users/1042/name", "/users/"],
   ["/config/key", "/config/"],
   ["app/locks/a/b", "app/locks/"],

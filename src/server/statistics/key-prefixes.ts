@@ -16,6 +16,8 @@ const cacheSize = 1024;
 const [slash, dot, zero, nine] = Buffer.from("/.09");
 const separators = Buffer.from(":|,;#");
 const registry = Buffer.from("/registry/");
+/** Holds two resources, `specs` and `endpoints`. */
+const services = "/registry/services/";
 
 /** Reuses labels, so a request for a known prefix allocates nothing. A label's key is the prefix in Latin-1. */
 export class KeyPrefixes {
@@ -46,7 +48,7 @@ function prefixLength(key: Uint8Array): number {
     if (byte === slash) {
       if (segments === 1 && digits >= idDigitsMin && !hasDot) return length;
       length = index + 1;
-      if (++segments === 3 || (segments === 2 && !hasDot)) return length;
+      if (++segments === 3 || (segments === 2 && !hasDot && !spells(services, key, length))) return length;
       digits = 0;
       hasDot = false;
     } else if (byte === dot) hasDot = true;
