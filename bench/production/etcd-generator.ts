@@ -31,8 +31,12 @@ export async function runEtcdGenerator(executable: string, job: LoadJob): Promis
       : ["range", "foo", "--consistency=l"];
   const args = [
     `--endpoints=${ports.map((port) => `https://127.0.0.1:${port}`).join(",")}`,
-    ...[`--cacert=${tls.cert}`, `--cert=${tls.cert}`, `--key=${tls.key}`, "--precise"],
-    ...[`--conns=${Math.min(clients, connectionsMax)}`, `--clients=${clients}`],
+    `--cacert=${tls.cert}`,
+    `--cert=${tls.cert}`,
+    `--key=${tls.key}`,
+    `--conns=${Math.min(clients, connectionsMax)}`,
+    `--clients=${clients}`,
+    "--precise",
     ...operation,
     `--total=${total}`,
     ...(rate === undefined ? [] : [`--rate=${rate}`]),
