@@ -12,6 +12,9 @@
  *    +--- it ends itself: cannot start, cannot go on, removed, a bug
  * ```
  */
+// A member loads this on demand. It must be loaded already, because virtual time does not wait for the module loader.
+// oxlint-disable-next-line import/no-unassigned-import
+import "../../src/backup/continuous/continuous-backup.ts";
 import { asError } from "../../src/base/errors.ts";
 import { Failpoints } from "../../src/base/failpoints.ts";
 import { parseArguments } from "../../src/embed/settings/parse.ts";
