@@ -72,7 +72,7 @@ export function writeWithoutValues(
         end += sizeOfLength(pair.length);
         assert(compareBytes(bytes.subarray(end - pair.length, end), pair) === 0, "a pair is written as it is read");
       }
-      assert(end === memory.end, "pairs are written one behind the other");
+      assert(end === memory.end, "pairs are written contiguously");
     }
     if (at === to) return to;
     const pair = pairWithoutValue(core, rows, slot[at], main[at], sub[at]);

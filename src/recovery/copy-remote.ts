@@ -13,6 +13,7 @@ import { humanSize } from "../base/human-size.ts";
 import { messageOf } from "../base/errors.ts";
 import { InUseError } from "./read-source.ts";
 import type { SshOptions } from "./ssh-options.ts";
+import { inUse, lockScript } from "./remote-lock.ts";
 import { formatRemotePath, type RemotePath } from "./remote-path.ts";
 import { quoted } from "./shell-quote.ts";
 import { startOnHost, Subprocess } from "./subprocess.ts";
@@ -31,15 +32,13 @@ export interface RemoteCopy {
   readonly origin: { readonly path: string; readonly walDir: string | undefined };
 }
 
-const inUse = 4;
-
 /** Contains no single quotes or line breaks, so that every login shell passes it on unchanged. */
 const script = [
   'ls -- "$1" >/dev/null || exit 3',
   'if [ -f "$1" ]; then top=$(CDPATH= cd -- "$(dirname -- "$1")" && pwd)/$(basename -- "$1"); wal=; set -- ".$top"',
   'else CDPATH= cd -- "$1" || exit 3; top=$(pwd); wal=',
   'ls -d member/. >/dev/null || { echo "There is no member/ in it, but: $(ls | tail -n 20 | tr "\\n" " ")" >&2; exit 3; }',
-  `if [ -f member/snap/db ] && command -v flock >/dev/null; then exec 9<member/snap/db; flock -n 9 || exit ${inUse}; fi`,
+  lockScript,
   'if [ -n "$2" ] && { [ -d "$2" ] || [ ! -d member/wal ]; }; then wal=$(CDPATH= cd -- "$2" && pwd) || exit 3; fi',
   'set -- ".$top/member" ${wal:+".$wal"}; fi',
   "cd /",

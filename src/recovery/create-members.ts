@@ -39,11 +39,18 @@ export interface InitialState {
   readonly entries: readonly Entry[];
 }
 
+/**
+ * Gives a new directory, with all below it, the owner of the old files.
+ *
+ * @param replaced - the `member` directory of an in-place member, whose owner and permissions take precedence.
+ */
+export type Adopt = (path: string, replaced?: string) => void;
+
 export interface CreationContext {
   readonly platform: Platform;
   readonly room: CopyStrategy;
-  /** Gives new files the owner of the old ones. Absent on a virtual disk. */
-  readonly adopt?: ((path: string) => void) | undefined;
+  /** Absent on a virtual disk. */
+  readonly adopt?: Adopt | undefined;
   readonly onProgress: (step: string) => void;
 }
 
@@ -90,7 +97,7 @@ async function writeDatabases(context: CreationContext, plan: Plan, state: Initi
 async function completeMembers(context: Omit<CreationContext, "room" | "onProgress">, plan: Plan): Promise<void> {
   for (const member of plan.members) await writeFiles(context, plan, member);
   await writePlan(context.platform.disk, { ...plan, isReady: true });
-  await installMembers(context.platform, plan);
+  await installMembers(context, plan);
 }
 
 /**
@@ -104,7 +111,7 @@ export async function resumeRecovery(
 ): Promise<boolean> {
   const { disk } = context.platform;
   if (plan.isReady) {
-    await installMembers(context.platform, plan);
+    await installMembers(context, plan);
     return true;
   }
   const [member] = plan.members;
@@ -150,11 +157,19 @@ function makeDurably(disk: Disk, directory: string): void {
 }
 
 /** Renames the staged directories into place. Idempotent. */
-async function installMembers({ disk }: Pick<Platform, "disk">, plan: Plan): Promise<void> {
+async function installMembers(
+  { platform, adopt }: Pick<CreationContext, "platform" | "adopt">,
+  plan: Plan,
+): Promise<void> {
+  const { disk } = platform;
   for (const { dataDir, walDir } of plan.members) {
-    if (walDir !== undefined) await installWal(disk, walDir, previousWalName(plan));
     const staged = join(dataDir, unfinishedMember);
     const path = join(dataDir, "member");
+    if (walDir !== undefined) {
+      await installWal(disk, walDir, previousWalName(plan));
+      const previous = join(walDir, previousWalName(plan));
+      if (disk.exists(previous)) adopt?.(previous, path);
+    }
     if (!disk.exists(staged)) continue;
     if (disk.exists(path)) disk.rename(path, join(dataDir, previousMemberName(plan)));
     disk.rename(staged, path);
@@ -247,8 +262,9 @@ async function writeFiles(
   disk.remove(walDir, { recursive: true });
   await writeWal(platform, clusterOf(plan, member), { walDir, snapDir });
   for (const directory of [snapDir, staged, member.dataDir]) await disk.syncDirectory(directory);
-  if (member.walDir !== undefined) adopt?.(walDir);
-  adopt?.(member.isInPlace ? staged : member.dataDir);
+  const replaced = member.isInPlace ? join(member.dataDir, "member") : undefined;
+  if (member.walDir !== undefined) adopt?.(walDir, replaced);
+  adopt?.(member.isInPlace ? staged : member.dataDir, replaced);
 }
 
 async function sync({ disk }: Platform, path: string): Promise<void> {

@@ -5,6 +5,7 @@
 import type { Writable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import type { SshOptions } from "./ssh-options.ts";
+import { inUse, lockScript } from "./remote-lock.ts";
 import { formatRemotePath, type RemotePath } from "./remote-path.ts";
 import { startOnHost, Subprocess } from "./subprocess.ts";
 
@@ -20,7 +21,6 @@ export interface SendOptions {
   readonly reach: SshOptions;
 }
 
-const inUse = 4;
 const isDone = 5;
 
 const ownerOf = (path: string): string => `$(ls -ldn -- "${path}" | tr -s " " : | cut -d : -f 3,4)`;
@@ -32,7 +32,7 @@ const ownerOf = (path: string): string => `$(ls -ldn -- "${path}" | tr -s " " : 
 const script = [
   'new=; [ -d "$1" ] || { mkdir -p -m 700 -- "$1" && new=1; }; CDPATH= cd -- "$1" || exit 3',
   `[ ! -e "$2" ] || [ ! -e member ] || exit ${isDone}`,
-  `if [ -f member/snap/db ] && command -v flock >/dev/null; then exec 9<member/snap/db; flock -n 9 || exit ${inUse}; fi`,
+  lockScript,
   "rm -rf member.restoring && mkdir -m 700 member.restoring || exit 3",
   "tar -xf - -C member.restoring || { rm -rf member.restoring; exit 3; }",
   // The files belong to root now, and the member usually runs as another user.
@@ -40,7 +40,8 @@ const script = [
   `if [ -n "$new" ]; then chown "${ownerOf("member.restoring")}" .; else chown -R "${ownerOf("$like")}" member.restoring; fi || exit 3; fi`,
   'if [ -e member ]; then mv member "$2"; else mkdir -p -m 700 "$2"; fi || exit 3',
   // The old WAL would restore the old member's identity.
-  'if [ -n "$3" ]; then if [ ! -e "$3/$4" ]; then mkdir -p -- "$3/$4.tmp" || exit 3',
+  'if [ -n "$3" ]; then if [ ! -e "$3/$4" ]; then newWal=; [ -d "$3" ] || newWal=$3; mkdir -p -- "$3/$4.tmp" || exit 3',
+  `[ "$(id -u)" != 0 ] || chown -- "${ownerOf("member.restoring")}" "$3/$4.tmp" \${newWal:+"$newWal"} || exit 3`,
   'for log in "$3"/*.wal; do [ ! -e "$log" ] || mv "$log" "$3/$4.tmp" || exit 3; done',
   'mv "$3/$4.tmp" "$3/$4" || exit 3; fi',
   'mv -f member.restoring/wal/*.wal "$3" && rm -r member.restoring/wal || exit 3; fi',

@@ -128,3 +128,29 @@ test.runIf(isRoot)("root leaves only files that belong to the owner of the data 
   expect(foreign(restored, wals)).toEqual([]);
   expect(statSync(folder).uid).toBe(0);
 });
+
+test.runIf(isRoot)(
+  "recover keeps the owner and permissions of an in-place member, whoever owns the first source",
+  async () => {
+    const owner = 65_534;
+    const walDir = join(dataDir, "dedicated-wal");
+    mkdirSync(dataDir, 0o700);
+    chownSync(dataDir, owner, owner);
+    await (await start({ args: ["--wal-dir", walDir] })).stop();
+    const database = join(dataDir, "member", "snap", "db");
+    chmodSync(database, 0o640);
+    const copy = join(folder, "copy");
+    expect(runToEnd("cp", ["-r", dataDir, copy]).code).toBe(0);
+    const ssh = join(folder, "ssh");
+    writeFileSync(ssh, '#!/bin/sh\nfor last; do :; done\nexec sh -c "$last"\n', { mode: 0o755 });
+
+    const remote = ["--ssh", ssh, "--from", `node1:${copy}`, "--wal-dir", join(copy, "dedicated-wal")];
+    const recover = ["recover", ...remote, "--from", dataDir, "--wal-dir", walDir, "-w", "json"];
+    const { clusterId } = JSON.parse(runToEnd(program("quorate"), recover).stdout) as { clusterId: string };
+    const { code, stderr } = runToEnd(program("quorate"), [...recover, "--yes", clusterId]);
+    expect(code, stderr).toBe(0);
+    expect(readdirSync(dataDir)).toContainEqual(expect.stringMatching(/^member\.before-/));
+    expect(entries(dataDir).filter((path) => lstatSync(path).uid !== owner)).toEqual([]);
+    expect(statSync(database).mode & 0o777).toBe(0o640);
+  },
+);

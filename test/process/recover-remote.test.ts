@@ -2,10 +2,21 @@
  * `quorate recover` with places on other machines. In the place of ssh stands a script that runs here what would run there; the
  * same with OpenSSH's server is in test/interop.
  */
-import { chmodSync, chownSync, existsSync, mkdirSync, readdirSync, renameSync, statSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { copyRemote } from "../../src/recovery/copy-remote.ts";
+import { sendRemote } from "../../src/recovery/send-remote.ts";
 import { get, put, withClient } from "../support/client.ts";
 import {
   type Finished,
@@ -128,4 +139,35 @@ test("a directory of another machine comes here and goes back, whatever its name
   expect(JSON.parse(here.stdout)).toMatchObject({ disks: [{ name: join(folder, "a:b", "c"), damage: [] }] });
   server = await ServerProcess.start({ dataDir: join(folder, "a:b", "c") });
   expect(await withClient(server.endpoint, (client) => get(client, "key"))).toBe("value");
+});
+
+function sendTo(path: string, walDir = ""): Promise<void> {
+  const member = join(folder, "recovered", "default", "member");
+  const names = { previousMemberName: "member.before-1", previousWalName: "before-1" };
+  return sendRemote({ member, to: { host: "node1", path }, walDir, ...names, reach: { ssh: [ssh], isSudo: false } });
+}
+
+test.runIf(process.platform === "linux")(
+  "a member without the flock program is neither copied nor replaced",
+  async () => {
+    await server.kill();
+    const barePath = join(folder, "bare");
+    mkdirSync(barePath);
+    symlinkSync(process.execPath, join(barePath, "node"));
+    const running = join(folder, "a:b", "c");
+    server = await ServerProcess.start({ dataDir: running, env: { PATH: barePath } });
+    await expect(sendTo(running)).rejects.toThrow("is in use");
+    expect(recover("--from", `node1:${running}`, "--ssh", ssh).stderr).toContain("is in use");
+    await server.kill();
+    await sendTo(running);
+  },
+);
+
+test.runIf(process.getuid?.() === 0)("a WAL directory that root has to create belongs to the member", async () => {
+  const [target, walDir] = [join(folder, "target"), join(folder, "target-wal")];
+  mkdirSync(target);
+  chownSync(target, 65_534, 65_534);
+  await sendTo(target, walDir);
+  const owners = [".", ...readdirSync(walDir)].map((name) => statSync(join(walDir, name)).uid);
+  expect(owners).toEqual([65_534, 65_534, 65_534]);
 });

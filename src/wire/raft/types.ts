@@ -1,6 +1,6 @@
 /**
  * The messages of package `raftpb` (etcd-io/raft v3.6.0, raftpb/raft.proto): what the raft core exchanges with its
- * peers, its log and its storage threads. Encodings are in `codec.ts`.
+ * peers, its log and its storage threads. Encodings are in the `*-codec.ts` files.
  *
  * Node ids fill all 64 bits and are `bigint`; terms and indexes only grow by events, stay below 2^53 and are `number`
  * (the codec checks that where bytes become numbers).

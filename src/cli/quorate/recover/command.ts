@@ -19,8 +19,8 @@ import { quiet } from "../../../platform/quiet-logger.ts";
 import { readLines } from "../backup/recipients.ts";
 import { openRepository, s3Flags, timelineFlag } from "../backup/repository-flags.ts";
 import { fetchRepository, isRepository } from "../../../recovery/fetch-repository.ts";
-import { copyOwner } from "../../../recovery/file-owner.ts";
-import { resumeRecovery } from "../../../recovery/create-members.ts";
+import { copyOwner, copyPermissions } from "../../../recovery/file-owner.ts";
+import { type Adopt, resumeRecovery } from "../../../recovery/create-members.ts";
 import { fetchSources } from "../../../recovery/fetch-sources.ts";
 import { describeNext } from "./next-commands.ts";
 import { type FetchedSource, openSources, type Sources, walDirsOf } from "../../../recovery/open-sources.ts";
@@ -197,10 +197,15 @@ async function finish(
   return true;
 }
 
-/** The user of the first member that was given runs the new ones. */
-function adopterFor(disk: Disk, { from, fetched }: Sources): ((path: string) => void) | undefined {
+/** An in-place member keeps its owner. The other members get the owner of the first source, which may be on another machine. */
+function adopterFor(disk: Disk, { from, fetched }: Sources): Adopt | undefined {
   const like = from.map((name) => join(fetched?.get(name)?.path ?? name, "member")).find((path) => disk.exists(path));
-  return like === undefined ? undefined : (path) => copyOwner(path, like);
+  if (like === undefined) return undefined;
+  return (path, replaced) => {
+    const isReplacement = replaced !== undefined && disk.exists(replaced);
+    if (isReplacement) copyPermissions(path, replaced);
+    copyOwner(path, isReplacement ? replaced : like);
+  };
 }
 
 interface Conversation {
