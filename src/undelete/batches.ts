@@ -1,6 +1,10 @@
 /**
  * Orders the keys of a plan and divides them into transactions. An owner tree that fits into one transaction is written
  * atomically. A larger tree is written owners first, so that no dependent ever exists without its owners.
+ *
+ * Kubernetes expects one change of a resource per revision. When the API server closes a slow watch in the middle of a revision,
+ * the client resumes after that revision and never sees the remaining objects. So objects of one resource share a transaction
+ * only within a small tree, whose events fit into the smallest buffer of a watch.
  */
 import type { Candidate } from "./candidates.ts";
 import { generatedResources } from "./owners.ts";
@@ -13,6 +17,9 @@ export interface Limits {
 
 /** Below the server's defaults for `--max-txn-ops` and `--max-request-bytes`. */
 export const defaultLimits: Limits = { operations: 128, bytes: 1_500_000 };
+
+/** The smallest number of events that the API server buffers for a watch. */
+const watchBufferEvents = 10;
 
 /** The key occurs in the comparison, the put and the read of the failure branch. */
 const sizeOf = ({ key, value }: Candidate): number => 3 * key.length + (value?.length ?? 0) + 64;
@@ -35,7 +42,7 @@ export function makeBatches(plan: Plan, limits: Limits): Batches {
   return {
     contents: pack(contents, limits),
     namespaces: pack(all.filter(isNamespace), limits),
-    splitTrees: contents.filter((tree) => tree.length > 1 && !fits(tree.length, totalSize(tree), limits)).length,
+    splitTrees: contents.filter((tree) => tree.length > 1 && !isAtomic(tree, limits)).length,
   };
 }
 
@@ -81,22 +88,34 @@ function rank(tree: readonly Candidate[]): number {
 
 function pack(trees: readonly (readonly Candidate[])[], limits: Limits): Candidate[][] {
   const batches: Candidate[][] = [];
-  let batch: Candidate[] = [];
+  const resources = new Set<string>();
   let bytes = 0;
-  const makeRoom = (count: number, size: number): void => {
-    if (batch.length === 0 || fits(batch.length + count, bytes + size, limits)) return;
-    batches.push(batch);
-    [batch, bytes] = [[], 0];
-  };
-  for (const tree of trees) {
-    makeRoom(tree.length, totalSize(tree));
-    for (const member of tree) {
-      makeRoom(1, sizeOf(member));
-      batch.push(member);
-      bytes += sizeOf(member);
+  for (const unit of trees.flatMap((tree) => (isAtomic(tree, limits) ? [tree] : tree.map((member) => [member])))) {
+    const batch = batches.at(-1);
+    const repeatsResource = unit.some(({ facts }) => facts !== undefined && resources.has(facts.resource));
+    if (batch !== undefined && !repeatsResource && fits(batch.length + unit.length, bytes + totalSize(unit), limits)) {
+      batch.push(...unit);
+    } else {
+      batches.push([...unit]);
+      resources.clear();
+      bytes = 0;
     }
+    bytes += totalSize(unit);
+    for (const { facts } of unit) if (facts !== undefined) resources.add(facts.resource);
   }
-  return batch.length === 0 ? batches : [...batches, batch];
+  return batches;
+}
+
+function isAtomic(tree: readonly Candidate[], limits: Limits): boolean {
+  return fits(tree.length, totalSize(tree), limits) && largestBurst(tree) <= watchBufferEvents;
+}
+
+/** The largest number of Kubernetes objects of one resource. */
+export function largestBurst(candidates: readonly Candidate[]): number {
+  const counts = new Map<string, number>();
+  for (const { facts } of candidates)
+    if (facts !== undefined) counts.set(facts.resource, (counts.get(facts.resource) ?? 0) + 1);
+  return Math.max(0, ...counts.values());
 }
 
 export function totalSize(candidates: readonly Candidate[]): number {

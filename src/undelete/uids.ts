@@ -24,6 +24,8 @@ const referenceFields = [
   "endpoints",
   "subsets",
 ].map((path) => path.split("."));
+/** A copy of the applied manifest, with its owner references. */
+const lastApplied = ["metadata", "annotations", "kubectl.kubernetes.io/last-applied-configuration"];
 
 export function isUuid(uid: string): boolean {
   return uid.match(uids)?.[0] === uid;
@@ -38,7 +40,7 @@ export function uidsIn(value: Uint8Array): string[] {
 export function pinnedUids(value: Uint8Array, object: Json): Set<string> {
   const counts = new Map<string, number>();
   for (const uid of uidsIn(value)) counts.set(uid, (counts.get(uid) ?? 0) + 1);
-  const references = jsonText(referenceFields.map((path) => fieldAt(object, ...path) ?? null));
+  const references = jsonText([...referenceFields, lastApplied].map((path) => fieldAt(object, ...path) ?? null));
   for (const uid of references.match(uids) ?? []) counts.set(uid, (counts.get(uid) ?? 0) - 1);
   return new Set([...counts].flatMap(([uid, count]) => (count > 0 ? uid : [])));
 }

@@ -8,7 +8,7 @@ import { ClientError, isClientError } from "../client/client-error.ts";
 import { methods } from "../client/methods.ts";
 import { Code, reasons } from "../wire/errors.ts";
 import { Compare_CompareResult, Compare_CompareTarget, TxnRequest } from "../wire/gen/etcdserverpb/rpc.ts";
-import { type Limits, makeBatches, totalSize } from "./batches.ts";
+import { largestBurst, type Limits, makeBatches, totalSize } from "./batches.ts";
 import type { Candidate } from "./candidates.ts";
 import type { LiveState } from "./live-state.ts";
 import { makePlan, type Plan, type PlanOptions, type Skipped } from "./plan.ts";
@@ -17,6 +17,9 @@ import { replaceUids } from "./uids.ts";
 
 /** Time for the controllers' caches to receive the restored dependents, before the namespace allows them to create others. */
 const cacheDelayMs = 2000;
+
+/** Time for the API server to empty its watch buffers, before several objects of one resource arrive together. */
+const drainDelayMs = 100;
 
 export interface WriteOptions extends PlanOptions {
   readonly limits: Limits;
@@ -46,15 +49,20 @@ export class Writer {
       const { contents, namespaces } = makeBatches(plan, this.#limits);
       if (!(await this.#writeAll(contents, plan))) continue;
       if (namespaces.length > 0 && [...this.written].some(({ facts }) => facts?.hasStatus === true)) {
-        await new Promise<void>((resolve) => this.#client.channel.clock.setTimer(resolve, cacheDelayMs));
+        await this.#pause(cacheDelayMs);
       }
       if (await this.#writeAll(namespaces, plan)) return plan.skipped.filter((it) => !this.written.has(it.candidate));
     }
   }
 
+  #pause(ms: number): Promise<void> {
+    return new Promise((resolve) => this.#client.channel.clock.setTimer(resolve, ms));
+  }
+
   /** @returns false if the plan is out of date. */
   async #writeAll(batches: readonly (readonly Candidate[])[], plan: Plan): Promise<boolean> {
     for (const batch of batches) {
+      if (largestBurst(batch) > 1) await this.#pause(drainDelayMs);
       try {
         if (!(await this.#commit(batch, plan))) return false;
       } catch (error) {

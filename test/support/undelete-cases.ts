@@ -368,7 +368,8 @@ revision ${first}: created (version 1, text, 7 B)
       );
       expect(revisions[0] < revisions[1] && revisions[1] < revisions[2]).toBe(true);
       await remove("/k8s/pods/large/");
-      expect(await undelete("-n", "large")).toMatchObject({ restored: 150 });
+      // One Pod for each revision, or a resumed watch would miss some.
+      expect(await undelete("-n", "large")).toMatchObject({ restored: 150, transactions: 150 });
       expect(await ownerOf("/k8s/pods/large/p149")).toBe((await load("/k8s/replicasets/large/web-1")).metadata.uid);
     });
 

@@ -32,6 +32,7 @@ export function reportJson(report: Report, outcome: Outcome | undefined): object
       detail,
     })),
     warnings: warnings.map((warning) => ({ ...warning, keys: warning.keys.map((key) => fields(key).key) })),
+    ownersKeepingUids: plan.keptOwners.map(({ key }) => fields(key).key),
     requiredStep: report.needsRestart ? restartStep : undefined,
     restored: outcome?.written.size ?? 0,
     error: outcome?.error,
