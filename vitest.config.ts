@@ -60,7 +60,13 @@ const suites = [
     env: { QUORATE_KUBERNETES: join(import.meta.dirname, "node_modules/.cache/tools/kubernetes-server/bin") },
   },
   // One browser at a time.
-  { ...common, name: "console", fileParallelism: false, include: ["test/console/*.test.ts"] },
+  {
+    ...common,
+    name: "console",
+    fileParallelism: false,
+    include: ["test/console/*.test.ts"],
+    globalSetup: ["test/console/install-programs.ts"],
+  },
   { ...sequential, name: "kubernetes", include: ["test/kubernetes/**/*.test.ts"] },
 ];
 

@@ -1,16 +1,12 @@
 /** One Chromium for a test file, and pages that fail their test on a script error or a policy violation. */
-import { existsSync } from "node:fs";
-import { delimiter, join } from "node:path";
 import axe from "axe-core";
 import { type Browser, chromium, type Locator, type Page } from "playwright-core";
 import { expect, onTestFinished } from "vitest";
 import { patienceMs } from "../support/process.ts";
+import { findChromium } from "./install-programs.ts";
 
 export function launchChromium(): Promise<Browser> {
-  const executablePath = (process.env["PATH"] ?? "")
-    .split(delimiter)
-    .map((folder) => join(folder, "chromium"))
-    .find((path) => existsSync(path));
+  const executablePath = findChromium();
   if (executablePath === undefined) throw new Error("chromium is not on PATH: run .ci/install-tools chromium");
   const offline = ["--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-quic"];
   return chromium.launch({ executablePath, args: ["--disable-gpu", "--no-first-run", ...offline] });

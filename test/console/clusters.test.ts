@@ -7,9 +7,10 @@ import { GrpcClient } from "../../src/grpc/client.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { theGoEtcd } from "../interop/go-etcd.ts";
 import { bytes, connect, put, withClient } from "../support/client.ts";
-import { type ClusterMember, TestCluster } from "../support/cluster.ts";
+import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
 import { restrictUsers } from "../support/console-data.ts";
 import { ConsoleProcess } from "../support/console-process.ts";
+import { removeFolder, temporaryFolder } from "../support/process.ts";
 import { call } from "../support/service-member.ts";
 import { expectAccessible, launchChromium, navigate, openPage, press, region, shows } from "./browser.ts";
 
@@ -19,8 +20,11 @@ beforeAll(async () => void (browser = await launchChromium()));
 afterAll(() => browser.close());
 
 /** A cluster with keys under `/team/a/`, `/team/b/` and `/shared/`. */
-async function startCluster(commands: readonly (string | undefined)[]): Promise<[TestCluster, Client]> {
-  const cluster = await TestCluster.found(commands, ["--bcrypt-cost=4"]);
+async function startCluster(
+  commands: readonly (string | undefined)[],
+  flags: readonly string[] = [],
+): Promise<[TestCluster, Client]> {
+  const cluster = await TestCluster.found(commands, ["--bcrypt-cost=4", ...flags]);
   const client = connect(cluster.members.map(({ endpoint }) => endpoint));
   onTestFinished(() => {
     client.close();
@@ -77,6 +81,20 @@ test("Load and Space show who reads and what is stored, and lead to the keys", a
   await navigate(page, "keys?key=/shared/motd");
   await shows(page, "second message");
   expect(await page.getByRole("button", { name: /Edit|Delete|New key/ }).count()).toBe(0);
+});
+
+test("the Overview shows the restorable window of a continuous backup", async () => {
+  const repository = temporaryFolder();
+  onTestFinished(() => removeFolder(repository));
+  const [, client] = await startCluster([undefined], [`--quorate-backup-url=${repository}`]);
+  const revision = await put(client, "last", "");
+  const [page, served] = await openConsole(client);
+  const isBackedUp = async (): Promise<boolean> =>
+    (await served.call("backups")).continuous?.window?.toRevision === revision;
+  await eventually("the last write is backed up", isBackedUp, { pauseMs: 500 });
+  await page.reload();
+  await shows(region(page, "Backups"), `revision ${revision}`);
+  await shows(region(page, "Backups"), "Restorable for");
 });
 
 test("the page follows a killed leader, the loss of quorum, an outage and the recovery", async () => {

@@ -1,10 +1,16 @@
 /** Global setup of the suite: installs Chromium and upstream etcd unless they are present. */
 import { execFileSync } from "node:child_process";
-import { join } from "node:path";
+import { existsSync } from "node:fs";
+import { delimiter, join } from "node:path";
 import { peer, root } from "../support/process.ts";
 
 export function setup(): void {
-  execFileSync("bash", [join(root, ".ci", "install-tools"), "chromium"], { stdio: "inherit" });
-  if (peer("etcd36") !== undefined) return;
-  execFileSync(process.execPath, [join(root, "scripts", "fetch-peers.mjs"), "3.6"], { stdio: "inherit" });
+  const options = { cwd: root, stdio: "inherit" } as const;
+  if (findChromium() === undefined) execFileSync("bash", [".ci/install-tools", "chromium"], options);
+  if (peer("etcd36") === undefined) execFileSync(process.execPath, ["scripts/fetch-peers.mjs", "3.6"], options);
+}
+
+export function findChromium(): string | undefined {
+  const folders = (process.env["PATH"] ?? "").split(delimiter);
+  return folders.map((folder) => join(folder, "chromium")).find((path) => existsSync(path));
 }

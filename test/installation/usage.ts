@@ -6,6 +6,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { expect } from "vitest";
+import { ConsoleProcess } from "../support/console-process.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts, patienceMs, removeFolder, runBeside, ServerProcess, temporaryFolder } from "../support/process.ts";
 
@@ -44,6 +45,9 @@ export async function expectWorkingPrograms(bin: string): Promise<void> {
     etcdctl("snapshot", "save", `${folder}/snapshot.db`);
     execute(join(bin, "etcdutl"), "snapshot", "restore", `${folder}/snapshot.db`, `--data-dir=${folder}/restored`);
     await expectS3Client(bin);
+    await using served = await ConsoleProcess.run(join(bin, "quorate"), ["console", `--endpoints=${client}`]);
+    expect((await served.request({ path: "/main.js", method: "GET" })).body).toContain("No key selected");
+    expect((await served.call("list")).total).toBeGreaterThan(0);
     if (process.platform === "linux") expect(readFileSync(`/proc/${member.pid}/comm`, "utf8")).toBe("etcd\n");
   } finally {
     member.kill("SIGTERM");

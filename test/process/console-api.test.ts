@@ -3,7 +3,8 @@ import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Client } from "../../src/client/client.ts";
 import { methods } from "../../src/client/methods.ts";
-import type { Entry, ListRequest } from "../../src/console/api.ts";
+import type { Entry, Listing, ListRequest } from "../../src/console/api.ts";
+import { RequestOp } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { bytes, connect, get, put } from "../support/client.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { restrictUsers, secretValue } from "../support/console-data.ts";
@@ -29,17 +30,20 @@ afterAll(async () => {
 const latin1 = (text: string): Uint8Array => Buffer.from(text, "latin1");
 
 async function putAll(keys: readonly string[]): Promise<void> {
-  await Promise.all(keys.map((key) => client.call(methods.put, { key: latin1(key) })));
+  for (let at = 0; at < keys.length; at += 128) {
+    const success = keys.slice(at, at + 128).map((key) => RequestOp.create({ requestPut: { key: latin1(key) } }));
+    await client.call(methods.txn, { success });
+  }
 }
 
 /** All pages, as `KEY` or `FOLDER COUNT`. */
 async function listAll(request: Partial<ListRequest>, via = served): Promise<string[]> {
   const entries: Entry[] = [];
   for (let from: string | undefined = ""; from !== undefined;) {
-    const page = await via.call("list", { ...request, from });
+    const page: Listing = await via.call("list", { ...request, from });
     expect(page.entries.length).toBeLessThanOrEqual(request.limit ?? 200);
     entries.push(...page.entries);
-    from = page.next as string | undefined;
+    from = page.next;
   }
   return entries.map((entry) => (entry.type === "folder" ? `${entry.name.id} ${entry.keys}` : entry.name.id));
 }
@@ -50,7 +54,11 @@ test("the pages of a folder list each child once, with exact counts", async () =
   let run = 0;
   const property = fc.asyncProperty(keySets, fc.integer({ min: 5, max: 60 }), async (keys, limit) => {
     const prefix = `/tree/${run++}/`;
-    const all = [...keys, ...Array.from({ length: 140 }, (_, index) => `a/large/${index}`)];
+    // A folder with more keys than one batch is skipped and counted separately.
+    const large = ["a/", "ab/", "ab\xff/"].flatMap((folder) =>
+      Array.from({ length: 130 }, (_, index) => `${folder}x${index}`),
+    );
+    const all = [...keys, ...large];
     await putAll(all.map((key) => prefix + key));
     const children = new Set(all.toSorted().map((key) => key.replace(/\/.*/s, "/")));
     const expected = [...children].map((child) =>
@@ -58,7 +66,7 @@ test("the pages of a folder list each child once, with exact counts", async () =
     );
     expect(await listAll({ prefix, limit })).toEqual(expected);
   });
-  await fc.assert(property, { numRuns: 6, endOnFailure: true });
+  await fc.assert(property, { numRuns: 10, endOnFailure: true });
 });
 
 test("the top level has the first and the last possible keys, and a leading slash is not a folder", async () => {

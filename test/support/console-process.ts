@@ -1,7 +1,12 @@
 /** A `quorate` process that serves the console, and plain HTTP requests to it. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { type IncomingHttpHeaders, type IncomingMessage, request as httpRequest } from "node:http";
+import {
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  type OutgoingHttpHeaders,
+  request as httpRequest,
+} from "node:http";
 import { request as httpsRequest, type RequestOptions } from "node:https";
 import { text } from "node:stream/consumers";
 import type { Api, Failure } from "../../src/console/api.ts";
@@ -48,7 +53,10 @@ export class ConsoleProcess {
   }
 
   /** Connects to 127.0.0.1, whatever the URL's host. An undefined header is left out. */
-  async request(options: RequestOptions, body?: string | Uint8Array): Promise<HttpResult> {
+  async request(
+    options: Omit<RequestOptions, "headers"> & { headers?: OutgoingHttpHeaders },
+    body?: string | Uint8Array,
+  ): Promise<HttpResult> {
     const { protocol, port } = new URL(this.origin);
     const all = { authorization: `Bearer ${this.token}`, "content-type": "application/json", ...options.headers };
     const headers = Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));

@@ -20,8 +20,9 @@ type Page = Pick<Listing, "entries" | "next" | "searched">;
 /** @throws {ClientError} */
 export async function listKeys(reader: Reader, request: ListRequest, user: string | undefined): Promise<Listing> {
   const { clock } = reader.client.channel;
-  const deadline = clock.monotonic() + budgetMs;
-  const hasTime = (): boolean => clock.monotonic() < deadline;
+  // The budget starts after the first batch. Otherwise counting a large range could use it up in every call.
+  let deadline: number | undefined;
+  const hasTime = (): boolean => clock.monotonic() < (deadline ??= clock.monotonic() + budgetMs);
   const range = prefixRange(request.prefix);
   const keys = await ReadableKeys.open(reader, range, user);
   const window = { start: request.from > range.start ? request.from : range.start, end: range.end };
@@ -53,8 +54,9 @@ async function treePage(
   const parentLength = parentLengthOf(prefix);
   const entries: Entry[] = [];
   let next = start;
+  let batchEnd = end;
   do {
-    const { kvs, hasMore } = await keys.read({ start: next, end }, treeBatchKeys);
+    const { kvs, hasMore } = await keys.read({ start: next, end: batchEnd }, treeBatchKeys);
     const found = groupByFolder(kvs, parentLength);
     for (const entry of found) {
       if (entries.length === limit) return { entries, next };
@@ -68,9 +70,20 @@ async function treePage(
         next = `${entry.name.id}\0`;
       }
     }
-    if (!hasMore || next >= end) return { entries };
+    if (!hasMore) next = batchEnd;
+    if (next >= end) return { entries };
+    const siblingsEnd = hasMore ? endOfSimilarNames(entries, parentLength) : end;
+    batchEnd = next < siblingsEnd && siblingsEnd < end ? siblingsEnd : end;
   } while (hasTime());
   return { entries, next };
+}
+
+/** The end of the names that begin like the last two entries. A shorter range costs upstream etcd less to count. */
+function endOfSimilarNames(entries: readonly Entry[], parentLength: number): ByteString {
+  const [last, previous] = [-1, -2].map((at) => entries.at(at)?.name.id ?? "");
+  let shared = 0;
+  while (shared < last.length && last[shared] === previous[shared]) shared++;
+  return prefixRange(last.slice(0, Math.max(shared, parentLength + 1))).end;
 }
 
 /** A leading slash belongs to the first folder's name, so the top level shows `/registry/` instead of `/`. */
