@@ -12,7 +12,7 @@
  *
  *     npm run bench:operations -- [--megabytes 1024] [--revisions 1000000] [--rounds 3] [--only restore,snapshot,...]
  *                                 [--peers DIR] [--folder DIR] [--contender ours|go] [--backup-store directory|SeaweedFS]
- *                                 [--backup-seconds 20] [--backup-writes 200000]
+ *                                 [--backup-seconds 20] [--backup-writes 300000]
  */
 import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync } from "node:fs";
@@ -33,7 +33,7 @@ const { values: options } = parseArgs({
     only: { type: "string", default: "restore,snapshot,defragment,reclaim,compaction,backup" },
     "backup-store": { type: "string", default: "directory" },
     "backup-seconds": { type: "string", default: "20" },
-    "backup-writes": { type: "string", default: "200000" },
+    "backup-writes": { type: "string", default: "300000" },
     peers: { type: "string", default: join(process.cwd(), "node_modules", ".cache", "peers") },
     folder: { type: "string", default: tmpdir() },
     contender: { type: "string" },

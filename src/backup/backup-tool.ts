@@ -81,10 +81,11 @@ function run<Output>(
   });
 }
 
+/** At the lowest priority a busy machine would starve the child, and a timeline is not restorable before its first base. */
 function yieldTo(pid: number | undefined): void {
   if (pid === undefined) return;
   try {
-    setPriority(pid, constants.priority.PRIORITY_LOW);
+    setPriority(pid, constants.priority.PRIORITY_BELOW_NORMAL);
   } catch {
     // It has ended already, or this system does not let us: then it runs as we do.
   }
