@@ -195,6 +195,7 @@ test("a disk that becomes full meanwhile ends the backup alone, and leaves it as
   try {
     // More than the disk holds, although it was said to have room.
     for (let index = 0; index < 200; index++) await put(member, `more${index}`, "x".repeat(1000));
+    vi.spyOn(member.platform.disk, "volume").mockResolvedValue({ freeBytes: 1 << 30, totalBytes: 1 << 30 });
     await expect(takeBackup(job({ directory }))).rejects.toThrow(/no space left on device/);
     expect(readdirSync(directory)).toEqual([]);
     await put(member, "still", "here");

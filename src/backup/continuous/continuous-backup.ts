@@ -129,7 +129,7 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     this.abandon();
     const settled = [this.#running, this.#position?.bases.close(), this.#closingBases, this.#writer.hashes.settled()];
     // A call to a hung file system cannot be aborted.
-    await this.#within(flushMsMax, Promise.all(settled));
+    await this.#within(flushMsMax, Promise.all(settled.filter((each) => each !== undefined)));
     this.#context.store.close();
   }
 
