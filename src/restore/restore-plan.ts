@@ -60,6 +60,7 @@ export async function planRestore(repository: Repository, target: RestoreTarget)
     if (summaries.length === 0) throw new Error(noBackup(store, snapshots, target));
     return { ...(await planChanges(store, await selectTimeline(store, summaries, target), target)), highestRevision };
   }
+  refuseRival(store, snapshot, { snapshots, summaries }, target);
   const { clusterId } = snapshot;
   const changes = {
     lastSegment: undefined,
@@ -112,6 +113,29 @@ function selectSnapshot(
         (timeline.clusterId === snapshot.clusterId && last.revision >= snapshot.revision)),
   );
   return isCovered ? undefined : snapshot;
+}
+
+/** Clusters may share a repository. A restored cluster begins after its predecessor has ended, at a higher revision. */
+function refuseRival(
+  store: ObjectStore,
+  chosen: Snapshot,
+  { snapshots, summaries }: { readonly snapshots: readonly Snapshot[]; readonly summaries: readonly TimelineSummary[] },
+  target: RestoreTarget,
+): void {
+  if (target.kind === "revision") return;
+  const first = snapshots.find(({ clusterId }) => clusterId === chosen.clusterId) ?? chosen;
+  const rival = [
+    ...snapshots.map((each) => ({ ...each, flag: `--to-revision ${each.revision}` })),
+    ...summaries.map(({ timeline: { id, clusterId }, last }) => ({ ...last, clusterId, flag: `--timeline ${id}` })),
+  ].findLast(
+    ({ clusterId, revision, timeMs }) =>
+      clusterId !== chosen.clusterId && timeMs <= chosen.timeMs && (revision > first.revision || timeMs > first.timeMs),
+  );
+  if (rival === undefined) return;
+  throw new Error(
+    `${store.url} holds backups of several clusters: select cluster ${chosen.clusterId} with ` +
+      `"quorate restore --to-revision ${chosen.revision}", or cluster ${rival.clusterId} with "quorate restore ${rival.flag}"`,
+  );
 }
 
 function noBackup(store: ObjectStore, snapshots: readonly Snapshot[], target: RestoreTarget): string {

@@ -94,10 +94,10 @@ function competes(older: TimelineSummary, chosen: TimelineSummary, target: Resto
   const isContinued = parent?.reason === "gap" && parent.timeline === older.timeline.id;
   // Revisions and indexes repeat after a restore or a new bootstrap.
   if (target.kind === "revision" || target.kind === "index") return !isContinued;
-  // An unrelated cluster may be idle rather than gone. A recovered one continues above the old revisions.
-  const isUnrelated = parent === null && clusterId !== older.timeline.clusterId;
-  if (isUnrelated && chosen.bases[0].revision < older.last.revision) return true;
-  if (older.last.timeMs <= Date.parse(createdAt)) return false;
+  // An unrelated cluster may be idle rather than gone, and members that lost their disks bootstrap an empty cluster with
+  // the old ID. A recovered cluster continues above the old revisions.
+  const startsOver = parent === null && chosen.bases[0].revision < older.last.revision;
+  if (older.last.timeMs <= Date.parse(createdAt)) return startsOver;
   if (clusterId !== older.timeline.clusterId) return true;
   // After an outage two members may each start a timeline of the same history. All members then move to the newer one.
   return older.last.timeMs > chosen.last.timeMs && older.last.index !== chosen.last.index;

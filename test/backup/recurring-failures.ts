@@ -154,7 +154,8 @@ export function testRecurringFailures(targetIn?: (folder: string) => Target): vo
     expect(scenario.member.clusterId).toBe(clusterId);
     for (const key of ["x", "y"]) await scenario.write(key);
     await scenario.stop();
-    expect(await scenario.restoredKeys()).toEqual(["x", "y"]);
+    expect(await scenario.failToRestore()).toContain("select one with --timeline");
+    expect(await scenario.restoredKeys("--timeline=2")).toEqual(["x", "y"]);
     expect(await scenario.failToRestore(`--to-revision=${a}`)).toContain("select one with --timeline");
     expect(await scenario.restoredKeys("--timeline=1", `--to-revision=${a}`)).toEqual(["a"]);
   });

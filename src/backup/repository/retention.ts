@@ -46,12 +46,15 @@ export async function prune(pruning: Pruning): Promise<number> {
   return removed + (await removeBefore(pruning, oldest.timeline.id, oldest.base.index));
 }
 
-/** The current timeline, its ancestors, and the earlier timelines of their clusters; oldest first. */
-async function lineageOf({ store, timelines, current, signal }: Pruning): Promise<Timeline[]> {
+/** The current timeline, its ancestors, and the earlier timelines of their clusters since their bootstrap; oldest first. */
+async function lineageOf({ store, timelines, current, nowMs, signal }: Pruning): Promise<Timeline[]> {
   const lineage = [current];
+  // Until then, an ancestor that still runs looks like one that has stopped.
+  if (nowMs < Date.parse(current.createdAt) + 2 * overlapMsMax) return lineage;
   for (const timeline of timelines.filter(({ id }) => id < current.id).reverse()) {
-    if (!lineage.some(({ clusterId, parent }) => clusterId === timeline.clusterId || parent?.timeline === timeline.id))
-      continue;
+    // Members that lost their disks bootstrap an empty cluster with the old ID. Its timeline has no parent.
+    const isSameHistory = Boolean(lineage.find(({ clusterId }) => clusterId === timeline.clusterId)?.parent);
+    if (!isSameHistory && !lineage.some(({ parent }) => parent?.timeline === timeline.id)) continue;
     const head = await findHead(store, timeline.id, signal);
     if ((head?.timeMs ?? 0) <= Date.parse(current.createdAt) + overlapMsMax) lineage.unshift(timeline);
   }
