@@ -48,7 +48,7 @@ interface Counters extends Omit<Increase, "seconds"> {
 
 export class Scraper {
   readonly #access: ClusterAccess;
-  /** By endpoint, oldest first. */
+  /** By {@link sampleKey}, oldest first. */
   readonly #samples = new Map<string, Counters[]>();
 
   constructor(access: ClusterAccess) {
@@ -65,7 +65,7 @@ export class Scraper {
     const halfMs = (clock.monotonic() - sentMs) / 2;
     const metrics = new Metrics(Buffer.from(response.body).toString());
     if (metrics.value("etcd_server_has_leader") === undefined) return undefined;
-    this.#record(member.endpoint!, metrics);
+    this.#record(sampleKey(member), metrics);
     const ms = Date.parse(response.head.fields.get("date") ?? "") + dateErrorMs - (sentAt + halfMs);
     return { metrics, clockOffset: Number.isNaN(ms) ? undefined : { ms, errorMs: halfMs + dateErrorMs } };
   }
@@ -83,8 +83,8 @@ export class Scraper {
     return samples.length < 2 ? undefined : increaseOf(samples[samples.length - 1], samples[0]);
   }
 
-  #covering({ endpoint = "" }: SurveyedMember, seconds: number): Counters[] {
-    const samples = this.#samples.get(endpoint) ?? [];
+  #covering(member: SurveyedMember, seconds: number): Counters[] {
+    const samples = this.#samples.get(sampleKey(member)) ?? [];
     const startMs = (samples.at(-1)?.monotonicMs ?? 0) - seconds * 1000;
     return samples.slice(
       Math.max(
@@ -94,17 +94,22 @@ export class Scraper {
     );
   }
 
-  #record(endpoint: string, metrics: Metrics): void {
+  #record(key: string, metrics: Metrics): void {
     const { clock } = this.#access;
     const now = countersOf(metrics, clock.monotonic());
-    const samples = (this.#samples.get(endpoint) ?? []).filter(
+    const samples = (this.#samples.get(key) ?? []).filter(
       ({ startedAt, monotonicMs }) => startedAt === now.startedAt && now.monotonicMs - monotonicMs < keptMs,
     );
     const last = samples.at(-1);
     if (last !== undefined && now.monotonicMs - last.monotonicMs < sampleIntervalMinMs) return;
     if (last !== undefined) now.point = pointOf(now, last, metrics, clock.now());
-    this.#samples.set(endpoint, [...samples, now]);
+    this.#samples.set(key, [...samples, now]);
   }
+}
+
+/** The endpoint alone would not do: each survey takes whichever of a member's URLs responds first. */
+function sampleKey({ id, endpoint = "" }: SurveyedMember): string {
+  return id || endpoint;
 }
 
 function countersOf(metrics: Metrics, monotonicMs: number): Counters {
