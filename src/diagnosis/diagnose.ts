@@ -56,10 +56,13 @@ function limitationsOf({ members, isComplete, loginError }: Observation): string
   const loss = "CPU starvation, heavy clients and certificate files were not checked; the other checks use /metrics";
   const unscraped = members.filter(({ access, metrics }) => access !== "unreachable" && metrics === undefined);
   const names = listNames(unscraped.map(({ name }) => name));
+  const httpOnly = members.filter(({ access, metrics }) => access === "unreachable" && metrics !== undefined);
+  const others = members.filter((member) => !httpOnly.includes(member));
   return [
     ...(loginError === undefined ? [] : [`Logging in needs a quorum, and failed: ${printableError(loginError)}.`]),
     ...(isComplete ? [] : ["The member list is not available, so only the given endpoints were checked."]),
-    ...accessLimitations(members, loss),
+    ...httpOnly.map(({ name }) => `${name} responds to HTTP but not to gRPC: ${loss}.`),
+    ...accessLimitations(others, loss),
     ...(names === ""
       ? []
       : [`No /metrics on the client URL of ${names}: disks, links, clocks and elections were not checked.`]),

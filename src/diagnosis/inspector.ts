@@ -12,7 +12,7 @@ import { commitIndexOf, type EarlierState, type Observation, type ObservedMember
 import { Scraper } from "./scraper.ts";
 import { askMember, type MemberSpace } from "./space.ts";
 import { accessLimitations, callStatistics, statisticsMethods } from "./statistics-methods.ts";
-import { type SurveyedMember, Surveyor } from "./survey.ts";
+import { isTimeout, type SurveyedMember, Surveyor } from "./survey.ts";
 import { printableEndpoint } from "./text.ts";
 import type { Diagnosis, History, LoadReport, MemberHistory } from "./types.ts";
 
@@ -130,7 +130,9 @@ export class Inspector {
     }
     const [scrape, servedCertificate] = await Promise.all([
       this.#scraper.scrape(member),
-      member.endpoint === undefined ? undefined : this.#access.serverCertificate(member.endpoint),
+      member.endpoint === undefined || isTimeout(member.error)
+        ? undefined
+        : this.#access.serverCertificate(member.endpoint),
     ]);
     const metrics = scrape?.metrics;
     return {

@@ -1,11 +1,13 @@
 /** Finds the members of a cluster and an endpoint that works for each, with requests that need no quorum. */
 import { printableText } from "../base/printable-text.ts";
+import { ClientError } from "../client/client-error.ts";
 import { methods } from "../client/methods.ts";
 import { formatId } from "../membership/member.ts";
 import { NetworkError } from "../platform/network.ts";
+import { Code } from "../wire/errors.ts";
 import type { Member, StatusResponse } from "../wire/gen/etcdserverpb/rpc.ts";
 import { type Connections, isDenied } from "./connections.ts";
-import { printableEndpoint } from "./text.ts";
+import { duration, printableEndpoint } from "./text.ts";
 
 /** A gRPC call waits for a connection until its deadline. After this long, an HTTP request finds out why there is none. */
 const explainAfterMs = 250;
@@ -69,14 +71,24 @@ export class Surveyor {
   async #contact(endpoint: string): Promise<Contact> {
     const { access } = this.#connections;
     let fail: (error: unknown) => void;
+    let httpError: Promise<unknown> | undefined;
     const failed = new Promise<never>((_, reject) => (fail = reject));
     const timer = access.clock.setTimer(() => {
-      access.httpGet(endpoint, "/version").catch((error: unknown) => {
-        if (error instanceof NetworkError && definiteErrors.has(error.code)) fail(error);
-      });
+      httpError = access.httpGet(endpoint, "/version").then(
+        () => undefined,
+        (error: unknown) => {
+          if (error instanceof NetworkError && definiteErrors.has(error.code)) fail(error);
+          return error;
+        },
+      );
     }, explainAfterMs);
     try {
       return { endpoint, status: await Promise.race([this.#connections.call(endpoint, methods.status, {}), failed]) };
+    } catch (error) {
+      // A member that ignores HTTP too is hanging or cut off. Later requests need not wait for it again.
+      const isLate = error instanceof ClientError && error.code === Code.DeadlineExceeded;
+      if (!isLate || !isTimeout(await httpError)) throw error;
+      throw new NetworkError("ETIMEDOUT", `no response within ${duration(access.timeoutMs)}`, { cause: error });
     } finally {
       timer.cancel();
     }
@@ -119,6 +131,10 @@ async function unlisted(endpoint: string, contact: Promise<Contact>): Promise<Su
 
 class WrongMember extends Error {
   override readonly name = "WrongMember";
+}
+
+export function isTimeout(error: unknown): boolean {
+  return error instanceof NetworkError && error.code === "ETIMEDOUT";
 }
 
 /** Whether `/metrics` is worth trying. A member that restarted without a quorum serves it, but no gRPC. */

@@ -4,9 +4,13 @@ import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { parseTar } from "nanotar";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { program } from "../../src/cli/quorate/program.ts";
+import { httpGet } from "../../src/cli/shared/http-get.ts";
 import { methods } from "../../src/client/methods.ts";
-import { bytes, put, withClient } from "../support/client.ts";
-import { removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { Inspector } from "../../src/diagnosis/inspector.ts";
+import { NodeClock } from "../../src/platform/node/clock.ts";
+import { bytes, connect, put, withClient } from "../support/client.ts";
+import { program as programPath, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { doctor, NamedClient, quorate, top } from "./support.ts";
 
 const hostileAgent = "evil\x9b2J\xff";
@@ -89,6 +93,48 @@ test.each([
   const { exit, stdout, stderr } = await quorate(command, flag, `--endpoints=${server.endpoint}`);
   expect({ exit, stdout }).toEqual({ exit: 128, stdout: "" });
   expect(stderr).toContain(flag.split("=")[0]);
+});
+
+test("doctor exits with 3 for a certificate file that it cannot read", async () => {
+  const { exit, stderr } = await quorate(
+    "doctor",
+    `--cacert=${join(folder, "absent.crt")}`,
+    `--endpoints=${server.endpoint}`,
+  );
+  expect(exit).toBe(3);
+  expect(stderr).toContain("absent.crt");
+});
+
+test("the help names every command", () => {
+  const { stdout } = runToEnd(programPath("quorate"), ["--help"]);
+  const commands = program.root.commands?.map(({ name }) => name) ?? [];
+  expect(commands).toContain("console");
+  expect(commands.filter((name) => !stdout.includes(`quorate ${name} `))).toEqual([]);
+});
+
+test("doctor sends a paused member no further request after both protocols have timed out", async () => {
+  const paths: string[] = [];
+  const inspector = new Inspector({
+    endpoints: [server.endpoint],
+    timeoutMs: 500,
+    clock: new NodeClock(),
+    logIn: async () => undefined,
+    connect: async (endpoint) => connect(endpoint),
+    httpGet(endpoint, path) {
+      paths.push(path);
+      return httpGet(endpoint, path, { timeoutMs: 500 });
+    },
+    serverCertificate: async () => void paths.push("certificate"),
+  });
+  server.signal("SIGSTOP");
+  try {
+    const { members } = await inspector.diagnose();
+    expect(members).toMatchObject([{ isReachable: false, error: "no response within 500 ms" }]);
+    expect(paths).toEqual(["/version"]);
+  } finally {
+    server.signal("SIGCONT");
+    inspector.close();
+  }
 });
 
 test("with authentication only root reads the statistics, and the bundle has no values or credentials", async () => {

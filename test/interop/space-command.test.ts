@@ -36,7 +36,7 @@ for (const release of releases) {
       });
       const { code, stdout, stderr } = space();
       expect([code, stderr]).toEqual([0, ""]);
-      expect(stdout).toContain("This member is not quorate");
+      expect(stdout).toContain("This member runs upstream etcd");
       expect(stdout).toMatch(/^\/registry\/pods\/ +30 +59 %\n\/registry\/minions\/ +20 +39 %$/m);
       const [member] = JSON.parse(space("-w=json").stdout) as Record<string, unknown>[];
       expect(member).toMatchObject({ keys: 51, prefixes: [{ keys: 30 }, { keys: 20 }] });

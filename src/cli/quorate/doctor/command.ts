@@ -68,7 +68,9 @@ async function run(invocation: Invocation): Promise<void> {
   } catch (error) {
     throw badArguments(`--bundle: ${messageOf(error)}`);
   }
-  const context = await openContext(invocation, { isQuiet: true });
+  const context = await openContext(invocation, { isQuiet: true }).catch((error: unknown) => {
+    throw new CommandFailure(failedExitCode, messageOf(error), { cause: error });
+  });
   const isJson = wantsJson(flags);
   const disk = new NodeDisk(new ConsoleLogger(terminal.error, "doctor/command.ts"));
   const inspector = openInspector(context);

@@ -110,7 +110,7 @@ function usageText({ total, prefixes, largestKeys, mostRevisedKeys }: UsageRespo
 function countsText({ keys, prefixes, isComplete }: KeyCounts): string {
   const rows = prefixes.map((one) => [printableKey(one.prefix, keyWidth), `${one.keys}`, percent(one.keys / keys)]);
   return (
-    `This member is not quorate: it reports its file size but no usage breakdown.\nIt has ${keys} keys${isComplete ? "" : "; not all of their prefixes were counted"}.\n\n` +
+    `This member runs upstream etcd: it reports its file size but no usage breakdown.\nIt has ${keys} keys${isComplete ? "" : "; not all of their prefixes were counted"}.\n\n` +
     columns([["PREFIX", "KEYS", "SHARE"], ...rows])
   );
 }
