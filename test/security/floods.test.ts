@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { gzipSync } from "node:zlib";
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { ErrorCode } from "../../src/http2/error-code.ts";
 import { FrameType } from "../../src/http2/frame.ts";
 import { HpackDecoder } from "../../src/http2/hpack-decoder.ts";
@@ -19,7 +19,7 @@ import { frame, goAwayCode, parseFrames, preface, requestFields, settings, uint3
 const END_STREAM = 1;
 const END_HEADERS = 4;
 
-/** Most that a member may grow by; each attack below would make a member without limits hold more, or answer nobody. */
+/** Most that a member may grow by in one test; each attack below would make a member without limits hold more, or answer nobody. */
 const growthMegabytesMax = 900;
 
 let folder: string;
@@ -31,6 +31,10 @@ beforeAll(async () => {
   folder = temporaryFolder();
   server = await ServerProcess.start({ dataDir: `${folder}/data` });
   await withClient(server.endpoint, (client) => put(client, "a", "1"));
+});
+
+// The previous test's streams may still be being torn down, and its garbage is collected only later.
+beforeEach(() => {
   before = residentMegabytes();
 });
 
