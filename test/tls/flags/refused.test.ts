@@ -18,7 +18,7 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("refused TLS flags"),
 
   test.each([
     ["--cipher-suites=TLS_X", 'unexpected TLS cipher suite \\"TLS_X\\"'],
-    ["--cipher-suites=TLS_RSA_WITH_RC4_128_SHA", "TLS cipher suite TLS_RSA_WITH_RC4_128_SHA is broken"],
+    ["--cipher-suites=TLS_RSA_WITH_RC4_128_SHA", "TLS cipher suite TLS_RSA_WITH_RC4_128_SHA is insecure"],
     [
       "--cipher-suites=TLS_AES_128_GCM_SHA256 --tls-min-version=TLS1.3",
       "cipher suites cannot be configured when only TLS1.3 is enabled",
