@@ -33,7 +33,7 @@ import {
   type RowVisitor,
   type ScanMode,
 } from "./bucket.ts";
-import { batchLimitDefault, Commits, sealedStagesMax } from "./commits.ts";
+import { batchLimitDefault, Commits, sealedBuffersMax } from "./commits.ts";
 import { snapshotImage, type SnapshotImage } from "./copy.ts";
 import { type DatabaseLock, withoutLock } from "./database-lock.ts";
 import { defragmentOnline } from "./defrag.ts";
@@ -63,7 +63,7 @@ export class Backend implements BackendReader {
   readonly #batchLimit: number;
   readonly #file: { db: BoltDb };
   readonly metrics = new BackendMetrics();
-  readonly #stages: WriteBuffers;
+  readonly #buffers: WriteBuffers;
   readonly #commits: Commits;
   readonly #shrinking: Shrinking;
   /** The last defragmentation requested; never rejects. */
@@ -80,10 +80,10 @@ export class Backend implements BackendReader {
     this.#lock = options.lock ?? withoutLock(disk, path);
     this.#batchLimit = options.batchLimit ?? batchLimitDefault;
     this.#file = { db };
-    this.#stages = new WriteBuffers(new TreeReader(db.peek()));
+    this.#buffers = new WriteBuffers(new TreeReader(db.peek()));
     const { metrics } = this;
-    const stages = this.#stages;
-    this.#commits = new Commits({ file: this.#file, stages, clock, log, path, options, metrics });
+    const buffers = this.#buffers;
+    this.#commits = new Commits({ file: this.#file, buffers, clock, log, path, options, metrics });
     this.#shrinking = new Shrinking(this.#file, this.#commits, clock);
   }
 
@@ -106,17 +106,17 @@ export class Backend implements BackendReader {
 
   /** Adds one row. `value` belongs to the backend from now on. Rows normally come in ascending order (fast path). */
   putRow(main: number, sub: number, tombstone: boolean, value: Uint8Array): void {
-    if (!this.#stages.current.appends(main, sub, tombstone)) this.#seal();
-    const stage = this.#stages.current;
-    stage.appendRow(main, sub, tombstone, value);
-    if (stage.operations >= this.#batchLimit) this.#commits.schedule();
+    if (!this.#buffers.current.appends(main, sub, tombstone)) this.#seal();
+    const buffer = this.#buffers.current;
+    buffer.appendRow(main, sub, tombstone, value);
+    if (buffer.operations >= this.#batchLimit) this.#commits.schedule();
   }
 
   deleteRow(main: number, sub: number, tombstone: boolean): void {
-    if (!this.#stages.current.acceptsDelete(main, sub, tombstone)) this.#seal();
-    const stage = this.#changeable();
-    stage.deleteRow(main, sub, tombstone);
-    if (stage.operations >= this.#batchLimit) this.#commits.schedule();
+    if (!this.#buffers.current.acceptsDelete(main, sub, tombstone)) this.#seal();
+    const buffer = this.#changeable();
+    buffer.deleteRow(main, sub, tombstone);
+    if (buffer.operations >= this.#batchLimit) this.#commits.schedule();
   }
 
   /** `key` and `value` belong to the backend from now on. */
@@ -129,23 +129,23 @@ export class Backend implements BackendReader {
   }
 
   getRow(main: number, sub: number, tombstone?: boolean, use?: RowUse): Uint8Array | undefined {
-    return this.#stages.reader.getRow(main, sub, tombstone, use);
+    return this.#buffers.reader.getRow(main, sub, tombstone, use);
   }
 
   scanRows(from: RowPosition, to: RowPosition | undefined, visit: RowVisitor, mode?: ScanMode): void {
-    this.#stages.reader.scanRows(from, to, visit, mode);
+    this.#buffers.reader.scanRows(from, to, visit, mode);
   }
 
   lastRow(): RowPosition | undefined {
-    return this.#stages.reader.lastRow();
+    return this.#buffers.reader.lastRow();
   }
 
   get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined {
-    return this.#stages.reader.get(bucket, key);
+    return this.#buffers.reader.get(bucket, key);
   }
 
   range(bucket: Bucket, start: Uint8Array, end: Uint8Array | undefined, limit: number, visit: PairVisitor): void {
-    this.#stages.reader.range(bucket, start, end, limit, visit);
+    this.#buffers.reader.range(bucket, start, end, limit, visit);
   }
 
   /**
@@ -181,7 +181,7 @@ export class Backend implements BackendReader {
 
   /** Pins the current state, including buffered writes, without copying. The caller must release the view. */
   pin(): PinnedView {
-    const layers = this.#stages.pin();
+    const layers = this.#buffers.pin();
     const tx = this.#file.db.begin(false);
     this.#pins++;
     return new BackendView(layers, new TreeReader(tx), () => {
@@ -224,7 +224,7 @@ export class Backend implements BackendReader {
 
   /** Bytes written and not yet durable. */
   get bufferedBytes(): number {
-    return this.#stages.bytes;
+    return this.#buffers.bytes;
   }
 
   /** Remaining capacity of the write buffers in bytes; negative when they are over the limit. */
@@ -337,7 +337,7 @@ export class Backend implements BackendReader {
       }
       const old = this.#file.db;
       this.#file.db = next;
-      this.#stages.restart(new TreeReader(next.peek()));
+      this.#buffers.restart(new TreeReader(next.peek()));
       old.retire();
       replaced(prepared);
     } finally {
@@ -371,7 +371,7 @@ export class Backend implements BackendReader {
       });
       const old = this.#file.db;
       this.#file.db = copied;
-      this.#stages.changeTree(new TreeReader(copied.peek()));
+      this.#buffers.changeTree(new TreeReader(copied.peek()));
       // Views pinned earlier still read the old file, which is closed when the last of them is released.
       old.retire();
     } finally {
@@ -407,20 +407,20 @@ export class Backend implements BackendReader {
 
   #setPair(bucket: Bucket, key: Uint8Array, value: Uint8Array | undefined): void {
     assert(bucket !== buckets.key, "backend: rows are written by their revision");
-    const stage = this.#changeable();
-    stage.setPair(bucket, key, value);
-    if (stage.operations >= this.#batchLimit) this.#commits.schedule();
+    const buffer = this.#changeable();
+    buffer.setPair(bucket, key, value);
+    if (buffer.operations >= this.#batchLimit) this.#commits.schedule();
   }
 
   /** The current write buffer. If a view has pinned it, it is sealed and a new one is returned. */
   #changeable(): WriteBuffer {
     assert(this.#options.readOnly !== true, "backend: opened for reading only");
-    if (this.#stages.current.pinned) this.#seal();
-    return this.#stages.current;
+    if (this.#buffers.current.pinned) this.#seal();
+    return this.#buffers.current;
   }
 
   #seal(): void {
-    this.#stages.seal();
-    if (this.#stages.sealedCount >= sealedStagesMax) this.#commits.schedule();
+    this.#buffers.seal();
+    if (this.#buffers.sealedCount >= sealedBuffersMax) this.#commits.schedule();
   }
 }

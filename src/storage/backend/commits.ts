@@ -12,7 +12,7 @@ import type { BackendMetrics } from "./backend-metrics.ts";
 import type { BackendOptions } from "./backend-options.ts";
 import type { Tx } from "../bbolt/tx.ts";
 import { type Pace, slicerOf } from "../../platform/slicer.ts";
-import { mergeStage } from "./merge.ts";
+import { mergeBuffer } from "./merge.ts";
 import type { WriteBuffer } from "./write-buffer.ts";
 import type { WriteBuffers } from "./write-buffers.ts";
 import { TreeReader } from "./tree-reader.ts";
@@ -21,7 +21,7 @@ const batchIntervalMsDefault = 100;
 export const batchLimitDefault = 10_000;
 const bufferBytesMaxDefault = 64 << 20;
 /** Number of sealed buffers that triggers a commit, because every read must search each of them. */
-export const sealedStagesMax = 8;
+export const sealedBuffersMax = 8;
 
 interface Waiter {
   readonly resolve: () => void;
@@ -52,7 +52,7 @@ const idle: Activity = { kind: "idle" };
 export interface CommitsParts {
   /** The current file; defragmentation or a snapshot replaces it. */
   readonly file: { readonly db: BoltDb };
-  readonly stages: WriteBuffers;
+  readonly buffers: WriteBuffers;
   readonly clock: Clock;
   readonly log: Logger;
   readonly path: string;
@@ -97,7 +97,7 @@ export class Commits {
 
   /** Remaining capacity of the write buffers in bytes; negative when they are over the limit. */
   get room(): number {
-    return this.#bufferBytesMax - this.#parts.stages.bytes;
+    return this.#bufferBytesMax - this.#parts.buffers.bytes;
   }
 
   /**
@@ -169,7 +169,7 @@ export class Commits {
   }
 
   get #hasWork(): boolean {
-    return this.#parts.stages.hasWrites || this.#rider !== undefined;
+    return this.#parts.buffers.hasWrites || this.#rider !== undefined;
   }
 
   #tick(): void {
@@ -228,19 +228,19 @@ export class Commits {
   /** Closes the batch, and merges it concurrently with new writes. */
   #startCommit(): void {
     assert(this.#activity.kind === "idle", "backend: one commit at a time");
-    const stages = this.#parts.stages.beginMerge();
+    const buffers = this.#parts.buffers.beginMerge();
     const rider = this.#rider;
     this.#rider = undefined;
     const waiters = rider === undefined ? this.#waiters : [...this.#waiters, rider];
     this.#waiters = [];
-    const ended = this.#commitStages(stages, rider).then(
+    const ended = this.#commitBuffers(buffers, rider).then(
       () => this.#committed(waiters),
       (error: unknown) => this.fail(error, waiters),
     );
     this.#activity = { kind: "commit", ended };
   }
 
-  async #commitStages(stages: readonly WriteBuffer[], rider: Rider | undefined): Promise<void> {
+  async #commitBuffers(buffers: readonly WriteBuffer[], rider: Rider | undefined): Promise<void> {
     const started = this.#parts.clock.monotonic();
     const pace = slicerOf(this.#parts.clock).pace("backend commit");
     // Let the event loop iteration that closed the batch end first.
@@ -249,7 +249,7 @@ export class Commits {
     if (beforeStartDBTxn !== undefined) await beforeStartDBTxn.pass();
     const tx = this.#parts.file.db.begin(true);
     if (afterStartDBTxn !== undefined) await afterStartDBTxn.pass();
-    for (const stage of stages) await mergeStage(tx, stage, pace);
+    for (const buffer of buffers) await mergeBuffer(tx, buffer, pace);
     if (rider !== undefined) await rider.work(tx, pace);
     const merged = this.#parts.clock.monotonic();
     const { beforeCommit, afterCommit } = this.#failpoints;
@@ -264,7 +264,7 @@ export class Commits {
 
   #committed(waiters: readonly Waiter[]): void {
     this.count++;
-    this.#parts.stages.merged(new TreeReader(this.#parts.file.db.peek()));
+    this.#parts.buffers.merged(new TreeReader(this.#parts.file.db.peek()));
     for (const { resolve } of waiters) resolve();
     this.end("commit");
   }
@@ -276,8 +276,8 @@ export class Commits {
     }
     if (!this.#mayCommit()) return;
     const called = this.#isOverdue || this.#waiters.length > 0 || this.#drainWaiters.length > 0;
-    const { current, sealedCount } = this.#parts.stages;
-    if (!called && current.operations < this.#batchLimit && sealedCount < sealedStagesMax) return;
+    const { current, sealedCount } = this.#parts.buffers;
+    if (!called && current.operations < this.#batchLimit && sealedCount < sealedBuffersMax) return;
     this.#runHook();
     if (this.#hasWork) this.#startCommit();
     else {

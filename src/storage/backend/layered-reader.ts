@@ -19,17 +19,17 @@ import type { TreeReader, TreeRows } from "./tree-reader.ts";
 
 /** A write buffer as one view sees it. */
 export class Layer {
-  readonly stage: WriteBuffer;
+  readonly buffer: WriteBuffer;
   readonly #rowsMax: number;
 
   /** @param rowsMax - rows beyond were appended after the view was pinned; infinite for the live view. */
-  constructor(stage: WriteBuffer, rowsMax: number = Number.POSITIVE_INFINITY) {
-    this.stage = stage;
+  constructor(buffer: WriteBuffer, rowsMax: number = Number.POSITIVE_INFINITY) {
+    this.buffer = buffer;
     this.#rowsMax = rowsMax;
   }
 
   get rows(): number {
-    const { length } = this.stage.puts;
+    const { length } = this.buffer.puts;
     return length < this.#rowsMax ? length : this.#rowsMax;
   }
 }
@@ -56,10 +56,10 @@ export class LayeredReader implements BackendReader {
   }
 
   getRow(main: number, sub: number, tombstone?: boolean, use: RowUse = "kept"): Uint8Array | undefined {
-    for (const { stage, rows } of this.#layers) {
-      const put = stage.puts.find(main, sub, tombstone, rows);
-      if (put >= 0) return stage.puts.value(put);
-      const { deletes } = stage;
+    for (const { buffer, rows } of this.#layers) {
+      const put = buffer.puts.find(main, sub, tombstone, rows);
+      if (put >= 0) return buffer.puts.value(put);
+      const { deletes } = buffer;
       if (deletes.length > 0 && deletes.find(main, sub, tombstone, deletes.length) >= 0) return undefined;
     }
     return this.#tree.getRow(main, sub, tombstone, use);
@@ -71,7 +71,7 @@ export class LayeredReader implements BackendReader {
     const endSub = to?.sub ?? Number.MAX_SAFE_INTEGER;
     const tree = this.#tree.rows(mode);
     let treeRow = tree !== undefined && tree.seek(from.main, from.sub);
-    const next = this.#layers.map(({ stage, rows }) => stage.puts.lowerBound(from.main, from.sub, rows));
+    const next = this.#layers.map(({ buffer, rows }) => buffer.puts.lowerBound(from.main, from.sub, rows));
     for (;;) {
       const layer = this.#firstLayer(next);
       // The common case: rows of the tree before anything that is buffered.
@@ -82,7 +82,7 @@ export class LayeredReader implements BackendReader {
         treeRow = tree.next();
       }
       if (layer < 0) return;
-      const { puts } = this.#layers[layer].stage;
+      const { puts } = this.#layers[layer].buffer;
       const index = next[layer];
       const main = puts.main(index);
       const sub = puts.sub(index);
@@ -100,8 +100,8 @@ export class LayeredReader implements BackendReader {
 
   lastRow(): RowPosition | undefined {
     let last = this.#lastTreeRow();
-    for (const [depth, { stage, rows }] of this.#layers.entries()) {
-      const { puts } = stage;
+    for (const [depth, { buffer, rows }] of this.#layers.entries()) {
+      const { puts } = buffer;
       for (let index = rows - 1; index >= 0; index--) {
         const main = puts.main(index);
         const sub = puts.sub(index);
@@ -119,8 +119,8 @@ export class LayeredReader implements BackendReader {
   get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined {
     assertNotRows(bucket);
     const name = nameOf(key);
-    for (const { stage } of this.#layers) {
-      const pair = stage.pair(bucket, name);
+    for (const { buffer } of this.#layers) {
+      const pair = buffer.pair(bucket, name);
       if (pair !== undefined) return pair.value;
     }
     return this.#tree.bucket(bucket)?.get(key);
@@ -128,12 +128,12 @@ export class LayeredReader implements BackendReader {
 
   range(bucket: Bucket, start: Uint8Array, end: Uint8Array | undefined, limit: number, visit: PairVisitor): void {
     assertNotRows(bucket);
-    const staged = this.#stagedPairs(bucket, start, end);
+    const buffered = this.#bufferedPairs(bucket, start, end);
     const tree = new PairCursor(this.#tree.bucket(bucket), start, end);
     let left = limit === 0 ? Number.POSITIVE_INFINITY : limit;
     let index = 0;
     while (left > 0) {
-      const pair = index < staged.length ? staged[index] : undefined;
+      const pair = index < buffered.length ? buffered[index] : undefined;
       const key = tree.key;
       if (pair === undefined && key === undefined) return;
       const order = pair === undefined ? -1 : key === undefined ? 1 : Buffer.compare(key, pair.key);
@@ -153,14 +153,14 @@ export class LayeredReader implements BackendReader {
   #firstLayer(next: readonly number[]): number {
     let first = -1;
     for (let depth = 0; depth < this.#layers.length; depth++) {
-      const { stage, rows } = this.#layers[depth];
+      const { buffer, rows } = this.#layers[depth];
       if (next[depth] >= rows) continue;
       if (first < 0) {
         first = depth;
         continue;
       }
-      const a = stage.puts;
-      const b = this.#layers[first].stage.puts;
+      const a = buffer.puts;
+      const b = this.#layers[first].buffer.puts;
       const i = next[depth];
       const j = next[first];
       const order = a.compare(i, b.main(j), b.sub(j), b.isTombstone(j));
@@ -171,22 +171,22 @@ export class LayeredReader implements BackendReader {
 
   #passOver(next: number[], main: number, sub: number, tombstone: boolean): void {
     for (let depth = 0; depth < this.#layers.length; depth++) {
-      const { stage, rows } = this.#layers[depth];
+      const { buffer, rows } = this.#layers[depth];
       const at = next[depth];
-      if (at >= rows || stage.puts.main(at) !== main || stage.puts.sub(at) !== sub) continue;
-      if (stage.puts.isTombstone(at) === tombstone) next[depth]++;
+      if (at >= rows || buffer.puts.main(at) !== main || buffer.puts.sub(at) !== sub) continue;
+      if (buffer.puts.isTombstone(at) === tombstone) next[depth]++;
     }
   }
 
   #compare(layer: number, index: number, tree: TreeRows): number {
-    const { puts } = this.#layers[layer].stage;
+    const { puts } = this.#layers[layer].buffer;
     return puts.compare(index, tree.main, tree.sub, tree.tombstone);
   }
 
   /** Deleted by one of the `depth` newest layers. */
   #isDeleted(main: number, sub: number, tombstone: boolean, depth: number): boolean {
     for (let index = 0; index < depth; index++) {
-      const { deletes } = this.#layers[index].stage;
+      const { deletes } = this.#layers[index].buffer;
       if (deletes.length > 0 && deletes.find(main, sub, tombstone, deletes.length) >= 0) return true;
     }
     return false;
@@ -202,10 +202,10 @@ export class LayeredReader implements BackendReader {
     return undefined;
   }
 
-  #stagedPairs(bucket: Bucket, start: Uint8Array, end: Uint8Array | undefined): BufferedPair[] {
+  #bufferedPairs(bucket: Bucket, start: Uint8Array, end: Uint8Array | undefined): BufferedPair[] {
     let merged: Map<string, BufferedPair> | undefined;
     for (let depth = this.#layers.length - 1; depth >= 0; depth--) {
-      for (const [name, pair] of this.#layers[depth].stage.pairs(bucket) ?? []) {
+      for (const [name, pair] of this.#layers[depth].buffer.pairs(bucket) ?? []) {
         merged ??= new Map();
         merged.set(name, pair);
       }

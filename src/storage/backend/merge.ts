@@ -14,17 +14,17 @@ const bytesPerStep = 256 << 10;
 /** etcd's fill factor for sequential rows, between which little is ever inserted. */
 export const sequentialFill = 0.9;
 
-export async function mergeStage(tx: Tx, stage: WriteBuffer, pace: Pace): Promise<void> {
+export async function mergeBuffer(tx: Tx, buffer: WriteBuffer, pace: Pace): Promise<void> {
   const tree = tx.root.createBucket(buckets.key.bytes);
-  await deleteRows(tx, tree, stage.deletes, pace);
-  if (stage.puts.length > 0) {
+  await deleteRows(tx, tree, buffer.deletes, pace);
+  if (buffer.puts.length > 0) {
     tree.fillPercent = sequentialFill;
-    const first = encodeRowKey(stage.puts.main(0), stage.puts.sub(0), stage.puts.isTombstone(0));
-    if (tree.canAppend(first)) await appendRows(tree, stage.puts, pace);
-    else await putRows(tree, stage.puts, pace);
+    const first = encodeRowKey(buffer.puts.main(0), buffer.puts.sub(0), buffer.puts.isTombstone(0));
+    if (tree.canAppend(first)) await appendRows(tree, buffer.puts, pace);
+    else await putRows(tree, buffer.puts, pace);
   }
   for (const bucket of allBuckets) {
-    const pairs = stage.pairs(bucket);
+    const pairs = buffer.pairs(bucket);
     if (pairs === undefined) continue;
     const target = tx.root.createBucket(bucket.bytes);
     for (const { key, value } of pairs.values()) {

@@ -32,8 +32,8 @@ export class WriteBuffers {
   /** Bytes written and not yet durable. */
   get bytes(): number {
     let bytes = this.current.bytes;
-    for (const stage of this.#sealed) bytes += stage.bytes;
-    for (const stage of this.#merging) bytes += stage.bytes;
+    for (const buffer of this.#sealed) bytes += buffer.bytes;
+    for (const buffer of this.#merging) bytes += buffer.bytes;
     return bytes;
   }
 
@@ -79,14 +79,14 @@ export class WriteBuffers {
       this.current.pinned = true;
       layers.push(new Layer(this.current, this.current.puts.length));
     }
-    for (const stage of [...this.#sealed, ...this.#merging]) layers.push(new Layer(stage));
+    for (const buffer of [...this.#sealed, ...this.#merging]) layers.push(new Layer(buffer));
     return layers;
   }
 
   #newReader(): LayeredReader {
-    const stages = [this.current, ...this.#sealed, ...this.#merging];
+    const buffers = [this.current, ...this.#sealed, ...this.#merging];
     return new LayeredReader(
-      stages.map((stage) => new Layer(stage)),
+      buffers.map((buffer) => new Layer(buffer)),
       this.#tree,
     );
   }
