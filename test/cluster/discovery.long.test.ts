@@ -68,8 +68,9 @@ test("a token that the registry does not know is refused, and a registry that is
 
 test("two members of one name do not found a cluster", async () => {
   await found.openRegistry(undefined, "twins", "2");
-  const twins = await Promise.all([found.register("m1", "twins"), found.register("m1", "twins")]);
-  // They share the directory too, which only one of them can have: stop it there.
+  const twins = await Promise.all(
+    ["a", "b"].map((folder) => found.register(folder, "twins", undefined, ["--name=m1"])),
+  );
   expect(await Promise.race(twins.map((twin) => twin.exit()))).toBe(1);
 });
 
