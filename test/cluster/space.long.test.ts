@@ -28,7 +28,7 @@ test(
       scenario,
     );
     const said = cluster.members.flatMap(({ name, lines }) =>
-      lines.filter((line) => line.includes("space-side")).map((line) => `${name} ${line}`),
+      lines.filter((line) => line.includes("server/space/")).map((line) => `${name} ${line}`),
     );
     expect(load.refused, said.join("\n")).toBe(0);
     expect(load.compactions).toBeGreaterThan(0);
