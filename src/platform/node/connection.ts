@@ -163,6 +163,8 @@ export class NodeConnection implements Connection {
     if ("encrypted" in old) return;
     const isBusy = old.readableLength > 0 || old.writableLength > 0 || old.isPaused();
     if (isBusy || old.destroyed || old.readableEnded || old.writableEnded) return;
+    // A failed write emits its error in a later tick, and the old socket must still have its listener then.
+    if (old.errored !== null) return;
     this.#isOrdinary = false;
     this.#leave(old);
     handle.readStop();
