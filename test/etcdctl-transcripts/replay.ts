@@ -225,13 +225,16 @@ class Player {
   }
 
   async #start(step: Step): Promise<void> {
-    const watchers = await this.#watcherCount();
+    let watchers = await this.#watcherCount();
     const running = this.#spawn(step);
     this.#running.set(step.bg ?? "", running);
     if (step.until !== undefined) await running.printed(new RegExp(step.until));
     else if (!waitsForInput(step)) {
       await eventually("the command prints, watches or ends", async () => {
-        return running.hasEnded || running.output.length > 0 || (await this.#watcherCount()) > watchers;
+        const count = await this.#watcherCount();
+        // The first count can include the watchers of a command that has just exited.
+        watchers = Math.min(watchers, count);
+        return running.hasEnded || running.output.length > 0 || count > watchers;
       });
     }
     this.#capture(step, running.output);

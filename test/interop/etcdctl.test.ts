@@ -41,7 +41,7 @@ describe.each(releases)("%s", (release) => {
 function withoutServersOwn({ exit, stdout, stderr }: Comparable): Comparable {
   return {
     exit,
-    stdout: stdout.replace(/\b3\.[567]\.\d+\b/g, "<VERSION>"),
+    stdout: stdout.replace(/\b3\.[567]\.(\d+\b|<PATCH>)/g, "<VERSION>"),
     stderr: stderr.includes("\ngoroutine ") ? "panic" : stderr,
   };
 }
