@@ -259,6 +259,18 @@ test("a failed write is fatal: waiters get the error, and nothing more is commit
   expect(rowsOf(again)[0]).toBe("2.0=v");
 });
 
+test("a defragmented file of large values has almost no free pages", async () => {
+  const backend = await openBackend();
+  const valueOf = (main: number): Buffer => Buffer.alloc(main % 7 === 0 ? 100 : 500_000 + main * 4096, main);
+  const mains = Array.from({ length: 60 }, (_, at) => at + 2);
+  for (const main of mains) backend.putRow(main, 0, false, valueOf(main));
+  await backend.defragment();
+  expect(backend.size - backend.sizeNeeded).toBeLessThan(100_000);
+  for (const main of mains) expect(valueOf(main).equals(backend.getRow(main, 0)!)).toBe(true);
+  await backend.close();
+  expect(checkFile()).toEqual([]);
+});
+
 test("a defragmentation holds only a few MiB of large values at a time", async () => {
   const backend = await openBackend();
   for (let main = 2; main < 26; main++) backend.putRow(main, 0, false, new Uint8Array(1 << 20));

@@ -128,6 +128,7 @@ async function copyRows(source: TreeBucket, cursor: Cursor, target: TreeBucket, 
     writeKey: (index, bytes, offset) => bytes.set(keys[index], offset),
     value: (index) => values[index],
   });
+  if (cursor.valid) appender.skipLargeTail(cursor.key);
   let bytes = 0;
   let appended = 0;
   for (let rows = 0; cursor.valid && rows < rowsPerCommit && bytes < bytesPerCommit; rows++) {

@@ -8,7 +8,7 @@
 import { assert } from "../../base/assert.ts";
 import { elementSize, PageFlag, pageHeaderSize, writePageHeader } from "./format.ts";
 import type { Bucket } from "./bucket.ts";
-import { areApart, endsPage, type Node } from "./node.ts";
+import { areApart, largeRowBytes, endsPage, type Node } from "./node.ts";
 import type { Tx } from "./tx.ts";
 
 /** Rows by index, in ascending order of their keys. */
@@ -35,6 +35,20 @@ export class LeafAppender {
     this.#tx = tx;
     this.#bucket = bucket;
     this.#source = source;
+  }
+
+  /**
+   * Starts a new leaf for `key`, the next row's, if the rightmost leaf is large. Rewriting that leaf would free a run of pages that
+   * later rows may not fit into. The transaction must not have changed the bucket's rows.
+   */
+  skipLargeTail(key: Uint8Array): void {
+    const tail = this.#bucket.tailNode();
+    const { parent } = tail;
+    if (parent === undefined || tail.sizeOf() < largeRowBytes) return;
+    assert(Buffer.compare(tail.keys[tail.count - 1], key) < 0, "append: the key is not greater than the last");
+    this.#bucket.keep(tail, parent);
+    this.#tail = this.#bucket.addTail(parent, key);
+    this.#tailSize = pageHeaderSize;
   }
 
   /** Appends the rows `[from, to)` of the source. */

@@ -226,6 +226,13 @@ export class Bucket implements CursorSource {
     parent.putChild(node.key ?? firstKey, firstKey, page);
   }
 
+  /** Forgets an unmodified leaf node, so that the commit neither rewrites nor frees its page. */
+  keep(node: Node, parent: Node): void {
+    assert(node.page > 0, "bucket: a kept leaf has a committed page");
+    this.#nodes.delete(node.page);
+    parent.removeChild(node);
+  }
+
   // --- for sweeping and moving pages ---
 
   /** True for a page that the commit rewrites. */

@@ -14,7 +14,7 @@ const splitElementsMin = 2;
  * Unlike in bbolt, rows of at least this size get their own leaf; otherwise every change to a neighbour would rewrite
  * them. Smaller rows share a leaf, which wastes less of its last page.
  */
-const largeRowBytes = 32 << 10;
+export const largeRowBytes = 32 << 10;
 
 export class Node implements Elements {
   isLeaf: boolean;
