@@ -4,7 +4,7 @@ import { GrpcClient } from "../../src/grpc/client.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import { StatusResponse } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { pause, withPatience } from "./patience.ts";
-import { ServerProcess, type ServerOptions } from "../support/process.ts";
+import { freePorts, ServerProcess, type ServerOptions } from "../support/process.ts";
 import type { ServerPlan } from "./transcript.ts";
 
 /** Flags of 3.5 that 3.6 names otherwise. */
@@ -27,12 +27,10 @@ export class SceneServer {
 
   constructor(plan: ServerPlan, folder: string, platform: Platform) {
     this.plan = plan;
-    const isMember = plan.cluster !== undefined || plan.state !== undefined;
     this.#platform = platform;
     this.#options = {
       ...(command === undefined ? {} : { command }),
       dataDir: join(folder, plan.id),
-      ...(isMember ? { ports: { client: portOf(plan.client), peer: portOf(plan.peer) } } : {}),
       args: [
         `--name=${plan.name}`,
         // Ids derive from the advertised peer URL, where nobody calls: the cluster has one member.
@@ -63,7 +61,7 @@ export class SceneServer {
   async start(cluster?: string): Promise<void> {
     const { args = [] } = this.#options;
     const more = cluster === undefined ? [] : [`--initial-cluster=${cluster}`];
-    this.#process = await ServerProcess.start({ ...this.#options, args: [...args, ...more] });
+    this.#process = await ServerProcess.start({ ...this.#options, ...(await this.#ports()), args: [...args, ...more] });
     const { port } = this.#process;
     const connection = await this.#platform.network.connect({ host: "127.0.0.1", port });
     this.#client = new GrpcClient(connection, { clock: this.#platform.clock, authority: `127.0.0.1:${port}` });
@@ -93,6 +91,18 @@ export class SceneServer {
     this.#client?.close();
     await this.#process?.kill();
     this.#process = undefined;
+  }
+
+  /**
+   * A cluster member listens on its recorded peer port, because its ID derives from that URL. The recorded ports are in the
+   * ephemeral range. Linux gives outgoing connections the even ones, which then stay in TIME_WAIT for a minute; the peer ports are
+   * odd, and the client ports are only advertised.
+   */
+  async #ports(): Promise<Pick<ServerOptions, "ports">> {
+    const { cluster, state, peer } = this.plan;
+    if (cluster === undefined && state === undefined) return {};
+    const [client] = await freePorts(1);
+    return { ports: { client, peer: portOf(peer) } };
   }
 
   /** Cluster and storage version are decided a moment after the member is ready; the scenes show them decided. */
