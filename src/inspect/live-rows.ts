@@ -5,7 +5,7 @@
  * Fingerprints are seeded randomly. Among 100 million keys, the probability of any collision is below 10^-13.
  */
 import { randomFillSync } from "node:crypto";
-import { hashKey } from "../mvcc/index/key-hash.ts";
+import { hashKey } from "../base/key-hash.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { decodeRowKey } from "../storage/backend/row-key.ts";
 import type { Tx } from "../storage/bbolt/tx.ts";

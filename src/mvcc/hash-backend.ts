@@ -4,7 +4,7 @@ import type { Steps, WorkMeter } from "../base/steps.ts";
 import { Core } from "./core.ts";
 import { HashJob, type KeyValueHash } from "./hash.ts";
 import { KeyIndex } from "./index/key-index.ts";
-import type { HashSeed } from "./index/key-hash.ts";
+import type { HashSeed } from "../base/key-hash.ts";
 import { noLeases } from "./lease-book.ts";
 import { restore } from "./restore.ts";
 import type { RowStore } from "./row-store.ts";

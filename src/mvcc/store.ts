@@ -29,7 +29,7 @@ import { Compaction, type StepResult } from "./compaction.ts";
 import { Core, type StoreCounters } from "./core.ts";
 import { CompactionHashes, HashJob, type HashSource, type KeyValueHash } from "./hash.ts";
 import { HistoryHold } from "./history-hold.ts";
-import type { HashSeed } from "./index/key-hash.ts";
+import type { HashSeed } from "../base/key-hash.ts";
 import { KeyIndex } from "./index/key-index.ts";
 import { noLeases, type LeaseBook } from "./lease-book.ts";
 import { leasedKeys } from "./leased-keys.ts";
