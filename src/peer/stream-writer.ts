@@ -7,6 +7,7 @@
  * Under backpressure, messages stay in the queue. A full queue drops messages, which Raft tolerates. Source: etcd
  * rafthttp/stream.go, `streamWriter`.
  */
+import { emptyBytes } from "../base/bytes.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Connection } from "../platform/network.ts";
@@ -20,7 +21,7 @@ import type { PeerCounters } from "./metrics.ts";
 import type { PeerStatus } from "./peer-status.ts";
 import { linkHeartbeat, type StreamEncoder } from "./stream-codec.ts";
 
-/** Size of the buffer that is reused while the socket accepts writes immediately. */
+/** Chunks are encoded one after another into a buffer of this size, which is reused whenever the socket has taken them all. */
 const bufferBytes = 64 << 10;
 
 export interface StreamWriterParts {
@@ -49,7 +50,9 @@ export class StreamWriter {
   #isBlocked = false;
   #queue: Message[] = [];
   #queueBytes = 0;
-  #buffer: Uint8Array | undefined;
+  #buffer = emptyBytes;
+  /** The connection may still hold the bytes before this offset: with TLS, no write completes immediately. */
+  #bufferUsed = 0;
 
   constructor(parts: StreamWriterParts) {
     this.#parts = parts;
@@ -124,29 +127,32 @@ export class StreamWriter {
 
   /** Encodes messages from `next` on into one chunk and writes it; returns the first message that is left. */
   #writeChunk(connection: Connection, queue: readonly Message[], next: number): number {
-    const frame = chunkHeadBytes + chunkTailBytes;
-    let size = this.#encoder.size(queue[next]);
-    const buffer = size + frame > bufferBytes ? Buffer.allocUnsafeSlow(size + frame) : this.#reusable();
+    if (connection.waitingBytes === 0) this.#bufferUsed = 0;
+    const buffer = this.#freeSpace(chunkHeadBytes + this.#encoder.size(queue[next]) + chunkTailBytes);
     let end = chunkHeadBytes;
-    for (;;) {
-      end = this.#encoder.write(queue[next++], buffer, end);
-      if (next === queue.length || end - chunkHeadBytes > streamWriteBytesMax) break;
-      size = this.#encoder.size(queue[next]);
-      if (end + size + chunkTailBytes > buffer.length) break;
-    }
+    do end = this.#encoder.write(queue[next++], buffer, end);
+    while (
+      next < queue.length &&
+      end - chunkHeadBytes <= streamWriteBytesMax &&
+      end + this.#encoder.size(queue[next]) + chunkTailBytes <= buffer.length
+    );
     this.#parts.counters.sentBytes += end - chunkHeadBytes;
     const start = writeChunkHead(end - chunkHeadBytes, buffer, chunkHeadBytes);
     const chunk = buffer.subarray(start, writeChunkTail(buffer, end));
+    if (buffer.length <= bufferBytes) this.#bufferUsed += start + chunk.length;
     this.#writtenBytes += chunk.length;
     if (!connection.write(chunk)) this.#isBlocked = true;
-    // What still waits belongs to the connection, its buffer too.
-    if (buffer === this.#buffer && connection.waitingBytes > 0) this.#buffer = undefined;
     return next;
   }
 
-  #reusable(): Uint8Array {
-    this.#buffer ??= Buffer.allocUnsafeSlow(bufferBytes);
-    return this.#buffer;
+  /** At least `size` bytes that the connection does not hold. */
+  #freeSpace(size: number): Uint8Array {
+    if (size > bufferBytes) return Buffer.allocUnsafeSlow(size);
+    if (this.#bufferUsed + size > this.#buffer.length) {
+      this.#buffer = Buffer.allocUnsafeSlow(bufferBytes);
+      this.#bufferUsed = 0;
+    }
+    return this.#bufferUsed === 0 ? this.#buffer : this.#buffer.subarray(this.#bufferUsed);
   }
 
   #drained(): void {
@@ -185,7 +191,7 @@ export class StreamWriter {
     if (this.#queue.length > 0) this.#parts.reportUnreachable(this.#parts.peerId);
     this.#queue = [];
     this.#queueBytes = 0;
-    this.#buffer = undefined;
+    this.#buffer = emptyBytes;
     if (connection === undefined) return;
     const linger = this.#parts.clock.setTimer(() => connection.destroy(), lingerMs);
     connection.setHandlers({
