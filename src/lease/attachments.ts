@@ -1,56 +1,89 @@
 /**
- * Which key is attached to which lease. Keys are the store's small integers ("items"), so paged arrays replace a Map and a
- * Set, which would rehash millions of entries in one event-loop iteration.
+ * Which key is attached to which lease. Keys are the store's small integers ("items"), and leases are slots of the lease table.
+ *
+ * The items of a lease form a linked list in typed arrays, so that a million small leases need no JavaScript object. A lease with
+ * more items gets an array, in which detaching one takes constant time.
  */
-export interface KeyOwner {
-  readonly id: bigint;
-  /** Unordered. Detaching moves the last item into the gap. */
-  readonly items: number[];
-}
+import { PagedNumbers } from "../base/paged-numbers.ts";
 
-interface Page {
-  readonly owners: (KeyOwner | undefined)[];
-  /** Where each item is in its owner's `items`. */
-  readonly positions: Uint32Array;
-}
-
-const pageShift = 10;
-const pageItems = 1 << pageShift;
+const listedMax = 64;
+/** The slot of no lease. */
+export const noLease = 0;
 
 export class Attachments {
-  readonly #pages: (Page | undefined)[] = [];
+  /** By item. */
+  readonly #owners = new PagedNumbers(Uint32Array);
+  /** By item: the next item of its list, or its position in its lease's array. */
+  readonly #links = new PagedNumbers(Uint32Array);
+  /** By slot. */
+  readonly #firsts = new PagedNumbers(Uint32Array);
+  readonly #counts = new PagedNumbers(Uint32Array);
+  readonly #arrays = new Map<number, number[]>();
 
-  /** 0n if the item has no lease. */
-  leaseOf(item: number): bigint {
-    return this.#pages[item >>> pageShift]?.owners[item % pageItems]?.id ?? 0n;
+  ownerOf(item: number): number {
+    return this.#owners.get(item);
   }
 
-  /** Detaches the item from its lease, if any, and attaches it to `owner`. @returns whether there is an owner. */
-  set(item: number, owner: KeyOwner | undefined): boolean {
+  countOf(slot: number): number {
+    return this.#counts.get(slot);
+  }
+
+  /** Unordered. The result may be live: detaching then moves its last item into the gap. */
+  itemsOf(slot: number): readonly number[] {
+    return this.#arrays.get(slot) ?? this.#listed(slot);
+  }
+
+  /** Whether {@link itemsOf} returns a live array instead of a copy. */
+  hasArray(slot: number): boolean {
+    return this.#arrays.has(slot);
+  }
+
+  /** Detaches the item from its lease, if any, and attaches it to `slot`. @returns whether that is a lease. */
+  set(item: number, slot: number): boolean {
     this.#detach(item);
-    if (owner === undefined) return false;
-    const page = this.#page(item);
-    page.owners[item % pageItems] = owner;
-    page.positions[item % pageItems] = owner.items.push(item) - 1;
+    if (slot === noLease) return false;
+    const count = this.#counts.get(slot);
+    const items = this.#arrays.get(slot) ?? (count < listedMax ? undefined : this.#toArray(slot));
+    this.#links.set(item, items === undefined ? this.#firsts.get(slot) : items.push(item) - 1);
+    this.#firsts.set(slot, item);
+    this.#counts.set(slot, count + 1);
+    this.#owners.set(item, slot);
     return true;
   }
 
   #detach(item: number): void {
-    const page = this.#pages[item >>> pageShift];
-    const owner = page?.owners[item % pageItems];
-    if (page === undefined || owner === undefined) return;
-    page.owners[item % pageItems] = undefined;
-    const last = owner.items.pop()!;
+    const slot = this.#owners.get(item);
+    if (slot === noLease) return;
+    this.#owners.set(item, noLease);
+    this.#counts.set(slot, this.#counts.get(slot) - 1);
+    const link = this.#links.get(item);
+    const items = this.#arrays.get(slot);
+    if (items === undefined) return this.#unlink(slot, item, link);
+    const last = items.pop()!;
+    if (items.length === 0) this.#arrays.delete(slot);
     if (last === item) return;
-    const position = page.positions[item % pageItems];
-    owner.items[position] = last;
-    this.#page(last).positions[last % pageItems] = position;
+    items[link] = last;
+    this.#links.set(last, link);
   }
 
-  #page(item: number): Page {
-    return (this.#pages[item >>> pageShift] ??= {
-      owners: Array.from<KeyOwner | undefined>({ length: pageItems }),
-      positions: new Uint32Array(pageItems),
-    });
+  #unlink(slot: number, item: number, next: number): void {
+    let previous = this.#firsts.get(slot);
+    if (previous === item) return this.#firsts.set(slot, next);
+    while (this.#links.get(previous) !== item) previous = this.#links.get(previous);
+    this.#links.set(previous, next);
+  }
+
+  #listed(slot: number): number[] {
+    const items: number[] = [];
+    const count = this.#counts.get(slot);
+    for (let item = this.#firsts.get(slot); items.length < count; item = this.#links.get(item)) items.push(item);
+    return items;
+  }
+
+  #toArray(slot: number): number[] {
+    const items = this.#listed(slot);
+    for (const [position, item] of items.entries()) this.#links.set(item, position);
+    this.#arrays.set(slot, items);
+    return items;
   }
 }

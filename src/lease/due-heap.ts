@@ -1,72 +1,64 @@
-/** A binary heap of leases by due time, with places remembered so that moving one entry costs O(log n) and no garbage. */
-export interface Due {
-  readonly leaseId: bigint;
-  dueMs: number;
-  /** Place in the heap; -1 when not in it. */
-  place: number;
-}
+/** A binary heap of lease slots by due time. It remembers where each slot is, so moving one costs O(log n). */
+import { PagedNumbers } from "../base/paged-numbers.ts";
 
 export class DueHeap {
-  #entries: Due[] = [];
+  /** By place. */
+  readonly #slots = new PagedNumbers(Uint32Array);
+  readonly #dueMs = new PagedNumbers(Float64Array);
+  /** By slot. The root is at place 1; 0 means absent. */
+  readonly #places = new PagedNumbers(Uint32Array);
+  #size = 0;
 
   get size(): number {
-    return this.#entries.length;
+    return this.#size;
   }
 
-  /** The entry due first. */
-  peek(): Due | undefined {
-    return this.#entries[0];
+  /** Infinity if the heap is empty. */
+  get firstDueMs(): number {
+    return this.#size === 0 ? Infinity : this.#dueMs.get(1);
   }
 
-  /** Adds the entry, or moves it when it is there already. */
-  schedule(entry: Due, dueMs: number): void {
-    entry.dueMs = dueMs;
-    if (entry.place < 0) {
-      entry.place = this.#entries.length;
-      this.#entries.push(entry);
-    }
-    this.#sink(this.#rise(entry.place));
+  /** The slot that is due first. The heap must not be empty. */
+  get first(): number {
+    return this.#slots.get(1);
   }
 
-  /** Does nothing when the entry is not there. */
-  remove(entry: Due): void {
-    const { place } = entry;
-    if (place < 0) return;
-    entry.place = -1;
-    const last = this.#entries.pop()!;
-    if (last === entry) return;
-    this.#put(last, place);
-    this.#sink(this.#rise(place));
+  /** Adds the slot, or moves it if it is present. */
+  schedule(slot: number, dueMs: number): void {
+    this.#settle(slot, dueMs, this.#places.get(slot) || ++this.#size);
   }
 
-  #rise(from: number): number {
-    const entry = this.#entries[from];
+  /** Does nothing if the slot is absent. */
+  remove(slot: number): void {
+    const place = this.#places.get(slot);
+    if (place === 0) return;
+    this.#places.set(slot, 0);
+    const last = this.#size--;
+    if (place !== last) this.#settle(this.#slots.get(last), this.#dueMs.get(last), place);
+  }
+
+  /** Moves the gap at `from` up or down to where `dueMs` belongs, and fills it. */
+  #settle(slot: number, dueMs: number, from: number): void {
+    const due = this.#dueMs;
     let place = from;
-    while (place > 0) {
-      const parent = (place - 1) >>> 1;
-      if (this.#entries[parent].dueMs <= entry.dueMs) break;
-      this.#put(this.#entries[parent], place);
-      place = parent;
+    while (place > 1 && due.get(place >>> 1) > dueMs) place = this.#move(place >>> 1, place);
+    for (let child = 2 * place; child <= this.#size; child = 2 * place) {
+      if (child < this.#size && due.get(child + 1) < due.get(child)) child++;
+      if (due.get(child) >= dueMs) break;
+      place = this.#move(child, place);
     }
-    this.#put(entry, place);
-    return place;
+    this.#put(slot, dueMs, place);
   }
 
-  #sink(from: number): void {
-    const entry = this.#entries[from];
-    const { length } = this.#entries;
-    let place = from;
-    for (let child = 2 * place + 1; child < length; child = 2 * place + 1) {
-      if (child + 1 < length && this.#entries[child + 1].dueMs < this.#entries[child].dueMs) child++;
-      if (this.#entries[child].dueMs >= entry.dueMs) break;
-      this.#put(this.#entries[child], place);
-      place = child;
-    }
-    this.#put(entry, place);
+  /** @returns the new gap. */
+  #move(from: number, to: number): number {
+    this.#put(this.#slots.get(from), this.#dueMs.get(from), to);
+    return from;
   }
 
-  #put(entry: Due, place: number): void {
-    this.#entries[place] = entry;
-    entry.place = place;
+  #put(slot: number, dueMs: number, place: number): void {
+    this.#slots.set(place, slot);
+    this.#dueMs.set(place, dueMs);
+    this.#places.set(slot, place);
   }
 }

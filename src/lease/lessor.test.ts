@@ -5,7 +5,7 @@ import { runAtOnce } from "../base/steps.ts";
 import { MemoryBackend } from "../../test/support/memory-backend.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
-import { DueHeap, type Due } from "./due-heap.ts";
+import { DueHeap } from "./due-heap.ts";
 import { Lessor, type LessorOptions } from "./lessor.ts";
 
 const options: LessorOptions = { minTtlSeconds: 2, persistCheckpoints: false };
@@ -163,24 +163,20 @@ test("the heap gives entries in order of due time through any schedule, move and
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const heap = new DueHeap();
-      const entries: Due[] = Array.from({ length: 10 }, (_, at) => ({ leaseId: BigInt(at), dueMs: 0, place: -1 }));
-      const model = new Map<Due, number>();
+      const model = new Map<number, number>();
       for (const { entry, due, remove } of steps) {
         if (remove) {
-          heap.remove(entries[entry]);
-          model.delete(entries[entry]);
+          heap.remove(entry);
+          model.delete(entry);
         } else {
-          heap.schedule(entries[entry], due);
-          model.set(entries[entry], due);
+          heap.schedule(entry, due);
+          model.set(entry, due);
         }
         expect(heap.size).toBe(model.size);
-        expect(heap.peek()?.dueMs).toBe(model.size === 0 ? undefined : Math.min(...model.values()));
+        expect(heap.firstDueMs).toBe(Math.min(...model.values()));
       }
       const drained: number[] = [];
-      for (let top = heap.peek(); top !== undefined; top = heap.peek()) {
-        drained.push(top.dueMs);
-        heap.remove(top);
-      }
+      for (; heap.size > 0; heap.remove(heap.first)) drained.push(model.get(heap.first)!);
       expect(drained).toEqual([...model.values()].sort((a, b) => a - b));
     }),
   );

@@ -11,14 +11,16 @@
  */
 import { assert } from "../base/assert.ts";
 import { goSortInSteps } from "../base/go-sort.ts";
-import { ShardedMap } from "../base/sharded-map.ts";
+import type { HashSeed } from "../base/key-hash.ts";
+import { PagedNumbers } from "../base/paged-numbers.ts";
 import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
 import { exponentialBounds, Histogram } from "../base/histogram.ts";
 import { EtcdError } from "../wire/errors.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
-import { Attachments } from "./attachments.ts";
-import { DueHeap, type Due } from "./due-heap.ts";
+import { noLease } from "./attachments.ts";
+import { DueHeap } from "./due-heap.ts";
 import { deleteLeaseRow, readLeaseRows, writeLeaseRow, type LeaseBackend } from "./lease-rows.ts";
+import { LeaseTable } from "./lease-table.ts";
 
 /** etcd's MaxLeaseTTL. */
 const ttlSecondsMax = 9_000_000_000;
@@ -36,9 +38,11 @@ export interface LessorOptions {
   /** Pause before an expired lease is offered again. Default 3000. */
   readonly expiredRetryMs?: number;
   readonly meter?: WorkMeter;
+  /** Random in production, so that clients cannot choose IDs that collide. */
+  readonly hashSeed?: HashSeed;
 }
 
-/** What the outside sees of a lease. */
+/** A copy of a lease's state. */
 export interface Lease {
   readonly id: bigint;
   /** As granted and stored. */
@@ -60,56 +64,16 @@ interface AttachedKeys {
   deleteKeys(items: readonly number[]): Steps<void>;
 }
 
-class GrantedLease implements Lease {
-  readonly id: bigint;
-  readonly ttlSeconds: number;
-  remainingTtlSeconds: number;
-  readonly items: number[] = [];
-  /** The `Lessor` epoch in which `expiryMs` and the heap entries are valid. */
-  epoch = 0;
-  /** Infinity while this member is not the primary. */
-  expiryMs = Infinity;
-  readonly expiry: Due;
-  readonly checkpoint: Due;
-
-  constructor(id: bigint, ttlSeconds: number, remainingTtlSeconds: number) {
-    this.id = id;
-    this.ttlSeconds = ttlSeconds;
-    this.remainingTtlSeconds = remainingTtlSeconds;
-    this.expiry = { leaseId: id, dueMs: 0, place: -1 };
-    this.checkpoint = { leaseId: id, dueMs: 0, place: -1 };
-  }
-
-  get keyCount(): number {
-    return this.items.length;
-  }
-
-  get effectiveTtlMs(): number {
-    return (this.remainingTtlSeconds > 0 ? this.remainingTtlSeconds : this.ttlSeconds) * 1000;
-  }
-}
-
-/** Leases that were read beside those in use; keys are attached to them as to a lessor. */
-export class PreparedLeases {
-  readonly leases: ShardedMap<bigint, GrantedLease>;
-  readonly attachments = new Attachments();
-
-  constructor(leases: ShardedMap<bigint, GrantedLease>) {
-    this.leases = leases;
-  }
-
-  attach(leaseId: bigint, item: number): boolean {
-    return this.attachments.set(item, this.leases.get(leaseId));
-  }
-}
+/** The leases of a database that is not in use yet; keys are attached to them as to a lessor. */
+export type PreparedLeases = LeaseTable;
 
 export class Lessor {
   readonly #backend: LeaseBackend;
   readonly #minTtlSeconds: number;
   readonly #checkpointIntervalMs: number;
   readonly #expiredRetryMs: number;
-  #leases = new ShardedMap<bigint, GrantedLease>();
-  #attachments = new Attachments();
+  readonly #hashSeed: HashSeed;
+  #leases: LeaseTable;
   #expiries = new DueHeap();
   #checkpoints = new DueHeap();
   #keys: AttachedKeys | undefined = undefined;
@@ -119,8 +83,8 @@ export class Lessor {
   #epoch = 0;
   #promotedMs = 0;
   #extendMs = 0;
-  /** The leases that the last promotion has yet to schedule. */
-  #unscheduled: Iterator<GrantedLease, unknown> | undefined;
+  /** The slots that the last promotion has yet to schedule. */
+  #unscheduled: Iterator<number, unknown> | undefined;
 
   /** For metrics: plain numbers that only grow, and the TTLs of grants. */
   readonly counters = { granted: 0, revoked: 0, renewed: 0, ttlSeconds: new Histogram(exponentialBounds(1, 2, 24)) };
@@ -131,6 +95,8 @@ export class Lessor {
   private constructor(backend: LeaseBackend, options: LessorOptions) {
     this.#backend = backend;
     this.#meter = options.meter ?? new WorkMeter();
+    this.#hashSeed = options.hashSeed ?? { low: 0, high: 0 };
+    this.#leases = new LeaseTable(this.#hashSeed);
     this.#minTtlSeconds = options.minTtlSeconds;
     this.#checkpointIntervalMs = options.checkpointIntervalMs ?? 0;
     this.#expiredRetryMs = options.expiredRetryMs ?? defaultExpiredRetryMs;
@@ -138,26 +104,30 @@ export class Lessor {
   }
 
   /** Reads the leases of the backend; keys are attached when the store opens. */
-  static open(backend: LeaseBackend, options: LessorOptions): Lessor {
+  static *load(backend: LeaseBackend, options: LessorOptions): Steps<Lessor> {
     const lessor = new Lessor(backend, options);
-    lessor.#leases = runAtOnce(lessor.prepare(backend)).leases;
+    lessor.#leases = yield* lessor.prepare(backend);
     return lessor;
+  }
+
+  /** {@link load} without a pause. */
+  static open(backend: LeaseBackend, options: LessorOptions): Lessor {
+    return runAtOnce(Lessor.load(backend, options));
   }
 
   /** Reads the leases of the database of a snapshot, which is not in use yet; see {@link adopt}. */
   *prepare(reader: BackendReader): Steps<PreparedLeases> {
-    const leases = new ShardedMap<bigint, GrantedLease>();
-    yield* readLeaseRows(reader, this.#meter, ({ id, ttlSeconds, remainingTtlSeconds }) => {
-      leases.set(id, new GrantedLease(id, Math.max(ttlSeconds, this.#minTtlSeconds), remainingTtlSeconds));
+    const leases = new LeaseTable(this.#hashSeed);
+    yield* readLeaseRows(reader, this.#meter, (row) => {
+      leases.set({ ...row, ttlSeconds: Math.max(row.ttlSeconds, this.#minTtlSeconds) }, 0);
     });
-    return new PreparedLeases(leases);
+    return leases;
   }
 
   /** Goes on with what was prepared: the database was replaced by that one. The store, which adopts too, binds again. */
-  adopt({ leases, attachments }: PreparedLeases): void {
+  adopt(leases: PreparedLeases): void {
     this.demote();
     this.#leases = leases;
-    this.#attachments = attachments;
     this.#keys = undefined;
   }
 
@@ -177,16 +147,15 @@ export class Lessor {
   grant(id: bigint, ttlSeconds: number, nowMs: number): Lease {
     if (id === 0n) throw new EtcdError("leaseNotFound");
     if (ttlSeconds > ttlSecondsMax) throw new EtcdError("leaseTtlTooLarge");
-    if (this.#leases.has(id)) throw new EtcdError("leaseExists");
-    const lease = new GrantedLease(id, Math.max(ttlSeconds, this.#minTtlSeconds), 0);
-    lease.epoch = this.#epoch;
-    this.#leases.set(id, lease);
+    if (this.has(id)) throw new EtcdError("leaseExists");
+    const lease = { id, ttlSeconds: Math.max(ttlSeconds, this.#minTtlSeconds), remainingTtlSeconds: 0, keyCount: 0 };
+    const slot = this.#leases.set(lease, this.#epoch);
     writeLeaseRow(this.#backend, lease);
     this.counters.granted++;
     this.counters.ttlSeconds.observe(lease.ttlSeconds);
     if (this.#isPrimary) {
-      this.#refresh(lease, 0, nowMs);
-      this.#scheduleCheckpoint(lease, nowMs);
+      this.#refresh(slot, 0, nowMs);
+      this.#scheduleCheckpoint(slot, nowMs);
     }
     return lease;
   }
@@ -198,26 +167,26 @@ export class Lessor {
    * @throws {EtcdError} `leaseNotFound`.
    */
   *revoke(id: bigint): Steps<void> {
-    const lease = this.#leases.get(id);
-    if (lease === undefined) throw new EtcdError("leaseNotFound");
+    const leases = this.#leases;
+    const slot = leases.find(id);
+    if (slot === noLease) throw new EtcdError("leaseNotFound");
     assert(this.#keys !== undefined, "lessor without a store");
-    yield* this.#keys.deleteKeys(lease.items);
+    yield* this.#keys.deleteKeys(leases.attachments.itemsOf(slot));
     deleteLeaseRow(this.#backend, id);
-    this.#leases.delete(id);
-    this.#updateEpoch(lease);
-    this.#expiries.remove(lease.expiry);
-    this.#checkpoints.remove(lease.checkpoint);
+    leases.remove(slot);
+    this.#expiries.remove(slot);
+    this.#checkpoints.remove(slot);
     this.counters.revoked++;
     this.onRevoked?.(id);
   }
 
   /** Applies a checkpoint: what is left counts from the next promotion on. Unknown ids are ignored. */
   checkpoint(id: bigint, remainingTtlSeconds: number, nowMs: number): void {
-    const lease = this.#find(id);
-    if (lease === undefined) return;
-    lease.remainingTtlSeconds = remainingTtlSeconds;
-    if (this.persistCheckpoints) writeLeaseRow(this.#backend, lease);
-    if (this.#isPrimary) this.#scheduleCheckpoint(lease, nowMs);
+    const slot = this.#find(id);
+    if (slot === noLease) return;
+    this.#leases.remainingTtlSeconds.set(slot, remainingTtlSeconds);
+    if (this.persistCheckpoints) writeLeaseRow(this.#backend, this.#leaseAt(slot, id));
+    if (this.#isPrimary) this.#scheduleCheckpoint(slot, nowMs);
   }
 
   /** Makes this member watch expiry: every lease gets its time again, plus `extendMs` (the election timeout). */
@@ -226,7 +195,7 @@ export class Lessor {
     this.#isPrimary = true;
     this.#promotedMs = nowMs;
     this.#extendMs = extendMs;
-    this.#unscheduled = this.#leases.values();
+    this.#unscheduled = this.#leases.slots();
     for (let count = 0; count < scheduledImmediatelyMax && this.hasUnscheduled; count++) this.#scheduleNext();
   }
 
@@ -260,54 +229,61 @@ export class Lessor {
    */
   renew(id: bigint, nowMs: number): Lease | "expired" {
     assert(this.#isPrimary, "renewal on a member that is not primary");
-    const lease = this.#find(id);
-    if (lease === undefined) throw new EtcdError("leaseNotFound");
-    if (lease.expiryMs <= nowMs) return "expired";
-    this.#refresh(lease, 0, nowMs);
+    const slot = this.#find(id);
+    if (slot === noLease) throw new EtcdError("leaseNotFound");
+    if (this.#leases.expiryMs.get(slot) <= nowMs) return "expired";
+    this.#refresh(slot, 0, nowMs);
     this.counters.renewed++;
-    return lease;
+    return this.#leaseAt(slot, id);
   }
 
   lookup(id: bigint): Lease | undefined {
-    return this.#leases.get(id);
+    const slot = this.#leases.find(id);
+    return slot === noLease ? undefined : this.#leaseAt(slot, id);
   }
 
   /** Whole seconds left, cut toward zero (so 0 or less once it is over); undefined for an unknown lease. */
   remainingSeconds(id: bigint, nowMs: number): number | undefined {
-    const lease = this.#find(id);
-    return lease === undefined ? undefined : Math.trunc((lease.expiryMs - nowMs) / 1000);
+    const slot = this.#find(id);
+    return slot === noLease ? undefined : Math.trunc((this.#leases.expiryMs.get(slot) - nowMs) / 1000);
   }
 
   /** The attached keys as of the first step, sorted, as views of bytes that never change; empty for an unknown lease. */
   *keysOf(id: bigint): Steps<Uint8Array[]> {
-    const lease = this.#leases.get(id);
-    return lease === undefined || this.#keys === undefined ? [] : yield* this.#keys.listKeys(id, lease.items);
+    const slot = this.#leases.find(id);
+    if (slot === noLease || this.#keys === undefined) return [];
+    return yield* this.#keys.listKeys(id, this.#leases.attachments.itemsOf(slot));
   }
 
   /** Unordered views. Keys may be attached and detached during the iteration: one that stays is visited at least once. */
   *attachedKeys(id: bigint): Iterable<Uint8Array> {
     const keys = this.#keys;
-    const items = this.#leases.get(id)?.items;
-    if (keys === undefined || items === undefined) return;
+    const { attachments } = this.#leases;
+    const slot = this.#leases.find(id);
+    if (keys === undefined || slot === noLease) return;
+    const items = attachments.itemsOf(slot);
+    // The items in a copy may be detached, and then freed, before the iteration reaches them.
+    if (!attachments.hasArray(slot)) return yield* items.map((item) => keys.keyOf(item));
     for (let at = items.length - 1; at >= 0; at = Math.min(at, items.length) - 1) yield keys.keyOf(items[at]);
   }
 
   /** Ids of all leases, soonest expiry first. */
   *leaseIds(): Steps<bigint[]> {
+    const leases = this.#leases;
     const ids: bigint[] = [];
     // Copied, because renewals continue during the sort.
-    const expiries: number[] = [];
+    const expiries = new PagedNumbers(Float64Array);
     const order: number[] = [];
-    for (const lease of this.#leases.values()) {
-      order.push(ids.push(lease.id) - 1);
-      expiries.push(this.#find(lease.id)?.expiryMs ?? Infinity);
+    for (const slot of leases.slots()) {
+      if (leases.isUsed(slot)) {
+        // A snapshot may have replaced the table since the first step.
+        if (leases === this.#leases) this.#updateEpoch(slot);
+        expiries.set(ids.length, leases.expiryMs.get(slot));
+        order.push(ids.push(leases.idOf(slot)) - 1);
+      }
       if (this.#meter.spend()) yield;
     }
-    yield* goSortInSteps(
-      order,
-      (a, b) => (expiries[a] === expiries[b] ? a < b : expiries[a] < expiries[b]),
-      this.#meter,
-    );
+    yield* goSortInSteps(order, (a, b) => (expiries.get(a) - expiries.get(b) || a - b) < 0, this.#meter);
     const sorted: bigint[] = [];
     for (const index of order) {
       sorted.push(ids[index]);
@@ -319,43 +295,41 @@ export class Lessor {
   /** Leases over at `nowMs`, at most `limit`; each is offered again after a pause until revoked. */
   takeExpired(nowMs: number, limit: number): bigint[] {
     const expired: bigint[] = [];
-    while (expired.length < limit) {
-      const entry = this.#expiries.peek();
-      if (entry === undefined || entry.dueMs > nowMs) break;
-      expired.push(entry.leaseId);
-      this.#expiries.schedule(entry, nowMs + this.#expiredRetryMs);
+    while (expired.length < limit && this.#expiries.firstDueMs <= nowMs) {
+      const slot = this.#expiries.first;
+      expired.push(this.#leases.idOf(slot));
+      this.#expiries.schedule(slot, nowMs + this.#expiredRetryMs);
     }
     return expired;
   }
 
   /** Whether a lease that was taken as expired still is: not if it was granted again, or its primary changed since. */
   isExpired(id: bigint, nowMs: number): boolean {
-    const lease = this.#find(id);
-    return lease !== undefined && lease.expiryMs <= nowMs;
+    const slot = this.#find(id);
+    return slot !== noLease && this.#leases.expiryMs.get(slot) <= nowMs;
   }
 
   hasDueCheckpoint(nowMs: number): boolean {
-    return (this.#checkpoints.peek()?.dueMs ?? Infinity) <= nowMs;
+    return this.#checkpoints.firstDueMs <= nowMs;
   }
 
   /** Checkpoints due at `nowMs`, at most `limit` (etcd: 1000 an entry), to be proposed. */
   takeCheckpoints(nowMs: number, limit: number): LeaseCheckpoint[] {
     const due: LeaseCheckpoint[] = [];
-    for (let visited = 0; visited < limit; visited++) {
-      const entry = this.#checkpoints.peek();
-      if (entry === undefined || entry.dueMs > nowMs) break;
-      this.#checkpoints.remove(entry);
-      const lease = this.#leases.get(entry.leaseId)!;
-      const remainingTtlSeconds = Math.ceil((lease.expiryMs - nowMs) / 1000);
-      if (remainingTtlSeconds <= 0 || remainingTtlSeconds >= lease.ttlSeconds) continue;
-      due.push({ id: lease.id, remainingTtlSeconds });
+    const leases = this.#leases;
+    for (let visited = 0; visited < limit && this.hasDueCheckpoint(nowMs); visited++) {
+      const slot = this.#checkpoints.first;
+      this.#checkpoints.remove(slot);
+      const remainingTtlSeconds = Math.ceil((leases.expiryMs.get(slot) - nowMs) / 1000);
+      if (remainingTtlSeconds <= 0 || remainingTtlSeconds >= leases.ttlSeconds.get(slot)) continue;
+      due.push({ id: leases.idOf(slot), remainingTtlSeconds });
     }
     return due;
   }
 
   /** For the store: whether the lease is granted. */
   has(leaseId: bigint): boolean {
-    return this.#leases.has(leaseId);
+    return this.#leases.find(leaseId) !== noLease;
   }
 
   /** For the store, once after each reading of the leases: how to come back to keys. */
@@ -366,52 +340,68 @@ export class Lessor {
 
   /** For the store. */
   attach(leaseId: bigint, item: number): boolean {
-    return this.#attachments.set(item, this.#leases.get(leaseId));
+    return this.#leases.attach(leaseId, item);
   }
 
   /** For the store. */
   detach(leaseId: bigint, item: number): boolean {
-    if (!this.#leases.has(leaseId)) return false;
-    this.#attachments.set(item, undefined);
+    if (!this.has(leaseId)) return false;
+    this.#leases.attachments.set(item, noLease);
     return true;
   }
 
   /** For the store: 0n when the key is attached to none. */
   leaseOf(item: number): bigint {
-    return this.#attachments.leaseOf(item);
+    return this.#leases.idOf(this.#leases.attachments.ownerOf(item));
   }
 
-  #refresh(lease: GrantedLease, extendMs: number, nowMs: number): void {
-    lease.expiryMs = nowMs + extendMs + lease.effectiveTtlMs;
-    this.#expiries.schedule(lease.expiry, lease.expiryMs);
+  #leaseAt(slot: number, id: bigint): Lease {
+    const { ttlSeconds, remainingTtlSeconds, attachments } = this.#leases;
+    return {
+      id,
+      ttlSeconds: ttlSeconds.get(slot),
+      remainingTtlSeconds: remainingTtlSeconds.get(slot),
+      keyCount: attachments.countOf(slot),
+    };
   }
 
-  #scheduleCheckpoint(lease: GrantedLease, nowMs: number): void {
-    if (this.#checkpointIntervalMs === 0 || lease.effectiveTtlMs <= this.#checkpointIntervalMs) return;
-    this.#checkpoints.schedule(lease.checkpoint, nowMs + this.#checkpointIntervalMs);
+  #effectiveTtlMs(slot: number): number {
+    const remainingTtlSeconds = this.#leases.remainingTtlSeconds.get(slot);
+    return (remainingTtlSeconds > 0 ? remainingTtlSeconds : this.#leases.ttlSeconds.get(slot)) * 1000;
   }
 
-  /** A lease with valid times. */
-  #find(id: bigint): GrantedLease | undefined {
-    const lease = this.#leases.get(id);
-    if (lease !== undefined) this.#updateEpoch(lease);
-    return lease;
+  #refresh(slot: number, extendMs: number, nowMs: number): void {
+    const expiryMs = nowMs + extendMs + this.#effectiveTtlMs(slot);
+    this.#leases.expiryMs.set(slot, expiryMs);
+    this.#expiries.schedule(slot, expiryMs);
+  }
+
+  #scheduleCheckpoint(slot: number, nowMs: number): void {
+    if (this.#checkpointIntervalMs === 0 || this.#effectiveTtlMs(slot) <= this.#checkpointIntervalMs) return;
+    this.#checkpoints.schedule(slot, nowMs + this.#checkpointIntervalMs);
+  }
+
+  /** The slot of a lease, with valid times, or {@link noLease}. */
+  #find(id: bigint): number {
+    const slot = this.#leases.find(id);
+    if (slot !== noLease) this.#updateEpoch(slot);
+    return slot;
   }
 
   #scheduleNext(): void {
     const next = this.#unscheduled!.next();
     if (next.done === true) this.#unscheduled = undefined;
-    else this.#updateEpoch(next.value);
+    else if (this.#leases.isUsed(next.value)) this.#updateEpoch(next.value);
   }
 
   /** Applies the last promotion or demotion to one lease. */
-  #updateEpoch(lease: GrantedLease): void {
-    if (lease.epoch === this.#epoch) return;
-    lease.epoch = this.#epoch;
-    lease.expiry.place = lease.checkpoint.place = -1;
-    lease.expiryMs = Infinity;
+  #updateEpoch(slot: number): void {
+    const { epoch, expiryMs } = this.#leases;
+    if (epoch.get(slot) === this.#epoch) return;
+    epoch.set(slot, this.#epoch);
+    expiryMs.set(slot, Infinity);
     if (!this.#isPrimary) return;
-    this.#refresh(lease, this.#extendMs, this.#promotedMs);
-    this.#scheduleCheckpoint(lease, this.#promotedMs);
+    this.#refresh(slot, this.#extendMs, this.#promotedMs);
+    this.#scheduleCheckpoint(slot, this.#promotedMs);
   }
 }
