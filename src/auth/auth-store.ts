@@ -87,11 +87,16 @@ export class AuthStore {
   }
 
   /** Writes the first revision when there is none, as etcd does outside the log at any member's first start. */
-  static open(backend: AuthBackend, options: AuthStoreOptions): AuthStore {
+  static *load(backend: AuthBackend, options: AuthStoreOptions): Steps<AuthStore> {
     const store = new AuthStore(backend, options);
-    store.reload(runAtOnce(store.prepare(backend)));
+    store.reload(yield* store.prepare(backend));
     if (store.#revision === 0) store.#countChange();
     return store;
+  }
+
+  /** {@link load} without a pause. */
+  static open(backend: AuthBackend, options: AuthStoreOptions): AuthStore {
+    return runAtOnce(AuthStore.load(backend, options));
   }
 
   /** Reads the roles of a database that is not in use yet, for {@link reload}. */

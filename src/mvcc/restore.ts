@@ -1,7 +1,6 @@
 /**
- * Builds the index from the rows, in one pass in revision order, and attaches keys to their leases: in one step at
- * startup, and in slices for a received snapshot while the old state is still in use. Source: etcd
- * server/storage/mvcc/kvstore.go (restore).
+ * Builds the index from the rows, in one pass in revision order, and attaches keys to their leases: at startup, and for a
+ * received snapshot while the old state is still in use. Source: etcd server/storage/mvcc/kvstore.go (restore).
  */
 import { assert } from "../base/assert.ts";
 import type { Steps } from "../base/steps.ts";
@@ -11,6 +10,8 @@ import { type Core, requireRow } from "./core.ts";
 import type { LeaseBook } from "./lease-book.ts";
 import { sizeOfRow } from "./stored-pair.ts";
 
+/** About two milliseconds. */
+const rowsPerStepDefault = 2_000;
 /** Large rows end a step early: each counts as one row per KiB. */
 const rowBytesShift = 10;
 
@@ -19,8 +20,8 @@ export interface RestoreSource {
   readonly rows: BackendReader;
   /** Where keys are attached: the core's leases, or those that will become them. */
   readonly leases: Pick<LeaseBook, "attach">;
-  /** Rows read between two yields. Infinity reads all of them in the first step, with long sequential reads. */
-  readonly rowsPerStep: number;
+  /** Rows read between two yields. */
+  readonly rowsPerStep?: number;
   readonly warn: (message: string, fields: Record<string, unknown>) => void;
 }
 
@@ -50,7 +51,8 @@ interface Loaded {
   readonly orphans: readonly number[];
 }
 
-function* loadRows({ index, pair: reader }: Core, { rows, leases, rowsPerStep }: RestoreSource): Steps<Loaded> {
+function* loadRows({ index, pair: reader }: Core, source: RestoreSource): Steps<Loaded> {
+  const { rows, leases, rowsPerStep = rowsPerStepDefault } = source;
   const orphans: number[] = [];
   let hasLeases = false;
   let next: RowPosition | undefined = { main: 1, sub: 0 };

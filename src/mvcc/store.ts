@@ -58,8 +58,6 @@ export interface StoreOptions {
 }
 
 const defaultCompactionBatchRows = 1000;
-/** Rows of a snapshot read between two yields: two milliseconds or so. */
-const rowsPerStep = 2_000;
 
 /** A store built from a snapshot while the current one is still in use. */
 export interface PreparedStore {
@@ -89,11 +87,16 @@ export class Store {
    * @param leases - the lessor; absent means that no lease is known.
    * @throws {CorruptionError} when a row cannot be read.
    */
-  static open(rows: RowStore, leases: LeaseBook = noLeases, options: StoreOptions = {}): Store {
+  static *load(rows: RowStore, leases: LeaseBook, options: StoreOptions): Steps<Store> {
     const { hashSeed, failpoints = failpointsOff, meter = new WorkMeter() } = options;
     const store = new Store(new Core({ rows, index: new KeyIndex(hashSeed), leases, failpoints, meter }), options);
-    store.#bind(runAtOnce(store.#restore(store.#core, rows, leases, Infinity)));
+    store.#bind(yield* store.#restore(store.#core, rows, leases));
     return store;
+  }
+
+  /** {@link load} without a pause. */
+  static open(rows: RowStore, leases: LeaseBook = noLeases, options: StoreOptions = {}): Store {
+    return runAtOnce(Store.load(rows, leases, options));
   }
 
   /**
@@ -110,7 +113,7 @@ export class Store {
     for (const reader of slowReaders) reader.pin();
     const index = new KeyIndex(this.#options.hashSeed);
     const core = new Core({ rows: own, index, leases: book, failpoints, meter, counters });
-    const unfinished = yield* this.#restore(core, rows, leases, rowsPerStep);
+    const unfinished = yield* this.#restore(core, rows, leases);
     return { core, unfinished };
   }
 
@@ -135,9 +138,9 @@ export class Store {
     abandoned.abandon();
   }
 
-  #restore(core: Core, rows: BackendReader, leases: Pick<LeaseBook, "attach">, perStep: number): Steps<number> {
+  #restore(core: Core, rows: BackendReader, leases: Pick<LeaseBook, "attach">): Steps<number> {
     const warn = this.#options.warn ?? (() => undefined);
-    return restore(core, { rows, leases, rowsPerStep: perStep, warn });
+    return restore(core, { rows, leases, warn });
   }
 
   /** Binds the lessor to the keys and resumes an unfinished compaction. */

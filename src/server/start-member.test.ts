@@ -17,6 +17,7 @@ import {
 } from "../../test/support/member.ts";
 import { AlarmType } from "../alarm/alarm-store.ts";
 import type { Disk } from "../platform/disk.ts";
+import { slicerOf } from "../platform/slicer.ts";
 import { CompactionRequest, LeaseGrantRequest, LeaseRevokeRequest } from "../wire/gen/etcdserverpb/rpc.ts";
 import type { CompactionResult } from "./contract/apply-result.ts";
 import { memberConfig, type MemberConfig } from "./contract/config.ts";
@@ -153,25 +154,18 @@ describe("a new member", () => {
   });
 });
 
-test("a write alone is answered as soon as it is durable, not in the next turn of the loop", async () => {
+test("a start builds the index over several event loop iterations", async () => {
+  const directory = dataDir();
+  const first = await startReadyMember({ dataDir: directory });
+  await Promise.all(Array.from({ length: 60 }, (_, at) => put(first, `k${at}`, "v".repeat(200_000))));
+  await first.stop();
   const platform = testPlatform();
-  const { clock } = platform;
-  const nextTurn = clock.nextTurn.bind(clock);
-  let turns = 0;
-  clock.nextTurn = (callback) => {
-    turns++;
-    nextTurn(callback);
-  };
-  const member = await startReadyMember({ dataDir: dataDir() }, platform);
-  running.push(member);
-  const turnsOfPuts: number[] = [];
-  for (let count = 0; count < 10; count++) {
-    turns = 0;
-    await put(member, "k", String(count));
-    turnsOfPuts.push(turns);
-  }
-  // Other work of the member has turns as well, but not always.
-  expect(Math.min(...turnsOfPuts)).toBe(1);
+  const steps = new Map<string, number>();
+  slicerOf(platform.clock).onStep = (operation) => steps.set(operation, (steps.get(operation) ?? 0) + 1);
+  running.push(await startReadyMember({ dataDir: directory }, platform));
+  // A step reads at most 1 MiB of the file, or 2 MiB of rows.
+  expect(steps.get("database open")).toBeGreaterThan(10);
+  expect(steps.get("state loading")).toBeGreaterThan(5);
 });
 
 describe("while the disk hangs", () => {

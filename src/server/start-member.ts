@@ -1,5 +1,6 @@
 /** Starts a member on a data directory. */
 import type { Platform } from "../platform/platform.ts";
+import { slicerOf } from "../platform/slicer.ts";
 import type { DataDirLock } from "./bootstrap/data-dir-lock.ts";
 import { bootstrap } from "./bootstrap/bootstrap.ts";
 import { lockDataDir } from "./bootstrap/data-dir.ts";
@@ -34,8 +35,9 @@ export async function startLockedMember(config: MemberConfig, platform: Platform
   });
   const { backend, wal } = bootstrapped;
   try {
+    const state = await slicerOf(platform.clock).run("state loading", openState(config, platform, bootstrapped));
     if (early.error !== undefined) throw early.error;
-    const member = new EtcdMember(config, platform, bootstrapped, openState(config, platform, bootstrapped));
+    const member = new EtcdMember(config, platform, bootstrapped, state);
     early.member = member;
     await member.checkBeforeStart(bootstrapped.dirs.hasWal);
     await bootstrapped.saveForced?.();

@@ -26,7 +26,7 @@ export class OfflineApplier {
   constructor(platform: Platform, backend: Backend) {
     const config = memberConfig({ authToken: "" });
     const membership = Membership.open(backend, Infinity);
-    const state = openState(config, platform, { backend, membership });
+    const state = runAtOnce(openState(config, platform, { backend, membership }));
     const { log, clock } = platform;
     membership.onVersionChange = () => (state.lessor.persistCheckpoints = persistsCheckpoints(config, membership));
     this.#state = state;

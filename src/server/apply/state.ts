@@ -1,6 +1,7 @@
 /** The replicated state of a member, opened from its database: what applying entries changes. */
 import { slicerOf } from "../../platform/slicer.ts";
 import { failpointsOff } from "../../base/failpoints.ts";
+import type { Steps } from "../../base/steps.ts";
 import { AlarmStore } from "../../alarm/alarm-store.ts";
 import { Lessor } from "../../lease/lessor.ts";
 import { AuthStore } from "../../auth/auth-store.ts";
@@ -34,15 +35,15 @@ export interface MemberState {
  * @throws {CorruptionError} when the database holds what etcd does not write.
  * @throws {StartError} when tokens cannot be made as configured.
  */
-export function openState(
+export function* openState(
   config: MemberConfig,
   platform: Platform,
   { backend, membership }: { readonly backend: Backend; readonly membership: Membership },
-): MemberState {
+): Steps<MemberState> {
   const { log, random } = platform;
   const passwords = new Passwords(config.bcryptCost, random, log);
   const authLog = log.withCaller("auth/auth-store.ts");
-  const auth = AuthStore.open(backend, {
+  const auth = yield* AuthStore.load(backend, {
     meter: slicerOf(platform.clock).meter,
     tokens: createTokens(config.authToken, config.authTokenTtlSeconds, platform),
     hashPassword: (password) => passwords.hashNow(password),
@@ -51,18 +52,20 @@ export function openState(
   });
   const storeLog = log.withCaller("mvcc/store.ts");
   const consistentIndex = new ConsistentIndex(backend);
+  const hashSeed = { low: random.uint32(), high: random.uint32() };
   // Leases come before keys: opening the store attaches them.
-  const lessor = Lessor.open(backend, {
+  const lessor = yield* Lessor.load(backend, {
     meter: slicerOf(platform.clock).meter,
+    hashSeed,
     minTtlSeconds: Math.ceil((1.5 * config.electionTimeoutMs) / 1000),
     persistCheckpoints: persistsCheckpoints(config, membership),
     checkpointIntervalMs: config.leaseCheckpoint ? LEASE_CHECKPOINT_INTERVAL_MS : 0,
     expiredRetryMs: requestTimeoutMs(config),
   });
-  const store = Store.open(backend, lessor, {
+  const store = yield* Store.load(backend, lessor, {
     meter: slicerOf(platform.clock).meter,
     compactionBatchRows: config.compactionBatchLimit,
-    hashSeed: { low: random.uint32(), high: random.uint32() },
+    hashSeed,
     warn: (message, fields) => storeLog.warn(message, fields),
     failpoints: platform.failpoints ?? failpointsOff,
   });

@@ -99,7 +99,8 @@ export class Backend implements BackendReader {
     path: string,
     options: BackendOptions = {},
   ): Promise<Backend> {
-    const db = BoltDb.open(disk, path, boltOptions(options, initialMmapSize));
+    const opening = BoltDb.openInSteps(disk, path, boltOptions(options, initialMmapSize));
+    const db = await slicerOf(clock).run("database open", opening);
     if (options.readOnly !== true) await createBuckets(db);
     return new Backend(disk, clock, log, path, options, db);
   }

@@ -85,6 +85,11 @@ export class BoltDb {
    * @throws {CorruptionError} @throws {DiskError}
    */
   static open(disk: Disk, path: string, options: BoltOptions = {}): BoltDb {
+    return runAtOnce(BoltDb.openInSteps(disk, path, options));
+  }
+
+  /** As {@link open}. */
+  static *openInSteps(disk: Disk, path: string, options: BoltOptions): Steps<BoltDb> {
     const readOnly = options.readOnly === true;
     const file = disk.open(path, readOnly ? "read" : "create", options.permissions ?? 0o600);
     try {
@@ -96,7 +101,7 @@ export class BoltDb {
       file.close();
       throw error;
     }
-    return runAtOnce(BoltDb.load(file, path, options));
+    return yield* BoltDb.load(file, path, options);
   }
 
   /** Creates an empty database without blocking. Nothing is durable until {@link startSyncing}. @throws {DiskError} */
