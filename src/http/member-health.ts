@@ -1,4 +1,5 @@
 /** The health checks' view of a member. */
+import { emptyBytes } from "../base/bytes.ts";
 import { asError } from "../base/errors.ts";
 import { AlarmType } from "../alarm/alarm-store.ts";
 import type { Member } from "../server/contract/member.ts";
@@ -8,10 +9,10 @@ import type { HealthSource } from "./health.ts";
 
 const alarmNames: Readonly<Record<number, string>> = { [AlarmType.NoSpace]: "NOSPACE", [AlarmType.Corrupt]: "CORRUPT" };
 
-/** Any one key: enough to know that reads work. */
+/** One key, as in etcd. It need not exist. A range would also be counted, which takes time in a large store. */
 const probe: RangeRequest = {
   key: new Uint8Array(1),
-  rangeEnd: new Uint8Array(1),
+  rangeEnd: emptyBytes,
   limit: 1,
   revision: 0,
   sortOrder: 0,

@@ -76,7 +76,9 @@ export class HashJob {
   readonly #revision: number;
   readonly #compactRevision: number;
   /** A row that may be compacted counts only if it is current at this revision. */
-  readonly #keptRevision: number;
+  #keptRevision: number;
+  /** Finds out whether any key exists at the revision, before the first row is hashed. */
+  #findingKey: Steps<boolean> | undefined;
   readonly #scanMode: ScanMode;
   readonly #hasher = new RowHasher();
   readonly #pair = new PairReader();
@@ -96,9 +98,9 @@ export class HashJob {
     // A negative revision (only 0 means now) is accepted by etcd, and lies below every row.
     this.#revision =
       known?.revision ?? (revision < 0 ? revision : core.readableRevision(revision, core.currentRevision));
-    this.#keptRevision = this.#revision;
+    this.#keptRevision = Math.min(this.#revision, this.#compactRevision);
     if (known !== undefined) return;
-    if (!core.ranges.hasAnyAt(this.#revision)) this.#keptRevision = Math.min(this.#revision, this.#compactRevision);
+    this.#findingKey = core.ranges.hasAnyAt(this.#revision);
     this.#view = core.rows.pin();
     core.addIndexReader(this.#keptRevision);
   }
@@ -130,6 +132,7 @@ export class HashJob {
   #scan(spend: (length: number) => boolean): boolean {
     if (this.#result !== undefined) return true;
     assert(this.#view !== undefined, "step of a closed hash job");
+    if (!this.#settleKeptRevision()) return false;
     let isSpent = false;
     let stopped = false;
     const visit: RowVisitor = (main, sub, isTombstone, value) => {
@@ -146,6 +149,19 @@ export class HashJob {
     if (stopped) return false;
     this.#result = { hash: this.#hasher.sum, revision: this.#revision, compactRevision: this.#compactRevision };
     this.close();
+    return true;
+  }
+
+  /** @returns false if it needs another step. */
+  #settleKeptRevision(): boolean {
+    const found = this.#findingKey?.next();
+    if (found?.done === false) return false;
+    this.#findingKey = undefined;
+    if (found?.value === true) {
+      this.#core.addIndexReader(this.#revision);
+      this.#core.removeIndexReader(this.#keptRevision);
+      this.#keptRevision = this.#revision;
+    }
     return true;
   }
 

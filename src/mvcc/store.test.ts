@@ -315,7 +315,7 @@ test("a compaction waits for a hash and for a cursor that still reads the index 
   expect(job.result.hash).toBe(before);
   expect(store.stepCompaction(100)).toBe("idle");
   const answer = runAtOnce(cursor);
-  expect(worked).toBe(3); // ordered, hash done, cursor measured
+  expect(worked).toBe(4); // ordered, hash begun, hash done, cursor measured
   runCompactions(store);
   expect(store.pendingCompactions).toBe(0);
   // The cursor reads on from its pinned view.

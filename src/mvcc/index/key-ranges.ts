@@ -4,6 +4,7 @@
  * A scan resumes by key, so the index may change between its steps, as long as its revision is not compacted. Counting
  * uses the totals of whole chunks where it can (see sorted-slots.ts): every page of a paginated list reports the count.
  */
+import { emptyBytes } from "../../base/bytes.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
 import type { KeyIndex } from "./key-index.ts";
 import type { OrderPosition } from "./sorted-slots.ts";
@@ -49,15 +50,8 @@ export class KeyRanges {
   }
 
   /** Whether any key exists at `main`. */
-  hasAnyAt(main: number): boolean {
-    for (const { slots, length, live, maxMain } of this.#index.order.chunks) {
-      if (maxMain <= main) {
-        if (live > 0) return true;
-        continue;
-      }
-      for (let index = 0; index < length; index++) if (this.#index.findAt(slots[index], main)) return true;
-    }
-    return false;
+  *hasAnyAt(main: number): Steps<boolean> {
+    return (yield* this.scan({ key: emptyBytes, rangeEnd: new Uint8Array(1) }, main, () => false)) > 0;
   }
 
   /** @returns whether keys remain, from `progress.key` on. */
