@@ -12,18 +12,30 @@ export function runAtOnce<T>(steps: Steps<T>): T {
   }
 }
 
+/** Units between two readings of the clock. Shorter work never reads it. */
+const unitsPerReading = 32;
+const stepMsMax = 2;
+
 /**
  * Counts work and decides where a step ends: `if (meter.spend()) yield;`. A unit is one key, row, watcher or comparison, or
  * one KiB copied: a few microseconds at most. Counting keeps algorithms free of clocks and lets tests assert exact bounds.
+ *
+ * With a clock, a step also ends when it takes too long: a unit may miss the page cache, or pay for incremental marking of a
+ * large heap.
  */
 export class WorkMeter {
   /** The simulator lowers this to interrupt small operations too. */
   unitsPerStep: number;
   #total = 0;
   #stepStart = 0;
+  readonly #monotonic: (() => number) | undefined;
+  #nextReading = unitsPerReading;
+  /** Set by the first reading in a step. */
+  #deadlineMs = Infinity;
 
-  constructor(unitsPerStep = 512) {
+  constructor(unitsPerStep = 512, monotonic?: () => number) {
     this.unitsPerStep = unitsPerStep;
+    this.#monotonic = monotonic;
   }
 
   /** All units spent so far. */
@@ -36,7 +48,7 @@ export class WorkMeter {
     return this.unitsPerStep * 1024;
   }
 
-  /** Whether the next {@link spend} ends the step. */
+  /** Whether the step has used its units. */
   get isDue(): boolean {
     return this.#total - this.#stepStart >= this.unitsPerStep;
   }
@@ -54,12 +66,14 @@ export class WorkMeter {
   /** Starts a step with a full allowance. */
   beginStep(): void {
     this.#stepStart = this.#total;
+    this.#nextReading = this.#total + unitsPerReading;
+    this.#deadlineMs = Infinity;
   }
 
   /** @returns whether the step is over and the caller must yield. */
   spend(units = 1): boolean {
     this.#total += units;
-    if (!this.isDue) return false;
+    if (!this.isDue && (this.#total < this.#nextReading || !this.#isLate())) return false;
     this.beginStep();
     return true;
   }
@@ -67,5 +81,12 @@ export class WorkMeter {
   /** As {@link spend}, for one item of `length` bytes. */
   spendBytes(length: number): boolean {
     return this.spend(1 + (length >>> 10));
+  }
+
+  #isLate(): boolean {
+    this.#nextReading = this.#total + unitsPerReading;
+    const nowMs = this.#monotonic?.() ?? 0;
+    this.#deadlineMs = Math.min(this.#deadlineMs, nowMs + stepMsMax);
+    return nowMs >= this.#deadlineMs;
   }
 }

@@ -13,6 +13,8 @@ import { type Job, type Slicer, slicerOf } from "../platform/slicer.ts";
 const unitsPerIteration = 4096;
 /** Allowed per chunk even when the budget is spent, so that a client with few requests never waits for a busy one. */
 const unitsPerChunk = 32;
+/** Time counts as work, so that slow requests get the same share of an iteration as fast ones. */
+const unitsPerMs = 256;
 
 /** The work units that the connections of one server have spent in this iteration. */
 export class InputBudget {
@@ -42,6 +44,7 @@ export class InputBudget {
 
 export class Input {
   readonly #source: Pausable;
+  readonly #clock: Clock;
   readonly #slicer: Slicer;
   readonly #budget: InputBudget | undefined;
   readonly #read: (chunk: Uint8Array) => number;
@@ -50,6 +53,9 @@ export class Input {
   #job: Job | undefined;
   #allowance = 0;
   #spent = 0;
+  /** The clock is read after every {@link unitsPerChunk} units of one chunk. */
+  #nextReading = 0;
+  #firstReadingMs = Infinity;
 
   /**
    * @param budget - undefined: no limit.
@@ -57,6 +63,7 @@ export class Input {
    */
   constructor(source: Pausable, clock: Clock, budget: InputBudget | undefined, read: (chunk: Uint8Array) => number) {
     this.#source = source;
+    this.#clock = clock;
     this.#slicer = slicerOf(clock);
     this.#budget = budget;
     this.#read = read;
@@ -73,6 +80,11 @@ export class Input {
 
   spend(units: number): void {
     this.#spent += units;
+    if (this.#spent < this.#nextReading) return;
+    const nowMs = this.#clock.monotonic();
+    this.#firstReadingMs = Math.min(this.#firstReadingMs, nowMs);
+    this.#spent = Math.max(this.#spent, (nowMs - this.#firstReadingMs) * unitsPerMs);
+    this.#nextReading = this.#spent + unitsPerChunk;
   }
 
   /** Queues work for the current frame. It runs in order, before the next frame is read. */
@@ -108,7 +120,12 @@ export class Input {
   #readWithin(chunk: Uint8Array, allowance: number): number {
     this.#allowance = allowance;
     this.#spent = 0;
-    return this.#read(chunk);
+    this.#nextReading = unitsPerChunk;
+    this.#firstReadingMs = Infinity;
+    const consumed = this.#read(chunk);
+    // Deferred work is timed by the slicer.
+    this.#nextReading = Infinity;
+    return consumed;
   }
 
   *#drain(): Steps<void> {

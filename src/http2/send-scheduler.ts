@@ -14,6 +14,8 @@ import type { Http2Stream } from "./stream.ts";
 /** Most queued bytes sent by one connection in one turn of the loop; more when nobody else has asked for anything lately. */
 const turnBytes = 128 * 1024;
 const latelyMs = 10;
+/** A long response is produced while it is sent, which may take more time than its bytes suggest. */
+const runMsMax = 2;
 /** Served entries at the head of a list are cut off when there are this many. */
 const compactAt = 1024;
 
@@ -43,6 +45,8 @@ export class SendScheduler {
   #line: Http2Stream[] = [];
   #head = 0;
   #scheduled = false;
+  /** A run has used the time of this iteration. */
+  #isLate = false;
   #running = false;
   #isWaitingForSlice = false;
   /** In this turn of the loop. */
@@ -90,11 +94,12 @@ export class SendScheduler {
     const session = this.#session;
     this.#running = true;
     // Each window that the client opens leads here.
-    const isShared = this.#clock.monotonic() - this.#shared.askedMs < latelyMs;
+    const startMs = this.#clock.monotonic();
+    const isShared = startMs - this.#shared.askedMs < latelyMs;
     const bytesMax = Math.min(turnBytes, this.#slicer.meter.bytesPerStep);
     const share = isShared ? bytesMax - this.#sentBytes : bytesMax;
     let budget = share;
-    while (this.#head < this.#line.length && session.sendWindow > 0 && budget > 0 && !session.output.blocked) {
+    while (this.#head < this.#line.length && session.sendWindow > 0 && budget > 0 && this.#maySend) {
       const stream = this.#line[this.#head++];
       stream.listed = false;
       if (!stream.closed) {
@@ -105,14 +110,19 @@ export class SendScheduler {
         this.#line.splice(0, this.#head);
         this.#head = 0;
       }
+      this.#isLate = this.#clock.monotonic() - startMs >= runMsMax;
     }
     if (this.#head > 0 && this.#head === this.#line.length) {
       this.#line.length = 0;
       this.#head = 0;
     }
     this.#sentBytes += share - budget;
-    if (this.#sentBytes > 0) this.#runNextTurn();
+    if (this.#sentBytes > 0 || this.#isLate) this.#runNextTurn();
     this.#running = false;
+  }
+
+  get #maySend(): boolean {
+    return !this.#isLate && !this.#session.output.blocked;
   }
 
   #runNextTurn(): void {
@@ -121,6 +131,7 @@ export class SendScheduler {
     this.#clock.nextTurn(() => {
       this.#scheduled = false;
       this.#sentBytes = 0;
+      this.#isLate = false;
       if (this.#line.length === this.#head) return;
       this.#isWaitingForSlice = true;
       this.#slicer.start("response sending", this.#runAsSlice(), () => undefined);

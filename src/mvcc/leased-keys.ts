@@ -20,7 +20,11 @@ export function leasedKeys(core: Core, write: WriteTxn): LeasedKeys {
     },
 
     *deleteKeys(items) {
-      const slots = new Uint32Array(items);
+      const slots = new Uint32Array(items.length);
+      for (let at = 0; at < items.length; at++) {
+        slots[at] = items[at];
+        if (core.meter.spend(1 / 64)) yield;
+      }
       yield* core.index.sortByKey(slots);
       yield* write.begin().deleteSlots(slots);
       write.end();

@@ -12,6 +12,7 @@ type Less = (a: number, b: number) => boolean;
 /** A sort by value keeps this much in memory, as equal shares of the values' first bytes. Ties read the rows again. */
 const prefixesBytesMax = 32 << 20;
 const prefixBytesMin = 16;
+const comparedInLoopMax = 32;
 
 /** Whether the result is not in ascending key order. A target without an order sorts ascending, as upstream. */
 export function needsSort({ sortOrder, sortTarget }: RangeRequest): boolean {
@@ -60,8 +61,15 @@ function* byValue(view: ReadView, { main, sub, length, bytes }: Selection): Step
   return (a, b) => {
     const prefixLength = starts[a + 1] - starts[a];
     meter.charge(prefixLength / 1024);
-    const order = prefixes.compare(prefixes, starts[b], starts[b + 1], starts[a], starts[a + 1]);
+    const order = compareParts(prefixes, starts[a], starts[a + 1], starts[b], starts[b + 1]);
     if (order !== 0 || prefixLength < share) return order < 0;
     return compareBytes(copyBytes(valueAt(a)), valueAt(b)) < 0;
   };
+}
+
+/** Most values differ early, where a loop is faster than a native call. */
+function compareParts(bytes: Buffer, a: number, aEnd: number, b: number, bEnd: number): number {
+  const length = Math.min(aEnd - a, bEnd - b, comparedInLoopMax);
+  for (let at = 0; at < length; at++) if (bytes[a + at] !== bytes[b + at]) return bytes[a + at] - bytes[b + at];
+  return bytes.compare(bytes, b, bEnd, a, aEnd);
 }

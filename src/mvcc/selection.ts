@@ -12,6 +12,8 @@ import { lengthOfRow } from "./stored-pair.ts";
 const chunkBytes = 128 << 10;
 /** An overwritten key is cut out of its row, which may be far larger than the key: a chunk has at most 32 of them. */
 const oldKeyCostBytes = chunkBytes / 32;
+/** A row may have to be read from the file, however small it is: a chunk has at most 512. */
+const rowCostBytes = chunkBytes / 512;
 
 export class Selection implements DeferredPairs {
   readonly main: Float64Array<ArrayBuffer>;
@@ -75,7 +77,8 @@ export class Selection implements DeferredPairs {
         to++
       ) {
         size += this.#size[to];
-        if (this.#keysOnly && !index.isNewest(this.slot[to], this.main[to], this.sub[to])) cost += oldKeyCostBytes;
+        if (!this.#keysOnly) cost += rowCostBytes;
+        else if (!index.isNewest(this.slot[to], this.main[to], this.sub[to])) cost += oldKeyCostBytes;
       }
       if (size > memory.bytes.length) memory = new PairMemory(size);
       memory.end = 0;

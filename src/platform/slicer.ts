@@ -37,7 +37,7 @@ export function slicerOf(clock: Clock): Slicer {
 }
 
 export class Slicer {
-  readonly meter = new WorkMeter();
+  readonly meter = new WorkMeter(undefined, () => this.#clock.monotonic());
   /** The budget in full steps. It also holds in virtual time, where work takes no time. */
   stepsPerIteration = 8;
   /** Called after every step, for the stall log. */

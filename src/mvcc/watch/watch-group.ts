@@ -8,7 +8,7 @@ export class WatchGroup implements Interval {
   readonly rangeEnd: Uint8Array;
   readonly end: IntervalEnd;
   /** Unordered. */
-  readonly watchers: Watcher[] = [];
+  watchers: Watcher[] = [];
   /** The set of variants (event-variant.ts) that its watchers have or had. */
   variants = 0;
 

@@ -4,6 +4,7 @@
  */
 import { asBuffer } from "../../base/bytes.ts";
 import { ShardedMap } from "../../base/sharded-map.ts";
+import { withItem } from "../../base/short-list.ts";
 import { RangeGroups } from "./range-groups.ts";
 import { WatchGroup } from "./watch-group.ts";
 import type { Watcher } from "./watcher.ts";
@@ -43,7 +44,7 @@ export class WatchIndex {
     watcher.index = this;
     watcher.group = group;
     watcher.groupSlot = group.watchers.length;
-    group.watchers.push(watcher);
+    group.watchers = withItem(group.watchers, watcher);
     this.#size++;
   }
 

@@ -5,7 +5,7 @@
  * @see etcd server/etcdserver/api/v3rpc/watch.go.
  */
 import { isVerified } from "../../base/assert.ts";
-import { copyBytes } from "../../base/bytes.ts";
+import { copyBytes, emptyBytes } from "../../base/bytes.ts";
 import { FailpointPath } from "../../base/failpoint-path.ts";
 import { ShardedMap } from "../../base/sharded-map.ts";
 import type { Steps } from "../../base/steps.ts";
@@ -203,7 +203,7 @@ class WatchSession implements WatchSink {
       if (startRevision >= 0n) this.#requirePermission(key, request.rangeEnd);
       watcher = this.#stream.watch(request.watchId, {
         key,
-        rangeEnd: copyBytes(request.rangeEnd),
+        rangeEnd: request.rangeEnd.length === 0 ? emptyBytes : copyBytes(request.rangeEnd),
         startRevision: saturate(startRevision),
         prevKv: request.prevKv,
         noPut: filters.includes(WatchCreateRequest_FilterType.NOPUT),
