@@ -3,16 +3,18 @@
  * storage.go.
  *
  * ```text
- *    compacted |  entries[0] .. entries[n-1]
- *    ----------+----------------------------
- *        ^offset                  ^offset + n = lastIndex
+ *    compacted |  archive (applied)  |  entries
+ *    ----------+---------------------+----------
+ *        ^offset                               ^lastIndex
  *        its term is kept, for matching
  * ```
  */
 import { assert, InvariantError } from "../base/assert.ts";
+import { sizeOfEntry } from "../wire/raft/entry-codec.ts";
 import { createSnapshot, NONE } from "../wire/raft/types.ts";
 import type { ConfState, Entry, HardState, Snapshot } from "../wire/raft/types.ts";
 import { endOfRun } from "./entries.ts";
+import { EntryArchive } from "./entry-archive.ts";
 import { StorageError } from "./errors.ts";
 import type { Storage } from "./storage.ts";
 
@@ -22,6 +24,7 @@ export class MemoryStorage implements Storage {
   /** Index of the entry before the first one. */
   #offset = 0;
   #offsetTerm = 0;
+  readonly #archive = new EntryArchive();
   #entries: Entry[] = [];
   #appendedBytes = 0;
 
@@ -38,7 +41,7 @@ export class MemoryStorage implements Storage {
   }
 
   lastIndex(): number {
-    return this.#offset + this.#entries.length;
+    return this.#archivedIndex + this.#entries.length;
   }
 
   /** Counter of the data bytes of all entries ever appended. */
@@ -50,17 +53,19 @@ export class MemoryStorage implements Storage {
    * The lowest index whose log suffix holds at most `bytesMax` of data; `lastIndex + 1` if the last entry exceeds it.
    */
   firstWithin(bytesMax: number): number {
-    let first = this.#entries.length;
+    const archived = this.#archive.length;
+    let first = archived + this.#entries.length;
     for (let bytes = 0; first > 0; first--) {
-      bytes += this.#entries[first - 1].data.length;
+      bytes += first > archived ? this.#entries[first - archived - 1].data.length : this.#archive.sizeAt(first - 1);
       if (bytes > bytesMax) break;
     }
     return this.#offset + first + 1;
   }
 
   term(index: number): number | undefined {
-    if (index === this.#offset) return this.#offsetTerm;
-    return this.#entries[index - this.#offset - 1]?.term;
+    if (index > this.#archivedIndex) return this.#entries[index - this.#archivedIndex - 1]?.term;
+    if (index > this.#offset) return this.#archive.termAt(index - this.#offset - 1);
+    return index === this.#offset ? this.#offsetTerm : undefined;
   }
 
   entries(low: number, high: number, bytesMax: number): Entry[] | undefined {
@@ -68,9 +73,16 @@ export class MemoryStorage implements Storage {
     if (high > this.lastIndex() + 1) {
       throw new InvariantError(`entries' hi(${high}) is out of bound lastindex(${this.lastIndex()})`);
     }
-    const start = low - this.#offset - 1;
+    const start = low - this.#archivedIndex - 1;
+    if (start < 0) return this.#entriesFromArchive(low, high, bytesMax);
     assert(low === high || this.#entries[start].index === low, "an entry stands at its index");
-    return this.#entries.slice(start, endOfRun(this.#entries, start, high - this.#offset - 1, bytesMax));
+    return this.#entries.slice(start, endOfRun(this.#entries, start, start + high - low, bytesMax));
+  }
+
+  /** Moves the entries through `index` to the archive. The caller has applied them, so they are never replaced. */
+  archive(index: number): void {
+    const count = index - this.#archivedIndex;
+    if (count > 0) for (const entry of this.#entries.splice(0, count)) this.#archive.push(entry);
   }
 
   snapshot(): Snapshot {
@@ -86,6 +98,7 @@ export class MemoryStorage implements Storage {
     this.#snapshot = snapshot;
     this.#offset = snapshot.metadata.index;
     this.#offsetTerm = snapshot.metadata.term;
+    this.#archive.dropOldest(this.#archive.length);
     this.#entries = [];
   }
 
@@ -113,7 +126,8 @@ export class MemoryStorage implements Storage {
     if (term === undefined) {
       throw new InvariantError(`compact ${index} is out of bound lastindex(${this.lastIndex()})`);
     }
-    this.#entries = this.#entries.slice(index - this.#offset);
+    if (index > this.#archivedIndex) this.#entries = this.#entries.slice(index - this.#archivedIndex);
+    this.#archive.dropOldest(index - this.#offset);
     this.#offset = index;
     this.#offsetTerm = term;
   }
@@ -125,7 +139,8 @@ export class MemoryStorage implements Storage {
     // Entries that a snapshot already covers are dropped.
     const skip = Math.max(0, this.#offset + 1 - first);
     if (skip >= entries.length) return;
-    const start = first + skip - this.#offset - 1;
+    const start = first + skip - this.#archivedIndex - 1;
+    assert(start >= 0, "an applied entry is never replaced");
     if (start > this.#entries.length) {
       throw new InvariantError(`missing log entry [last: ${this.lastIndex()}, append at: ${first}]`);
     }
@@ -136,5 +151,23 @@ export class MemoryStorage implements Storage {
       this.#appendedBytes += entries[i].data.length;
     }
     assert(this.lastIndex() === entries[entries.length - 1].index, "the log has no gap");
+  }
+
+  get #archivedIndex(): number {
+    return this.#offset + this.#archive.length;
+  }
+
+  #entriesFromArchive(low: number, high: number, bytesMax: number): Entry[] {
+    const entries: Entry[] = [];
+    for (let index = low, bytes = 0; index < high; index++) {
+      const entry =
+        index > this.#archivedIndex
+          ? this.#entries[index - this.#archivedIndex - 1]
+          : this.#archive.entryAt(index - this.#offset - 1, index);
+      bytes += sizeOfEntry(entry);
+      if (bytes > bytesMax && index > low) break;
+      entries.push(entry);
+    }
+    return entries;
   }
 }

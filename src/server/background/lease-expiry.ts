@@ -76,7 +76,7 @@ export class LeaseExpiry {
     for (const id of this.#waitingForRevoke.keys()) this.#wake(id);
   }
 
-  /** The fast path: synchronous and without allocation. @see Member.renewLeaseAtOnce */
+  /** The fast path: synchronous. @see Member.renewLeaseAtOnce */
   renewAtOnce(id: bigint): number | undefined {
     const { lessor, clock, checkpoints, isSureToLead } = this.#parts;
     if (this.#isStopped || !lessor.isPrimary || !isSureToLead()) return undefined;

@@ -112,6 +112,7 @@ export class Snapshotter {
   /** Call after entries were applied, between two entries. */
   afterApply(): void {
     const { index: appliedIndex } = this.#parts.applied;
+    this.#parts.storage.archive(appliedIndex);
     // While entries from before the last stop are replayed, the membership in the backend is newer than the index.
     if (appliedIndex < this.#parts.consistentIndex.index) return;
     const { storage, applied, membership, config } = this.#parts;
