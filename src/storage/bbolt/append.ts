@@ -3,7 +3,7 @@
  * no node and no key object per row. The pages come out as the split of nodes would cut them.
  *
  * Only the rows at the border stay in a node: the old rightmost leaf, until it is full, and the rest that does not fill
- * a page.
+ * a page. Full leaves bypass the page cache: most rows are never read again, and the kernel has cached the others.
  */
 import { assert } from "../../base/assert.ts";
 import { elementSize, PageFlag, pageHeaderSize, writePageHeader } from "./format.ts";
@@ -103,6 +103,7 @@ export class LeafAppender {
       const id = this.#tx.writeRun(this.#sizeOf(start, end), (bytes, page, overflow) =>
         this.#writeLeaf(bytes, page, overflow, start, end),
       );
+      this.#tx.markCold(id);
       const key = this.#tx.page(id).keyAt(0);
       parent.keys.push(key);
       parent.pages.push(id);
@@ -162,6 +163,7 @@ export class LeafAppender {
     const id = this.#tx.writeRun(tail.sizeOf(0, split), (bytes, page, overflow) =>
       tail.write(bytes, 0, page, overflow, 0, split),
     );
+    this.#tx.markCold(id);
     this.#bucket.settle(tail, tail.keys[0], id);
   }
 

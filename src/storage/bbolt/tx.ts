@@ -38,7 +38,7 @@ export class Tx {
   #sheetUsed = 0;
   /** Runs allocated and built by this transaction. */
   readonly #dirty = new Map<number, Page>();
-  /** The dirty runs that were not read recently; they are not added to the page cache. */
+  /** The dirty runs that nobody has read recently; they are not added to the page cache. */
   readonly #cold = new Set<number>();
   /** Runs of the state before that this transaction has freed. */
   readonly #freed: number[] = [];
@@ -122,7 +122,7 @@ export class Tx {
     assert(meta.root > 1 && meta.root < meta.highWater, "bbolt: the root page is below the high water mark");
     freelist.grow(meta.highWater);
     try {
-      await this.#writePages();
+      await this.#writePages(pace);
       await this.#host.file.writeMany([encodeMetaPage(meta, meta.txid % 2)], (meta.txid % 2) * meta.pageSize);
       if (this.#host.syncs) await this.#host.file.datasync();
       if (this.cutsTo !== undefined) await this.#host.shortenFile(Math.max(this.#meta.highWater, meta.highWater));
@@ -231,6 +231,11 @@ export class Tx {
     return id;
   }
 
+  /** Keeps a run of this transaction out of the page cache until it is read. */
+  markCold(id: number): void {
+    this.#cold.add(id);
+  }
+
   /**
    * Frees a run. A run allocated by this transaction is free immediately. @param count - its pages, when they are
    * known.
@@ -297,7 +302,7 @@ export class Tx {
     return id;
   }
 
-  async #writePages(): Promise<void> {
+  async #writePages(pace: Pace | undefined): Promise<void> {
     const { file, cache } = this.#host;
     if (this.#highWater > this.#meta.highWater) await this.#host.growFile(this.#highWater);
     const pages = [...this.#dirty.values()].sort((a, b) => a.id - b.id);
@@ -323,6 +328,7 @@ export class Tx {
       const isKept = (page.words[2] & PageFlag.freelist) === 0 && page.bytes.length <= cachedBytesMax;
       if (isKept && !this.#cold.has(page.id)) cache.add(page);
       else cache.remove(page.id);
+      if (pace?.due() === true) await pace.turn();
     }
   }
 }
