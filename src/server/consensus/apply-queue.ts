@@ -63,11 +63,6 @@ export class ApplyQueue {
     this.#applying.push({ message, next: 0 });
   }
 
-  /** Whether the queue holds exactly one message, with at most `entriesMax` entries. */
-  isShort(entriesMax: number): boolean {
-    return this.#applying.length === 1 && this.#applying[0].message.entries.length <= entriesMax;
-  }
-
   /**
    * @returns false if the caller must continue in the next iteration.
    * @throws what applying an entry threw: the member cannot continue.

@@ -8,9 +8,7 @@
  *
  * All input from one event loop iteration forms one Ready and therefore one WAL write. Saves that arrive during an
  * fsync are batched into the next. The loop never blocks: reads and heartbeats continue during a slow fsync, and
- * applying yields after a few milliseconds. Messages to peers are sent before entries are applied, with two exceptions.
- * Appends wait for the fsync of earlier entries (append-hold.ts), and messages that carry only a commit index wait for
- * client responses.
+ * applying yields after a few milliseconds. Messages to peers are sent before entries are applied.
  *
  * A snapshot replaces the Raft log and the state machine. Later storage work waits until both are replaced:
  *
@@ -45,7 +43,6 @@ import {
   type Snapshot,
 } from "../../wire/raft/types.ts";
 import { electionTicksOf } from "../contract/config.ts";
-import { AppendHold } from "./append-hold.ts";
 import type { Applied } from "./applied.ts";
 import { ApplyQueue, type CommittedEntries } from "./apply-queue.ts";
 import type { Consensus } from "./consensus.ts";
@@ -84,14 +81,6 @@ export interface RaftLoopParts {
   readonly snapshotter: { afterApply(): void };
 }
 
-/** Up to this many entries to apply, clients get their responses before followers get the commit index. */
-const RESPOND_FIRST_MAX = 8;
-/**
- * A WAL batch of up to this many entries is applied immediately, without yielding to the event loop, which minimizes
- * latency for a single client. Larger batches share a turn with newly arrived input.
- */
-const APPLY_IMMEDIATELY_MAX = 32;
-
 const none: Message[] = [];
 
 export class RaftLoop {
@@ -113,7 +102,6 @@ export class RaftLoop {
   /** Storage work that arrived after the snapshot being installed; undefined if no snapshot is being installed. */
   #afterSnapshot: { message: Message; ready: Ready }[] | undefined;
   #outbox: Message[] = [];
-  readonly #hold = new AppendHold();
   #leaderId = NONE;
   #isStopped = false;
   #isInTurn = false;
@@ -121,8 +109,6 @@ export class RaftLoop {
   savesInFlight = 0;
   /** Counter of completed WAL saves. */
   savesFinished = 0;
-  /** A save has completed and no turn is known to have processed it. */
-  #hasCompletedSave = false;
   #installsInFlight = 0;
   #whenSaved: (() => void) | undefined;
 
@@ -173,7 +159,6 @@ export class RaftLoop {
     this.diskStall.tick();
     if (this.#path?.isHeld === true) return;
     this.#node.tick();
-    this.#hold.end();
     consensus.turns.ask();
   }
 
@@ -207,16 +192,11 @@ export class RaftLoop {
       if (!this.#applySlice()) consensus.turns.ask();
       return;
     }
-    this.#hold.beginTurn(this.#node, this.savesInFlight > 0);
     consensus.beginTurn(this.#clock.monotonic());
     do {
       while (this.#hasReady()) this.#handleReady(this.#node.ready());
-      this.#hold.releaseTo(this.#outbox);
-      // Client responses are sent in microtasks that are queued before `#sendLater`.
-      if (!this.#respondsFirst()) this.#sendOutbox();
-      const isApplied = this.#applySlice();
-      if (this.#outbox.length > 0) queueMicrotask(this.#sendLater);
-      if (!isApplied) return consensus.turns.ask();
+      this.#sendOutbox();
+      if (!this.#applySlice()) return consensus.turns.ask();
     } while (this.#hasReady());
   }
 
@@ -244,7 +224,7 @@ export class RaftLoop {
   #sendWithoutSync(message: Message): void {
     const isAcknowledgement = message.type === MessageType.AppResp || message.type === MessageType.VoteResp;
     assert(!isAcknowledgement, "append and vote responses wait for the WAL");
-    if (!this.#hold.keeps(message)) this.#outbox.push(message);
+    this.#outbox.push(message);
   }
 
   #setLeader(leaderId: bigint): void {
@@ -265,27 +245,7 @@ export class RaftLoop {
     const { timeline } = this.#consensus.proposals;
     if (lastIndex > 0) timeline.committed.reach(lastIndex, timeline.nowMs);
     this.#applying.push(message);
-    this.#hold.end();
   }
-
-  /**
-   * Messages that carry only a commit index delay only followers, so the leader responds to a single client before it
-   * writes them to the peer sockets.
-   */
-  #respondsFirst(): boolean {
-    if (!this.#applying.isShort(RESPOND_FIRST_MAX)) return false;
-    for (const { type, entries } of this.#outbox) if (type !== MessageType.App || entries.length > 0) return false;
-    return this.#outbox.length > 0;
-  }
-
-  readonly #sendLater = (): void => {
-    if (this.#isStopped) return;
-    try {
-      this.#sendOutbox();
-    } catch (error) {
-      this.#fail(error);
-    }
-  };
 
   #sendOutbox(): void {
     if (this.#outbox.length === 0 || this.#path?.isHeld === true) return;
@@ -310,24 +270,20 @@ export class RaftLoop {
     const sequence = this.savesFinished + this.savesInFlight++;
     const { timeline } = this.#consensus.proposals;
     const lastIndex = entries.length > 0 ? entries[entries.length - 1].index : 0;
-    if (lastIndex > 0) {
-      this.#hold.appendedIndex = lastIndex;
-      timeline.appended.reach(lastIndex, timeline.nowMs);
-    }
+    if (lastIndex > 0) timeline.appended.reach(lastIndex, timeline.nowMs);
     this.#wal.save(hardState, entries, mustSync, (error) => {
       assert(error !== undefined || sequence === this.savesFinished, "WAL saves complete in order");
       this.savesInFlight--;
       this.savesFinished++;
       if (lastIndex > 0) timeline.synced.reach(lastIndex, this.#clock.monotonic());
-      const hasHeld = this.#hold.end();
       if (error !== undefined) this.#fail(error);
       if (this.#isStopped) return this.#checkSaved();
       if (this.#path === undefined) {
         this.#keep(ready);
-        this.#advance(responses, hasHeld, this.#wal.together);
+        this.#advance(responses);
       } else {
         this.#path.pass("raftAfterSave", () => this.#keep(ready));
-        this.#path.pass("raftBeforeAdvance", () => this.#advance(responses, hasHeld, 0));
+        this.#path.pass("raftBeforeAdvance", () => this.#advance(responses));
       }
     });
   }
@@ -338,19 +294,9 @@ export class RaftLoop {
     if (hardState !== undefined) this.#storage.setHardState(hardState);
   }
 
-  /**
-   * @param together - see {@link Wal.together}. The last callback of a WAL batch runs one turn for all of its saves.
-   */
-  #advance(responses: readonly Message[], hasHeld: boolean, together: number): void {
+  #advance(responses: readonly Message[]): void {
     for (const response of responses) this.#deliver(response);
-    this.#hasCompletedSave ||= responses.length > 0 || hasHeld;
-    if (!this.#hasCompletedSave) return;
-    const { turns } = this.#consensus;
-    // The batch's last callback may belong to another caller, so always schedule a turn.
-    if (together === 0) return turns.ask();
-    this.#hasCompletedSave = false;
-    if (together <= APPLY_IMMEDIATELY_MAX) turns.now();
-    else turns.ask();
+    if (responses.length > 0) this.#consensus.turns.ask();
   }
 
   #appendSnapshot(message: Message, ready: Ready, snapshot: Snapshot): void {

@@ -22,11 +22,6 @@ export class ReadyScheduler {
     this.#clock.nextTurn(this.#turn);
   }
 
-  /** Runs a turn immediately. Must not be called from within a turn. */
-  now(): void {
-    if (!this.#isOver) this.run();
-  }
-
   /** Prevents all further turns. */
   end(): void {
     this.#isOver = true;

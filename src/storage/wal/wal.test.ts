@@ -114,32 +114,6 @@ test("saves made while a sync is under way share the next one, and are answered 
   expect(world.drive.operationCount - before).toBe(4);
 });
 
-test("the next write begins before many are told of theirs, and the last of them learns how many they were", async () => {
-  const world = newWorld();
-  let writes = 0;
-  const openFile = world.disk.open.bind(world.disk);
-  world.disk.open = (...request) => {
-    const file = openFile(...request);
-    const write = file.writeDurably.bind(file);
-    file.writeDurably = (...bytes) => {
-      writes++;
-      return write(...bytes);
-    };
-    return file;
-  };
-  const wal = await create(world);
-  world.disk.times.syncMs = 10;
-  const told: { together: number; writes: number }[] = [];
-  const tell = (): void => void told.push({ together: wal.together, writes });
-  for (let index = 1; index <= 50; index++) wal.save(undefined, [entry(index)], true, tell);
-  await world.scheduler.runFor(5);
-  writes = 0;
-  wal.save(undefined, [entry(51), entry(52)], true, tell);
-  await world.scheduler.runUntil(() => told.length === 51);
-  expect(told.map(({ together }) => together)).toEqual([...Array.from({ length: 49 }, () => 0), 50, 2]);
-  expect(told[0].writes).toBe(1);
-});
-
 test("a save that only moves the commit index does not wait for the disk, and is written with the next", async () => {
   const world = newWorld();
   const wal = await create(world);

@@ -40,8 +40,6 @@ import { encodeWalSnapshot, type WalSnapshot } from "./wal-snapshot.ts";
 /** Batch buffers begin at this size, and go back to it after a batch larger than the second number. */
 const BUFFER_SIZE = 256 << 10;
 const BUFFER_KEPT_SIZE = 8 << 20;
-/** After a batch with more entries than this, the next write starts before the callbacks run. */
-const SMALL_ENTRIES = 32;
 
 export interface OpenedWal extends WalContents {
   readonly wal: Wal;
@@ -57,7 +55,6 @@ interface Batch extends SegmentBatch {
   length: number;
   begins: SegmentName | undefined;
   isLast: boolean;
-  entries: number;
   waiters: Done[];
   /** It holds records that must be fsynced, or the header of a segment. */
   mustSync: boolean;
@@ -86,7 +83,6 @@ export class Wal {
   #sealed: Batch[] = [];
   #spareBuffer: Uint8Array | undefined;
   #isFlushing = false;
-  #together = 0;
   #isScheduled = false;
   #failure: Error | undefined;
   #isClosed = false;
@@ -173,11 +169,6 @@ export class Wal {
     }
   }
 
-  /** Valid only inside a save callback: the batch's entry count (at least 1) in its last callback, and 0 in earlier ones. */
-  get together(): number {
-    return this.#together;
-  }
-
   /** Bytes encoded and not yet durable. What may wait is bounded by raft: its limits on uncommitted and in-flight entries. */
   get waitingBytes(): number {
     let bytes = this.#encoder.length;
@@ -195,7 +186,6 @@ export class Wal {
     if (this.#refuse(done)) return;
     assert(mustSync || entries.length === 0, "entries are fsynced");
     this.#checkEntries(entries);
-    this.#filling.entries += entries.length;
     for (const entry of entries) {
       this.#encoder.addEntry(entry);
       this.#lastIndex = entry.index;
@@ -329,7 +319,6 @@ export class Wal {
 
   async #flush(): Promise<void> {
     this.#isFlushing = true;
-    let begun: Promise<void> | undefined;
     while (this.#failure === undefined) {
       if (this.#sealed.length === 0) {
         if (this.#filling.mustSync) this.#seal();
@@ -338,36 +327,17 @@ export class Wal {
       }
       const batch = this.#sealed[0];
       try {
-        await (begun ?? this.#writer.write(batch));
+        await this.#writer.write(batch);
       } catch (error) {
         this.#fail(error as Error);
         break;
       }
       this.#sealed.shift();
       this.#reuse(batch.bytes);
-      // A small batch gains nothing from the overlap: its callbacks finish before the next write would begin.
-      begun = batch.entries > SMALL_ENTRIES ? this.#beginNext() : undefined;
-      this.#notify(batch.waiters, batch.entries);
+      for (const done of batch.waiters) done();
     }
     this.#isFlushing = false;
     for (const resolve of this.#idle.splice(0)) resolve();
-  }
-
-  /** Starts writing the next batch while the callbacks of a large batch run. */
-  #beginNext(): Promise<void> | undefined {
-    if (this.#sealed.length === 0) {
-      if (!this.#filling.mustSync) return undefined;
-      this.#seal();
-    }
-    return this.#writer.write(this.#sealed[0]);
-  }
-
-  #notify(waiters: readonly Done[], entries: number): void {
-    const last = waiters.length - 1;
-    for (let at = 0; at < last; at++) waiters[at]();
-    this.#together = Math.max(1, entries);
-    waiters[last]?.();
-    this.#together = 0;
   }
 
   /** Completes the saves that need no fsync when no write is pending. Their records stay in the buffer. */
@@ -375,7 +345,7 @@ export class Wal {
     const waiters = this.#filling.waiters;
     if (waiters.length === 0) return false;
     this.#filling.waiters = [];
-    this.#notify(waiters, 0);
+    for (const done of waiters) done();
     return true;
   }
 
@@ -403,7 +373,7 @@ interface Tail {
 }
 
 function emptyBatch(): Batch {
-  return { bytes: emptyBytes, length: 0, waiters: [], mustSync: false, begins: undefined, isLast: false, entries: 0 };
+  return { bytes: emptyBytes, length: 0, waiters: [], mustSync: false, begins: undefined, isLast: false };
 }
 
 function isEmpty(state: HardState): boolean {
