@@ -18,7 +18,7 @@ import type { MemoryLimit } from "./settings/memory-limit.ts";
 import { StallMonitor } from "./stall-monitor.ts";
 
 const bufferCheckMs = 20;
-/** With a larger allowance for garbage, V8 collects buffers soon enough. */
+/** With a smaller allowance for garbage, buffers are also checked during work that the stall monitor does not see. */
 const bufferCheckBelowBytes = 32 << 20;
 const backgroundClock = new NodeClock(true);
 
@@ -45,9 +45,11 @@ export function logMemoryBudget({ bytes, source }: MemoryLimit, log: Logger): vo
 }
 
 /** The caller starts it once the synchronous part of startup is over. */
-export function createStallMonitor(platform: Platform): StallMonitor {
+export function createStallMonitor(platform: Platform, limit: MemoryLimit): StallMonitor {
   const log = platform.log.withCaller("embed/stall-monitor.ts");
-  const monitor = new StallMonitor({ clock: backgroundClock, log, histogram: processMetrics.eventLoopDelay, cpuMs });
+  const histogram = processMetrics.eventLoopDelay;
+  const afterWork = bufferCollector(memoryBudget(limit.bytes).garbageBytes / 4);
+  const monitor = new StallMonitor({ clock: backgroundClock, log, histogram, cpuMs, afterWork });
   slicerOf(platform.clock).onStep = (operation, durationMs) => monitor.recordStep(operation, durationMs);
   onCollection(({ startTime, duration }) => monitor.recordCollection(startTime, duration));
   return monitor;

@@ -30,9 +30,20 @@ function started() {
 test("a short delay is counted and not logged", () => {
   const { clock, lines, histogram, compute } = started();
   compute(90);
-  clock.advance(100);
-  expect([...histogram.counts]).toEqual([4, 1]);
+  clock.advance(120);
+  expect([...histogram.counts]).toEqual([1, 1]);
   expect(lines).toEqual([]);
+});
+
+test("an idle process is sampled less often than one that works", () => {
+  const { clock, histogram, monitor } = started();
+  clock.advance(1020);
+  expect(histogram.counts[0]).toBe(11);
+  for (let elapsedMs = 0; elapsedMs < 1100; elapsedMs += 10) {
+    monitor.recordStep("apply", 0);
+    clock.advance(10);
+  }
+  expect(histogram.counts[0]).toBe(11 + 1 + 50);
 });
 
 test("a stall is logged once with the operation that took the time, which is not blamed for the next one", () => {
@@ -42,7 +53,7 @@ test("a stall is logged once with the operation that took the time, which is not
   monitor.recordStep("apply", 148);
   clock.advance(100);
   clock.stalledMs += 300;
-  clock.advance(100);
+  clock.advance(200);
   expect(lines).toMatchObject([
     { level: "warn", msg: "event loop stalled", took: "150ms", operation: "apply" },
     { took: "300ms", operation: "waiting for CPU or I/O" },

@@ -8,6 +8,8 @@ import type { Clock } from "../platform/clock.ts";
 import type { Logger } from "../platform/logger.ts";
 
 const sampleIntervalMs = 20;
+/** After an interval without work. Timer wake-ups are most of an idle member's CPU time. */
+const idleIntervalMs = 100;
 const stallMs = 100;
 const collection = "garbage collection";
 
@@ -25,6 +27,8 @@ export interface StallMonitorParts {
   readonly histogram: Histogram;
   /** CPU time of the process so far. */
   readonly cpuMs: () => number;
+  /** Called after each interval with work, for periodic checks that should cost an idle process no timer. */
+  readonly afterWork?: (() => void) | undefined;
 }
 
 export class StallMonitor {
@@ -38,6 +42,8 @@ export class StallMonitor {
   #isStarted = false;
   #slowCall: string | undefined;
   #longestStepMs = 0;
+  #hasWorked = false;
+  #intervalMs = sampleIntervalMs;
   #sampledMs = 0;
   #sampledCpuMs = 0;
 
@@ -49,16 +55,19 @@ export class StallMonitor {
   start(): void {
     if (this.#isStarted) return;
     this.#isStarted = true;
+    this.#hasWorked = true;
     this.#beginInterval(this.#parts.cpuMs());
   }
 
   recordStep(operation: string, durationMs: number): void {
+    this.#hasWorked = true;
     add(this.#operations, operation, durationMs);
     this.#longestStepMs = Math.max(this.#longestStepMs, durationMs);
   }
 
   /** A call that took long without a sample in between ran synchronously, or waited for what did. */
   recordCall(method: string, tookMs: number): void {
+    this.#hasWorked = true;
     if (tookMs >= stallMs / 2 && tookMs <= this.#parts.clock.monotonic() - this.#sampledMs) this.#slowCall ??= method;
   }
 
@@ -75,13 +84,15 @@ export class StallMonitor {
     this.#slowCall = undefined;
     this.#sampledMs = clock.monotonic();
     this.#sampledCpuMs = cpuMs;
-    clock.setTimer(() => this.#sample(), sampleIntervalMs);
+    this.#intervalMs = this.#hasWorked || this.#unreported !== undefined ? sampleIntervalMs : idleIntervalMs;
+    this.#hasWorked = false;
+    clock.setTimer(() => this.#sample(), this.#intervalMs);
   }
 
   #sample(): void {
     const { clock, histogram } = this.#parts;
     const cpuMs = this.#parts.cpuMs();
-    const delayMs = Math.max(clock.monotonic() - this.#sampledMs - sampleIntervalMs, 0);
+    const delayMs = Math.max(clock.monotonic() - this.#sampledMs - this.#intervalMs, 0);
     histogram.observe(delayMs / 1000);
     if (this.#unreported !== undefined) this.#report(this.#unreported);
     this.#unreported = undefined;
@@ -90,7 +101,10 @@ export class StallMonitor {
       const operations = new Map(this.#operations);
       this.#unreported = { durationMs, cpuMs: cpuMs - this.#sampledCpuMs, operations, slowCall: this.#slowCall };
     }
+    const { afterWork } = this.#parts;
+    const hasWorked = this.#hasWorked;
     this.#beginInterval(cpuMs);
+    if (hasWorked) afterWork?.();
   }
 
   #report(stall: Stall): void {

@@ -53,7 +53,7 @@ async function main(args: readonly string[]): Promise<void> {
   logMemoryBudget(settings.memoryLimit, log);
   const failpoints = readFailpoints(log);
   const platform = createNodePlatform({ log, ...(failpoints === undefined ? {} : { failpoints: failpoints.slots }) });
-  const stalls = createStallMonitor(platform);
+  const stalls = createStallMonitor(platform, settings.memoryLimit);
   const fail = (error: Error): void => {
     const { message, fields } = runtimeError(error);
     log.fatal(message, fields);

@@ -18,7 +18,7 @@ const shares = {
   /** Incomplete requests and unread responses of all clients. */
   clientBytes: { divisor: 2, min: 32, max: 512, unlimited: 512 },
   /** One half of V8's young generation. */
-  semiSpaceBytes: { divisor: 48, min: 2, max: 16, unlimited: 8 },
+  semiSpaceBytes: { divisor: 48, min: 2, max: 16, unlimited: 4 },
   /** Garbage that may accumulate between collections. */
   garbageBytes: { divisor: 12, min: 8, max: 128, unlimited: 32 },
 } as const;

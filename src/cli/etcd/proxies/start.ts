@@ -16,9 +16,10 @@ export function proxyPlatform(level: "info" | "debug", caller: string): Platform
   const { clock } = createNodePlatform({ log: early });
   const log = createLogger({ level, format: "json", outputs: ["default"] }, clock).withCaller(caller);
   exitOnBugs(log);
-  applyMemoryLimit(chooseMemoryLimit("", process.env["GOMEMLIMIT"], cgroupMemoryLimit()), log);
+  const memoryLimit = chooseMemoryLimit("", process.env["GOMEMLIMIT"], cgroupMemoryLimit());
+  applyMemoryLimit(memoryLimit, log);
   const platform = createNodePlatform({ log });
-  const stalls = createStallMonitor(platform);
+  const stalls = createStallMonitor(platform, memoryLimit);
   platform.clock.nextTurn(() => stalls.start());
   return platform;
 }
