@@ -82,6 +82,7 @@ async function* runRound(
     yield { load: "idle", server, values: { ...idle, "resident MB": cluster.memory().now / 2 ** 20 } };
     for (const load of loads.filter(({ name }) => only?.includes(name) ?? true)) {
       const total = Math.ceil(load.total * scale);
+      trace?.begin(cluster.pids);
       const cpuBefore = cluster.cpuSeconds();
       const { perSecond, p50, p99, slowest = [] } = await generate({ ...load, total, ports: cluster.ports, tls });
       const values = {

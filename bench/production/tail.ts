@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { print } from "../report.ts";
 import type { Contender } from "../servers.ts";
 import type { Interval } from "./loads.ts";
+import { sampleV8Threads } from "./v8-threads.ts";
 
 export type Activity = readonly [name: string, ...Interval];
 
@@ -12,6 +13,7 @@ const dumpTimeoutMs = 10_000;
 
 export class TailTrace {
   readonly #folder: string;
+  #stopSampling = (): Activity[] => [];
 
   constructor(base: string) {
     this.#folder = mkdtempSync(join(base, "trace-"));
@@ -23,9 +25,14 @@ export class TailTrace {
     return { ...contender, command: "env", args: [...variables, contender.command, ...contender.args] };
   }
 
+  /** Call before each load. */
+  begin(pids: readonly number[]): void {
+    this.#stopSampling = sampleV8Threads(pids);
+  }
+
   /** Prints how much of the slow requests' time each activity covers on any member, and how much of all time. */
   async explain(slowest: readonly Interval[], pids: readonly number[]): Promise<void> {
-    const activities = (await Promise.all(pids.map((pid) => this.#take(pid)))).flat();
+    const activities = [this.#stopSampling(), ...(await Promise.all(pids.map((pid) => this.#take(pid))))].flat();
     const whole: Interval = [Math.min(...slowest.map(([start]) => start)), Math.max(...slowest.map(([, end]) => end))];
     const row = (name: string, chosen: readonly Activity[]): string[] => {
       const busy = union(chosen.map(([, ...interval]) => interval));
@@ -45,6 +52,7 @@ export class TailTrace {
   }
 
   remove(): void {
+    this.#stopSampling();
     rmSync(this.#folder, { recursive: true, force: true });
   }
 
