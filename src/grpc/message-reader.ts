@@ -16,7 +16,7 @@ const spareBytesMax = 256 * 1024;
 let spare: Uint8Array = emptyBytes;
 
 export interface MessageSink {
-  /** One message, borrowed unless `isOwned`. `flag` as on the wire. Returns false to drop the rest of the input. */
+  /** One message, borrowed unless `isOwned`. `flag` as on the wire. Returns false to stop the reader. */
   receiveMessage(message: Uint8Array, flag: number, isOwned?: boolean): boolean;
   /** The announced length is above the limit; nothing more is read. */
   messageTooLarge(length: number): void;
@@ -52,8 +52,8 @@ export class MessageReader {
     return this.#prefixHave + this.#have;
   }
 
-  /** Takes `bytes[start, end)`, borrowed. */
-  push(bytes: Uint8Array, start: number, end: number, sink: MessageSink): void {
+  /** Takes `bytes[start, end)`, borrowed. @returns `end`, or the position at which the sink stopped it. */
+  push(bytes: Uint8Array, start: number, end: number, sink: MessageSink): number {
     let position = start;
     while (position < end) {
       if (this.#prefixHave === 0 && end - position >= prefixSize) {
@@ -67,19 +67,19 @@ export class MessageReader {
       }
       if (this.#length > this.#maxBytes) {
         sink.messageTooLarge(this.#length);
-        return;
+        return end;
       }
       const take = Math.min(this.#length - this.#have, end - position);
       if (this.#have === 0 && take === this.#length) {
         this.#prefixHave = 0;
         const message = partOf(bytes, position, take);
         position += take;
-        if (!sink.receiveMessage(message, this.#flag)) return;
+        if (!sink.receiveMessage(message, this.#flag)) return position;
         continue;
       }
       this.#collect(bytes, position, take);
       position += take;
-      if (this.#have < this.#length) return;
+      if (this.#have < this.#length) return end;
       const memory = this.#buffer;
       this.#prefixHave = 0;
       this.#have = 0;
@@ -87,8 +87,9 @@ export class MessageReader {
       const isOwned = memory.length > spareBytesMax;
       const goesOn = sink.receiveMessage(memory.subarray(0, this.#length), this.#flag, isOwned);
       if (!isOwned && memory.length > spare.length) spare = memory;
-      if (!goesOn) return;
+      if (!goesOn) return position;
     }
+    return end;
   }
 
   #prefixByte(byte: number): void {

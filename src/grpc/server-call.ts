@@ -152,7 +152,31 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   #collect(bytes: Uint8Array, start: number, end: number): void {
     this.#reader ??= new MessageReader(this.connection.maxReceiveBytes);
     const reader = this.#reader;
-    reader.push(bytes, start, end, this);
+    const position = reader.push(bytes, start, end, this);
+    // A frame may hold thousands of messages, so its rest is deferred as a whole.
+    if (position < end && !this.over)
+      this.session.input.defer(this.#collectLater(reader, copyBytes(bytes.subarray(position, end))));
+    this.#afterCollecting(reader);
+  }
+
+  *#collectLater(reader: MessageReader, bytes: Uint8Array): Steps<void> {
+    let rest: Steps<void> | undefined;
+    const oneAtATime: MessageSink = {
+      receiveMessage: (message, flag) => {
+        rest = this.#receive(message, flag);
+        return false;
+      },
+      messageTooLarge: (length) => this.messageTooLarge(length),
+    };
+    for (let position = 0; position < bytes.length && !this.over; rest = undefined) {
+      position = reader.push(bytes, position, bytes.length, oneAtATime);
+      if (rest !== undefined) yield* rest;
+      if (this.session.input.endsStep()) yield;
+    }
+    this.#afterCollecting(reader);
+  }
+
+  #afterCollecting(reader: MessageReader): void {
     this.#hold(this.over ? 0 : reader.heldBytes);
     // A request that does not arrive in time is over too, not only one that is not answered.
     if (!this.over && this.deadlineMs !== 0 && this.deadlineSlot < 0) this.connection.watchDeadline(this);
@@ -195,7 +219,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
       const rest = this.#receive(message, flag);
       if (rest !== undefined) input.defer(rest);
     }
-    return !this.over;
+    return !this.over && !input.mustWait;
   }
 
   *#receiveLater(message: Uint8Array, flag: number): Steps<void> {

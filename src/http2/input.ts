@@ -87,6 +87,13 @@ export class Input {
     this.#nextReading = this.#spent + unitsPerChunk;
   }
 
+  /** For deferred work: charges the slicer for what was spent. @returns whether the caller must yield. */
+  endsStep(): boolean {
+    const units = this.#spent;
+    this.#spent = 0;
+    return this.#slicer.meter.spend(units);
+  }
+
   /** Queues work for the current frame. It runs in order, before the next frame is read. */
   defer(steps: Steps<void>): void {
     this.#deferred.push(steps);
@@ -134,13 +141,13 @@ export class Input {
       for (const steps of this.#deferred.splice(0)) {
         this.#spent = 0;
         yield* steps;
-        if (meter.spend(this.#spent)) yield;
+        if (this.endsStep()) yield;
       }
       const chunk = this.#chunks.shift();
       if (chunk === undefined) return;
       const consumed = this.#readWithin(chunk, meter.unitsPerStep);
       if (consumed < chunk.length) this.#chunks.unshift(chunk.subarray(consumed));
-      if (meter.spend(this.#spent)) yield;
+      if (this.endsStep()) yield;
     }
   }
 }
