@@ -3,8 +3,8 @@ import type { Interval, IntervalEnd } from "./interval-array.ts";
 import type { Watcher } from "./watcher.ts";
 
 export class WatchGroup implements Interval {
+  /** Both are empty for a single key, which its watchers hold. */
   readonly start: Uint8Array;
-  /** As requested: empty for a single key. */
   readonly rangeEnd: Uint8Array;
   readonly end: IntervalEnd;
   /** Unordered. */

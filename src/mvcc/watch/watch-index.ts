@@ -2,12 +2,12 @@
  * Finds the watchers of a key. Watchers of the same range form a group, so that a thousand watchers of one prefix are
  * found, and their events encoded, once. Groups of a single key are in a map, range groups in {@link RangeGroups}.
  */
-import { asBuffer } from "../../base/bytes.ts";
+import { copyBytes, emptyBytes } from "../../base/bytes.ts";
 import { ShardedMap } from "../../base/sharded-map.ts";
 import { withItem } from "../../base/short-list.ts";
 import { RangeGroups } from "./range-groups.ts";
 import { WatchGroup } from "./watch-group.ts";
-import type { Watcher } from "./watcher.ts";
+import { keyText, type Watcher } from "./watcher.ts";
 
 /** The most groups that one call of {@link WatchIndex.match} returns. */
 export const matchedGroupsMax = 128;
@@ -39,7 +39,7 @@ export class WatchIndex {
   }
 
   add(watcher: Watcher): void {
-    const group = this.#groupFor(watcher.options.key, watcher.options.rangeEnd);
+    const group = watcher.rangeEnd === "" ? this.#keyGroup(watcher.key) : this.#rangeGroup(watcher);
     group.variants |= 1 << watcher.variant;
     watcher.index = this;
     watcher.group = group;
@@ -60,7 +60,7 @@ export class WatchIndex {
     watcher.index = watcher.group = undefined;
     this.#size--;
     if (group.watchers.length > 0) return;
-    if (group.rangeEnd.length === 0) this.#byKey.delete(keyText(group.start));
+    if (group.rangeEnd.length === 0) this.#byKey.delete(watcher.key);
     else this.#byRange.remove(group);
   }
 
@@ -76,18 +76,16 @@ export class WatchIndex {
     return found;
   }
 
-  #groupFor(key: Uint8Array, rangeEnd: Uint8Array): WatchGroup {
-    const isKey = rangeEnd.length === 0;
-    const found = isKey ? this.#byKey.get(keyText(key)) : this.#byRange.find(key, rangeEnd);
-    if (found !== undefined) return found;
-    const group = new WatchGroup(key, rangeEnd);
-    if (isKey) this.#byKey.set(keyText(key), group);
-    else this.#byRange.add(group);
+  #keyGroup(key: string): WatchGroup {
+    let group = this.#byKey.get(key);
+    if (group === undefined) this.#byKey.set(key, (group = new WatchGroup(emptyBytes, emptyBytes)));
     return group;
   }
-}
 
-/** A map key with one character per byte; never displayed. */
-function keyText(key: Uint8Array): string {
-  return asBuffer(key).toString("latin1");
+  #rangeGroup({ key, rangeEnd }: Watcher): WatchGroup {
+    const [start, end] = [Buffer.from(key, "latin1"), Buffer.from(rangeEnd, "latin1")];
+    let group = this.#byRange.find(start, end);
+    if (group === undefined) this.#byRange.add((group = new WatchGroup(copyBytes(start), copyBytes(end))));
+    return group;
+  }
 }

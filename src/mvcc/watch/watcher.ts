@@ -1,13 +1,14 @@
 /** One watch: its options, its position in history and its stream. */
+import { asBuffer } from "../../base/bytes.ts";
 import { variantOf } from "./event-variant.ts";
 import type { WatchGroup } from "./watch-group.ts";
 import type { WatchIndex } from "./watch-index.ts";
 import type { WatchStream } from "./watch-stream.ts";
 
 export interface WatchOptions {
-  /** Owned by the watcher from now on. */
+  /** Borrowed. */
   readonly key: Uint8Array;
-  /** Empty: just `key`. One zero byte: every key from `key` on. Owned by the watcher from now on. */
+  /** Empty: just `key`. One zero byte: every key from `key` on. Borrowed. */
   readonly rangeEnd: Uint8Array;
   /** First revision to deliver; 0 starts after the current revision. */
   readonly startRevision: number;
@@ -23,7 +24,9 @@ export class Watcher {
   /** Unique within its stream. */
   readonly id: bigint;
   readonly stream: WatchStream;
-  readonly options: WatchOptions;
+  /** As {@link keyText}. A string is one small heap object; a byte array is two large ones and a native allocation. */
+  readonly key: string;
+  readonly rangeEnd: string;
   /** See event-variant.ts. */
   readonly variant: number;
   /** As requested. A progress response must wait until the store has reached it. */
@@ -39,9 +42,15 @@ export class Watcher {
   constructor(id: bigint, stream: WatchStream, options: WatchOptions, nextRevision: number) {
     this.id = id;
     this.stream = stream;
-    this.options = options;
+    this.key = keyText(options.key);
+    this.rangeEnd = keyText(options.rangeEnd);
     this.startRevision = options.startRevision;
     this.nextRevision = nextRevision;
     this.variant = variantOf(options);
   }
+}
+
+/** One character per byte; never displayed. */
+export function keyText(key: Uint8Array): string {
+  return key.length === 0 ? "" : asBuffer(key).toString("latin1");
 }

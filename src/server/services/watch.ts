@@ -5,7 +5,6 @@
  * @see etcd server/etcdserver/api/v3rpc/watch.go.
  */
 import { isVerified } from "../../base/assert.ts";
-import { copyBytes, emptyBytes } from "../../base/bytes.ts";
 import { FailpointPath } from "../../base/failpoint-path.ts";
 import { ShardedMap } from "../../base/sharded-map.ts";
 import type { Steps } from "../../base/steps.ts";
@@ -197,13 +196,13 @@ class WatchSession implements WatchSink {
 
   #create(request: WatchCreateRequest): void {
     const { filters, startRevision } = request;
-    const key = request.key.length === 0 ? new Uint8Array(1) : copyBytes(request.key);
+    const key = request.key.length === 0 ? new Uint8Array(1) : request.key;
     let watcher: Watcher;
     try {
       if (startRevision >= 0n) this.#requirePermission(key, request.rangeEnd);
       watcher = this.#stream.watch(request.watchId, {
         key,
-        rangeEnd: request.rangeEnd.length === 0 ? emptyBytes : copyBytes(request.rangeEnd),
+        rangeEnd: request.rangeEnd,
         startRevision: saturate(startRevision),
         prevKv: request.prevKv,
         noPut: filters.includes(WatchCreateRequest_FilterType.NOPUT),

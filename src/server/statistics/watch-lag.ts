@@ -86,11 +86,11 @@ export class WatchLag {
   *#measure(tracked: Tracked): Steps<Lag> {
     const { store, platform } = this.#member;
     let lag = noLag;
-    for (const { state, nextRevision, options } of isSynced(tracked.stream) ? [] : tracked.stream.watchers.values()) {
+    for (const { state, nextRevision, key } of isSynced(tracked.stream) ? [] : tracked.stream.watchers.values()) {
       if (this.#meter.spend()) yield;
       const revisions = store.currentRevision + 1 - nextRevision;
       if (state !== "unsynced" || revisions <= 0) continue;
-      const worst = { lagRevisions: revisions, prefix: this.#requests.prefixes.of(options.key) };
+      const worst = { lagRevisions: revisions, prefix: this.#requests.prefixes.of(Buffer.from(key, "latin1")) };
       lag = { ...(revisions > lag.lagRevisions ? worst : lag), slowWatchers: lag.slowWatchers + 1 };
     }
     tracked.slowSinceMs = lag === noLag ? undefined : (tracked.slowSinceMs ?? platform.clock.monotonic());
