@@ -9,7 +9,7 @@ import type { Logger } from "../platform/logger.ts";
 
 const sampleIntervalMs = 20;
 /** After an interval without work. Timer wake-ups are most of an idle member's CPU time. */
-const idleIntervalMs = 100;
+const idleIntervalMs = 50;
 const stallMs = 100;
 const collection = "garbage collection";
 
