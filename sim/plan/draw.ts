@@ -163,7 +163,7 @@ function drawBackup(
   if (!(wanted ?? isDrawn)) return { hasBackup: false, faults: [], flags: [] };
   const faults: Fault[] = [];
   for (let now = wait(random, 4_000); now < durationMs; now += wait(random, 6_000)) {
-    const fault = pick(random, ["down", "hung", "lostResponses", "staleListing"] as const);
+    const fault = pick(random, ["down", "hung", "slow", "lostResponses", "staleListing"] as const);
     faults.push({ kind: "storeFault", atMs: Math.floor(now), fault, forMs: 500 + random.below(10_000) });
   }
   const flags = [

@@ -1,6 +1,6 @@
 /** Continuous backup of three members in virtual time: who uploads, and what happens while the store is away. */
 import { expect, test } from "vitest";
-import { listTimelines } from "../../src/backup/repository/timeline.ts";
+import { listStartedTimelines } from "../../src/backup/repository/timeline.ts";
 import { methods } from "../../src/client/methods.ts";
 import type { RestoreTarget } from "../../src/restore/restore-plan.ts";
 import { runPlan } from "../cli/run-seed.ts";
@@ -10,13 +10,25 @@ import { World } from "../world/world.ts";
 import { flagsOf, initialClusterOf } from "./recover-machines.ts";
 import { restoreTarget, toolPlatform } from "./restored-repository.ts";
 
-async function startCluster(flags: readonly string[] = []) {
-  const world = new World({ seed: 1, onEnd: (_, ending) => expect.unreachable(JSON.stringify(ending)) });
+/** Runs the members; resolves when all serve. */
+type Boot = (world: World, machines: readonly Machine[]) => Promise<unknown>;
+
+const bootTogether: Boot = ({ scheduler }, machines) => scheduler.run(Promise.all(machines.map((each) => each.boot())));
+
+const bootOnSlowStore: Boot = async (world, machines) => {
+  const cure = world.backupStore.inject("slow");
+  await bootTogether(world, machines);
+  await world.scheduler.runFor(8_000);
+  cure();
+};
+
+async function startCluster(flags: readonly string[] = [], { seed = 1, boot = bootTogether } = {}) {
+  const world = new World({ seed, onEnd: (_, ending) => expect.unreachable(JSON.stringify(ending)) });
   const { scheduler } = world;
   const machines = ["m1", "m2", "m3"].map((name) => world.addMachine(name));
   const shared = [`--initial-cluster=${initialClusterOf(machines)}`, "--quorate-backup-url=s3://simulated", ...flags];
   for (const machine of machines) machine.flags = flagsOf(machine, shared);
-  await scheduler.run(Promise.all(machines.map((machine) => machine.boot())));
+  await boot(world, machines);
   const store = world.backupStore.open(toolPlatform(world));
   const running = (): Machine[] => machines.filter(({ isServing }) => isServing);
   let written = 0;
@@ -24,7 +36,7 @@ async function startCluster(flags: readonly string[] = []) {
     world,
     machines,
     uploaders: () => running().filter(({ backup }) => backup?.isUploader),
-    timelines: () => scheduler.run(listTimelines(store)),
+    timelines: () => scheduler.run(listStartedTimelines(store)),
     async write(count: number, pauseMs = 0): Promise<void> {
       const { client } = world.connect([running()[0].clientUrl]);
       for (const end = written + count; written < end; written++) {
@@ -68,6 +80,20 @@ test("one member uploads, an idle cluster uploads nothing, and another member ta
   for (const machine of cluster.machines) machine.kill();
   expect(await cluster.restoredCount()).toBeGreaterThanOrEqual(85 - 6);
   expect(await cluster.timelines()).toHaveLength(1);
+});
+
+test("members that start on a slow store agree on one timeline", async () => {
+  let manifests = 0;
+  const seeds = [4, 6, 13, 14];
+  for (const seed of seeds) {
+    const cluster = await startCluster([], { seed, boot: bootOnSlowStore });
+    await cluster.write(5);
+    await cluster.settle();
+    expect(await cluster.timelines()).toHaveLength(1);
+    expect(await cluster.restoredCount()).toBe(5);
+    manifests += [...cluster.world.backupStore.objects.keys()].filter((key) => key.endsWith("timeline.json")).length;
+  }
+  expect(manifests, "the members raced for at least one seed").toBeGreaterThan(seeds.length);
 });
 
 test("after an outage the members catch up from the WAL, with the times of the writes", async () => {

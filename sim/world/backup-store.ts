@@ -13,12 +13,13 @@ import { verifyTimeline } from "../../src/restore/verify-repository.ts";
 /**
  * - `down`: every request fails.
  * - `hung`: requests fail after a long timeout.
+ * - `slow`: requests take seconds, so several members start a timeline.
  * - `lostResponses`: writes take effect and are reported as failed, so they are repeated.
  * - `staleListing`: new segments are not listed, so several members upload the same entries.
  */
-export type StoreFault = "down" | "hung" | "lostResponses" | "staleListing";
+export type StoreFault = "down" | "hung" | "slow" | "lostResponses" | "staleListing";
 
-const latencyMs = { min: 2, max: 60 };
+const latencyMs = { usual: { min: 2, max: 60 }, slow: { min: 2, max: 2_000 } };
 const timeoutMs = 15_000;
 
 export class BackupStore {
@@ -68,7 +69,8 @@ export class BackupStore {
     const sleep = (ms: number): Promise<void> => new Promise((resolve) => clock.setTimer(resolve, ms));
     const travel = async (signal: AbortSignal | undefined): Promise<void> => {
       const isHung = this.#faults.includes("hung");
-      await sleep(isHung ? timeoutMs : latencyMs.min + this.#random.below(latencyMs.max - latencyMs.min));
+      const { min, max } = this.#faults.includes("slow") ? latencyMs.slow : latencyMs.usual;
+      await sleep(isHung ? timeoutMs : min + this.#random.below(max - min));
       signal?.throwIfAborted();
       if (isHung || this.#faults.includes("down")) throw new Error("the store is unreachable");
     };

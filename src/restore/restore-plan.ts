@@ -1,11 +1,12 @@
-/** Selects the timeline, base and segments that lead to a restore point. Reads only listings and manifests. */
+/** Selects the timeline, base and segments that lead to a restore point. Reads listings and manifests, and a segment where timelines overlap. */
 import { type Base, changesFolder, type Segment } from "../backup/repository/keys.ts";
 import { describePoint, formatTime, type Point, pointOf, type Repository } from "../backup/repository/repository.ts";
 import { listSnapshots } from "../backup/repository/snapshots.ts";
 import { listSegments, type Timeline } from "../backup/repository/timeline.ts";
 import type { ObjectStore } from "../backup/store/object-store.ts";
 import { describeTarget, type RestoreTarget } from "./restore-target.ts";
-import { selectTimeline, summarizeTimelines, type TimelineSummary } from "./select-timeline.ts";
+import { selectTimeline } from "./select-timeline.ts";
+import { summarizeTimelines, type TimelineSummary } from "./timeline-summary.ts";
 
 export type { RestoreTarget } from "./restore-target.ts";
 
@@ -58,7 +59,10 @@ export async function planRestore(repository: Repository, target: RestoreTarget)
   const snapshot = selectSnapshot(snapshots, summaries, target);
   if (snapshot === undefined) {
     if (summaries.length === 0) throw new Error(noBackup(store, snapshots, target));
-    return { ...(await planChanges(store, await selectTimeline(store, summaries, target), target)), highestRevision };
+    return {
+      ...(await planChanges(store, await selectTimeline(repository, summaries, target), target)),
+      highestRevision,
+    };
   }
   refuseRival(store, snapshot, { snapshots, summaries }, target);
   const { clusterId } = snapshot;

@@ -1,9 +1,10 @@
 import { expect, test } from "vitest";
 import type { TimelineParent } from "../backup/repository/timeline.ts";
 import type { ObjectStore } from "../backup/store/object-store.ts";
-import { selectTimeline, type TimelineSummary } from "./select-timeline.ts";
+import { selectTimeline } from "./select-timeline.ts";
+import type { TimelineSummary } from "./timeline-summary.ts";
 
-const store = { url: "backups" } as ObjectStore;
+const repository = { store: { url: "backups" } as ObjectStore, identities: [] };
 
 /** Times, and revisions, are `[first, last]`. */
 function timeline(
@@ -16,7 +17,12 @@ function timeline(
   const [first, last] = [0, 1].map((at) => ({ index: revisions[at], revision: revisions[at], timeMs: times[at] }));
   const parent = reason === undefined ? null : { timeline: "1", index: 0, revision: 0, reason };
   const bases = [{ ...first, key: "", size: 0, isEncrypted: false }];
-  return { timeline: { id, clusterId, createdAt: new Date(times[0]).toISOString(), parent }, bases, last };
+  return {
+    timeline: { id, clusterId, createdAt: new Date(times[0]).toISOString(), parent },
+    bases,
+    head: undefined,
+    last,
+  };
 }
 
 const old = timeline("1", "a", [0, 100], [1, 50]);
@@ -26,8 +32,8 @@ test.each([
   ["a recovered cluster", timeline("2", "b", [200, 300], [1e9, 1e9])],
   ["the timeline to which the members moved", timeline("2", "a", [90, 110], [45, 60])],
 ])("the latest state is that of %s", async (_, newer) => {
-  expect(await selectTimeline(store, [old, newer], { kind: "latest" })).toBe(newer);
-  expect(await selectTimeline(store, [old, newer], { kind: "time", timeMs: 50 })).toBe(old);
+  expect(await selectTimeline(repository, [old, newer], { kind: "latest" })).toBe(newer);
+  expect(await selectTimeline(repository, [old, newer], { kind: "time", timeMs: 50 })).toBe(old);
 });
 
 test.each([
@@ -36,5 +42,7 @@ test.each([
   ["a copy that ran beside the original", timeline("2", "b", [50, 300], [1e9, 1e9], "restore")],
   ["a timeline that the older one outlived", timeline("2", "a", [50, 60], [20, 30])],
 ])("the latest state is ambiguous with %s", async (_, newer) => {
-  await expect(selectTimeline(store, [old, newer], { kind: "latest" })).rejects.toThrow("select one with --timeline");
+  await expect(selectTimeline(repository, [old, newer], { kind: "latest" })).rejects.toThrow(
+    "select one with --timeline",
+  );
 });

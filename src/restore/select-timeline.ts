@@ -1,53 +1,21 @@
 /** Selects the timeline of a restore target, and refuses to guess between two histories. */
-import type { Base } from "../backup/repository/keys.ts";
-import { describePoint, type Point } from "../backup/repository/repository.ts";
-import {
-  findHead,
-  listBases,
-  listMissingBases,
-  listTimelineIds,
-  listTimelines,
-  type Timeline,
-} from "../backup/repository/timeline.ts";
-import type { ObjectStore } from "../backup/store/object-store.ts";
+import { describePoint, type Repository } from "../backup/repository/repository.ts";
+import { listMissingBases, type Timeline } from "../backup/repository/timeline.ts";
 import { describeTarget, type RestoreTarget } from "./restore-target.ts";
+import { includesHistory } from "./same-history.ts";
+import type { TimelineSummary } from "./timeline-summary.ts";
 
-export interface TimelineSummary {
-  readonly timeline: Timeline;
-  readonly bases: readonly Base[];
-  /** The end of the last segment or base. */
-  readonly last: Point;
-}
-
-/** The timelines that hold anything, oldest first. With `only`, the others are read for their last revision alone. */
-export async function summarizeTimelines(
-  store: ObjectStore,
-  only: string | undefined,
-): Promise<{ readonly summaries: TimelineSummary[]; readonly highestRevision: number }> {
-  const timelines = await listTimelines(store, only);
-  const summaries: TimelineSummary[] = [];
-  let highestRevision = 0;
-  for (const id of await listTimelineIds(store)) {
-    const bases = await listBases(store, id);
-    const head = await findHead(store, id);
-    const base = bases.at(-1);
-    const last = base !== undefined && base.index >= (head?.index ?? 0) ? base : head;
-    const timeline = timelines.find((each) => each.id === id);
-    highestRevision = Math.max(highestRevision, last?.revision ?? 0);
-    if (last !== undefined && timeline !== undefined) summaries.push({ timeline, bases, last });
-  }
-  return { summaries, highestRevision };
-}
-
-/** @param summaries - at least one. @returns a timeline with a base at or before the target. */
+/** @param all - at least one. @returns a timeline with a base at or before the target. */
 export async function selectTimeline(
-  store: ObjectStore,
-  summaries: readonly TimelineSummary[],
+  repository: Repository,
+  all: readonly TimelineSummary[],
   target: RestoreTarget,
 ): Promise<TimelineSummary> {
+  const { store } = repository;
+  const summaries = await withoutDuplicates(repository, all, target);
   const newest = summaries[summaries.length - 1];
   const refuse = (problem: string): Error =>
-    new Error(`${problem}. ${store.url} holds:\n${summaries.map(describe).join("\n")}`);
+    new Error(`${problem}. ${store.url} holds:\n${all.map(describe).join("\n")}`);
   if (newest.bases.length === 0 && (target.kind === "latest" || summaries.length === 1)) {
     const [missing] = await listMissingBases(store, newest.timeline.id);
     const reason = missing === undefined ? "its first base was not uploaded" : `${store.url}/${missing} is missing`;
@@ -77,6 +45,24 @@ export async function selectTimeline(
   return chosen;
 }
 
+/** Drops each timeline whose whole history is part of another timeline that holds the target. */
+async function withoutDuplicates(
+  repository: Repository,
+  all: readonly TimelineSummary[],
+  target: RestoreTarget,
+): Promise<TimelineSummary[]> {
+  const kept = new Set(all);
+  for (const shorter of all) {
+    for (const longer of kept) {
+      if (longer === shorter || !holds(longer, target)) continue;
+      if (!(await includesHistory(repository, longer, shorter))) continue;
+      kept.delete(shorter);
+      break;
+    }
+  }
+  return [...kept];
+}
+
 function holds({ bases, last }: TimelineSummary, target: RestoreTarget): boolean {
   if (bases.length === 0) return false;
   if (target.kind === "revision") return bases[0].revision <= target.revision && target.revision <= last.revision;
@@ -99,7 +85,7 @@ function competes(older: TimelineSummary, chosen: TimelineSummary, target: Resto
   const startsOver = parent === null && chosen.bases[0].revision < older.last.revision;
   if (older.last.timeMs <= Date.parse(createdAt)) return startsOver;
   if (clusterId !== older.timeline.clusterId) return true;
-  // After an outage two members may each start a timeline of the same history. All members then move to the newer one.
+  // The members move on to the newest timeline of their history, so an older one that outlives it belongs to another cluster.
   return older.last.timeMs > chosen.last.timeMs && older.last.index !== chosen.last.index;
 }
 

@@ -1,9 +1,12 @@
 /** Several histories in one repository: neither retention nor a restore may take one for another. */
+import { renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { prune } from "../../src/backup/repository/retention.ts";
-import { listTimelineIds, listTimelines } from "../../src/backup/repository/timeline.ts";
+import { listTimelineIds, listTimelines, writeTimeline } from "../../src/backup/repository/timeline.ts";
 import { putJson } from "../../src/backup/store/transfer.ts";
 import { planRestore } from "../../src/restore/restore-plan.ts";
+import { put } from "../support/member.ts";
 import { Scenario } from "./scenario.ts";
 
 let scenario: Scenario;
@@ -17,6 +20,29 @@ async function backUpTwo(secondDataDir: () => Promise<string>): Promise<void> {
   await scenario.stop();
   await scenario.start({ dataDir: await secondDataDir() });
   await scenario.stop();
+}
+
+const folderOf = (timeline: string, name: string): string => join(scenario.target.url, "timelines", timeline, name);
+
+/** Writes keys and backs them up in one segment, as a member that does not see the segments of `hidden`. */
+async function backUpWithout(hidden: string, ...keys: string[]): Promise<void> {
+  await scenario.backup.stop();
+  renameSync(folderOf(hidden, "changes"), folderOf(hidden, "hidden"));
+  for (const key of keys) await put(scenario.member, key, key);
+  await scenario.startBackup();
+  await scenario.backup.stop();
+  renameSync(folderOf(hidden, "hidden"), folderOf(hidden, "changes"));
+}
+
+/** The older timeline ends with key c, the newer one with b. @returns the ID of the newer one. */
+async function backUpOneHistoryTwice(): Promise<string> {
+  await scenario.start();
+  await scenario.write("a");
+  await backUpWithout(await scenario.timeline(), "b");
+  const newer = await scenario.timeline();
+  await backUpWithout(newer, "c");
+  await scenario.stop();
+  return newer;
 }
 
 /** Keeps one base, `laterMs` after the newest timeline began. @returns the number of timelines that remain. */
@@ -54,6 +80,37 @@ test("a restored cluster deletes its parent's backup only once the parent is kno
   await backUpTwo(() => scenario.restore());
   expect(await pruneAfter(1_000)).toBe(2);
   expect(await pruneAfter(3_600_000)).toBe(1);
+});
+
+test("of two timelines with one history, a restore uses the one that reaches further", async () => {
+  await backUpOneHistoryTwice();
+  expect(await listTimelineIds(scenario.store)).toHaveLength(2);
+  expect(await scenario.restoredKeys()).toEqual(["a", "b", "c"]);
+  expect(await scenario.restoredKeys("--to-revision=3")).toEqual(["a", "b"]);
+});
+
+test("a newer timeline without a base does not prevent a restore if an older one has all its writes", async () => {
+  rmSync(folderOf(await backUpOneHistoryTwice(), "bases"), { recursive: true });
+  expect(await scenario.restoredKeys()).toEqual(["a", "b", "c"]);
+});
+
+test("timelines with one cluster ID and different entries remain ambiguous", async () => {
+  await scenario.start();
+  for (const key of ["a", "b", "c"]) await scenario.write(key);
+  await scenario.stop();
+  await scenario.start({ dataDir: `${scenario.folder}/empty` });
+  await scenario.write("x");
+  await scenario.stop();
+  await expect(planLatest()).rejects.toThrow("select one with --timeline");
+});
+
+test("a timeline that was abandoned before its first segment is neither listed nor verified", async () => {
+  await scenario.start();
+  await scenario.write("a");
+  const [timeline] = await listTimelines(scenario.store);
+  await writeTimeline(scenario.store, { ...timeline, id: "000001-ffffffff" });
+  expect(await scenario.succeed("backup", "list", `--dir=${scenario.target.url}`)).not.toContain("ffffffff");
+  expect(await scenario.succeed("backup", "verify", scenario.target.url, "--newest")).toContain(timeline.id);
 });
 
 test("the latest snapshot is that of a restored cluster", async () => {

@@ -25,8 +25,10 @@ import { SegmentWriter } from "./segment-writer.ts";
 import { TimelineFinder, type TimelineHead } from "./timeline-finder.ts";
 
 const tickMs = 100;
-/** How often a member looks for newer timelines, bases and verifications; more often while nothing is restorable. */
-const surveyMs = { usual: 30_000, withoutBase: 2_000, withoutTimeline: 500 };
+/** How often a member looks for newer timelines, bases and verifications; more often while a timeline is new or has no base. */
+const surveyMs = { usual: 30_000, unsettled: 2_000, withoutTimeline: 500 };
+/** For this long after a member enters a timeline, another member may still be starting one. */
+const newTimelineMs = 30_000;
 /** How often the uploader looks for another uploader. */
 const rivalCheckMs = 10_000;
 /** A standby takes over if a timeline has had no base for this long. */
@@ -162,12 +164,16 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   }
 
   async #step(): Promise<void> {
-    const { withoutTimeline, withoutBase, usual } = surveyMs;
-    const periodMs = this.#position === undefined ? withoutTimeline : this.window === undefined ? withoutBase : usual;
-    if (this.#clock.monotonic() - this.#surveyedMs >= periodMs) await this.#survey();
+    if (this.#clock.monotonic() - this.#surveyedMs >= this.#surveyPeriodMs) await this.#survey();
     if (this.#position?.isUploader === false) await this.#standBy(this.#position);
     if (this.#position?.isUploader === true) await this.#upload(this.#position);
     if (this.#position?.isUploader === true) this.#position.bases.tick(this.#position.head);
+  }
+
+  get #surveyPeriodMs(): number {
+    if (this.#position === undefined) return surveyMs.withoutTimeline;
+    const isNew = !this.#isAlone && this.#clock.monotonic() - this.#position.sinceMs < newTimelineMs;
+    return isNew || this.window === undefined ? surveyMs.unsettled : surveyMs.usual;
   }
 
   /** Members wait in the order of their IDs, so that usually only one of them acts. */
@@ -186,23 +192,29 @@ export class ContinuousBackup implements ContinuousBackupCounters {
 
   async #survey(): Promise<void> {
     const current = this.#position?.timeline.id;
-    const { match, isUncertain } = await this.#finder.search(current ?? "");
-    const nowMs = this.#clock.monotonic();
-    this.#surveyedMs = nowMs;
+    const { match, uncertain } = await this.#finder.search(current ?? "");
+    this.#surveyedMs = this.#clock.monotonic();
     if (match !== undefined) this.#enter(match);
-    else if (current === undefined) {
-      this.#searchingSinceMs ??= nowMs;
-      const waitMs = this.#isAlone ? 0 : this.#rankMs + (isUncertain ? 2 * this.#takeoverMs : 0);
-      if (this.#created !== undefined || nowMs - this.#searchingSinceMs >= waitMs) await this.#create();
-    } else if (!this.#finder.timelines.some(({ id }) => id === current)) this.#leave("the timeline was deleted");
+    else if (current === undefined) await this.#startTimeline(uncertain);
+    else if (!this.#finder.timelines.some(({ id }) => id === current)) this.#leave("the timeline was deleted");
     await this.#position?.bases.refresh();
   }
 
-  async #create(): Promise<void> {
+  /** Writes the manifest, and after one more search the first segment, unless another member has begun a newer timeline. */
+  async #startTimeline(uncertain: string | undefined): Promise<void> {
     const { log, counters } = this.#context;
     const request = await this.#writer.newestRequest();
     if (request === undefined) return;
-    const timeline = (this.#created ??= await this.#finder.create());
+    this.#searchingSinceMs ??= this.#surveyedMs;
+    const waitedMs = this.#surveyedMs - this.#searchingSinceMs;
+    const rivalMs = uncertain !== undefined && uncertain > (this.#created?.id ?? "") ? 2 * this.#takeoverMs : 0;
+    if (!this.#isAlone && waitedMs < rivalMs + (this.#created === undefined ? this.#rankMs : 0)) return;
+    if (this.#created === undefined) {
+      this.#created = await this.#finder.create();
+      this.#searchingSinceMs = undefined;
+      if (!this.#isAlone) return this.#survey();
+    }
+    const timeline = this.#created;
     this.#enter({ timeline, head: await this.#writer.writeFirst(timeline.id, request) });
     if (timeline.parent?.reason !== "gap") return;
     counters.gaps++;

@@ -27,8 +27,8 @@ export interface TimelineHead {
 
 export interface Search {
   readonly match: TimelineHead | undefined;
-  /** A timeline of this cluster can be neither confirmed nor ruled out. Another member may be about to continue it. */
-  readonly isUncertain: boolean;
+  /** The newest timeline of this cluster that can be neither confirmed nor ruled out. Another member may be about to write to it. */
+  readonly uncertain: string | undefined;
 }
 
 export class TimelineFinder {
@@ -55,18 +55,18 @@ export class TimelineFinder {
     this.#ids = await listTimelineIds(store, signal);
     for (const id of this.#ids) if (!this.#manifests.has(id)) await this.#readManifest(id);
     this.#unreachable = undefined;
-    let isUncertain = false;
+    let uncertain: string | undefined;
     for (const timeline of this.timelines.reverse()) {
       const { id, clusterId } = timeline;
       if (id <= after || clusterId !== formatId(member.clusterId) || this.#different.has(id)) continue;
       const head = await findHead(store, id, signal);
       let verdict = head && (await this.compare(id, head));
       if (head !== undefined && verdict === "same" && !(await this.#canContinue(head))) verdict = "unknown";
-      if (head !== undefined && verdict === "same") return { match: { timeline, head }, isUncertain };
+      if (head !== undefined && verdict === "same") return { match: { timeline, head }, uncertain };
       if (head !== undefined && verdict === "unknown") this.#unreachable ??= { timeline, head };
-      isUncertain ||= verdict !== "different";
+      if (verdict !== "different") uncertain ??= id;
     }
-    return { match: undefined, isUncertain };
+    return { match: undefined, uncertain };
   }
 
   /** Compares a segment's last entry with this member's log. @throws {EtcdError} if that needs a quorum and there is none. */

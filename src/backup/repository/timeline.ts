@@ -62,6 +62,16 @@ export async function listTimelines(store: ObjectStore, only?: string): Promise<
   return timelines;
 }
 
+/** Like {@link listTimelines}, without those that a member abandoned before the first segment. */
+export async function listStartedTimelines(store: ObjectStore, only?: string): Promise<Timeline[]> {
+  const started: Timeline[] = [];
+  for (const timeline of await listTimelines(store, only)) {
+    const { id } = timeline;
+    if ((await baseSizes(store, id)).size > 0 || (await findHead(store, id)) !== undefined) started.push(timeline);
+  }
+  return started;
+}
+
 export class ManifestError extends Error {
   override readonly name = "ManifestError";
 }

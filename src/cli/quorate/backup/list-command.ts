@@ -2,7 +2,7 @@
 import type { Backup } from "../../../backup/catalog.ts";
 import { describePoint, formatTime, type Point } from "../../../backup/repository/repository.ts";
 import { listSnapshots } from "../../../backup/repository/snapshots.ts";
-import { listTimelines, type Timeline } from "../../../backup/repository/timeline.ts";
+import { listStartedTimelines, type Timeline } from "../../../backup/repository/timeline.ts";
 import { readVerification, type Verification } from "../../../backup/repository/verification.ts";
 import { listWindows, type RestorableWindow } from "../../../backup/repository/windows.ts";
 import type { ObjectStore } from "../../../backup/store/object-store.ts";
@@ -64,7 +64,7 @@ async function list({ flags, terminal }: Invocation): Promise<void> {
 async function readTimelines(store: ObjectStore): Promise<ListedTimeline[]> {
   const windows = await listWindows(store);
   const listed: ListedTimeline[] = [];
-  for (const timeline of await listTimelines(store)) {
+  for (const timeline of await listStartedTimelines(store)) {
     const own = windows.filter((window) => window.timeline === timeline.id);
     listed.push({ timeline, windows: own, verification: await readVerification(store, timeline.id) });
   }

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { isIdentityProblem } from "../../../backup/encrypt.ts";
 import { describePoint, type Repository } from "../../../backup/repository/repository.ts";
-import { listTimelines } from "../../../backup/repository/timeline.ts";
+import { listStartedTimelines } from "../../../backup/repository/timeline.ts";
 import { recordVerification } from "../../../backup/repository/verification.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { terminalText } from "../../../base/terminal-text.ts";
@@ -54,7 +54,7 @@ async function verifyAll(
   const { path, isNewestOnly, say } = options;
   const report: Report = { timelines: [], snapshots: [], problems: [] };
   const newest = isNewestOnly ? -1 : 0;
-  for (const timeline of (await listTimelines(store, repository.timeline)).slice(newest)) {
+  for (const timeline of (await listStartedTimelines(store, repository.timeline)).slice(newest)) {
     const result = await verifyTimeline(platform, repository, timeline, options);
     const { windows, problems } = result;
     report.timelines.push(result);
