@@ -15,6 +15,7 @@ import {
   showAsProgram,
 } from "../../platform/node/index.ts";
 import { cgroupMemoryLimit } from "../../platform/node/cgroup.ts";
+import { syncThread } from "../../platform/node/sync-thread.ts";
 import { readUserText } from "../../platform/node/user-file.ts";
 import { FileUrlError } from "../../embed/settings/config-value.ts";
 import { ShadowedVariableError } from "../../embed/settings/environment.ts";
@@ -51,6 +52,7 @@ async function main(args: readonly string[]): Promise<void> {
   for (const warning of settings.warnings) log.warn(warning);
   applyMemoryLimit(settings.memoryLimit, log);
   logMemoryBudget(settings.memoryLimit, log);
+  syncThread.start(log);
   const failpoints = readFailpoints(log);
   const platform = createNodePlatform({ log, ...(failpoints === undefined ? {} : { failpoints: failpoints.slots }) });
   const stalls = createStallMonitor(platform, settings.memoryLimit);

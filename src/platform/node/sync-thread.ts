@@ -10,8 +10,8 @@
  * early, but a write can block on the disk (a journal commit, the dirty page limit). `O_DSYNC` would need one call, but
  * tools that measure or delay fsync must be able to see it.
  *
- * The thread starts once the write rate justifies it, does not keep the process alive while idle, and takes one write
- * at a time; other writes use the pool. There is one per process, because a thread lives until the process exits and a
+ * A server starts the thread before it has clients; other programs start it once they have written enough. It does not keep
+ * the process alive while idle, and takes one write at a time; other writes use the pool. There is one per process, because a thread lives until the process exits and a
  * test run may start hundreds of members. Its source is a string, so that it runs from the sources, the build and a
  * bundle alike.
  */
@@ -19,7 +19,6 @@ import { Worker } from "node:worker_threads";
 import type { DurableWrite, WriteTimes } from "../disk.ts";
 import type { Logger } from "../logger.ts";
 
-/** Writes until the thread is started: a start, and tools, do without. */
 const STARTS_AFTER_WRITES = 64;
 /** Maximum size of a write, and of the zeros after it. */
 const BYTES_MAX = 1 << 20;
@@ -100,7 +99,7 @@ class SyncThread {
     { descriptor, toError, log }: WriteTarget,
     { source, position, zeros }: DurableWrite,
   ): Promise<WriteTimes> | undefined {
-    if (++this.#writes === STARTS_AFTER_WRITES) this.#start();
+    if (++this.#writes === STARTS_AFTER_WRITES) this.start(log);
     if (!this.#isReady || source.length > BYTES_MAX || zeros > ZEROS_MAX) return undefined;
     this.#isReady = false;
     this.#log = log;
@@ -118,7 +117,10 @@ class SyncThread {
     });
   }
 
-  #start(): void {
+  /** Takes tens of milliseconds of CPU time, which would delay requests under load. Idempotent. */
+  start(log: Logger): void {
+    if (this.#worker !== undefined) return;
+    this.#log = log;
     const memory = new SharedArrayBuffer(BYTES_OFFSET + BYTES_MAX);
     this.#memory = memory;
     this.#words = new Int32Array(memory, 0, 4);
@@ -126,8 +128,8 @@ class SyncThread {
     this.#bytes = new Uint8Array(memory, BYTES_OFFSET);
     const resourceLimits = { maxYoungGenerationSizeMb: 1, maxOldGenerationSizeMb: 16, stackSizeMb: 1 };
     const worker = new Worker(program, { eval: true, workerData: { memory }, resourceLimits, execArgv: [] });
-    worker.unref();
     worker.on("message", (failure: SystemFailure | undefined) => this.#done(failure));
+    worker.unref();
     worker.on("error", (error) => this.#ended(error));
     worker.on("exit", () => this.#ended(undefined));
     this.#worker = worker;
