@@ -95,6 +95,13 @@ test.each([
   expect(stderr).toContain(flag.split("=")[0]);
 });
 
+test.each(["--max-backup-aeg=1h", "--max-backup-age=soon"])(
+  "doctor %s does not exit as if it had findings",
+  async (flag) => {
+    expect((await quorate("doctor", flag, `--endpoints=${server.endpoint}`)).exit).toBe(128);
+  },
+);
+
 test("doctor exits with 3 for a certificate file that it cannot read", async () => {
   const { exit, stderr } = await quorate(
     "doctor",

@@ -26,6 +26,8 @@ export interface Command {
   readonly checkArguments?: (args: readonly string[], path: string) => string | undefined;
   /** Flags that must be given. */
   readonly requiredFlags?: readonly string[];
+  /** For an unknown or invalid flag, if 1 has another meaning for this command. */
+  readonly usageExitCode?: number;
   readonly run?: (invocation: Invocation) => Promise<void> | void;
 }
 

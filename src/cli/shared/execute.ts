@@ -65,7 +65,7 @@ export async function execute(program: Program, args: readonly string[], termina
       // cobra prints the usage once more on stderr, where etcdctl's is empty.
       terminal.error.write("\n");
     }
-    return ExitCode.Error;
+    return command.usageExitCode ?? ExitCode.Error;
   }
 }
 

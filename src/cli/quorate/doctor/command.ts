@@ -29,6 +29,7 @@ export const doctorCommand: Command = {
   description:
     "Checks every member, also without a quorum. Exits with 0 if there is no warning, 1 for warnings,\n" +
     "2 for critical findings, and 3 if the credentials are wrong or a file cannot be read or written.\n",
+  usageExitCode: ExitCode.BadArguments,
   example: "quorate doctor --bundle support.tar.gz",
   flags: [
     {
