@@ -30,7 +30,15 @@ export async function selectTimeline(
     throw refuse(
       `timelines ${rival.timeline.id} and ${chosen.timeline.id} both hold ${describeTarget(target)}: select one with --timeline`,
     );
-  if (target.kind === "time" && target.timeMs > chosen.last.timeMs) {
+  const isPastEnd = target.kind === "time" && target.timeMs > chosen.last.timeMs;
+  for (const other of isPastEnd || target.kind === "latest" ? summaries : []) {
+    const hasLaterWrites = other.bases.length === 0 && other.last.index > chosen.last.index;
+    if (hasLaterWrites && (await includesHistory(repository, other, chosen)))
+      throw refuse(
+        `timeline ${other.timeline.id} holds later writes, but has no base; to restore without them, give --timeline ${chosen.timeline.id}`,
+      );
+  }
+  if (target.kind === "time" && isPastEnd) {
     const next = summaries.find(
       ({ timeline }) => timeline.id > chosen.timeline.id && follows(timeline, chosen.timeline),
     );

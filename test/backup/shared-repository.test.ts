@@ -94,6 +94,14 @@ test("a newer timeline without a base does not prevent a restore if an older one
   expect(await scenario.restoredKeys()).toEqual(["a", "b", "c"]);
 });
 
+test("a restore does not silently omit the later writes of an older timeline without a base", async () => {
+  const newer = await backUpOneHistoryTwice();
+  const [older] = await listTimelineIds(scenario.store);
+  rmSync(folderOf(older, "bases"), { recursive: true });
+  await expect(planLatest()).rejects.toThrow(`timeline ${older} holds later writes`);
+  expect(await scenario.restoredKeys(`--timeline=${newer}`)).toEqual(["a", "b"]);
+});
+
 test("timelines with one cluster ID and different entries remain ambiguous", async () => {
   await scenario.start();
   for (const key of ["a", "b", "c"]) await scenario.write(key);
