@@ -22,7 +22,8 @@ afterAll(async () => {
 /** Ends when `signal` ends it. */
 function startWatch(starter: readonly string[], launcher = program("etcdctl")) {
   const [command, ...args] = [...starter, launcher, `--endpoints=${server.endpoint}`, "watch", "a", "--rev=1"];
-  const job = ["--", "sh", "-c", "kill -HUP $$; echo the job lives"];
+  // Without nohup the job would die of its own signal, and the watch would exit because its job failed.
+  const job = starter.length === 0 ? [] : ["--", "sh", "-c", "kill -HUP $$; echo the job lives"];
   const child = spawn(command, [...args, ...job], { stdio: ["ignore", "pipe", "ignore"] });
   const watch = {
     text: "",
