@@ -1,5 +1,7 @@
+import { once } from "node:events";
 import { connect, createServer, type AddressInfo } from "node:net";
-import { afterEach, expect, test } from "vitest";
+import { afterEach, describe, expect, test } from "vitest";
+import { eventually } from "../../test/support/eventually.ts";
 import { NodeClock } from "../platform/node/clock.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { AccessRules } from "./access.ts";
@@ -38,9 +40,9 @@ interface Fake {
 
 async function start({
   access,
-  upgrades = [],
+  upgrades,
   ...state
-}: Partial<Fake> & { access?: AccessRules; upgrades?: [string, Upgrade][] } = {}) {
+}: Partial<Fake> & { access?: AccessRules; upgrades?: [string, Upgrade][] | undefined } = {}) {
   const fake: Fake = { hasLeader: true, isLearner: false, alarms: [], readError: undefined, ...state };
   const source: HealthSource = {
     get hasLeader() {
@@ -65,7 +67,7 @@ async function start({
     pages,
     access,
     prefixes: [["/v3/", echo]],
-    upgrades,
+    ...(upgrades === undefined ? {} : { upgrades }),
   });
   const listener = createServer((socket) => http.handleSocket(socket));
   await new Promise<void>((resolve) => listener.listen(0, "127.0.0.1", resolve));
@@ -181,12 +183,34 @@ function exchange(base: string, text: string): Promise<string> {
 
 const ignored: Upgrade = (_request, socket) => void socket.end("upgraded");
 
-test("the wish to upgrade to HTTP/2 is left unheard, and the body arrives", async () => {
-  const { base } = await start({ upgrades: [["/v3/", ignored]] });
-  const head = "POST /v3/echo HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nHTTP2-Settings: AAMAAABk\r\nUpgrade: h2c";
-  const answer = await exchange(base, `${head}\r\nConnection: close, Upgrade, HTTP2-Settings\r\n\r\nhello`);
-  expect(answer).toMatch(/^HTTP\/1\.1 200 OK\r\n/);
-  expect(answer).toContain("hello");
+describe.each([
+  ["h2c", "/v3/", "HTTP2-Settings: AAMAAABk\r\nUpgrade: h2c"],
+  ["h2c without WebSocket routes", undefined, "HTTP2-Settings: AAMAAABk\r\nUpgrade: h2c"],
+  ["a WebSocket", "/v3/", "Upgrade: websocket"],
+  ["a WebSocket on another route", "/other/", "Upgrade: websocket"],
+])("a POST that offers an upgrade to %s is served as HTTP/1.1", (_title, route, offer) => {
+  const head = `POST /v3/echo HTTP/1.1\r\nHost: a\r\n${offer}\r\nConnection: Upgrade, HTTP2-Settings\r\n`;
+
+  test.each([
+    ["sent with the head", "Content-Length: 5\r\n\r\nhello", ""],
+    ["chunked", "Transfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n", ""],
+    ["sent after 100 Continue", "Content-Length: 5\r\nExpect: 100-continue\r\n\r\n", "hello"],
+  ])("with a body that is %s, and the connection stays usable", async (_body, first, second) => {
+    const { base } = await start({ upgrades: route === undefined ? undefined : [[route, ignored]] });
+    const socket = connect(Number(new URL(base).port), "127.0.0.1");
+    let received = "";
+    socket.on("data", (chunk: Buffer) => (received += chunk.toString()));
+    socket.write(head + first);
+    if (second !== "") {
+      await eventually("100 Continue arrives", () => received.startsWith("HTTP/1.1 100 Continue\r\n"));
+      socket.write(second);
+    }
+    await eventually("the response is complete", () => received.endsWith("\r\n0\r\n\r\n"));
+    expect(received).toMatch(/HTTP\/1\.1 200 OK\r\n[^]*\r\nhello\r\n/);
+    socket.write("GET /version HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+    await once(socket, "close");
+    expect(received).toContain('"etcdserver":"3.6.17"');
+  });
 });
 
 test("a WebSocket goes to whom it asks for, if the host is known", async () => {

@@ -63,7 +63,14 @@ export class HttpServer {
     this.#isOpening = options.isOpening ?? false;
     this.#connections = new HttpConnections(options.clock, headTimeoutMs);
     this.#clock = options.clock;
-    const settings = { maxHeaderSize: headerBytesMax, keepAliveTimeout: 0, requireHostHeader: false };
+    const settings = {
+      maxHeaderSize: headerBytesMax,
+      keepAliveTimeout: 0,
+      requireHostHeader: false,
+      // Node.js 26 consumes the body of a request that it upgrades, so such a request could not be parsed again.
+      shouldUpgradeCallback: (request: IncomingMessage) =>
+        this.#server.listenerCount("upgrade") > 0 && isWebSocket(request),
+    };
     this.#server = createServer(settings, (request, response) => {
       this.#connections.began(request, response);
       this.#date(response);
@@ -151,16 +158,16 @@ export class HttpServer {
   #upgrade(request: IncomingMessage, socket: Duplex, head: Uint8Array): void {
     this.#connections.handedOver(socket);
     const url = this.#urlOf(request);
-    const isWebSocket = request.headers.upgrade?.toLowerCase() === "websocket";
-    if (isWebSocket && this.#isOpening && this.#waiting.size < waitingMax) {
+    // Node.js 20 has no `shouldUpgradeCallback`.
+    if (!isWebSocket(request)) return this.#serveWithoutUpgrade(request, socket, head);
+    if (this.#isOpening && this.#waiting.size < waitingMax) {
       this.#waiting.set(socket, () => this.#upgrade(request, socket, head));
       socket.on("error", () => undefined); // Node has left it without a listener
       socket.once("close", () => this.#waiting.delete(socket));
       return;
     }
     const upgrade = this.#site.upgrades?.find(([prefix]) => url?.pathname.startsWith(prefix) === true)?.[1];
-    if (!isWebSocket || upgrade === undefined || url === undefined)
-      return this.#serveWithoutUpgrade(request, socket, head);
+    if (upgrade === undefined || url === undefined) return this.#serveWithoutUpgrade(request, socket, head);
     const access = this.#access;
     if (access !== undefined && this.#refusedByRules(access, request, socket, url)) return;
     upgrade(request, socket, head, url);
@@ -217,6 +224,12 @@ export class HttpServer {
     if (isFormer) url.pathname = presentPrefix + url.pathname.slice(formerPrefix.length);
     return url;
   }
+}
+
+/** Whether the request is a WebSocket handshake, which has no body. */
+function isWebSocket({ headers }: IncomingMessage): boolean {
+  const hasBody = headers["transfer-encoding"] !== undefined || Number(headers["content-length"] ?? 0) > 0;
+  return headers.upgrade?.toLowerCase() === "websocket" && !hasBody;
 }
 
 /** The path as it stands in the request: a URL has its dot segments resolved, but Go sends the client to the clean path. */
