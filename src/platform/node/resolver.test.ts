@@ -102,7 +102,8 @@ test("names that are never answered hold up no other, nor the threads of the dis
   });
   expect(await names.lookupAddresses("etcd.1.example.com")).toEqual(["127.0.0.5"]);
   expect(isOver).toBe(false);
-  for (const answer of await dead) expect(answer).toMatchObject({ reason: { message: /i\/o timeout/ } });
+  for (const answer of await dead)
+    expect(answer).toMatchObject({ reason: { message: expect.stringMatching(/i\/o timeout/) } });
 });
 
 test("who dials gets the last answer while the server is silent, but not when it says that the host is gone", async () => {
