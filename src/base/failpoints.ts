@@ -61,6 +61,8 @@ export const failpointNames = [
   "raftBeforeSave",
   "raftBeforeSaveSnap",
   "raftBeforeWALSaveSnaphot",
+  "snapDBDirSyncError",
+  "snapDBRenameBeforeDirSync",
   "walAfterSync",
   "walBeforeSync",
 ] as const;

@@ -3,6 +3,7 @@
  * is complete and durable. Source: etcd snap/db.go, `SaveDBFrom`.
  */
 import { join } from "node:path";
+import type { FailpointSlots } from "../base/failpoints.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Disk, DiskFile } from "../platform/disk.ts";
 import type { Logger } from "../platform/logger.ts";
@@ -22,6 +23,7 @@ export class SnapshotFile {
   /** Bytes taken so far. */
   size = 0;
   readonly #disk: Disk;
+  readonly #failpoints: FailpointSlots | undefined;
   readonly #log: Logger;
   readonly #directory: string;
   readonly #file: Promise<DiskFile>;
@@ -42,6 +44,7 @@ export class SnapshotFile {
     this.#metrics = metrics;
     this.#startedMs = platform.clock.monotonic();
     this.#disk = platform.disk;
+    this.#failpoints = platform.failpoints;
     this.#log = platform.log;
     this.#directory = directory;
     this.#progress = progress;
@@ -89,6 +92,8 @@ export class SnapshotFile {
       await this.#remove(file);
       throw error;
     }
+    const injected = await this.#failpoints?.snapDBDirSyncError?.pass();
+    if (injected !== undefined) throw new Error(injected);
     // Also for one that was there: the process that named it may have ended before this.
     await this.#disk.syncDirectory(this.#directory);
     this.#metrics.saveSeconds.observe((this.#clock.monotonic() - this.#startedMs) / 1000);
@@ -98,6 +103,7 @@ export class SnapshotFile {
     if ((await this.#disk.statAsync(path)) !== undefined) return this.#remove(file);
     await file.closeAsync();
     await this.#disk.renameAsync(file.path, path);
+    await this.#failpoints?.snapDBRenameBeforeDirSync?.pass();
   }
 
   /** Gives up and removes the temporary file. */
