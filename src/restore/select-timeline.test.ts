@@ -30,7 +30,7 @@ const old = timeline("1", "a", [0, 100], [1, 50]);
 test.each([
   ["a restored cluster", timeline("2", "b", [200, 300], [1e9, 1e9], "restore")],
   ["a recovered cluster", timeline("2", "b", [200, 300], [1e9, 1e9])],
-  ["the timeline to which the members moved", timeline("2", "a", [90, 110], [45, 60])],
+  ["the timeline to which the members moved", timeline("2", "a", [90, 110], [45, 60], "gap")],
 ])("the latest state is that of %s", async (_, newer) => {
   expect(await selectTimeline(repository, [old, newer], { kind: "latest" })).toBe(newer);
   expect(await selectTimeline(repository, [old, newer], { kind: "time", timeMs: 50 })).toBe(old);
@@ -45,4 +45,22 @@ test.each([
   await expect(selectTimeline(repository, [old, newer], { kind: "latest" })).rejects.toThrow(
     "select one with --timeline",
   );
+});
+
+const clocks: [string, number[]][] = [
+  ["correct", [200, 300]],
+  ["slightly slow", [90, 110]],
+  ["slow", [50, 60]],
+  ["very slow", [-300, -200]],
+];
+
+test.each(clocks)("timelines of one cluster are ordered by Raft position if the clock is %s", async (_, times) => {
+  const latest = (newer: TimelineSummary) => selectTimeline(repository, [old, newer], { kind: "latest" });
+  for (const reason of ["gap", undefined] as const) {
+    const later = timeline("2", "a", times, [70, 80], reason);
+    expect(await latest(later)).toBe(later);
+    await expect(latest(timeline("2", "a", times, [20, 30], reason))).rejects.toThrow("select one with --timeline");
+  }
+  // An empty cluster with the old ID that has overtaken the old one.
+  await expect(latest(timeline("2", "a", times, [1, 80]))).rejects.toThrow("select one with --timeline");
 });

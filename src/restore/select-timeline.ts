@@ -91,6 +91,14 @@ function competes(older: TimelineSummary, chosen: TimelineSummary, target: Resto
   // An unrelated cluster may be idle rather than gone, and members that lost their disks bootstrap an empty cluster with
   // the old ID. A recovered cluster continues above the old revisions.
   const startsOver = parent === null && chosen.bases[0].revision < older.last.revision;
+  // One Raft log is ordered by position, because the clocks of its members may disagree or jump.
+  if (clusterId === older.timeline.clusterId && parent?.reason !== "restore") {
+    const isAhead = chosen.last.index >= older.last.index && chosen.last.revision >= older.last.revision;
+    // If the timelines shared the older one's last segment, it would have been dropped as a duplicate.
+    if (isAhead) return parent === null && chosen.bases[0].revision < (older.head ?? older.last).revision;
+    if (isContinued || startsOver) return true;
+  }
+  // Positions in different Raft logs are not comparable. Only the times show whether both clusters ran concurrently.
   if (older.last.timeMs <= Date.parse(createdAt)) return startsOver;
   if (clusterId !== older.timeline.clusterId) return true;
   // The members move on to the newest timeline of their history, so an older one that outlives it belongs to another cluster.
