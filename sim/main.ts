@@ -1,5 +1,5 @@
 /** `npm run sim`: one seed with its story, many seeds on all cores, or the report on planted bugs. */
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { messageOf } from "../src/base/errors.ts";
 import { type Options, parseOptions, usage } from "./cli/options.ts";
@@ -8,7 +8,7 @@ import { shrink } from "./cli/shrink.ts";
 import { tellStory } from "./cli/story.ts";
 import { runSwarm } from "./cli/swarm.ts";
 import { type MutationName, mutations } from "./mutations/mutations.ts";
-import type { Plan } from "./plan/plan.ts";
+import { readPlan, saveFailingPlan } from "./plan/plan-file.ts";
 
 /** Seeds after which a planted bug counts as not caught. */
 const seedsPerMutation = 12;
@@ -78,18 +78,13 @@ async function runOne(options: Options): Promise<number> {
     `FAILED, and still with ${shortest.plan.faults.length} of ${plan.faults.length} faults (${shortest.runs} runs to shrink):`,
   );
   print(tellStory(shortest.plan, shortest.result, verbose));
-  const planFile = `sim-failure-${plan.seed}.json`;
-  writeFileSync(planFile, JSON.stringify(shortest.plan, null, 1));
+  const planFile = saveFailingPlan(shortest.plan);
   const planted = mutation === undefined ? "" : ` --mutation ${mutation}`;
   print(
     `\nto run the whole again:  npm run sim -- --seed ${seed} --minutes ${minutes}${members === undefined ? "" : ` --members ${members}`}${planted}`,
   );
   print(`to run the short one:    npm run sim -- --plan ${planFile}${planted}`);
   return 1;
-}
-
-function readPlan(file: string): Plan {
-  return JSON.parse(readFileSync(file, "utf8")) as Plan;
 }
 
 async function runMany(options: Options): Promise<number> {
@@ -99,6 +94,7 @@ async function runMany(options: Options): Promise<number> {
   const failures: Summary[] = [];
   const lost: Task[] = [];
   let given = 0;
+  print(`seeds ${first} to ${first + seeds - 1}, on Node.js ${process.versions.node}`);
   await runSwarm({
     program,
     workers,
@@ -110,10 +106,12 @@ async function runMany(options: Options): Promise<number> {
       summaries.push(summary);
       if (summary.violations.length > 0) failures.push(summary);
       print(progressLine(summaries.length, summary, seeds, started, totalMs(summaries)));
+      if (summary.violations.length > 0 || summary.isUndecided) savePlanOf(summary);
     },
     onLost: (task) => {
       lost.push(task);
       print(`seed ${task.seed}: the worker died`);
+      savePlanOf(task);
     },
   });
   const seconds = (performance.now() - started) / 1000;
@@ -131,6 +129,11 @@ async function runMany(options: Options): Promise<number> {
     );
   }
   return failures.length + lost.length > 0 ? 1 : 0;
+}
+
+function savePlanOf(task: Task): void {
+  const mutation = task.mutation === undefined ? "" : ` --mutation ${task.mutation}`;
+  print(`    to replay and minimize it: npm run sim -- --plan ${saveFailingPlan(planOf(task))}${mutation}`);
 }
 
 function progressLine(done: number, summary: Summary, seeds: number, started: number, virtualMs: number): string {

@@ -1,4 +1,5 @@
 /** The command line of the simulator. */
+import { randomInt } from "node:crypto";
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { isMutation, type MutationName } from "../mutations/mutations.ts";
@@ -8,8 +9,9 @@ export const usage = `Usage: npm run sim -- [OPTIONS]
 Runs clusters of real members in simulated time, with faults drawn from a seed, and checks everything that clients and
 observers saw. Exit code 0: nothing found; 1: something found; 2: wrong options.
 
-  --seed N            the first (or only) seed; default 1
-  --seeds COUNT       how many seeds, from --seed on; default 1. More than one run in worker processes
+  --seed N            the first (or only) seed, or "random"; default 1
+  --seeds COUNT       how many seeds, from --seed on; default 1. More than one run in worker processes,
+                      continue after a failure, and save each failing plan as sim-failure-SEED.json
   --minutes M         simulated minutes of faults in each run; default 1
   --members N         initial size of the cluster; default: 1 to 5, drawn from the seed
   --workers K         worker processes; default: one per core
@@ -65,7 +67,7 @@ export function parseOptions(args: readonly string[]): Options {
     },
   });
   return {
-    seed: number("seed", values.seed),
+    seed: values.seed === "random" ? randomInt(2 ** 30) : number("seed", values.seed),
     seeds: number("seeds", values.seeds),
     minutes: number("minutes", values.minutes),
     members: values.members === undefined ? undefined : number("members", values.members),
