@@ -1,0 +1,145 @@
+/** Draws a plan from a seed. Each seed also draws the weights of the services, so plans differ in character. */
+import type { Release } from "../../interop/go-etcd.ts";
+import { methodOf } from "../message.ts";
+import { type Call, forger, type Mode, type Plan, type Setup, type Step } from "../plan.ts";
+import { AuthRequests, unusualNames, users } from "./auth.ts";
+import { alarm, concurrencyRequest, maintenanceRequest, membershipRequest } from "./cluster.ts";
+import { Dice, type Request, type Weighted } from "./dice.ts";
+import { reencode } from "./encodings.ts";
+import { compaction, keyRequest, leaseRequest, watchCreation } from "./keys.ts";
+
+export interface PlanOptions {
+  readonly mode: Mode;
+  readonly version: Release;
+  readonly seed: number;
+  readonly steps: number;
+  /** Default: drawn from the seed. */
+  readonly tls?: boolean | undefined;
+}
+
+export function generatePlan({ mode, version, seed, steps, tls }: PlanOptions): Plan {
+  const dice = new Dice(seed);
+  const drawsTls = dice.chance(0.35);
+  const common = { mode, version, tls: tls ?? drawsTls, jwt: dice.chance(0.35) };
+  const setup: Setup =
+    mode === "pair"
+      ? { ...common, members: ["quorate", "upstream"] }
+      : {
+          ...common,
+          members: ["quorate", "upstream", dice.pick(["quorate", "upstream"] as const)],
+          concurrent: true,
+          snapshots: dice.chance(0.5),
+          // A member raises NOSPACE at an unknown time, which would expose the alarm defects of 3.5.
+          smallQuota: dice.chance(0.2) && version !== "3.5",
+        };
+  // The round trip removes undefined fields, so a plan equals its replay file.
+  return JSON.parse(JSON.stringify({ setup, steps: new Generator(dice, setup).steps(steps) })) as Plan;
+}
+
+class Generator {
+  readonly #dice: Dice;
+  readonly #setup: Setup;
+  readonly #auth: AuthRequests;
+  readonly #steps: Step[] = [];
+  /** Assumes that the requests that enable and disable authentication succeed. */
+  #expectsAuth = false;
+
+  constructor(dice: Dice, setup: Setup) {
+    this.#dice = dice;
+    this.#setup = setup;
+    this.#auth = new AuthRequests(dice);
+  }
+
+  steps(count: number): Step[] {
+    const dice = this.#dice;
+    const isPair = this.#setup.mode === "pair";
+    const usesAuth = dice.chance(0.75);
+    if (usesAuth) for (const request of this.#auth.population()) this.#add(request, 1);
+    const requests = this.#requests();
+    const actions: Weighted<unknown> = [
+      [1000, () => dice.weighted(requests)],
+      [usesAuth ? 12 : 1, () => this.#toggleAuth()],
+      [5, () => this.#duringAlarm(requests)],
+      [isPair ? 30 : 0, () => this.#watch()],
+      [isPair ? 10 : 3, () => this.#steps.push({ check: true })],
+      [isPair ? 1 : 3, () => this.#restart()],
+    ];
+    while (this.#steps.length < count) dice.weighted(actions);
+    return this.#steps;
+  }
+
+  #requests(): Weighted<void> {
+    const dice = this.#dice;
+    const setup = this.#setup;
+    const varied = (weight: number): number => weight * dice.pick([0.3, 1, 1, 3]);
+    return [
+      [70, () => this.#add(keyRequest(dice, setup.version === "3.7"), 0.3)],
+      [varied(10), () => this.#add(leaseRequest(dice), 0.4)],
+      [varied(12), () => this.#add(this.#auth.next(), 0.8)],
+      [varied(2), () => this.#add(compaction(dice, setup.mode === "pair"), 0.8)],
+      [varied(3), () => this.#add(maintenanceRequest(dice, setup), 0.7)],
+      [varied(1), () => this.#add(membershipRequest(dice), 0.8)],
+      [varied(1.5), () => this.#add(concurrencyRequest(dice), 0.6)],
+    ];
+  }
+
+  #add({ call, request }: Request, rootProbability: number): void {
+    const dice = this.#dice;
+    const step: Call = {
+      call,
+      request: dice.chance(0.08) ? reencode(dice, methodOf(call).request, request) : request,
+      ...this.#caller(rootProbability),
+    };
+    this.#steps.push(this.#setup.mode === "pair" ? step : { ...step, via: dice.below(this.#setup.members.length) });
+  }
+
+  #caller(rootProbability: number): { as?: string } {
+    const dice = this.#dice;
+    if (!this.#expectsAuth && dice.chance(0.95)) return {};
+    if (dice.chance(rootProbability)) return { as: "root" };
+    return dice.weighted<{ as?: string }>([
+      [85, () => ({ as: dice.pick(users) })],
+      [7, () => ({ as: dice.pick(unusualNames) })],
+      [6, () => ({})],
+      [2, () => ({ as: forger })],
+    ]);
+  }
+
+  #toggleAuth(): void {
+    const enables = this.#dice.chance(this.#expectsAuth ? 0.6 : 0.9);
+    if (enables && this.#dice.chance(0.7)) {
+      for (const request of this.#auth.root()) this.#add(request, 1);
+    }
+    // The first request may meet a stale token or lack permission.
+    for (const rootProbability of [0.5, 1, 1]) {
+      this.#add({ call: enables ? "Auth/AuthEnable" : "Auth/AuthDisable", request: {} }, rootProbability);
+    }
+    this.#expectsAuth = enables;
+  }
+
+  #duringAlarm(requests: Weighted<void>): void {
+    const dice = this.#dice;
+    const alarms = dice.list(1, 2, () => alarm(dice));
+    for (const action of [1, 2]) {
+      for (const one of alarms) {
+        // The first request may meet a stale token.
+        for (let n = 0; n < 2; n++) this.#add({ call: "Maintenance/Alarm", request: { action, ...one } }, 1);
+        if (dice.chance(0.1)) this.#restart();
+        dice.list(3, 12, () => dice.weighted(requests));
+      }
+    }
+  }
+
+  #watch(): void {
+    const dice = this.#dice;
+    const cancel = dice.list(0, 2, () => dice.pick([0, 1, 2, 7, -1]));
+    this.#steps.push({ watch: dice.list(1, 3, () => watchCreation(dice)), cancel, ...this.#caller(0.4) });
+  }
+
+  #restart(): void {
+    const dice = this.#dice;
+    const restart = dice.pick(["SIGTERM", "SIGKILL"] as const);
+    if (this.#setup.mode === "pair") this.#steps.push({ restart });
+    else this.#steps.push({ restart, via: dice.below(this.#setup.members.length), swap: dice.chance(0.3) });
+  }
+}

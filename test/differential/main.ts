@@ -1,0 +1,153 @@
+/** `npm run test:differential`: compares quorate with live upstream members. See docs/internals/differential.md. */
+import { randomInt } from "node:crypto";
+import { mkdirSync, readdirSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import { type Release, releases, theGoEtcd } from "../interop/go-etcd.ts";
+import { generatePlan, type PlanOptions } from "./generator/generate.ts";
+import { type Difference, type Mode, type Plan, readPlan, writePlan } from "./plan.ts";
+import { runPlan } from "./run.ts";
+import { shrink } from "./shrink.ts";
+
+const usage = `Usage: npm run test:differential -- [OPTIONS]
+  --ci                  run the stored replays and fixed seeds in every mode and version
+  --replay FILE         run a replay file; may be repeated
+  --mode pair|mixed     default: both
+  --version VERSION     3.5 (mixed only), 3.6 or 3.7; default: all
+  --seed N              the first seed; default: a random seed for each run
+  --seconds N           start runs for this long; default: one run per mode and version
+  --steps N             steps per run; default 1500
+  --tls                 use mutual TLS in every run; default: the seed decides
+  --shrink-seconds N    time limit for shrinking each kind of failure; default 120
+  --out DIRECTORY       where replay files are written; default: in the temporary directory`;
+
+const { values: options } = parseArgs({
+  options: {
+    help: { type: "boolean" },
+    ci: { type: "boolean" },
+    replay: { type: "string", multiple: true },
+    mode: { type: "string" },
+    version: { type: "string" },
+    seed: { type: "string" },
+    seconds: { type: "string" },
+    steps: { type: "string", default: "1500" },
+    tls: { type: "boolean" },
+    "shrink-seconds": { type: "string", default: "120" },
+    out: { type: "string", default: join(tmpdir(), "quorate-differential") },
+  },
+});
+
+interface Job {
+  /** The options that repeat the job. */
+  readonly title: string;
+  readonly plan: Plan;
+  /** The name of the replay file of a generated plan. */
+  readonly fileName?: string;
+}
+
+const replayFolder = "test/differential/replays";
+
+const targets: readonly { mode: Mode; version: Release }[] = [
+  ...releases.filter((version) => version !== "3.5").map((version) => ({ mode: "pair" as const, version })),
+  ...releases.map((version) => ({ mode: "mixed" as const, version })),
+].filter(({ mode, version }) => (options.mode ?? mode) === mode && (options.version ?? version) === version);
+
+function wholeNumber(text: string): number {
+  if (!/^\d+$/.test(text)) throw new Error(`${text} is not a whole number`);
+  return Number(text);
+}
+
+function replayJob(path: string): Job {
+  return { title: `--replay ${path}`, plan: readPlan(path) };
+}
+
+function generatedJob(plan: PlanOptions): Job {
+  const { mode, version, seed, steps, tls } = plan;
+  const title = `--mode ${mode} --version ${version} --seed ${seed} --steps ${steps}${tls === true ? " --tls" : ""}`;
+  return { title, plan: generatePlan(plan), fileName: `${mode}-${version}-${seed}` };
+}
+
+function* jobs(): Generator<Job> {
+  const steps = wholeNumber(options.steps);
+  if (options.replay !== undefined) return yield* options.replay.map(replayJob);
+  if (options.ci === true) {
+    const files = readdirSync(replayFolder, { recursive: true, encoding: "utf8" }).filter((name) =>
+      name.endsWith(".json"),
+    );
+    yield* files.sort().map((name) => replayJob(join(replayFolder, name)));
+    for (const target of targets) {
+      yield generatedJob({ ...target, seed: 1, steps });
+      yield generatedJob({ ...target, seed: 2, steps, tls: true });
+    }
+    return;
+  }
+  const deadline = performance.now() + wholeNumber(options.seconds ?? "0") * 1000;
+  for (let round = 0; ; round++) {
+    for (const target of targets) {
+      if (options.seconds === undefined ? round > 0 : performance.now() > deadline) return;
+      const seed = options.seed === undefined ? randomInt(2 ** 32) : wholeNumber(options.seed) + round;
+      yield generatedJob({ ...target, seed, steps, tls: options.tls });
+    }
+  }
+}
+
+/** A plan that demonstrates an upstream defect fails if the defect is gone, because the test need not avoid it then. */
+function failuresOf({ demonstrates }: Plan, differences: Difference[]): Difference[] {
+  if (demonstrates === undefined) return differences;
+  const shown = differences.find(({ kind }) => /^members differ|^upstream crashed/.test(kind));
+  if (shown === undefined) return [...differences, { kind: `${demonstrates} did not occur`, step: 0, detail: "" }];
+  if (options.replay !== undefined) console.log(`expected: ${shown.kind} ${shown.detail}`);
+  return [];
+}
+
+/** Returns the path of the replay file. */
+async function saveReplay(
+  { title, plan }: Job,
+  name: string,
+  difference: Difference,
+  seconds: number,
+): Promise<string> {
+  mkdirSync(options.out, { recursive: true });
+  const path = resolve(options.out, `${name}.json`);
+  const small = await shrink({ plan, difference }, seconds);
+  writePlan(path, { description: `${difference.kind} (${title})`, ...small.plan });
+  if (seconds > 0) console.log(`  shrunk to ${small.plan.steps.length} steps: ${small.difference.detail}`);
+  return path;
+}
+
+async function main(): Promise<number> {
+  if (targets.length === 0) throw new Error(`no such mode and version\n${usage}`);
+  // The test runs as a bundle, whose location does not identify the checkout.
+  process.env["QUORATE_BIN"] ??= resolve("bin");
+  process.env["QUORATE_PEERS"] ??= resolve("node_modules/.cache/peers");
+  if (options.replay === undefined) for (const { version } of targets) theGoEtcd(version);
+  const replaysByKind = new Map<string, string[]>();
+  const total = { runs: 0, steps: 0, failed: 0 };
+  for (const job of jobs()) {
+    const start = performance.now();
+    const failures = failuresOf(job.plan, await runPlan(job.plan));
+    const seconds = ((performance.now() - start) / 1000).toFixed(1);
+    console.log(`${failures.length === 0 ? "ok  " : "FAIL"} ${job.title} (${seconds} s)`);
+    total.runs++;
+    total.steps += job.plan.steps.length;
+    if (failures.length > 0) total.failed++;
+    for (const [at, failure] of failures.entries()) {
+      console.log(`  step ${failure.step}: ${failure.kind}\n  ${failure.detail}`);
+      const kind = `${job.plan.setup.mode} ${job.plan.setup.version}: ${failure.kind}`;
+      const earlier = replaysByKind.get(kind) ?? [];
+      const shrinkSeconds = earlier.length === 0 ? wholeNumber(options["shrink-seconds"]) : 0;
+      const repeat =
+        job.fileName === undefined
+          ? job.title
+          : `--replay ${await saveReplay(job, `${job.fileName}-${at}`, failure, shrinkSeconds)}`;
+      replaysByKind.set(kind, [...earlier, repeat]);
+    }
+  }
+  console.log(`\n${total.runs} runs, ${total.steps} steps, ${total.failed} failed`);
+  for (const [kind, replays] of replaysByKind) console.log(`${replays.length} x ${kind}\n    ${replays[0]}`);
+  return total.failed === 0 ? 0 : 1;
+}
+
+if (options.help === true) console.log(usage);
+else process.exitCode = await main();

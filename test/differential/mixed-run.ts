@@ -1,0 +1,150 @@
+/** Sends requests through all members of one cluster while members restart, and compares the members' states. */
+import { eventually } from "../support/eventually.ts";
+import type { Deployment, Member } from "./deployment.ts";
+import { isSet, messageOf, messagesOf, numberOf, textOf } from "./message.ts";
+import { describe, firstMismatch } from "./mismatch.ts";
+import type { Call, Difference, Plan, Restart } from "./plan.ts";
+import { readReplicas } from "./replicas.ts";
+import { Session } from "./session.ts";
+import { activatedAlarm, type Avoidance, avoidances } from "./upstream-defects.ts";
+
+const inFlightMax = 9;
+
+/** A proposal that is lost in a leader change gets no response for many seconds. */
+const requestTimeoutMs = 1500;
+
+export class MixedRun {
+  readonly differences: Difference[] = [];
+  position = 0;
+  readonly #plan: Plan;
+  readonly #deployment: Deployment;
+  readonly #session: Session;
+  readonly #inFlight = new Set<Promise<unknown>>();
+  /** One member restarts at a time, so the cluster keeps its quorum. */
+  #restart: Promise<void> = Promise.resolve();
+  #restarting: Member | undefined;
+  #isAuthEnabled = false;
+  #alarms = new Set<number>();
+
+  constructor(plan: Plan, deployment: Deployment) {
+    this.#plan = plan;
+    this.#deployment = deployment;
+    this.#session = new Session(deployment.learnerPort);
+  }
+
+  async run(): Promise<void> {
+    const { members } = this.#deployment;
+    for (const [position, member] of members.entries()) {
+      const header = messageOf(await this.#session.ask(member, "Maintenance/Status"), "header");
+      this.#session.memberIds.set(`member${position}`, BigInt(textOf(header, "member_id")));
+    }
+    try {
+      for (const step of [...this.#plan.steps, { check: true } as const]) {
+        if ("call" in step) await this.#call(step);
+        else if ("restart" in step) await this.#beginRestart(step);
+        else if ("check" in step) await this.#check();
+        if (this.differences.length > 0 || this.#hasCrashed()) return;
+        if (this.#plan.setup.concurrent !== true) await Promise.all([...this.#inFlight, this.#restart]);
+        this.position++;
+      }
+    } finally {
+      await Promise.allSettled([...this.#inFlight, this.#restart]);
+    }
+  }
+
+  async #call(step: Call): Promise<void> {
+    while (this.#inFlight.size >= inFlightMax) await Promise.race(this.#inFlight);
+    const available = this.#deployment.members.filter((member) => member !== this.#restarting);
+    const wanted = this.#deployment.members[step.via ?? 0];
+    const member = available.includes(wanted) ? wanted : available[this.position % available.length];
+    let avoid = this.#avoidances(step, member);
+    const isAlone = avoid.has("alone") || avoid.has("alone as root");
+    if (isAlone) {
+      await Promise.all(this.#inFlight);
+      avoid = this.#avoidances(step, member);
+    }
+    const proposer = avoid.has("through quorate") ? available.find(({ program }) => program === "quorate") : member;
+    if (avoid.has("skip") || proposer === undefined) return;
+    if (step.call === "Auth/AuthEnable") this.#isAuthEnabled = true;
+    if (activatedAlarm(step) !== 0) this.#alarms.add(activatedAlarm(step));
+    if (!isAlone) {
+      const sent = this.#session.send(proposer, step, requestTimeoutMs).finally(() => this.#inFlight.delete(sent));
+      this.#inFlight.add(sent);
+      return;
+    }
+    if (avoid.has("alone as root")) {
+      this.#session.forgetTokens();
+      // Without a token, the request would not be root's. A member that lags would attach an old auth revision.
+      await this.#catchUp(proposer);
+    }
+    await this.#session.send(proposer, avoid.has("alone as root") ? { ...step, as: "root" } : step, requestTimeoutMs);
+    if (/Alarm|AuthEnable|AuthDisable/.test(step.call)) await this.#readSituation(proposer);
+  }
+
+  #avoidances(step: Call, { program }: Member): Set<Avoidance> {
+    const { setup, demonstrates } = this.#plan;
+    const situation = { ...setup, proposer: program, isAuthEnabled: this.#isAuthEnabled, alarms: this.#alarms };
+    return avoidances(step, situation, demonstrates);
+  }
+
+  async #beginRestart({ restart, via = 0, swap = false }: Restart): Promise<void> {
+    await this.#restart;
+    const { members } = this.#deployment;
+    const member = members[via];
+    const canSwap = swap && members.some((other) => other !== member && other.program === member.program);
+    // A request that was routed to one program must not reach the other.
+    if (canSwap) await Promise.all(this.#inFlight);
+    this.#restarting = member;
+    this.#restart = (async () => {
+      await member.stop(restart);
+      if (canSwap) member.program = member.program === "quorate" ? "upstream" : "quorate";
+      await this.#deployment.launch(member);
+      this.#restarting = undefined;
+    })();
+    // The next restart or check reports a failure.
+    this.#restart.catch(() => {});
+  }
+
+  async #check(): Promise<void> {
+    await Promise.all([...this.#inFlight, this.#restart]);
+    const { members, folder } = this.#deployment;
+    const replicas = await this.#retried("the members have applied the same entries", async () => {
+      await Promise.all(members.map((member) => this.#catchUp(member)));
+      return readReplicas(this.#session, members, folder);
+    });
+    for (let at = 1; at < members.length; at++) {
+      const mismatch = firstMismatch(replicas[0], replicas[at]);
+      if (mismatch === undefined) continue;
+      const detail = describe(mismatch, members[0].label, members[at].label);
+      this.differences.push({ kind: `members differ: ${mismatch.path[0]}`, step: this.position, detail });
+      return;
+    }
+    await this.#readSituation(members[0]);
+  }
+
+  /** A linearizable read. */
+  async #catchUp(member: Member): Promise<void> {
+    await this.#retried(`${member.label} serves a read`, () =>
+      this.#session.ask(member, "KV/Range", { key: "a", count_only: true }, requestTimeoutMs),
+    );
+  }
+
+  async #readSituation(member: Member): Promise<void> {
+    await this.#retried("the alarms and the auth status are known", async () => {
+      const alarms = messagesOf(await this.#session.ask(member, "Maintenance/Alarm", {}, requestTimeoutMs), "alarms");
+      this.#alarms = new Set(alarms.map((alarm) => numberOf(alarm, "alarm")));
+      this.#isAuthEnabled = isSet(await this.#session.ask(member, "Auth/AuthStatus", {}, requestTimeoutMs), "enabled");
+    });
+  }
+
+  /** As `eventually`, but gives up when a member has crashed. */
+  async #retried<Result>(what: string, attempt: () => Promise<Result | false>): Promise<Result> {
+    const result = await eventually(what, () => (this.#hasCrashed() ? undefined : attempt()));
+    if (this.#hasCrashed()) throw new Error("a member crashed");
+    return result as Result;
+  }
+
+  #hasCrashed(): boolean {
+    return this.#deployment.members.some(({ crash }) => crash !== undefined);
+  }
+}

@@ -1,0 +1,43 @@
+/** Reads what must be equal on all members of a cluster: every bucket, and the in-memory state that is derived from them. */
+import { isCompacting, readBuckets } from "./buckets.ts";
+import type { Member } from "./deployment.ts";
+import { type Message, messageOf, messagesOf, numberOf, textOf } from "./message.ts";
+import type { Session } from "./session.ts";
+import { WatchStream } from "./watch-stream.ts";
+
+const allKeys = { key: "\0", range_end: "\0" };
+
+/** Returns false if the members were not at one Raft index throughout, as when a lease expires. */
+export async function readReplicas(session: Session, members: Member[], folder: string): Promise<Message[] | false> {
+  const indexes = async (): Promise<number[]> => {
+    const all = await Promise.all(members.map((member) => session.ask(member, "Maintenance/Status")));
+    return all.flatMap((status) => [numberOf(status, "raftIndex"), numberOf(status, "raftAppliedIndex")]);
+  };
+  const before = await indexes();
+  if (new Set(before).size > 1) return false;
+  const buckets = await Promise.all(members.map((member) => readBuckets(session, member, folder)));
+  if (buckets.some(isCompacting)) return false;
+  const served = await Promise.all(members.map((member) => readServed(session, member)));
+  if (new Set([...before, ...(await indexes())]).size > 1) return false;
+  return buckets.map((rows, at) => ({ ...rows, ...served[at] }));
+}
+
+async function readServed(session: Session, member: Member): Promise<Message> {
+  const range = await session.ask(member, "KV/Range", { ...allKeys, serializable: true });
+  const revision = numberOf(messageOf(range, "header"), "revision");
+  const hashKv = await session.ask(member, "Maintenance/HashKV");
+  const compacted = numberOf(hashKv, "compact_revision");
+  const leases = messagesOf(await session.ask(member, "Lease/LeaseLeases"), "leases");
+  const stream = new WatchStream(member, session, await session.tokenOf(member, "root"));
+  await stream.create({ ...allKeys, start_revision: Math.max(compacted, 0) + 1, prev_kv: true });
+  const events = messagesOf(messageOf(await stream.close([], revision), "watchers"), "0");
+  return {
+    revision,
+    compacted,
+    range: range["kvs"],
+    // At the compaction revision, upstream's hash depends on whether the member has restarted since.
+    hash: revision === compacted ? undefined : hashKv["hash"],
+    leaseIds: leases.map((lease) => textOf(lease, "ID")).sort(),
+    events: events.filter((event) => event["kv"] !== undefined),
+  };
+}

@@ -1,0 +1,133 @@
+/**
+ * The requests that crash upstream etcd or make its members diverge among themselves, and how a run avoids each. There
+ * is no correct behavior to compare with. `replays/upstream/NAME.json` demonstrates each one on upstream members alone.
+ */
+import type { Release } from "../interop/go-etcd.ts";
+import { isSet, type Message, messageOf, messagesOf, numberOf, textOf } from "./message.ts";
+import type { Call, Mode, Program } from "./plan.ts";
+
+/** What is known when a request is sent. Requests in flight count as successful. */
+export interface Situation {
+  readonly mode: Mode;
+  readonly version: Release;
+  /** The program of the member that receives the request. */
+  readonly proposer: Program;
+  readonly isAuthEnabled: boolean;
+  /** The types of the active alarms. */
+  readonly alarms: ReadonlySet<number>;
+}
+
+export type Avoidance =
+  | "skip"
+  /** Send it through a quorate member. */
+  | "through quorate"
+  /** Send it while no other request is in flight, so that the situation is exact. */
+  | "alone"
+  /** As `alone`, with a new token of root. */
+  | "alone as root";
+
+interface Defect {
+  readonly name: string;
+  readonly avoid: (step: Call, situation: Situation) => Avoidance | false;
+}
+
+const alarmAction = { get: 0, activate: 1, deactivate: 2 };
+
+const defects: readonly Defect[] = [
+  {
+    // The duplicate check reads the range end "\0" as an empty range. If the delete removes the key, the put finds no
+    // previous value, and every member panics, again at each restart.
+    name: "put-after-open-delete",
+    avoid: ({ call, request }) => call === "KV/Txn" && reusesDeletedKey(request, []) && "skip",
+  },
+  {
+    // The applier returns neither a response nor an error, and the proposer dereferences nil.
+    name: "unknown-alarm-action",
+    avoid: ({ call, request }, { mode, proposer }) =>
+      call === "Maintenance/Alarm" &&
+      !Object.values(alarmAction).includes(numberOf(request, "action")) &&
+      (mode === "pair" ? "skip" : proposer === "upstream" && "through quorate"),
+  },
+  {
+    // Every 3.5 member panics with "unimplemented alarm activation".
+    name: "unknown-alarm-type",
+    avoid: (step, { version }) => version === "3.5" && ![0, 1, 2].includes(activatedAlarm(step)) && "skip",
+  },
+  {
+    // bbolt rejects the key, and every member exits, again at each restart.
+    name: "long-name",
+    avoid: ({ call, request }, { mode, proposer }) =>
+      /^Auth\/(User|Role)Add$/.test(call) &&
+      numberOf(messageOf(request, "name"), "$length") > 32_768 &&
+      (mode === "pair" ? "skip" : proposer === "upstream" && "through quorate"),
+  },
+  {
+    // In 3.5 and 3.6 only the proposer checks the top-level ranges of a transaction. If one is compacted, in the future
+    // or forbidden, the proposer writes nothing and its peers write. A concurrent request can make any range with a
+    // revision, or of a user other than root, fail.
+    name: "range-checked-by-proposer",
+    avoid: ({ call, request, as }, { mode, version, proposer, isAuthEnabled }) => {
+      if (mode === "pair" || version === "3.7") return false;
+      if (call === "Auth/AuthEnable") return "alone";
+      if (call !== "KV/Txn" || proposer !== "upstream") return false;
+      const ops = branchesOf(request).flat();
+      const ranges = ops.flatMap((op) => messagesOf(op, "request_range"));
+      const mayFail = (range: Message): boolean => isSet(range, "revision") || (isAuthEnabled && as !== "root");
+      return ranges.length < ops.length && ranges.some(mayFail) && "through quorate";
+    },
+  },
+  {
+    // When an alarm is activated, a 3.5 member replaces its chain of appliers by one without permission checks, but
+    // after a restart it has the whole chain. So a forbidden request is applied by some members only.
+    name: "alarm-disables-permissions",
+    avoid: (step, { version, isAuthEnabled, alarms }) => {
+      if (version !== "3.5") return false;
+      if (isAuthEnabled && alarms.size > 0) return "alone as root";
+      return (step.call === "Maintenance/Alarm" || step.call === "Auth/AuthEnable") && "alone";
+    },
+  },
+  {
+    // A running 3.5 member enforces only the alarm type that was activated last, and none after one type is
+    // deactivated. A restarted member enforces both.
+    name: "alarm-replaces-alarm",
+    avoid: (step, { version, alarms }) => {
+      const type = activatedAlarm(step);
+      return version === "3.5" && type !== 0 && [...alarms].some((active) => active !== type) && "skip";
+    },
+  },
+];
+
+export const defectNames: readonly string[] = defects.map(({ name }) => name);
+
+/** @param demonstrated - a defect that is not avoided. */
+export function avoidances(step: Call, situation: Situation, demonstrated: string | undefined): Set<Avoidance> {
+  const applicable = defects.filter(({ name }) => name !== demonstrated);
+  return new Set(applicable.map(({ avoid }) => avoid(step, situation)).filter((avoidance) => avoidance !== false));
+}
+
+/** The type of the alarm that a step activates, or 0. */
+export function activatedAlarm({ call, request }: Call): number {
+  const isActivation = call === "Maintenance/Alarm" && numberOf(request, "action") === alarmAction.activate;
+  return isActivation ? numberOf(request, "alarm") : 0;
+}
+
+const branchesOf = (txn: Message): Message[][] => [messagesOf(txn, "success"), messagesOf(txn, "failure")];
+
+/** @param deletedFrom - the start keys of the open-ended deletes that may run earlier. This function adds to it. */
+function reusesDeletedKey(txn: Message, deletedFrom: string[]): boolean {
+  const before = [...deletedFrom];
+  return branchesOf(txn).some((ops) => {
+    const starts = [...before];
+    const isReused = ops.some((op) => {
+      const [put, deletion, nested] = ["request_put", "request_delete_range", "request_txn"].map((field) =>
+        messageOf(op, field),
+      );
+      if (textOf(deletion, "range_end") === "\0") starts.push(textOf(deletion, "key"));
+      const needsKey = isSet(put, "ignore_value") || isSet(put, "ignore_lease");
+      if (needsKey && starts.some((start) => start <= textOf(put, "key"))) return true;
+      return nested !== undefined && reusesDeletedKey(nested, starts);
+    });
+    deletedFrom.push(...starts);
+    return isReused;
+  });
+}
