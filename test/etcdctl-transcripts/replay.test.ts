@@ -11,7 +11,7 @@
  *   QUORATE_TEST_SCENES     comma separated scenes; default all, within the test's process all but the slowest
  *   QUORATE_TEST_RECORD     folder of transcripts: writes the recordings anew from what the programs above answer
  */
-import { existsSync, readdirSync, writeFileSync } from "node:fs";
+import { readdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
@@ -50,11 +50,6 @@ const scenes = [
 /** Longest scene: its commands wait some thirty seconds in all, more on a slow machine. */
 const sceneTimeoutMs = 300_000;
 
-/** A program of ours needs its part of dist. */
-const canRun =
-  (process.env["QUORATE_TEST_ETCD"] !== undefined || existsSync(join(root, "dist/tools/etcd.cjs"))) &&
-  (process.env["QUORATE_TEST_ETCDCTL"] !== undefined || existsSync(join(root, "dist/tools/etcdctl.cjs")));
-
 /** Their commands wait for twenty seconds each; `npm run test:long` plays them. */
 const slowScenes = ["endpoint-maintenance", "cluster3"];
 const usualScenes = programs.areHere ? scenes.filter((name) => !slowScenes.includes(name)) : scenes;
@@ -66,7 +61,7 @@ if (recordFrom !== undefined) {
     writeRecording(join(fixtures, `${name}.jsonl.gz`), transcript, await replay(transcript, programs, isPlayed));
   });
 } else {
-  describe.skipIf(!canRun)("etcdctl (skipped unless dist is built, see the head of this file)", () => {
+  describe("etcdctl", () => {
     test.each(wantedScenes)("prints what etcdctl 3.6 prints: %s", { timeout: sceneTimeoutMs }, async (name) => {
       const transcript = readTranscript(join(fixtures, `${name}.jsonl.gz`));
       for (const { step, observed, variables } of await replay(transcript, programs, isPlayed)) {

@@ -59,11 +59,11 @@ describe.skipIf(missing !== undefined)(title, { timeout: 2 * patienceMs }, () =>
     removeFolder(folder);
   });
 
-  test.each([
+  test.for([
     ["ours", program("etcdctl")],
     ["Go's 3.6", peer("etcdctl36")],
-  ])("etcdctl, %s", (_name, tool) => {
-    if (tool === undefined) return;
+  ])("etcdctl, %s", ([, tool], { skip }) => {
+    skip(tool === undefined, "upstream etcd is missing");
     expect(etcdctl([...endpoint, "put", "a", "1"], tool)).toMatchObject({ code: 0, stdout: "OK\n" });
     expect(etcdctl([...endpoint, "get", "a"], tool)).toMatchObject({ code: 0, stdout: "a\n1\n" });
   });

@@ -1,21 +1,12 @@
 /** `--feature-gates`: each spelling that etcd takes, where the gates show, and what the two that change behaviour do. */
-import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import type { LeaseKeepAliveResponse } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { withClient } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
-import { metricLines } from "../support/metrics.ts";
-import {
-  freePorts,
-  patienceMs,
-  peer,
-  program,
-  removeFolder,
-  ServerProcess,
-  temporaryFolder,
-} from "../support/process.ts";
+import { freePorts, patienceMs, program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { expectGatesAreSet } from "./version-scenarios.ts";
 
 let folder: string;
 let server: ServerProcess | undefined;
@@ -27,60 +18,7 @@ afterEach(async () => {
   removeFolder(folder);
 });
 
-/** What the log line at the start says, and which gates the metric says are on. */
-async function shownBy(running: ServerProcess): Promise<{ logged: unknown; on: string[] }> {
-  const line = running.lines.find((text) => text.includes('"msg":"starting an etcd server"')) ?? "{}";
-  const lines = await metricLines(running.endpoint, "etcd_server_feature_enabled");
-  const on = lines.filter((text) => text.endsWith(" 1")).map((text) => /name="(\w+)"/.exec(text)?.[1] ?? "");
-  return { logged: (JSON.parse(line) as Record<string, unknown>)["feature-gates"], on };
-}
-
-const asked = "TxnModeWriteWithSharedBuffer=false,PriorityRequest=1,FastLeaseKeepAlive=f";
-const spellings = {
-  flag: { args: [`--feature-gates=${asked}`] },
-  "several flags": { args: asked.split(",").flatMap((gate) => ["--feature-gates", gate]) },
-  variable: { env: { ETCD_FEATURE_GATES: asked } },
-};
-const programs = [
-  { whose: "ours", command: program("etcd") },
-  { whose: "Go's", command: peer("etcd37") ?? "" },
-].filter(({ command }) => command !== "");
-
-test.each(programs)(
-  "$whose: flags, variable and file set gates, which the log and the metric show",
-  async ({ command }) => {
-    const expected = {
-      logged: "FastLeaseKeepAlive=false,PriorityRequest=true,TxnModeWriteWithSharedBuffer=false",
-      on: ["PriorityRequest"],
-    };
-    for (const [name, spelling] of Object.entries(spellings)) {
-      server = await ServerProcess.start({ command, dataDir: join(folder, name), ...spelling });
-      expect({ name, ...(await shownBy(server)) }).toEqual({ name, ...expected });
-      await server.kill();
-    }
-    const [port, peerPort] = await freePorts(2);
-    const file = join(folder, "etcd.yaml");
-    const [url, peerUrl] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${peerPort}`];
-    const lines = {
-      "data-dir": join(folder, "file"),
-      "listen-client-urls": url,
-      "advertise-client-urls": url,
-      "listen-peer-urls": peerUrl,
-      "initial-advertise-peer-urls": peerUrl,
-      "initial-cluster": `default=${peerUrl}`,
-      "feature-gates": asked,
-    };
-    writeFileSync(
-      file,
-      Object.entries(lines)
-        .map(([key, value]) => `${key}: ${value}\n`)
-        .join(""),
-    );
-    server = ServerProcess.spawn({ command: command, flags: [`--config-file=${file}`], env: {}, port, peerUrl });
-    await server.becomesReady();
-    expect(await shownBy(server)).toEqual(expected);
-  },
-);
+test("flags, variable and file set gates, which the log and the metric show", () => expectGatesAreSet(program("etcd")));
 
 /** More than may wait to be applied, so that writes are refused. */
 const heldWrites = 5_001;

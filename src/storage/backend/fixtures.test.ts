@@ -1,6 +1,6 @@
 /** Databases that a real etcd wrote: what is in them, and how damaged ones are met. */
 import { createHash } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -80,9 +80,7 @@ async function expectWritable(path: string): Promise<void> {
 }
 
 const damaged = ["db-both-metas-bad", "db-missing-full-wal"];
-const dataDirs = readdirSync(join(fixtures, "data-dirs")).filter(
-  (name) => existsSync(join(fixtures, "data-dirs", name, "data.tar.gz")) && !damaged.includes(name),
-);
+const dataDirs = readdirSync(join(fixtures, "data-dirs")).filter((name) => !damaged.includes(name));
 
 test.each(dataDirs)("data dir %s: every bucket holds what etcd wrote, and takes more", async (name) => {
   unpackFixture(`data-dirs/${name}/data.tar.gz`, directory);

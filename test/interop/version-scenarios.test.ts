@@ -1,0 +1,18 @@
+/** Upstream 3.7 passes the scenarios that `test/process` runs on quorate. */
+import { describe, test } from "vitest";
+import {
+  expectGatesAreSet,
+  expectPreviousVersionIsZero,
+  expectProxyRejectsRangeStream,
+} from "../process/version-scenarios.ts";
+import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
+
+describe.skipIf(goEtcd("3.6") === undefined || goEtcd("3.7") === undefined)(titleFor("3.7", "new behavior"), () => {
+  test("after an upgrade, etcd_cluster_version reports 0 for the previous version", () =>
+    expectPreviousVersionIsZero(theGoEtcd("3.6").etcd, theGoEtcd("3.7").etcd));
+
+  test("flags, variable and file set gates", () => expectGatesAreSet(theGoEtcd("3.7").etcd));
+
+  test("the gRPC proxy rejects RangeStream", () =>
+    expectProxyRejectsRangeStream(theGoEtcd("3.7").etcd, theGoEtcd("3.7").etcdctl));
+});
