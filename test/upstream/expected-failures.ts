@@ -52,16 +52,16 @@ export const expectedFailures: readonly ExpectedFailure[] = [
     timeoutSeconds: 30,
   },
   {
-    tests: ["TestRecoverSnapshotBackend"],
-    reason:
-      "Waits for the first member to fall behind, but blocks only the connections that it accepts. Unless that member won " +
-      "the first election, it keeps replicating over the connections that it dialed and needs no snapshot.",
-    evidence: /clusterRevision: (\d{3,}), blackholedMemberRevision: \1,/,
-    mayPass: true,
-  },
-  {
     tests: ["TestEtcdExampleConfig"],
     reason: "Reads a file from the root of etcd's repository, which the tests module does not contain.",
     evidence: /etcd\.conf\.yml\.sample: no such file or directory/,
+  },
+];
+
+/** Tests that are never run, even when they are named. */
+export const exclusions: readonly { readonly test: string; readonly reason: string }[] = [
+  {
+    test: "TestEtcdPeerLocalAddr",
+    reason: "Finds the host's address through a route to the internet, which the test's network namespace lacks.",
   },
 ];

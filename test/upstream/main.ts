@@ -4,7 +4,7 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { messageOf } from "../../src/base/errors.ts";
 import { ciSelection } from "./ci-selection.ts";
-import { expectedFailures } from "./expected-failures.ts";
+import { exclusions, expectedFailures } from "./expected-failures.ts";
 import { checkIsolation, runIsolated } from "./isolated-run.ts";
 import { buildE2e, buildRobustness, type Suite } from "./suites.ts";
 import { type Verdict, verdictOf } from "./verdict.ts";
@@ -77,11 +77,17 @@ function find(suites: readonly Suite[], name: string): { suite: Suite; test: str
 }
 
 async function runAll(runs: readonly Run[], jobs: number, binDir: string): Promise<number> {
-  const counts = { passed: 0, "failed as expected": 0, skipped: 0, failed: 0 };
+  const counts = { passed: 0, "failed as expected": 0, excluded: 0, failed: 0 };
   const failures: string[] = [];
   const queue = runs.values();
   const work = async (): Promise<void> => {
     for (const run of queue) {
+      const exclusion = exclusions.find(({ test }) => `${run.test}/`.startsWith(`${test}/`));
+      if (exclusion !== undefined) {
+        console.log(`${"excluded".padEnd(18)} ${run.test}: ${exclusion.reason}`);
+        counts.excluded++;
+        continue;
+      }
       const { outcome, problems } = await runOne(run, binDir);
       counts[outcome]++;
       failures.push(...problems.map((problem) => `${problem}: ${run.logFile}`));

@@ -1,7 +1,7 @@
 /** Builds etcd's e2e and robustness suites from their Go module, and lists their tests. */
 import { execFileSync } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { formatVersion, newestVersion, usualVersion, type Version } from "../../src/membership/version.ts";
 import { downloadGoModule, runGo } from "../support/go-module.ts";
 
@@ -60,16 +60,40 @@ function checkOut(reported: Version): string {
   const { version, directory } = downloadGoModule(testsModule, `<=${wanted}`);
   console.log(`${testsModule} ${version}${version === wanted ? "" : ` (the module proxy does not list ${wanted})`}`);
   const target = join(cache, version, "tests");
-  if (existsSync(target)) return target;
+  if (!existsSync(target)) copyModule(directory, target);
+  completeBlackhole(target, wanted);
+  return target;
+}
+
+function copyModule(directory: string, target: string): void {
   const partial = `${target}.partial`;
   rmSync(partial, { recursive: true, force: true });
-  mkdirSync(join(cache, version), { recursive: true });
+  mkdirSync(dirname(target), { recursive: true });
   execFileSync("cp", ["-R", "--no-preserve=mode", directory, partial]);
   // The replacements point to other directories of etcd's repository, which are published as modules too.
   const goMod = join(partial, "go.mod");
   writeFileSync(goMod, readFileSync(goMod, "utf8").replace(/^replace \([^)]*\)$/m, ""));
   renameSync(partial, target);
-  return target;
+}
+
+/**
+ * The suites partition a member by dropping the bytes of the connections that it accepts, which carry its Raft messages to its
+ * peers. It falls behind only when the leader's window of 512 unacknowledged appends is full. But after five seconds its peers close
+ * their silent streams, the proxy forwards the close, and the member posts its responses over new connections that bypass the proxy.
+ * Upstream usually fills the window first; quorate, which batches proposals into fewer appends, does not. So the proxy must withhold
+ * the close too, as a real partition does.
+ *
+ * @param version - a version of the proxy's module that has `PauseClose`.
+ */
+function completeBlackhole(module: string, version: string): void {
+  const file = join(module, "robustness/failpoint/network.go");
+  const source = readFileSync(file, "utf8");
+  if (source.includes("PauseClose()")) return;
+  const patched = source.replace(/^\t(\w+)\.BlackholeTx\(\)$/m, "\t$1.PauseClose()\n\tdefer $1.UnpauseClose()\n$&");
+  if (patched === source) throw new Error(`found no call of BlackholeTx in ${file}`);
+  // A changed requirement makes Go resolve all others. The suites do not import the cache module, which a proxy may lack.
+  runGo(["mod", "edit", `-require=go.etcd.io/etcd/pkg/v3@${version}`, "-droprequire=go.etcd.io/etcd/cache/v3"], module);
+  writeFileSync(file, patched);
 }
 
 function compile(directory: string, reported: Version): Suite {

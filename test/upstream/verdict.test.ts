@@ -6,7 +6,8 @@ const known = "--- FAIL: TestA (1s)\n    --- FAIL: TestA/known (1s)\n";
 
 test.each([
   ["a pass", "passed", "--- PASS: TestA (1s)", true],
-  ["a skip", "skipped", "--- SKIP: TestA (0s)", true],
+  ["a skip", "failed", "--- SKIP: TestA (0s)", true],
+  ["a skipped subtest", "failed", "--- PASS: TestA (1s)\n    --- SKIP: TestA/other (0s)", true],
   ["a listed subtest with its evidence", "failed as expected", `status 200\n${known}`, false],
   ["a listed subtest that fails differently", "failed", `status 500\n${known}`, false],
   ["a sibling of a listed subtest", "failed", `status 200\n${known}    --- FAIL: TestA/other (1s)`, false],

@@ -2,7 +2,7 @@
 import type { ExpectedFailure } from "./expected-failures.ts";
 
 export interface Verdict {
-  readonly outcome: "passed" | "skipped" | "failed as expected" | "failed";
+  readonly outcome: "passed" | "failed as expected" | "failed";
   readonly problems: readonly string[];
 }
 
@@ -24,9 +24,11 @@ export function verdictOf(run: FinishedRun, expected: readonly ExpectedFailure[]
   for (const name of expected.flatMap(({ tests, mayPass }) => (mayPass === true ? [] : tests))) {
     if (results.get(name) === "PASS") problems.push(`${name} passed, but is listed as an expected failure`);
   }
+  // The suites skip a test only when a program or a failpoint is missing.
+  for (const [name, result] of results) if (result === "SKIP") problems.push(`${name} was skipped`);
   if (problems.length > 0) return { outcome: "failed", problems };
   if (failures.length > 0) return { outcome: "failed as expected", problems };
-  return { outcome: results.get(run.test) === "SKIP" ? "skipped" : "passed", problems };
+  return { outcome: "passed", problems };
 }
 
 /** The innermost tests that failed: a parent fails with each of its subtests. */
