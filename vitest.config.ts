@@ -2,6 +2,8 @@
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { defineConfig, type TestUserConfig } from "vitest/config";
+import { allowedSkips } from "./test/support/allowed-skips.ts";
+import { reportersFor } from "./test/support/skip-check.ts";
 
 const program = (name: string): string => join(import.meta.dirname, "bin", name);
 
@@ -72,6 +74,7 @@ const suites = [
 
 const test: TestUserConfig = {
   project: "unit",
+  ...reportersFor(process.env, allowedSkips),
   // Many tests wait for other processes.
   maxWorkers: availableParallelism() + 1,
   projects: suites.map((suite, groupOrder) => ({ test: { ...suite, sequence: { groupOrder } } })),

@@ -4,7 +4,7 @@
 //   haproxy, sshd: Debian's packages of this system's own suite, with the libraries that are missing here, unpacked.
 // Usage: node scripts/fetch-peers.mjs [--to FOLDER] [3.5] [3.6] [3.7] [haproxy] [sshd]  (default: all, node_modules/.cache/peers)
 // Result: etcd35 etcdctl35 etcdutl35, the same of 36 and 37, haproxy, sshd. Exit 1 when a wanted etcd cannot be had, with the
-// reason; without haproxy or sshd the tests that need them are skipped.
+// reason; without haproxy or sshd the tests that need them are skipped, which is an error only under CI=true.
 import { spawnSync } from "node:child_process";
 import {
   chmodSync,
@@ -178,6 +178,7 @@ mkdirSync(target, { recursive: true });
 let failed = 0;
 for (const kind of wanted) {
   const server = SERVERS[kind];
+  const isRequired = server === undefined || process.env.CI === "true";
   const suffix = kind.replace(".", "");
   const programs = server ? [kind] : ["etcd", "etcdctl", "etcdutl"].map((name) => name + suffix);
   const names = programs.map((name) => join(target, name));
@@ -189,7 +190,7 @@ for (const kind of wanted) {
       else buildModules(kind, target, work);
     } catch (error) {
       console.error(`${server ? kind : `etcd ${kind}`} cannot be had here: ${error.message}`);
-      if (!server) failed++;
+      if (isRequired) failed++;
       continue;
     } finally {
       rmSync(work, { recursive: true, force: true });
@@ -198,6 +199,7 @@ for (const kind of wanted) {
   // sshd says its version on the other stream, and as an error before 9.3.
   const { stdout, stderr } = spawnSync(names[0], [server?.versionFlag ?? "--version"], { encoding: "utf8" });
   const version = `${stdout}${stderr}`.split("\n").find((line) => /\d\.\d/.test(line));
+  if (version === undefined && isRequired) failed++;
   console.log(`${names[0]}: ${version ?? "it does not run here"} (in ${dirname(names[0])})`);
 }
 process.exit(failed === 0 ? 0 : 1);

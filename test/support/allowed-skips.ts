@@ -1,0 +1,113 @@
+/** The tests that may be skipped under `CI=true`, and why. Any other skip fails the run; see `skip-check.ts`. */
+import { spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
+
+export interface AllowedSkip {
+  readonly reason: string;
+  /** Whether the reason applies on this machine. If it does not, the tests must run. */
+  readonly applies: () => boolean;
+  /** Relative to the repository's root. */
+  readonly files: readonly string[];
+  /** Restricts the entry to the tests whose full names match. */
+  readonly names?: RegExp;
+}
+
+function fails(program: string, ...args: string[]): boolean {
+  return spawnSync(program, args, { stdio: "ignore" }).status !== 0;
+}
+
+/** `.ci/run` installs or requires these programs, so it skips none of the tests. */
+function without(program: string, versionArgument: string, files: readonly string[]): AllowedSkip {
+  return { reason: `${program} is not installed`, applies: () => fails(program, versionArgument), files };
+}
+
+const namespaces = ["--mount", "--net", "--pid", "--fork", "--mount-proc"];
+
+export const allowedSkips: readonly AllowedSkip[] = [
+  {
+    reason: "the system is not Linux",
+    applies: () => process.platform !== "linux" || !existsSync("/dev/full"),
+    files: [
+      "src/platform/node/directory-lock.test.ts",
+      "src/platform/node/non-blocking-write.test.ts",
+      "src/server/bootstrap/data-dir-lock.test.ts",
+      "test/installation/release.test.ts",
+      "test/process/log.test.ts",
+      "test/process/priority.test.ts",
+      "test/process/recover-remote.test.ts",
+      "test/process/signals.test.ts",
+      "test/torture/relays.test.ts",
+    ],
+  },
+  {
+    reason: "the user is not root, or may not create namespaces and mounts",
+    applies: () => process.getuid?.() !== 0 || fails("unshare", ...namespaces, "mount", "-t", "tmpfs", "tmpfs", "/tmp"),
+    files: [
+      "test/cluster/discovery.long.test.ts",
+      "test/interop/discovery.test.ts",
+      "test/process/bad-input.test.ts",
+      "test/process/data-dir-lock.test.ts",
+      "test/process/full-disk.test.ts",
+      "test/process/gateway.test.ts",
+      "test/process/recover-remote.test.ts",
+      "test/scheduled-backup.long.test.ts",
+    ],
+  },
+  {
+    reason: "user namespaces are not available",
+    applies: () => fails("unshare", "--user", "--map-root-user", "--pid", "--fork", "--mount-proc", "true"),
+    files: ["test/process/signals.test.ts"],
+  },
+  {
+    reason: "this Node.js does not start without /proc",
+    applies: () => fails("unshare", "--mount", "sh", "-c", 'mount -t tmpfs tmpfs /proc && "$0" -v', process.execPath),
+    files: ["test/process/data-dir-lock.test.ts"],
+    names: /without \/proc/,
+  },
+  without("openssl", "version", [
+    "src/platform/node/network-tls.test.ts",
+    "test/cluster/discovery.long.test.ts",
+    "test/cluster/proxied-peers.long.test.ts",
+    "test/deploy.test.ts",
+    "test/diagnosis/member-findings.long.test.ts",
+    "test/process/before-ready.test.ts",
+    "test/process/gateway.test.ts",
+    "test/process/grpc-proxy.long.test.ts",
+    "test/security/tls-holes.test.ts",
+    "test/tls/certificate-user.test.ts",
+    "test/tls/cluster.test.ts",
+    "test/tls/etcdctl.long.test.ts",
+    "test/tls/flags/auto-tls.test.ts",
+    "test/tls/flags/client-side.test.ts",
+    "test/tls/flags/live-change.test.ts",
+    "test/tls/flags/peer-side.test.ts",
+    "test/tls/flags/refused.test.ts",
+    "test/tls/flags/versions.test.ts",
+    "test/tls/handlers-http2.test.ts",
+    "test/tls/kubernetes-guide-recovery.long.test.ts",
+    "test/tls/kubernetes-guide.long.test.ts",
+    "test/tls/long-commands.test.ts",
+    "test/tls/one-port.test.ts",
+    "test/tls/recipe.test.ts",
+  ]),
+  without("script", "--version", [
+    "test/diagnosis/member-findings.long.test.ts",
+    "test/password-prompt.test.ts",
+    "test/tools.test.ts",
+  ]),
+  without("python3", "--version", ["test/process/notify.test.ts"]),
+  without("go", "version", ["test/process/pprof.test.ts"]),
+  without("systemd-analyze", "--version", ["test/deploy.test.ts"]),
+  {
+    reason: "neither Debian nor conda-forge packages etcd-defrag, and not every Go module proxy serves it",
+    applies: () => true,
+    files: ["test/interop/defrag.test.ts"],
+    names: /both pick the same members|the real one defragments/,
+  },
+  {
+    reason: "upstream 3.6 lacks the flags that 3.7 added",
+    applies: () => true,
+    files: ["test/interop/side-by-side.test.ts"],
+    names: /^Go etcd 3\.6: .* what 3\.7 has more$/,
+  },
+];
