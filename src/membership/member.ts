@@ -98,3 +98,8 @@ function memberFromFields(fields: Readonly<Record<string, unknown>>): ClusterMem
     clientUrls: asStrings(fields["clientURLs"]),
   };
 }
+
+/** Whether the member has published its client URLs, which it does before it first serves clients. */
+export function isPublished(member: Pick<ClusterMember, "clientUrls"> | undefined): boolean {
+  return member !== undefined && member.clientUrls.length > 0;
+}

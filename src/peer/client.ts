@@ -14,6 +14,7 @@ import { LeaseInternalRequest } from "../wire/gen/leasepb/lease.ts";
 import { HttpDialer } from "../http1/client.ts";
 import { fetchWhole, type HttpResponse } from "../http1/fetch.ts";
 import { decodeInternalTimeToLive } from "../wire/lease-time-to-live.ts";
+import { historyPath, type HistoryReport, parseHistory } from "./history-handler.ts";
 import { clusterIdMismatchText } from "./peer-headers.ts";
 import { leaseResponseBytesMax, smallBodyBytesMax } from "./limits.ts";
 import { peerTexts, type LeaseRemaining, type MemberVersions, type RevisionHash } from "./handlers.ts";
@@ -60,6 +61,12 @@ export class PeerClient {
     const members = parsed(() => parseMembers(response.body));
     const clusterId = parsed(() => parseId(response.head.fields.get("x-etcd-cluster-id") ?? ""));
     return { clusterId, members };
+  }
+
+  /** @returns undefined if the peer lacks this endpoint, as upstream etcd does. */
+  async history(url: string, index: number, timeoutMs: number): Promise<HistoryReport | undefined> {
+    const { head, body } = await this.#get(url, `${historyPath}?index=${index}`, timeoutMs);
+    return head.status === 404 ? undefined : parsed(() => parseHistory(textOf(body)));
   }
 
   async versions(url: string, timeoutMs: number): Promise<MemberVersions> {

@@ -7,6 +7,7 @@ import type { PeerCounters } from "./metrics.ts";
 export class PeerStatus {
   /** Monotonic time since which the peer is active; undefined while it is not. */
   activeSinceMs: number | undefined;
+  onDeactivated: (() => void) | undefined = undefined;
   readonly #peerId: bigint;
   readonly #clock: Clock;
   readonly #log: Logger;
@@ -41,6 +42,7 @@ export class PeerStatus {
     this.activeSinceMs = undefined;
     this.#counters.active = 0;
     this.#counters.disconnects++;
+    this.onDeactivated?.();
   }
 
   /** Marks a removed peer inactive without reporting a failure. */

@@ -79,6 +79,7 @@ export class Peer {
     this.#picker = new UrlPicker(parts.urls);
     this.#causes = new RateLimitedLogger(dialer.clock);
     this.status = new PeerStatus({ peerId, clock: dialer.clock, log, counters });
+    this.status.onDeactivated = () => handlers.connectionChanged?.(peerId, false);
     const posting = {
       local,
       peerId,
@@ -96,6 +97,10 @@ export class Peer {
     this.#readers = [this.#makeReader("append"), this.#makeReader("message")];
     this.#prober = new Prober(parts);
     log.info("started remote peer", { "remote-peer-id": formatId(peerId) });
+  }
+
+  get urls(): readonly string[] {
+    return this.#picker.texts;
   }
 
   get link(): PeerLink {

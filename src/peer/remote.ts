@@ -36,12 +36,17 @@ export class Remote {
     this.#parts = parts;
     this.#causes = new RateLimitedLogger(dialer.clock);
     this.#status = new PeerStatus({ peerId, clock: dialer.clock, log, counters });
+    this.#status.onDeactivated = () => parts.handlers.connectionChanged?.(peerId, false);
     this.#pipeline = new Pipeline({
       ...parts,
       causes: this.#causes,
       picker: new UrlPicker(parts.urls),
       status: this.#status,
     });
+  }
+
+  get urls(): readonly string[] {
+    return this.#parts.urls;
   }
 
   send(message: Message): void {

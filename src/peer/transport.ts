@@ -138,6 +138,11 @@ export class PeerTransport {
     return this.#peers.get(peerId)?.foreignVersion;
   }
 
+  /** Empty for an unknown peer. */
+  urlsOf(peerId: bigint): readonly string[] {
+    return (this.#peers.get(peerId) ?? this.#remotes.get(peerId))?.urls ?? [];
+  }
+
   /** Undefined for an unknown peer. */
   link(peerId: bigint): PeerLink | undefined {
     return this.#peers.get(peerId)?.link;
@@ -384,7 +389,9 @@ export class PeerTransport {
     }
     const peer = this.#peers.get(from);
     if (peer === undefined) {
+      const isKnown = this.#remotes.has(from);
       this.addRemote(from, peerIdentityOf(exchange).peerUrls);
+      if (!isKnown && this.#remotes.has(from)) this.#handlers.connectionChanged?.(from, true);
       this.#refuseStream("failed to find remote peer in cluster", {
         ...sender,
         "cluster-id": formatId(this.#local.clusterId),
@@ -399,6 +406,7 @@ export class PeerTransport {
     peer.foreignVersion = foreignVersion(exchange);
     peer.writer(kind).attach(exchange.stream(fields));
     for (const url of peerIdentityOf(exchange).peerUrls) this.#pacer.release(peerUrlOf(url));
+    this.#handlers.connectionChanged?.(from, true);
   }
 
   #refuseStream(message: string, fields: Record<string, unknown>): void {

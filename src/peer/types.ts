@@ -24,6 +24,8 @@ export interface PeerHandlers {
    * @returns false when it was dropped (overloaded, stopping).
    */
   receive(message: Message): boolean;
+  /** A peer has dialed a stream, or has become unreachable. It may have restarted. */
+  connectionChanged?(memberId: bigint, isConnected: boolean): void;
   /** True for a member that was removed from the cluster. */
   isRemoved(memberId: bigint): boolean;
   /** A message to this peer was lost; the core probes it from now on. */

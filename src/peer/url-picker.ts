@@ -3,15 +3,19 @@ import { assert } from "../base/assert.ts";
 import { Url } from "../base/url.ts";
 
 export class UrlPicker {
+  /** The URLs as they were given. */
+  texts: readonly string[];
   #urls: readonly Url[];
   #picked = 0;
 
   /** @param urls - at least one. */
   constructor(urls: readonly string[]) {
+    this.texts = urls;
     this.#urls = parse(urls);
   }
 
   update(urls: readonly string[]): void {
+    this.texts = urls;
     this.#urls = parse(urls);
     this.#picked = 0;
   }

@@ -9,7 +9,7 @@
 import { dirname, join } from "node:path";
 import { CorruptionError } from "../base/corruption.ts";
 import { messageOf } from "../base/errors.ts";
-import { type ClusterMember, formatId } from "../membership/member.ts";
+import { type ClusterMember, formatId, isPublished } from "../membership/member.ts";
 import { parseUrlsMap } from "../membership/peer-urls.ts";
 import { type ClusterMembers, PeerClient } from "../peer/client.ts";
 import type { Logger } from "../platform/logger.ts";
@@ -48,6 +48,10 @@ export interface Repaired {
 
 const requestMs = 5_000;
 
+class SecondClusterError extends Error {
+  override readonly name = "SecondClusterError";
+}
+
 /** @returns undefined when the error is no reason for a repair, or there can be none; the log says why. */
 export async function repairSelf(given: SelfRepair, error: unknown): Promise<Repaired | undefined> {
   const { config, platform, log } = given;
@@ -59,13 +63,14 @@ export async function repairSelf(given: SelfRepair, error: unknown): Promise<Rep
   if (repair.peerUrls.length === 0) return undefined;
   log.error(`the ${what} of this member cannot be used`, { error });
   try {
+    await refuseSecondCluster(repair);
     return what === "log" ? await rejoin(repair) : await replaceDatabase(repair);
   } catch (cause) {
     const again = `${config.name}=${config.initialAdvertisePeerUrls.join(",")}`;
     const advice = `run \`quorate member replace ${config.name} --with ${again}\`, and start it with an empty directory and --join`;
     log.error("this member cannot repair itself", {
       error: messageOf(cause),
-      ...(!(cause instanceof DisagreementError) && { advice }),
+      ...(!(cause instanceof DisagreementError || cause instanceof SecondClusterError) && { advice }),
     });
     return undefined;
   }
@@ -78,6 +83,24 @@ function damageIn(error: unknown, config: MemberConfig): "database" | "log" | un
   if (error instanceof MismatchedDataError) return "log";
   if (!(error instanceof CorruptionError)) return undefined;
   return [error.path, dirname(error.path)].includes(walDirOf(config)) ? "log" : "database";
+}
+
+/**
+ * Peers that list this initial member as never started have formed their cluster without it. Its files may then be the
+ * only copy of another history, however damaged they are.
+ */
+function refuseSecondCluster(repair: SelfRepair): Promise<void> {
+  return withPeerClient(repair, async (client) => {
+    const lists = await Promise.all(
+      repair.peerUrls.map((url) => client.members(url, requestMs).catch(() => undefined)),
+    );
+    const own = lists.flatMap((list) => list?.members.filter((member) => isOwn(repair.config, member)) ?? []);
+    if (own.length === 0 || own.some((member) => isPublished(member) || member.name === "")) return;
+    throw new SecondClusterError(
+      "the peers have never seen this member start, so they may have bootstrapped a second cluster. Nothing was " +
+        "changed. Compare the disks with `quorate recover`; or, to discard this member's data, run `quorate member replace`",
+    );
+  });
 }
 
 function walDirOf({ walDir, dataDir }: MemberConfig): string {

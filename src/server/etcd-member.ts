@@ -27,6 +27,7 @@ import { MembershipApplier } from "./apply/membership-applier.ts";
 import { type MemberState, persistsCheckpoints } from "./apply/state.ts";
 import type { Passwords } from "./auth/passwords.ts";
 import { ClusterComponents } from "./cluster/cluster-components.ts";
+import { FirstPublication } from "./cluster/first-publication.ts";
 import { Leadership } from "./cluster/leadership.ts";
 import { ProgressMonitor } from "./cluster/progress-monitor.ts";
 import { Publication } from "./cluster/publication.ts";
@@ -188,14 +189,15 @@ export class EtcdMember implements Member {
     lifecycle.every(config.heartbeatIntervalMs, () => this.#loop.tick());
     this.#cluster.start();
     this.#space.start();
-    const { peers } = this.#cluster;
+    const { peers, history } = this.#cluster;
     new ProgressMonitor({ base: this.#base, peers, install: this.#install, diskStall: this.#loop.diskStall }).start();
     advanceFirstElection({ config, clock, node: this.#consensus.node, peers, lifecycle });
-    const publish = (): void =>
-      this.#publication.begin(() => {
-        lifecycle.becomeReady();
-        this.#leadership.tell();
-      });
+    const serve = (): void => {
+      lifecycle.becomeReady();
+      this.#leadership.tell();
+    };
+    const first = new FirstPublication({ base: this.#base, membership: this.membership, history });
+    const publish = (): void => first.whenAllowed(() => this.#publication.begin(serve));
     const before = failpoints?.beforePublishing?.pass();
     if (before === undefined) publish();
     else void before.then(() => lifecycle.unlessStopping(publish));

@@ -57,11 +57,16 @@ export class VirtualFleet {
 
   /** Founds a cluster of `m1`, `m2`, ... and waits until all serve. */
   static async found(size: number, flags: readonly string[] = []): Promise<VirtualFleet> {
+    const fleet = VirtualFleet.plan(size, flags);
+    await fleet.run(Promise.all([...fleet.machines.keys()].map((name) => fleet.restart(name))));
+    return fleet;
+  }
+
+  /** The initial members `m1`, `m2`, ..., none of which has started. */
+  static plan(size: number, flags: readonly string[] = []): VirtualFleet {
     const fleet = new VirtualFleet(flags);
     const machines = Array.from({ length: size }, (_, at) => fleet.machine(`m${at + 1}`));
-    const cluster = machines.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
-    fleet.#founders = cluster;
-    await fleet.run(Promise.all(machines.map((machine) => fleet.#boot(machine, foundingFlags(machine, cluster)))));
+    fleet.#founders = machines.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
     return fleet;
   }
 

@@ -8,6 +8,7 @@ import {
   MemberLookupError,
   MismatchedDataError,
   StartError,
+  UsedIdError,
 } from "../../server/contract/start-error.ts";
 import { adviceOnStart } from "./start-advice.ts";
 
@@ -38,12 +39,14 @@ function reasonOf(error: Error): string {
   if (error instanceof LogMismatchError) return "its log is not the one that it had when the others last heard of it";
   if (error instanceof CorruptionError) return "its data is corrupt";
   if (error instanceof DifferentDataError) return "its data differs from that of its peers";
+  if (error instanceof UsedIdError) return "its ID was already used with another data directory";
   if (error instanceof StartError) return "it cannot apply a committed entry";
   if (error instanceof InvariantError) return "internal error, please report it";
   return "what it was told to keep could not be kept";
 }
 
 function adviceFor(error: Error): { advice?: string; stacktrace?: string | undefined } {
+  if (error instanceof UsedIdError) return { advice: error.advice };
   if (error instanceof DiskError && ["ENOSPC", "EDQUOT"].includes(error.code)) {
     return { advice: "free space on the file system, then restart the member; acknowledged writes are safe" };
   }

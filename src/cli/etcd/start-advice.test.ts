@@ -8,7 +8,6 @@ test.each([
   ["initial cluster a=http://a:1,b=http://a:1 has duplicate url", "a unique peer URL"],
   ["cannot fetch cluster info from peer urls: could not retrieve", "--initial-cluster-state new"],
   ["error validating peerURLs {}: member count is unequal", "member add"],
-  ["member 8e9e05c52164694d has already been bootstrapped", "member replace"],
   ["listen tcp 127.0.0.1:2379: bind: address already in use", "stop the process"],
   ["listen tcp 10.0.0.1:2379: bind: cannot assign requested address", "0.0.0.0"],
   [

@@ -23,11 +23,6 @@ const advices: readonly (readonly [reason: RegExp, advice: string])[] = [
     /member count is unequal|^error validating peerURLs /,
     "set --initial-cluster to the list that `etcdctl member add` printed; the member must be added before it starts",
   ],
-  [
-    / has already been bootstrapped$/,
-    "its data is lost but it is still a member of the cluster: run `quorate member replace m1 --with " +
-      "m1=PEER_URL` (with its name), then start it with an empty directory and --join",
-  ],
   [/^incompatible with current running cluster$/, "start the version that the cluster runs, or the next one"],
   [
     /bind: address already in use$/,

@@ -44,8 +44,9 @@ import {
 import { joinCluster, refuseBootstrapped } from "./join-cluster.ts";
 import { repairOverwrittenWal } from "./repair-overwritten-wal.ts";
 import { logRecoveredMembership } from "./recovered-membership.ts";
-import { LostDatabaseError, MemberLookupError, StartError } from "../contract/start-error.ts";
+import { LostDatabaseError, MemberLookupError, StartError, UsedIdError } from "../contract/start-error.ts";
 import { WalMetrics } from "../contract/wal-metrics.ts";
+import { hasUsedIdMarker } from "../cluster/used-id-marker.ts";
 import { checkV2Entries } from "./v2-wal-check.ts";
 
 /** Larger requests make elections and heartbeats late; etcd warns above this. */
@@ -184,6 +185,8 @@ async function restart(context: Context): Promise<Bootstrapped> {
     wal = opened.wal;
     const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(opened.metadata);
     const ids = { memberId, clusterId };
+    if (!config.forceNewCluster && hasUsedIdMarker(platform.disk, dirs.memberDir))
+      throw new UsedIdError(formatId(memberId), config);
     const found = await completeBootstrap(context, opened, { snapshot: newest, backend, memberId });
     const forced = config.forceNewCluster
       ? force(context, wal, { ...found, from }, { ...ids, backend, membership })

@@ -1,13 +1,13 @@
 /**
  * Joins a running cluster. MemberAdd has already assigned this member's ID, so it fetches the member list from its
- * peers and checks it against the flags. A member that is about to bootstrap a cluster also asks whether it has run
- * before; if so, its data is lost and it must not vote again.
+ * peers and checks it against the flags. A member with an empty directory also asks whether it has run before;
+ * if so, its data is lost and it must not vote again.
  *
  * Source: etcd server/etcdserver/bootstrap.go, cluster_util.go, api/membership/cluster.go
  * (`ValidateClusterAndAssignIDs`).
  */
 import { peerDial } from "../cluster/peer-dial.ts";
-import { formatId, type ClusterMember } from "../../membership/member.ts";
+import { formatId, type ClusterMember, isPublished } from "../../membership/member.ts";
 import type { NamedUrls } from "../../membership/peer-urls.ts";
 import {
   compareVersions,
@@ -27,10 +27,10 @@ import { type MemberConfig, requestTimeoutMs } from "../contract/config.ts";
 import { deriveMemberId } from "../consensus/ids.ts";
 import { type InitialCluster, ownMember } from "./initial-cluster.ts";
 import { peerDialTimeoutMs } from "../cluster/peers.ts";
-import { StartError } from "../contract/start-error.ts";
+import { StartError, UsedIdError } from "../contract/start-error.ts";
 import { areSameTexts, UrlEquality } from "./url-equality.ts";
 
-/** Timeout for asking peers whether this member has run before. An unreachable peer counts as not bootstrapped. */
+/** Timeout for asking peers whether this member has run before. A peer that responds later is checked then: see history-check.ts. */
 const BOOTSTRAP_CHECK_TIMEOUT_MS = 1_000;
 const MEMBERS_TIMEOUT_MS = 10_000;
 
@@ -50,6 +50,8 @@ export async function joinCluster(
   const asking = askingFor(config, platform);
   const { clusterId, members } = await fetchCluster(asking);
   const own = await matchMembers(asking, { clusterId, members });
+  if (isPublished(own)) throw new UsedIdError(formatId(own.id), config);
+  await refuseBootstrapped(config, platform, own.id);
   const others = members.filter((member) => member.id !== own.id);
   if (!(await isCompatible(asking, others))) throw new StartError("incompatible with current running cluster");
   const learners = members.filter((member) => member.isLearner).length;
@@ -67,7 +69,7 @@ export async function joinCluster(
   };
 }
 
-/** @throws {StartError} when the cluster knows this member as one that has run. */
+/** @throws {StartError} when any peer knows this member as one that has run; the others may lag. */
 export async function refuseBootstrapped(config: MemberConfig, platform: Platform, memberId: bigint): Promise<void> {
   const { client } = askingFor(config, platform);
   // Ask concurrently: initial members that start together accept each other's connections but respond later.
@@ -75,11 +77,8 @@ export async function refuseBootstrapped(config: MemberConfig, platform: Platfor
     client.members(url, BOOTSTRAP_CHECK_TIMEOUT_MS).catch(() => undefined),
   );
   for (const response of responses) {
-    const cluster = await response;
-    if (cluster === undefined || cluster.members.length === 0) continue;
-    const own = cluster.members.find((member) => member.id === memberId);
-    if (own === undefined || own.clientUrls.length === 0) return;
-    throw new StartError(`member ${formatId(memberId)} has already been bootstrapped`);
+    const own = (await response)?.members.find((member) => member.id === memberId);
+    if (isPublished(own)) throw new UsedIdError(formatId(memberId), config);
   }
 }
 

@@ -5,6 +5,7 @@
 import { failpointsOff } from "../../base/failpoints.ts";
 import { PeerClient } from "../../peer/client.ts";
 import { registerHandlers } from "../../peer/handlers.ts";
+import { registerHistoryHandler } from "../../peer/history-handler.ts";
 import type { PeerServer } from "../../peer/server.ts";
 import type { MemberState } from "../apply/state.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
@@ -12,6 +13,7 @@ import { requestTimeoutMs } from "../contract/config.ts";
 import type { LeaseExpiry } from "../background/lease-expiry.ts";
 import { CorruptionCheck } from "./corruption-check.ts";
 import { MemberIntegrity } from "./data-integrity.ts";
+import { HistoryCheck } from "./history-check.ts";
 import { membersOfLog } from "./initial-members.ts";
 import { LeaderRequests } from "./leader-requests.ts";
 import { LeaderTransfer } from "./leader-transfer.ts";
@@ -33,6 +35,7 @@ export interface ClusterComponentsParts {
 
 export class ClusterComponents {
   readonly peers: Peers;
+  readonly history: HistoryCheck;
   readonly snapshots: SnapshotSource;
   readonly changes: Reconfiguration;
   readonly corruption: CorruptionCheck;
@@ -59,7 +62,14 @@ export class ClusterComponents {
     this.#client = client;
     this.#verifier = new SnapshotVerifier({ ...parts, client });
     this.snapshots = new SnapshotSource({ backend, clock, log, memberId });
+    this.history = new HistoryCheck({
+      ...parts,
+      client,
+      urlsOf: (id) => this.peers.urlsOf(id),
+      release: (message, isIncoming, isAdmitted) => this.peers.release(message, isIncoming, isAdmitted),
+    });
     const peers = new Peers({
+      filter: this.history,
       config,
       platform,
       memberId,
@@ -115,7 +125,7 @@ export class ClusterComponents {
       requestTimeoutMs: timeoutMs,
       isVerified,
     };
-    this.corruption = new CorruptionCheck(checkParts);
+    this.corruption = new CorruptionCheck({ ...checkParts, sharesHistory: () => this.history.sharesHistory() });
     this.integrity = new MemberIntegrity({
       ...checkParts,
       backend,
@@ -158,6 +168,7 @@ export class ClusterComponents {
     this.peers.start(isBootstrapping ? membersOfLog(bootstrapped.storage, bootstrapped.memberId) : undefined);
     this.peers.addRemotes(bootstrapped.remotes);
     this.#verifier.start();
+    this.history.start();
     this.corruption.watch({
       intervalMs: config.corruptCheckTimeMs,
       compactionIntervalMs: config.compactHashCheckTimeMs,
@@ -177,6 +188,7 @@ export class ClusterComponents {
     const { clusterId } = bootstrapped;
     const { clock } = platform;
     this.peers.register(server);
+    registerHistoryHandler(server, (index) => this.history.log.report(index));
     registerHandlers(
       server,
       peerServices({

@@ -60,13 +60,18 @@ interface CompactionVote {
   readonly peersCompared: number;
 }
 
+interface Parts extends CorruptionCheckParts {
+  /** False if the peers may belong to a second cluster. Their majority then proves no corruption. */
+  readonly sharesHistory?: () => Promise<boolean>;
+}
+
 export class CorruptionCheck {
-  readonly #parts: CorruptionCheckParts;
+  readonly #parts: Parts;
   readonly #timers: Timer[] = [];
   /** Newest compaction whose hash all members have shown. */
   #checkedRevision = 0;
 
-  constructor(parts: CorruptionCheckParts) {
+  constructor(parts: Parts) {
     this.#parts = parts;
   }
 
@@ -108,7 +113,8 @@ export class CorruptionCheck {
     if (comparison.differing.length === 0) return log.info("initial corruption checking passed; no corruption", local);
     const majority = majorityOf(this.#parts, comparison);
     if (majority !== "local") {
-      throw new DifferentDataError(`${formatId(memberId)} found data inconsistency with peers`, majority === "peers");
+      const isOutvoted = majority === "peers" && (await this.#parts.sharesHistory?.()) !== false;
+      throw new DifferentDataError(`${formatId(memberId)} found data inconsistency with peers`, isOutvoted);
     }
     const ids = comparison.differing.flat().map(formatId);
     log.error("a majority confirms the data of this member; other members are corrupt", {

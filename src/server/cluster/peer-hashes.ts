@@ -108,6 +108,10 @@ export async function requestCounterpart(
   return requestHash(parts, peer, local.revision);
 }
 
+export function hashTimeoutMs(requestTimeoutMs: number, databaseBytes: number): number {
+  return requestTimeoutMs + Math.min(Math.ceil(databaseBytes / HASHED_BYTES_PER_MS), HASH_MS_MAX);
+}
+
 /** @param databaseBytes - extends the timeout. */
 export async function compareWithPeers(
   parts: PeerHashesParts,
@@ -115,8 +119,7 @@ export async function compareWithPeers(
   local: LocalHash,
   databaseBytes: number,
 ): Promise<HashComparison> {
-  const requestTimeoutMs =
-    parts.requestTimeoutMs + Math.min(Math.ceil(databaseBytes / HASHED_BYTES_PER_MS), HASH_MS_MAX);
+  const requestTimeoutMs = hashTimeoutMs(parts.requestTimeoutMs, databaseBytes);
   const request = (peer: ClusterMember): Promise<PeerHash> =>
     requestCounterpart({ ...parts, requestTimeoutMs }, peer, local);
   const requestWithRetry = async (peer: ClusterMember): Promise<PeerHash> => {

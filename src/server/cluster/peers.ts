@@ -16,11 +16,19 @@ import type { PeerHandlers } from "../../peer/types.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { type ConfChange, ConfChangeType, type Message, MessageType } from "../../wire/raft/types.ts";
 import type { MemberConfig } from "../contract/config.ts";
+import type { PeerGate } from "./peer-gate.ts";
 import { peerDial } from "./peer-dial.ts";
 import type { SnapshotSource } from "./snapshot-source.ts";
 
 /** Longest time beyond the election timeout that a connection to a peer may take to open; etcd's. */
 const DIAL_MARGIN_MS = 1_000;
+
+/** Decides which messages pass; see history-check.ts. */
+export interface MessageFilter {
+  readonly gate: PeerGate;
+  admits(incoming: Message): boolean;
+  withholds(outgoing: Message): boolean;
+}
 
 export interface PeersParts {
   readonly config: MemberConfig;
@@ -34,6 +42,7 @@ export interface PeersParts {
   readonly ownVersion: () => Version;
   readonly snapshots: SnapshotSource;
   readonly handlers: PeerHandlers;
+  readonly filter: MessageFilter;
 }
 
 export class Peers {
@@ -41,9 +50,10 @@ export class Peers {
   reportedCommit = 0;
   readonly #parts: PeersParts;
   readonly #transport: PeerTransport;
+  #isStopped = false;
 
   constructor(parts: PeersParts) {
-    const { config, platform, memberId, clusterId, snapshotDirectory, handlers } = parts;
+    const { config, platform, memberId, clusterId, snapshotDirectory, handlers, filter } = parts;
     this.#parts = parts;
     this.#transport = new PeerTransport({
       platform,
@@ -56,7 +66,11 @@ export class Peers {
         minClusterVersion: formatVersion(minClusterVersion),
         peerUrls: config.initialAdvertisePeerUrls,
       },
-      handlers: { ...handlers, receive: (message) => this.#receive(message) },
+      handlers: {
+        ...handlers,
+        receive: (message) => this.#receive(message),
+        connectionChanged: (id, isConnected) => (isConnected ? filter.gate.connected(id) : filter.gate.close(id)),
+      },
       snapshotDirectory,
       checkDatabase: parts.checkDatabase,
       dialTimeoutMs: peerDialTimeoutMs(config),
@@ -101,17 +115,30 @@ export class Peers {
   }
 
   send(messages: readonly Message[]): void {
-    const { membership, handlers, snapshots } = this.#parts;
+    const { membership, handlers, snapshots, filter } = this.#parts;
     const plain: Message[] = [];
     for (const message of messages) {
-      if (membership.isRemoved(message.to)) continue;
-      if (message.type !== MessageType.Snap) plain.push(message);
+      if (membership.isRemoved(message.to) || filter.withholds(message)) continue;
+      if (!filter.gate.isOpen(message.to)) this.#holdOutgoing(message);
+      else if (message.type !== MessageType.Snap) plain.push(message);
       else if (!snapshots.send(message, this.#transport)) handlers.reportSnapshot(message.to, false);
     }
     if (plain.length > 0) this.#transport.send(plain);
   }
 
+  /** Takes a message that was queued while its peer was checked. */
+  release(message: Message, isIncoming: boolean, isAdmitted: boolean): void {
+    if (this.#isStopped) return;
+    if (!isIncoming) return isAdmitted ? this.send([message]) : this.#reportLost(message);
+    if (isAdmitted && !this.#parts.membership.isRemoved(message.from)) this.#receive(message);
+  }
+
+  urlsOf(id: bigint): readonly string[] {
+    return this.#transport.urlsOf(id);
+  }
+
   async stop(): Promise<void> {
+    this.#isStopped = true;
     await this.#transport.stop();
   }
 
@@ -157,7 +184,26 @@ export class Peers {
     return longest;
   }
 
+  #holdOutgoing(message: Message): void {
+    if (this.urlsOf(message.to).length === 0 || !this.#parts.filter.gate.hold(message.to, message, false)) {
+      this.#reportLost(message);
+    }
+  }
+
+  #reportLost({ type, to }: Message): void {
+    const { handlers } = this.#parts;
+    if (type === MessageType.Snap) handlers.reportSnapshot(to, false);
+    else if (type === MessageType.App) handlers.reportUnreachable(to);
+  }
+
   #receive(message: Message): boolean {
+    const { filter, memberId } = this.#parts;
+    const { from } = message;
+    // A forwarded request names the member that made it, which may be this one.
+    if (from !== memberId) {
+      if (!filter.gate.isOpen(from) && this.urlsOf(from).length === 0) return false;
+      if (!filter.admits(message)) return filter.gate.hold(from, message, true) || filter.gate.isIsolated(from);
+    }
     const commit = message.type === MessageType.ReadIndexResp ? message.index : message.commit;
     if (commit > this.reportedCommit) this.reportedCommit = commit;
     return this.#parts.handlers.receive(message);

@@ -9,7 +9,7 @@
  * An unverified member declines hash requests until a witness confirms it, so a copy never counts as a second vote for its source.
  */
 import { CorruptionError } from "../../base/corruption.ts";
-import { type ClusterMember, formatId } from "../../membership/member.ts";
+import { type ClusterMember, formatId, isPublished } from "../../membership/member.ts";
 import { Membership } from "../../membership/membership.ts";
 import { hashBackend } from "../../mvcc/hash-backend.ts";
 import type { PeerClient } from "../../peer/client.ts";
@@ -71,6 +71,7 @@ export class SnapshotVerifier {
       const held = readConsistentIndex(copy);
       if (held < index)
         throw new CorruptionError({ path }, `is at index ${held}, but its snapshot is at index ${index}`);
+      this.#refuseOtherHistory(copy, held, senderId);
       verdict = await this.#judgeCopy(copy, senderId);
     } finally {
       await copy.close();
@@ -80,6 +81,16 @@ export class SnapshotVerifier {
     if (verdict !== "disputed") return;
     await new Promise<void>((resolve) => void clock.setTimer(resolve, REJECTION_DELAY_MS));
     throw new Error(`the data of ${formatId(senderId)} differs from that of its peers; ${advice}`);
+  }
+
+  /** A newer state of the same history includes this member's publication. No majority of witnesses overrules that. */
+  #refuseOtherHistory(copy: Backend, index: number, senderId: bigint): void {
+    const { base, state } = this.#parts;
+    const { memberId } = base.bootstrapped;
+    if (index < state.consistentIndex.index || !isPublished(state.membership.member(memberId))) return;
+    const copied = Membership.open(copy, Infinity);
+    if (isPublished(copied.member(memberId)) || copied.isRemoved(memberId)) return;
+    throw new Error(`the snapshot of ${formatId(senderId)} belongs to a cluster that formed without this member`);
   }
 
   async #judgeCopy(copy: Backend, senderId: bigint): Promise<Verdict> {

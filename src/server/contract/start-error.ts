@@ -34,3 +34,17 @@ export class DifferentDataError extends StartError {
     this.isOutvoted = isOutvoted;
   }
 }
+
+/** The cluster has known this member with another data directory, so its votes and acknowledged entries are lost. */
+export class UsedIdError extends StartError {
+  override readonly name = "UsedIdError";
+  readonly advice: string;
+
+  constructor(memberId: string, own: { readonly name: string; readonly initialAdvertisePeerUrls: readonly string[] }) {
+    super(`member ${memberId} has already been bootstrapped`);
+    this.advice =
+      "its data is lost but it is still a member of the cluster: run `quorate member replace " +
+      `${own.name} --with ${own.name}=${own.initialAdvertisePeerUrls.join(",")}\`, then start it with an empty ` +
+      "directory and --join. If the other members have no quorum, run `quorate recover` with their disks";
+  }
+}

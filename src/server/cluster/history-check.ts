@@ -1,0 +1,281 @@
+/**
+ * Decides whether a peer may exchange Raft messages with this member. Raft assumes that an ID stands for one log and one
+ * vote forever; a lost volume breaks that assumption in two ways:
+ *
+ *     this member is empty, and the peer lists it as started   its ID was used before: it exits
+ *     the two members have different histories                 they isolate each other, and no data is changed
+ *
+ * The argument is in docs/decisions/0015-member-identity.md.
+ */
+import { asError } from "../../base/errors.ts";
+import { type ClusterMember, formatId, isPublished } from "../../membership/member.ts";
+import type { PeerClient } from "../../peer/client.ts";
+import type { HistoryReport } from "../../peer/history-handler.ts";
+import type { Logger } from "../../platform/logger.ts";
+import { type Message, MessageType, NONE } from "../../wire/raft/types.ts";
+import { UsedIdError } from "../contract/start-error.ts";
+import { raiseAlarm } from "./corruption-check.ts";
+import { BOOTSTRAP_TERM, LogHistory } from "./log-history.ts";
+import { type Admission, type GateCheck, PeerGate, type PeerGateParts } from "./peer-gate.ts";
+import { peerDialTimeoutMs } from "./peers.ts";
+import { type Difference, StateComparison, type StateComparisonParts } from "./state-comparison.ts";
+import { writeUsedIdMarker } from "./used-id-marker.ts";
+
+const REMINDER_MS = 30_000;
+const RETRY_MS_MAX = 60_000;
+const advice =
+  "a cluster was bootstrapped or restored twice under the same IDs, and this member has kept its data. Stop the " +
+  "members and compare their disks with `quorate recover`; or, to discard the data of one member, run `quorate member replace`";
+
+export interface HistoryCheckParts extends StateComparisonParts {
+  readonly urlsOf: (peerId: bigint) => readonly string[];
+  readonly release: PeerGateParts["release"];
+}
+
+/** What a peer reports about its history. */
+interface PeerReport {
+  readonly url: string;
+  readonly members: readonly ClusterMember[];
+  /** Undefined for upstream etcd. */
+  readonly history: HistoryReport | undefined;
+}
+
+export class HistoryCheck {
+  readonly gate: PeerGate;
+  readonly log: LogHistory;
+  readonly comparison: StateComparison;
+  /** The process started on a directory in which the member had not taken part in a cluster. */
+  readonly startedNew: boolean;
+  readonly #parts: HistoryCheckParts;
+  readonly #logger: Logger;
+  readonly #memberId: bigint;
+  readonly #isRestored: boolean;
+  /** Why each isolated peer differs. */
+  readonly #differences = new Map<bigint, string>();
+  /** Peers whose comparison is pending; true if they may lack this member's history. */
+  readonly #pending = new Map<bigint, boolean>();
+  /** While this member is new: the highest term for which each peer was checked. */
+  readonly #checkedTerms = new Map<bigint, number>();
+
+  constructor(parts: HistoryCheckParts) {
+    const { bootstrapped, applied, platform, log } = parts.base;
+    const { storage, hardState } = bootstrapped;
+    this.#parts = parts;
+    this.#logger = log.withCaller("server/cluster/history-check.ts");
+    this.#memberId = bootstrapped.memberId;
+    this.log = new LogHistory(storage, applied);
+    this.comparison = new StateComparison(parts);
+    this.gate = new PeerGate({ clock: platform.clock, release: parts.release, check: (peer) => this.check(peer) });
+    this.#isRestored = storage.snapshot().metadata.term === BOOTSTRAP_TERM;
+    // Upstream and earlier releases publish a joining member as soon as it knows the leader, before its first entry.
+    const isInterruptedJoin = storage.lastIndex() === 0 && hardState.term > 0;
+    this.startedNew = !this.log.hasLeaderEntry && !isInterruptedJoin;
+  }
+
+  start(): void {
+    this.#parts.base.lifecycle.every(REMINDER_MS, () => {
+      for (const [peerId, difference] of this.#differences) {
+        if (this.#parts.urlsOf(peerId).length > 0) this.#logIsolation(peerId, difference);
+      }
+    });
+  }
+
+  /** Whether an incoming message may be stepped now. Otherwise it belongs to {@link PeerGate.hold}. */
+  admits(message: Message): boolean {
+    const { from, term } = message;
+    // A peer that knew nothing of this ID may have caught up since, so every election repeats the check.
+    if (this.#isNew && term > (this.#checkedTerms.get(from) ?? 0)) {
+      this.#checkedTerms.set(from, term);
+      this.gate.close(from);
+    }
+    if (!this.gate.isOpen(from)) return false;
+    if (!this.log.contradicts(message, this.#parts.base.consensus.node.term)) return true;
+    this.isolate(from, "the peer is the leader, but lacks an entry that this member has committed");
+    return false;
+  }
+
+  /** No request of this member is served through a peer that may lack its history. */
+  withholds({ type, to }: Message): boolean {
+    return (type === MessageType.Prop || type === MessageType.ReadIndex) && this.#pending.get(to) === true;
+  }
+
+  async check({ peerId, isRunning, wasIsolated }: GateCheck): Promise<Admission> {
+    const report = await this.#fetchReport(peerId);
+    if (this.#parts.base.lifecycle.isStopping && report === undefined) return "isolated";
+    // With a one-way connection, an established member relies on the check that the peer makes.
+    if (report === undefined) return isRunning && !wasIsolated && !this.#isNew ? "open" : "unreachable";
+    const difference = await this.#findDifference(peerId, report, wasIsolated);
+    if (difference === undefined) {
+      this.#differences.delete(peerId);
+      return "open";
+    }
+    this.isolate(peerId, difference);
+    this.#reactToSecondCluster(peerId, report);
+    return "isolated";
+  }
+
+  /**
+   * Whether the data of the peers may replace this member's: one of them knows it as a started member, and none has a
+   * different Raft log. Works before the member runs.
+   */
+  async sharesHistory(): Promise<boolean> {
+    const peers = this.#parts.state.membership.members().filter(({ id }) => id !== this.#memberId);
+    const responses = await Promise.all(peers.map(({ id, peerUrls }) => this.#fetchReport(id, peerUrls)));
+    const reports = responses.filter((report) => report !== undefined);
+    return (
+      reports.some((report) => this.#listsThisMember(report)) &&
+      reports.every(({ history }) => this.log.compare(history?.entries ?? []) !== "different")
+    );
+  }
+
+  isolate(peerId: bigint, difference: string): void {
+    this.gate.isolate(peerId);
+    if (!this.#differences.has(peerId)) this.#logIsolation(peerId, difference);
+    this.#differences.set(peerId, difference);
+  }
+
+  /** Stops this member, whose ID another data directory has used. */
+  refuseUsedId(): void {
+    const { config, platform, bootstrapped, lifecycle } = this.#parts.base;
+    if (lifecycle.isStopping) return;
+    try {
+      writeUsedIdMarker(platform.disk, bootstrapped.dirs.memberDir);
+    } catch (error) {
+      this.#logger.warn("failed to record that the member ID was already used", { error });
+    }
+    lifecycle.fail(new UsedIdError(formatId(this.#memberId), config));
+  }
+
+  /** A member publishes only after its WAL has an entry of a leader, so a new member has never published. */
+  get #isNew(): boolean {
+    return this.startedNew && !this.log.hasLeaderEntry;
+  }
+
+  async #findDifference(peerId: bigint, report: PeerReport, wasIsolated: boolean): Promise<Difference> {
+    const { membership } = this.#parts.state;
+    const { url, members, history } = report;
+    const peer = members.find(({ id }) => id === peerId);
+    const listsThisMember = this.#listsThisMember(report);
+    if (this.#isNew && (listsThisMember || history?.publishing.includes(this.#memberId) === true)) {
+      // Members may be restored one after another while the rest of the old cluster still runs.
+      if (!this.#isRestored) this.refuseUsedId();
+      return "the peer belongs to a cluster in which this member's ID was already used";
+    }
+    const logs = this.log.compare(history?.entries ?? []);
+    if (logs !== "unknown") return logs === "same" ? undefined : "the committed Raft entries differ";
+    if (peer === undefined || !isPublished(peer)) {
+      // An initial member may have been restored from another snapshot. A quorate member checks that itself.
+      const isUnverified = history === undefined && peer !== undefined && peer.name !== "";
+      if (isUnverified) void this.#compareLater(peerId, url, false);
+      return undefined;
+    }
+    const isPublishedHere = isPublished(membership.member(this.#memberId));
+    const mayLackOwnHistory = isPublishedHere && !listsThisMember;
+    const mayLackPeerHistory = isPublishedHere && !isPublished(membership.member(peerId));
+    if (!mayLackOwnHistory && !mayLackPeerHistory) return undefined;
+    // One of the two either lags since the other's first start, or belongs to a cluster that formed without the other.
+    const { comparison } = this;
+    const publication = mayLackOwnHistory ? comparison.ownPublication(url) : comparison.peerPublication(peer);
+    const found = await this.#decide(publication, () => comparison.commonRevision(url));
+    if (found !== undefined) return found.difference;
+    if (wasIsolated) return this.#differences.get(peerId);
+    void this.#compareLater(peerId, url, mayLackOwnHistory);
+    return undefined;
+  }
+
+  /** The linearizable read may need this very connection, so the wait is limited. @returns undefined if undecided. */
+  async #decide(
+    publication: Promise<Difference>,
+    compareHashes: () => Promise<Difference>,
+  ): Promise<{ readonly difference: Difference } | undefined> {
+    const limitMs = this.#parts.base.config.electionTimeoutMs;
+    const limited = (comparing: Promise<Difference>) =>
+      Promise.race([comparing.then((difference) => ({ difference })), this.#pause(limitMs)]).catch(() => undefined);
+    const found = await limited(publication);
+    if (found !== undefined) return found;
+    const hashes = await limited(compareHashes());
+    return hashes?.difference === undefined ? undefined : hashes;
+  }
+
+  /** Repeats the comparison while the peer stays connected, until both members are up to date and it succeeds. */
+  async #compareLater(peerId: bigint, url: string, mayLackOwnHistory: boolean): Promise<void> {
+    const { config, lifecycle } = this.#parts.base;
+    const isRunning = this.#pending.has(peerId);
+    this.#pending.set(peerId, mayLackOwnHistory);
+    if (isRunning) return;
+    for (let delayMs = config.heartbeatIntervalMs; ; delayMs = Math.min(2 * delayMs, RETRY_MS_MAX)) {
+      await this.#pause(delayMs);
+      if (lifecycle.isStopping || this.gate.isIsolated(peerId) || this.#parts.urlsOf(peerId).length === 0) break;
+      if (!this.gate.isOpen(peerId)) continue;
+      try {
+        let difference = await this.comparison.ownPublication(url);
+        if (difference === undefined) this.#pending.set(peerId, false);
+        difference ??= await this.comparison.caughtUp(url);
+        if (difference === undefined) break;
+        this.isolate(peerId, difference);
+        // The peer has been admitted, so it may be serving already.
+        this.#raiseAlarm(peerId);
+      } catch (error) {
+        this.#logger.debug("cannot compare the history of a peer yet", { "remote-peer-id": formatId(peerId), error });
+      }
+    }
+    this.#pending.delete(peerId);
+  }
+
+  /** The peer has a different history. If this member served in it too, the local cluster may be the second one. */
+  #reactToSecondCluster(peerId: bigint, report: PeerReport): void {
+    if (this.#isRestored || !this.#listsThisMember(report)) return;
+    const peer = this.#parts.state.membership.member(peerId);
+    if (peer === undefined && this.startedNew) this.refuseUsedId();
+    else if (peer !== undefined && !isPublished(peer)) this.#raiseAlarm(peerId);
+  }
+
+  #raiseAlarm(peerId: bigint): void {
+    const { consensus, lifecycle, config } = this.#parts.base;
+    const retry = (): void => lifecycle.after(config.electionTimeoutMs, () => this.#raiseAlarm(peerId));
+    if (!this.gate.isIsolated(peerId) || this.#parts.state.membership.member(peerId) === undefined) return;
+    if (consensus.node.lead === NONE) return retry();
+    const proposeAlarm = (request: Uint8Array): void =>
+      consensus.propose("alarm", request, (error) => error === undefined || retry());
+    raiseAlarm({ proposeAlarm }, peerId);
+  }
+
+  #listsThisMember({ members }: PeerReport): boolean {
+    return isPublished(members.find(({ id }) => id === this.#memberId));
+  }
+
+  /** Undefined if no URL of the peer responds for this cluster. */
+  async #fetchReport(peerId: bigint, urls = this.#parts.urlsOf(peerId)): Promise<PeerReport | undefined> {
+    const { base, client } = this.#parts;
+    try {
+      return await Promise.any(urls.map((url) => this.#fetchFrom(client, url, peerDialTimeoutMs(base.config))));
+    } catch (error) {
+      const fields = { "remote-peer-id": formatId(peerId), error: asError(error) };
+      this.#logger.debug("cannot fetch the history of a peer", fields);
+      return undefined;
+    }
+  }
+
+  async #fetchFrom(client: PeerClient, url: string, timeoutMs: number): Promise<PeerReport> {
+    // In this order, a publication that the peer applies meanwhile appears in one of the responses.
+    const history = await client.history(url, this.log.committed, timeoutMs);
+    const { clusterId, members } = await client.members(url, timeoutMs);
+    if (clusterId !== this.#parts.base.bootstrapped.clusterId) throw new Error("cluster ID mismatch");
+    return { url, members, history };
+  }
+
+  #logIsolation(peerId: bigint, difference: string): void {
+    if (this.#parts.base.lifecycle.isStopping) return;
+    this.#logger.error("isolated a peer whose history differs from this member's", {
+      "local-member-id": formatId(this.#memberId),
+      "remote-peer-id": formatId(peerId),
+      difference,
+      advice,
+    });
+  }
+
+  /** Never resolves if the member stops first. */
+  #pause(ms: number): Promise<undefined> {
+    return new Promise((resolve) => this.#parts.base.lifecycle.after(ms, () => resolve(undefined)));
+  }
+}

@@ -1,0 +1,112 @@
+/**
+ * What the local Raft log proves about this member's history. Committed entries never change, so two members that have
+ * committed different entries at one index belong to different histories, whatever their lag.
+ */
+import { updateCrc32c } from "../../base/crc32c.ts";
+import type { EntryChecksum, HistoryReport } from "../../peer/history-handler.ts";
+import type { MemoryStorage } from "../../raft/memory-storage.ts";
+import { type Entry, EntryType, type Message, MessageType } from "../../wire/raft/types.ts";
+import { decodeEntryRequest, shortEntryBytesMax } from "../apply/entry-request.ts";
+import type { Applied } from "../consensus/applied.ts";
+
+/** The term of a bootstrapped or restored log. Every leader has a higher term. */
+export const BOOTSTRAP_TERM = 1;
+/** Several entries are compared, because the first entry of every leader is empty. */
+const COMPARED_ENTRIES = 8;
+/** Bytes checksummed at each end of an entry. They include its request ID, which is unique. */
+const SAMPLE_BYTES = 256;
+/** Bounds the search for publications among the entries that are not applied yet. */
+const UNAPPLIED_BYTES_MAX = 256 * 1024;
+
+export class LogHistory {
+  readonly #storage: MemoryStorage;
+  readonly #applied: Pick<Applied, "index" | "term">;
+  readonly #commitAtStart: number;
+
+  constructor(storage: MemoryStorage, applied: Pick<Applied, "index" | "term">) {
+    this.#storage = storage;
+    this.#applied = applied;
+    this.#commitAtStart = storage.initialState().hardState.commit;
+  }
+
+  /** Whether the WAL holds an entry that a leader created. */
+  get hasLeaderEntry(): boolean {
+    return (this.#storage.term(this.#storage.lastIndex()) ?? 0) > BOOTSTRAP_TERM;
+  }
+
+  get isReplayed(): boolean {
+    return this.#applied.index >= this.#commitAtStart;
+  }
+
+  /** The stored entries up to this index are committed. */
+  get committed(): number {
+    const { index, term } = this.#applied;
+    // While a snapshot is installed, the log in memory still holds entries that were never committed.
+    return this.isReplayed && this.#storage.term(index) === term ? index : this.#commitAtStart;
+  }
+
+  report(upTo: number): HistoryReport {
+    const last = Math.min(upTo, this.committed);
+    const indexes = Array.from({ length: COMPARED_ENTRIES }, (_, back) => last - back);
+    return { entries: indexes.flatMap((index) => this.#checksumAt(index) ?? []), publishing: this.#publishing() };
+  }
+
+  /** `unknown`: the logs have no entry in common that identifies a history. */
+  compare(remote: readonly EntryChecksum[]): "same" | "different" | "unknown" {
+    let isSame = false;
+    for (const { index, term, checksum } of remote) {
+      const local = this.#checksumAt(index);
+      if (local === undefined) continue;
+      if (local.term !== term) return "different";
+      if (local.checksum === undefined || checksum === undefined) continue;
+      if (local.checksum !== checksum) return "different";
+      isSame = true;
+    }
+    return isSame ? "same" : "unknown";
+  }
+
+  /** Whether an append shows that a current leader lacks a committed entry, which Raft rules out within one history. */
+  contradicts(message: Message, currentTerm: number): boolean {
+    if (message.type !== MessageType.App || message.term < currentTerm) return false;
+    const { committed } = this;
+    if (message.index > committed) return false;
+    if (!this.#mayHave(message.index, message.logTerm)) return true;
+    for (const { index, term } of message.entries) {
+      if (index > committed) break;
+      if (!this.#mayHave(index, term)) return true;
+    }
+    return false;
+  }
+
+  #mayHave(index: number, term: number): boolean {
+    return (this.#storage.term(index) ?? term) === term;
+  }
+
+  #checksumAt(index: number): EntryChecksum | undefined {
+    const term = index > 0 && index <= this.committed ? this.#storage.term(index) : undefined;
+    if (term === undefined) return undefined;
+    // Every member writes the bootstrap entries itself, from its own flags.
+    const data = term > BOOTSTRAP_TERM ? this.#storage.entries(index, index + 1, Infinity)?.[0].data : undefined;
+    if (data === undefined || data.length === 0) return { index, term };
+    const head = updateCrc32c(0, data.subarray(0, SAMPLE_BYTES));
+    return { index, term, checksum: updateCrc32c(head, data.subarray(-SAMPLE_BYTES)) };
+  }
+
+  #publishing(): bigint[] {
+    const end = this.#storage.lastIndex() + 1;
+    const start = this.#applied.index + 1;
+    const entries = start < end ? this.#storage.entries(start, end, UNAPPLIED_BYTES_MAX) : undefined;
+    return entries?.flatMap(publisherOf) ?? [];
+  }
+}
+
+function publisherOf({ type, data }: Entry): bigint[] {
+  if (type !== EntryType.Normal || data.length === 0 || data.length > shortEntryBytesMax) return [];
+  try {
+    const request = decodeEntryRequest(data);
+    return request.kind === "clusterMemberAttrSet" ? [request.clusterMemberAttrSet.memberID] : [];
+  } catch {
+    // The apply loop reports an entry that cannot be decoded.
+    return [];
+  }
+}

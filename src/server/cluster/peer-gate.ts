@@ -1,0 +1,130 @@
+/**
+ * Passes Raft messages to and from a peer only after it has been checked. The check is repeated whenever the connection
+ * changes, because another process with another data directory may then be using the peer's ID.
+ *
+ *     unchecked ──► checking: messages are queued ─┬─► open: the queue is delivered
+ *         ▲                                        ├─► isolated: messages are dropped
+ *         └──────── the peer does not respond ─────┘
+ */
+import type { Clock } from "../../platform/clock.ts";
+import type { Message } from "../../wire/raft/types.ts";
+
+/** Limits of one peer's queue. Raft retransmits what exceeds them. */
+const QUEUED_MESSAGES_MAX = 256;
+const QUEUED_BYTES_MAX = 4 << 20;
+/** Minimum interval between checks of a peer that shows no sign of running. */
+const RETRY_MS = 500;
+
+/** `unreachable` leaves the peer unchecked, or isolated if it was. */
+export type Admission = "open" | "isolated" | "unreachable";
+
+export interface GateCheck {
+  readonly peerId: bigint;
+  /** The peer has connected or sent a message, so it is running even if it cannot be dialed. */
+  readonly isRunning: boolean;
+  readonly wasIsolated: boolean;
+}
+
+export interface PeerGateParts {
+  readonly clock: Clock;
+  /** Never rejects. */
+  readonly check: (request: GateCheck) => Promise<Admission>;
+  /** Takes a queued message, incoming or outgoing, and tells whether it was admitted. */
+  readonly release: (message: Message, isIncoming: boolean, isAdmitted: boolean) => void;
+}
+
+interface Link {
+  state: "unchecked" | "open" | "isolated";
+  isChecking: boolean;
+  /** The peer has shown that it runs since the current check began. */
+  isRunning: boolean;
+  failedAtMs: number;
+  queue: { readonly message: Message; readonly isIncoming: boolean }[];
+  queuedBytes: number;
+}
+
+export class PeerGate {
+  readonly #parts: PeerGateParts;
+  readonly #links = new Map<bigint, Link>();
+
+  constructor(parts: PeerGateParts) {
+    this.#parts = parts;
+  }
+
+  isOpen(peerId: bigint): boolean {
+    return this.#links.get(peerId)?.state === "open";
+  }
+
+  isIsolated(peerId: bigint): boolean {
+    return this.#links.get(peerId)?.state === "isolated";
+  }
+
+  /** Takes a message from or to a peer that is not open. @returns false if it was dropped. */
+  hold(peerId: bigint, message: Message, isIncoming: boolean): boolean {
+    const link = this.#linkOf(peerId);
+    if (link.state === "isolated") return false;
+    link.isRunning ||= isIncoming;
+    if (link.isRunning || this.#parts.clock.monotonic() - link.failedAtMs >= RETRY_MS) void this.#check(peerId, link);
+    if (!link.isChecking || link.queue.length >= QUEUED_MESSAGES_MAX || link.queuedBytes >= QUEUED_BYTES_MAX) {
+      return false;
+    }
+    link.queue.push({ message, isIncoming });
+    for (const { data } of message.entries) link.queuedBytes += data.length;
+    return true;
+  }
+
+  /** The peer has opened a connection. */
+  connected(peerId: bigint): void {
+    const link = this.#linkOf(peerId);
+    this.close(peerId);
+    link.isRunning = true;
+    void this.#check(peerId, link);
+  }
+
+  /** Requires another check before the next message passes. */
+  close(peerId: bigint): void {
+    const link = this.#links.get(peerId);
+    if (link?.state === "open") link.state = "unchecked";
+  }
+
+  /** Drops the peer's messages until it reconnects and passes a check. */
+  isolate(peerId: bigint): void {
+    this.#linkOf(peerId).state = "isolated";
+  }
+
+  #linkOf(peerId: bigint): Link {
+    let link = this.#links.get(peerId);
+    if (link === undefined) {
+      link = {
+        state: "unchecked",
+        isChecking: false,
+        isRunning: false,
+        failedAtMs: -Infinity,
+        queue: [],
+        queuedBytes: 0,
+      };
+      this.#links.set(peerId, link);
+    }
+    return link;
+  }
+
+  async #check(peerId: bigint, link: Link): Promise<void> {
+    if (link.isChecking) return;
+    const { clock, check, release } = this.#parts;
+    let admission: Admission;
+    link.isChecking = true;
+    // A peer may start while a check that began earlier is failing.
+    do {
+      const { isRunning, state } = link;
+      link.isRunning = false;
+      admission = await check({ peerId, isRunning, wasIsolated: state === "isolated" });
+      if (state !== "isolated" && link.state === "isolated") admission = "isolated";
+    } while (admission === "unreachable" && link.isRunning);
+    link.isChecking = false;
+    link.isRunning = false;
+    if (admission === "unreachable") link.failedAtMs = clock.monotonic();
+    else link.state = admission;
+    link.queuedBytes = 0;
+    for (const { message, isIncoming } of link.queue.splice(0)) release(message, isIncoming, admission === "open");
+  }
+}

@@ -1,0 +1,102 @@
+/**
+ * Compares the applied state of this member with a peer's, using only endpoints that upstream etcd also serves. Lag
+ * cannot cause a difference: after a linearizable read, a member's state includes whatever any member had applied before.
+ * On a peer, `/downgrade/enabled` performs that read.
+ */
+import { type ClusterMember, isPublished } from "../../membership/member.ts";
+import type { PeerClient } from "../../peer/client.ts";
+import type { RevisionHash } from "../../peer/handlers.ts";
+import type { MemberState } from "../apply/state.ts";
+import type { MemberContext } from "../consensus/member-context.ts";
+import { requestTimeoutMs } from "../contract/config.ts";
+import { hashKv, hashTimeoutMs, isDeclined, PRESENT } from "./peer-hashes.ts";
+
+export interface StateComparisonParts {
+  readonly base: MemberContext;
+  readonly state: Pick<MemberState, "store" | "membership" | "backend">;
+  readonly client: PeerClient;
+}
+
+/** How the states differ; undefined if they do not. */
+export type Difference = string | undefined;
+
+/** All methods reject if the comparison is impossible now, for example without a leader or during a compaction. */
+export class StateComparison {
+  readonly #parts: StateComparisonParts;
+
+  constructor(parts: StateComparisonParts) {
+    this.#parts = parts;
+  }
+
+  /** Checks that the peer's history includes this member's publication. Needs a quorum on the peer's side only. */
+  async ownPublication(url: string): Promise<Difference> {
+    const { base, state, client } = this.#parts;
+    const timeoutMs = requestTimeoutMs(base.config);
+    const { memberId } = base.bootstrapped;
+    const wasPublished = isPublished(state.membership.member(memberId));
+    await client.downgradeEnabled(url, timeoutMs);
+    const { members } = await client.members(url, timeoutMs);
+    if (!wasPublished || isPublished(members.find(({ id }) => id === memberId))) return undefined;
+    return "the peer is up to date, but does not list this member as started";
+  }
+
+  /** Checks that this member's history includes the publication that the peer reported. Needs a local quorum only. */
+  async peerPublication(peer: ClusterMember): Promise<Difference> {
+    const { base, state } = this.#parts;
+    await base.consensus.confirmRead();
+    if (isPublished(state.membership.member(peer.id)) || state.membership.isRemoved(peer.id)) return undefined;
+    return "the peer has been a member before, but not in this member's history";
+  }
+
+  /** Compares the revisions and HashKV after a linearizable read on both members. */
+  async caughtUp(url: string): Promise<Difference> {
+    const { base, state } = this.#parts;
+    const { store } = state;
+    const before = store.currentRevision;
+    const missing = await this.ownPublication(url);
+    if (missing !== undefined) return missing;
+    const remote = await this.#remoteHash(url, PRESENT);
+    if (remote === undefined) return undefined;
+    const revision = remote.currentRevision;
+    if (revision < before) return `the peer is up to date at revision ${revision}, but this member has ${before}`;
+    await base.consensus.confirmRead();
+    if (store.currentRevision >= revision) return this.#compareHash(remote, revision);
+    return `this member is up to date at revision ${store.currentRevision}, but the peer has ${revision}`;
+  }
+
+  /** Compares HashKV at the lower of the two revisions. Needs no quorum. */
+  async commonRevision(url: string): Promise<Difference> {
+    const present = await this.#remoteHash(url, PRESENT);
+    if (present === undefined) return undefined;
+    const revision = Math.min(present.currentRevision, this.#parts.state.store.currentRevision);
+    const remote = revision === present.currentRevision ? present : await this.#remoteHash(url, revision);
+    // For the revision of a compaction, the peer returns a cached hash that follows other rules.
+    if (remote?.compactRevision !== present.compactRevision) throw new Error("the peer has compacted");
+    return this.#compareHash(remote, revision);
+  }
+
+  async #compareHash(remote: RevisionHash, revision: number): Promise<Difference> {
+    const { store } = this.#parts.state;
+    const incomparable = (): Error => new Error("the compact revisions differ");
+    if (store.compactRevision !== remote.compactRevision) throw incomparable();
+    const { clock } = this.#parts.base.platform;
+    const local = await hashKv({ store, clock }, revision === store.currentRevision ? PRESENT : revision);
+    if (local.compactRevision !== remote.compactRevision) throw incomparable();
+    if (local.hash === remote.hash) return undefined;
+    // Without live keys, upstream's hash depends on the progress of a compaction.
+    if (local.compactRevision > 0 && local.keyCount === 0) return undefined;
+    return `HashKV at revision ${revision} is ${remote.hash} on the peer and ${local.hash} on this member`;
+  }
+
+  /** Undefined if the peer's database is a copy that it received and could not verify yet. */
+  async #remoteHash(url: string, revision: number): Promise<RevisionHash | undefined> {
+    const { base, state, client } = this.#parts;
+    const timeoutMs = hashTimeoutMs(requestTimeoutMs(base.config), state.backend.size);
+    try {
+      return await client.hashKv(url, base.bootstrapped.clusterId, revision, timeoutMs);
+    } catch (error) {
+      if (isDeclined(error, "unverified")) return undefined;
+      throw error;
+    }
+  }
+}

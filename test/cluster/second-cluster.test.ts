@@ -1,0 +1,230 @@
+/** Members with the same IDs and different histories never serve different reads, and no history is overwritten. */
+import { afterEach, describe, expect, test } from "vitest";
+import { createStderrLogger } from "../../src/platform/node/index.ts";
+import { VirtualClock } from "../../src/platform/virtual/index.ts";
+import { restoreSnapshot } from "../../src/restore/restore.ts";
+import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
+import { hasAlarm, isolation, launch, memberOf, read, startAll, write } from "../support/lost-volumes.ts";
+import { propose } from "../support/member.ts";
+import { VirtualFleet } from "../support/virtual-fleet.ts";
+
+const all = ["m1", "m2", "m3"];
+const shortLog = ["--snapshot-count=10", "--snapshot-catchup-entries=5"];
+const database = "/etcd/member/snap/db";
+
+let fleet: VirtualFleet;
+
+afterEach(() => fleet.close());
+
+interface History {
+  readonly writes: number;
+  readonly elections?: number;
+  readonly compacts?: boolean;
+}
+
+async function make(names: readonly string[], value: string, { writes, elections = 0, compacts }: History) {
+  for (let count = 0; count < elections; count++) {
+    for (const name of names) fleet.kill(name);
+    await startAll(fleet, names);
+  }
+  await write(fleet, names[0], value, writes);
+  if (compacts === true) await compact(names[0]);
+}
+
+async function compact(name: string): Promise<void> {
+  const member = memberOf(fleet, name);
+  const request = { revision: BigInt(member.store.currentRevision), physical: false };
+  await fleet.run(propose(member, "compaction", CompactionRequest.encode(request).finish()));
+  await fleet.pass(300);
+}
+
+/** m3 is down with the first history; m1 and m2 have lost their volumes and made a second one. */
+async function formTwice(first: History, second: History, flags: readonly string[] = []): Promise<void> {
+  fleet = await VirtualFleet.found(3, flags);
+  await make(all, "first", first);
+  fleet.kill("m3");
+  fleet.wipe("m1");
+  fleet.wipe("m2");
+  await startAll(fleet, ["m1", "m2"]);
+  await make(["m1", "m2"], "second", second);
+}
+
+async function expectFirstHistory(name: string, writes: number): Promise<void> {
+  for (const each of all) fleet.kill(each);
+  await startAll(fleet, [name], ["--force-new-cluster"]);
+  expect(await read(fleet, name)).toBe("first");
+  expect(memberOf(fleet, name).store.currentRevision).toBe(1 + writes);
+}
+
+describe("the survivor of a cluster that was bootstrapped again", () => {
+  test.each<{ what: string; first: History; second: History; flags?: string[] }>([
+    { what: "an equal log length, term and revision", first: { writes: 3 }, second: { writes: 3 } },
+    { what: "a longer log", first: { writes: 20 }, second: { writes: 0 } },
+    { what: "a higher term", first: { writes: 1, elections: 2 }, second: { writes: 20 } },
+    { what: "a lower term", first: { writes: 20 }, second: { writes: 1, elections: 2 } },
+    {
+      what: "a log that the peers have compacted",
+      first: { writes: 2 },
+      second: { writes: 40, compacts: true },
+      flags: shortLog,
+    },
+    { what: "a compacted log", first: { writes: 40, compacts: true }, second: { writes: 0 }, flags: shortLog },
+  ])("is isolated with $what, and the peers raise the alarm", async ({ first, second, flags = [] }) => {
+    await formTwice(first, second, [...flags, "--quorate-repair"]);
+    launch(fleet, "m3");
+    await fleet.pass(8_000);
+    expect(await read(fleet, "m3")).toBe("refused");
+    expect(fleet.machine("m3").said(isolation)).toBe(true);
+    expect([hasAlarm(fleet, "m1"), hasAlarm(fleet, "m2")]).toEqual([true, true]);
+    await expectFirstHistory("m3", first.writes);
+  });
+
+  test("forms no quorum with one member of the second cluster", async () => {
+    await formTwice({ writes: 3 }, { writes: 3 });
+    fleet.kill("m2");
+    launch(fleet, "m3");
+    await fleet.pass(8_000);
+    expect([await read(fleet, "m1"), await read(fleet, "m3")]).toEqual(["refused", "refused"]);
+    await expectFirstHistory("m3", 3);
+  });
+
+  test("is isolated when it was only partitioned", async () => {
+    fleet = await VirtualFleet.found(3);
+    await write(fleet, "m3", "first");
+    for (const host of ["10.0.0.1", "10.0.0.2"]) fleet.internet.cut(host, "10.0.0.3");
+    fleet.wipe("m1");
+    fleet.wipe("m2");
+    await startAll(fleet, ["m1", "m2"]);
+    await write(fleet, "m1", "second");
+    fleet.internet.healAll();
+    for (let count = 0; count < 2; count++) expect(await read(fleet, "m3")).toBe("refused");
+    expect(hasAlarm(fleet, "m1")).toBe(true);
+  });
+
+  test("is not repaired from the majority after the initial corruption check", async () => {
+    await formTwice({ writes: 3 }, { writes: 5 });
+    const start = fleet.restart("m3", ["--feature-gates=InitialCorruptCheck=true", "--quorate-repair"]);
+    await expect(fleet.run(start)).rejects.toThrow("found data inconsistency with peers");
+    await expectFirstHistory("m3", 3);
+  });
+
+  test("is not repaired from the majority when its database is lost", async () => {
+    await formTwice({ writes: 20 }, { writes: 40 }, shortLog);
+    fleet.diskOf("m3").rename(database, "/db");
+    await expect(fleet.run(fleet.restart("m3", ["--quorate-repair"]))).rejects.toThrow("is missing");
+    expect(fleet.machine("m3").said("may have bootstrapped a second cluster")).toBe(true);
+    fleet.diskOf("m3").rename("/db", database);
+    await expectFirstHistory("m3", 20);
+  });
+});
+
+test("a member is isolated after a stale peer and an empty one have replaced its committed entries", async () => {
+  fleet = VirtualFleet.plan(3);
+  await startAll(fleet, ["m1", "m3"]);
+  await fleet.pass(300);
+  fleet.kill("m1");
+  await startAll(fleet, ["m2"]);
+  await write(fleet, "m2", "first", 3);
+  fleet.kill("m3");
+  fleet.wipe("m2");
+  await startAll(fleet, ["m1", "m2"]);
+  await write(fleet, "m2", "second", 5);
+  launch(fleet, "m3");
+  await fleet.pass(5_000);
+  expect(await read(fleet, "m3")).toBe("refused");
+  fleet.kill("m3");
+  const start = fleet.restart("m3", ["--feature-gates=InitialCorruptCheck=true"]);
+  await expect(fleet.run(start)).rejects.toThrow("found data inconsistency with peers");
+  await expectFirstHistory("m3", 3);
+});
+
+describe("members restored under the same IDs", () => {
+  function backUp(name: string): Uint8Array {
+    const file = fleet.diskOf(name).open(database, "read");
+    const bytes = new Uint8Array(fleet.diskOf(name).stat(database).size);
+    file.readSync(bytes, 0);
+    file.close();
+    return bytes;
+  }
+
+  async function restore(name: string, snapshot: Uint8Array): Promise<void> {
+    fleet.wipe(name);
+    const disk = fleet.diskOf(name);
+    const file = disk.open("/backup.db", "create", 0o600);
+    file.writeSync(snapshot, 0);
+    file.close();
+    const log = createStderrLogger("fatal", () => undefined);
+    const host = { disk, log, clock: new VirtualClock(fleet.scheduler) };
+    const initialCluster = all.map((each) => `${each}=${fleet.machine(each).peerUrl}`).join(",");
+    const options = { name, initialCluster, initialClusterToken: "etcd-cluster", dataDir: "/etcd" };
+    await fleet.run(
+      restoreSnapshot(host, {
+        ...options,
+        snapshotPath: "/backup.db",
+        skipHashCheck: true,
+        initialMmapSize: 0n,
+        walDir: undefined,
+        bumpRevision: 0,
+      }),
+    );
+  }
+
+  /** Backups with the values `old` and `new`. */
+  async function twoBackups(): Promise<Record<string, Uint8Array>> {
+    fleet = await VirtualFleet.found(3);
+    await write(fleet, "m1", "old");
+    const old = backUp("m1");
+    await write(fleet, "m1", "new");
+    return { old, new: backUp("m1") };
+  }
+
+  test("serve without an alarm if they are restored one after another, while the old members still run", async () => {
+    const { old } = await twoBackups();
+    for (const name of all) {
+      await restore(name, old);
+      launch(fleet, name);
+      await fleet.pass(5_000);
+    }
+    for (const name of all) expect([await read(fleet, name), hasAlarm(fleet, name)]).toEqual(["old", false]);
+  });
+
+  test.each([
+    { majority: "old", minority: "new", isLate: false },
+    { majority: "new", minority: "old", isLate: false },
+    { majority: "new", minority: "old", isLate: true },
+    { majority: "old", minority: "none", isLate: false },
+  ])("serve only the majority's backup: $majority, not $minority; late: $isLate", async (row) => {
+    const backups = await twoBackups();
+    for (const name of all) fleet.wipe(name);
+    for (const name of ["m1", "m2"]) await restore(name, backups[row.majority]);
+    if (row.minority !== "none") await restore("m3", backups[row.minority]);
+    if (!row.isLate) launch(fleet, "m3");
+    await startAll(fleet, ["m1", "m2"]);
+    if (row.isLate) await write(fleet, "m1", row.majority, 5);
+    for (let count = 0; count < 2; count++) {
+      if (row.isLate || count > 0) launch(fleet, "m3");
+      await fleet.pass(5_000);
+      expect([await read(fleet, "m1"), await read(fleet, "m3")]).toEqual([row.majority, "refused"]);
+      fleet.kill("m3");
+    }
+    expect(fleet.machine("m3").said(isolation)).toBe(true);
+  });
+});
+
+test("lag, compaction, snapshots and restarts isolate no member", async () => {
+  fleet = VirtualFleet.plan(3, shortLog);
+  await startAll(fleet, ["m1", "m2"]);
+  // m1 lags from before the first start of m3, which is what a second cluster looks like.
+  fleet.kill("m1", "powerFailed");
+  await startAll(fleet, ["m3"]);
+  await make(["m2"], "first", { writes: 30, compacts: true });
+  fleet.kill("m2");
+  await startAll(fleet, ["m1"]);
+  await make(["m1"], "second", { writes: 30, compacts: true });
+  fleet.kill("m3", "powerFailed");
+  await startAll(fleet, ["m2", "m3"]);
+  for (const name of all) {
+    const state = [await read(fleet, name), hasAlarm(fleet, name), fleet.machine(name).said(isolation)];
+    expect(state).toEqual(["second", false, false]);
+  }
+});

@@ -1,0 +1,151 @@
+/** A member whose volume is lost never takes part under its old ID, and every legitimate first start still works. */
+import { afterEach, describe, expect, test } from "vitest";
+import { replaceMember } from "../../src/repair/replace-member.ts";
+import { UsedIdError } from "../../src/server/contract/start-error.ts";
+import { isolation, launch, memberOf, read, startAll, write } from "../support/lost-volumes.ts";
+import { VirtualFleet } from "../support/virtual-fleet.ts";
+
+const existing = ["--initial-cluster-state=existing"];
+
+let fleet: VirtualFleet;
+
+afterEach(() => fleet.close());
+
+/** Starts the member, runs `meanwhile`, and expects it to exit without having voted or followed a leader. */
+async function expectRefused(name: string, flags: readonly string[], meanwhile?: () => Promise<void>): Promise<void> {
+  const machine = fleet.machine(name);
+  machine.lines.length = 0;
+  launch(fleet, name, flags);
+  await meanwhile?.();
+  await fleet.pass(4_000);
+  expect(machine.failure).toBeInstanceOf(UsedIdError);
+  expect(machine.failure?.message).toMatch(/^member [0-9a-f]+ has already been bootstrapped$/);
+  expect(machine.lines.filter((line) => /cast Msg(Pre)?Vote|elected leader/.test(line))).toEqual([]);
+}
+
+describe("an empty volume is refused", () => {
+  test.each([{ flags: [] }, { flags: existing }])("by a peer that lacks the last write: $flags", async ({ flags }) => {
+    fleet = await VirtualFleet.found(3);
+    await fleet.pass(300);
+    fleet.kill("m3");
+    await write(fleet, "m1", "acknowledged");
+    fleet.kill("m1");
+    fleet.wipe("m2");
+    launch(fleet, "m3");
+    await fleet.pass(300);
+    await expectRefused("m2", flags);
+    await startAll(fleet, ["m1"]);
+    expect(await read(fleet, "m1")).toBe("acknowledged");
+  });
+
+  test.each([{ flags: [] }, { flags: existing }])("although the first peer is stale: $flags", async ({ flags }) => {
+    fleet = VirtualFleet.plan(3);
+    await startAll(fleet, ["m1", "m3"]);
+    fleet.kill("m1");
+    await startAll(fleet, ["m2"]);
+    await fleet.pass(300);
+    fleet.wipe("m2");
+    fleet.internet.cut("10.0.0.1", "10.0.0.3");
+    launch(fleet, "m1");
+    await fleet.pass(300);
+    await expectRefused("m2", flags);
+  });
+
+  test.each([
+    { restarts: 0, flags: [] },
+    { restarts: 2, flags: [] },
+    { restarts: 1, flags: ["--pre-vote=false"] },
+  ])("by a peer that starts later, after $restarts restarts: $flags", async ({ restarts, flags }) => {
+    fleet = await VirtualFleet.found(3, flags);
+    await write(fleet, "m1", "acknowledged");
+    fleet.kill("m1");
+    fleet.kill("m3");
+    fleet.wipe("m2");
+    for (let count = 0; count < restarts; count++) {
+      launch(fleet, "m2");
+      await fleet.pass(4_000);
+      fleet.kill("m2");
+    }
+    await expectRefused("m2", [], async () => {
+      await fleet.pass(4_000);
+      expect(fleet.machine("m2").failure).toBeUndefined();
+      launch(fleet, "m3");
+    });
+    await expectRefused("m2", []);
+  });
+
+  test("for a member that was added, and the remedy in the message works", async () => {
+    fleet = await VirtualFleet.found(2);
+    await fleet.pass(6_000);
+    const { peerUrl } = fleet.machine("m3");
+    const cluster = `--initial-cluster=${[...fleet.machines.values()].map((one) => `${one.name}=${one.peerUrl}`).join(",")}`;
+    await fleet.run(memberOf(fleet, "m1").changes.add([peerUrl], false));
+    await startAll(fleet, ["m3"], [...existing, cluster]);
+    await write(fleet, "m3", "acknowledged");
+    fleet.wipe("m3");
+    await expectRefused("m3", [...existing, cluster]);
+    expect(fleet.machine("m3").failure).toHaveProperty(
+      "advice",
+      expect.stringContaining(`\`quorate member replace m3 --with m3=${peerUrl}\``),
+    );
+    const say = (line: string): void => {
+      if (line.startsWith("Start it now")) void fleet.start("m3", ["--join=http://10.0.0.1:2380"]);
+    };
+    const wish = { old: "m3", name: "m3", peerUrls: [peerUrl] };
+    await fleet.run(replaceMember({ access: fleet.access("m1"), wish, say }));
+    expect(await read(fleet, "m3")).toBe("acknowledged");
+  });
+
+  test("for the first member of a cluster that has grown, whose flags name no peer; also after a restart", async () => {
+    fleet = await VirtualFleet.found(1);
+    for (const name of ["m2", "m3"]) {
+      await fleet.pass(6_000);
+      await fleet.run(memberOf(fleet, "m1").changes.add([fleet.machine(name).peerUrl], false));
+      await fleet.run(fleet.start(name, ["--join=http://10.0.0.1:2380"]));
+    }
+    await write(fleet, "m1", "acknowledged");
+    fleet.wipe("m1");
+    for (let count = 0; count < 2; count++) {
+      launch(fleet, "m1");
+      await fleet.pass(4_000);
+      expect(fleet.machine("m1").failure).toBeInstanceOf(UsedIdError);
+    }
+    await write(fleet, "m2", "later");
+    expect(await read(fleet, "m3")).toBe("later");
+  });
+});
+
+describe("a first start works", () => {
+  test.each([{ flags: [] }, { flags: existing }])("long after that of the peers: $flags", async ({ flags }) => {
+    fleet = VirtualFleet.plan(3, ["--snapshot-count=10", "--snapshot-catchup-entries=5"]);
+    await startAll(fleet, ["m1", "m2"]);
+    await write(fleet, "m1", "early", 30);
+    await startAll(fleet, ["m3"], flags);
+    expect(await read(fleet, "m3")).toBe("early");
+    expect([...fleet.machines.values()].some((machine) => machine.said(isolation))).toBe(false);
+  });
+
+  test.each([{ flags: [] }, { flags: existing }])("after a power loss at any write: $flags", async ({ flags }) => {
+    fleet = VirtualFleet.plan(3, ["--heartbeat-interval=500", "--election-timeout=2500"]);
+    await startAll(fleet, ["m1", "m2"]);
+    await write(fleet, "m1", "early");
+    const machine = fleet.machine("m3");
+    // Every attempt continues on the remains of the previous one and gets one disk operation further.
+    for (let operations = 1; machine.running === undefined; operations++) {
+      let hasCrashed = false;
+      machine.drive.crashAt(machine.drive.operationCount + operations, () => {
+        hasCrashed = true;
+        machine.platform?.clock.stop();
+      });
+      launch(fleet, "m3", flags);
+      await fleet.scheduler.runUntil(() => hasCrashed || (machine.running ?? machine.failure) !== undefined);
+      expect(machine.failure).not.toBeInstanceOf(UsedIdError);
+      if (hasCrashed) fleet.kill("m3", "powerFailed");
+      else expect(machine.failure).toBeUndefined();
+    }
+    fleet.kill("m3", "powerFailed");
+    machine.drive.crashAt(Infinity, () => undefined);
+    await startAll(fleet, ["m3"], flags);
+    expect(await read(fleet, "m3")).toBe("early");
+  });
+});
