@@ -15,7 +15,10 @@ import { type BackendReader, type Bucket, buckets, keySizeMax } from "../storage
 import { scanBucket } from "../storage/backend/scan-bucket.ts";
 import type { BackendWriter } from "../storage/backend/schema.ts";
 import { EtcdError } from "../wire/errors.ts";
+import { decodeName, decodeWithNames, encodeName, encodeWithNames } from "../wire/exact-names.ts";
 import { Permission, Role, User } from "../wire/gen/authpb/auth.ts";
+import { bytesField } from "../wire/hot/wire-reader.ts";
+import { MessageBuilder } from "../wire/message-builder.ts";
 import { decodeWithList, encodeWithList } from "../wire/long-list.ts";
 
 export type AuthReader = Pick<BackendReader, "get" | "range">;
@@ -23,7 +26,13 @@ export type AuthReader = Pick<BackendReader, "get" | "range">;
 /** What users and roles need of the backend. */
 export interface AuthBackend extends AuthReader, BackendWriter {}
 
+export interface StoredUser extends User {
+  /** `options` as stored. etcd keeps unknown fields in them. */
+  readonly encodedOptions: Uint8Array | undefined;
+}
+
 const permissionsField = 2;
+const optionsField = 4;
 const enabledKey = new Uint8Array(Buffer.from("authEnabled", "latin1"));
 const revisionKey = new Uint8Array(Buffer.from("authRevision", "latin1"));
 
@@ -52,18 +61,22 @@ export function writeRevision(backend: AuthBackend, revision: number): void {
   backend.put(buckets.auth, revisionKey, row);
 }
 
-export function readUser(backend: AuthBackend, name: string): User | undefined {
+export function readUser(backend: AuthBackend, name: string): StoredUser | undefined {
   // No row has an empty name; a caller without credentials has one.
-  const row = name === "" ? undefined : backend.get(buckets.authUsers, Buffer.from(name));
+  const row = name === "" ? undefined : backend.get(buckets.authUsers, encodeName(name));
+  if (row === undefined) return undefined;
   try {
-    return row === undefined ? undefined : User.decode(row);
+    return { ...decodeWithNames(User, row), encodedOptions: bytesField(row, optionsField) };
   } catch (cause) {
     throw corruptRow("authUsers", cause);
   }
 }
 
-export function writeUser(backend: AuthBackend, user: User): void {
-  backend.put(buckets.authUsers, copyBytes(user.name), User.encode(user).finish());
+export function writeUser(backend: AuthBackend, user: StoredUser): void {
+  const row = new MessageBuilder();
+  row.append(encodeWithNames(User, { ...user, options: undefined }));
+  if (user.encodedOptions !== undefined) row.bytesField(optionsField, user.encodedOptions);
+  backend.put(buckets.authUsers, copyBytes(user.name), copyBytes(row.bytes));
 }
 
 export function deleteUser(backend: AuthBackend, user: User): void {
@@ -72,7 +85,7 @@ export function deleteUser(backend: AuthBackend, user: User): void {
 
 /** The result is owned. */
 export function* readRole(reader: AuthReader, name: string, meter: WorkMeter): Steps<Role | undefined> {
-  const row = name === "" ? undefined : reader.get(buckets.authRoles, Buffer.from(name));
+  const row = name === "" ? undefined : reader.get(buckets.authRoles, encodeName(name));
   if (row === undefined) return undefined;
   try {
     const decode = (bytes: Uint8Array): Permission => Permission.decode(bytes);
@@ -92,13 +105,13 @@ export function* writeRole(backend: AuthBackend, { name, keyPermission }: Role, 
 }
 
 export function deleteRole(backend: AuthBackend, name: string): void {
-  backend.delete(buckets.authRoles, copyBytes(Buffer.from(name)));
+  backend.delete(buckets.authRoles, copyBytes(encodeName(name)));
 }
 
 /** All names of a bucket, in byte order. */
 export function* readNames(reader: AuthReader, bucket: Bucket, meter: WorkMeter): Steps<string[]> {
   const names: string[] = [];
-  yield* scanBucket(reader, bucket, meter, (key) => names.push(asBuffer(key).toString()));
+  yield* scanBucket(reader, bucket, meter, (key) => names.push(decodeName(key)));
   return names;
 }
 
@@ -109,5 +122,5 @@ function corruptRow(bucket: string, cause: unknown): CorruptionError {
 
 /** A name is a database key. @throws {EtcdError} `nameTooLong`. */
 export function checkNameLength(name: string): void {
-  if (Buffer.byteLength(name) > keySizeMax) throw new EtcdError("nameTooLong");
+  if (encodeName(name).length > keySizeMax) throw new EtcdError("nameTooLong");
 }

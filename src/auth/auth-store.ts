@@ -10,7 +10,13 @@ import { goSortInSteps } from "../base/go-sort.ts";
 import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
-import { type Permission, Permission_Type as PermissionType, type Role, type User } from "../wire/gen/authpb/auth.ts";
+import { encodeName } from "../wire/exact-names.ts";
+import {
+  type Permission,
+  Permission_Type as PermissionType,
+  type Role,
+  UserAddOptions,
+} from "../wire/gen/authpb/auth.ts";
 import type {
   AuthRoleGrantPermissionRequest,
   AuthRoleRevokePermissionRequest,
@@ -30,14 +36,15 @@ import {
   readRevision,
   readRole,
   readUser,
+  type StoredUser,
   writeEnabled,
   writeRevision,
   writeRole,
   writeUser,
 } from "./auth-rows.ts";
 import { type Caller, rootRole, rootUser } from "./caller.ts";
-import { keyInterval, KeyIntervals } from "./key-intervals.ts";
-import { buildRoleAccess, loadRoleAccess, type RoleAccess } from "./role-access.ts";
+import { keyInterval } from "./key-intervals.ts";
+import { buildRoleAccess, loadRoleAccess, type RoleAccess, UserPermissions } from "./role-access.ts";
 import type { Tokens } from "./tokens.ts";
 
 export interface AuthStoreOptions {
@@ -45,6 +52,8 @@ export interface AuthStoreOptions {
   readonly meter?: WorkMeter;
   /** Bcrypt text of a password: only entries of members before 3.5 hold passwords in plain text. */
   readonly hashPassword: (password: string) => string;
+  /** Depends on the cluster version; see permission-tree.ts. Default: false. */
+  readonly ordersPermissionsByEnd?: () => boolean;
   /** Never told a password, a hash or a token. */
   readonly info: (message: string, fields?: Readonly<Record<string, unknown>>) => void;
   /** Told of a caller whose name is no user's: mostly the common name of a certificate. */
@@ -55,8 +64,8 @@ export interface AuthStoreOptions {
 interface Access {
   readonly isRoot: boolean;
   readonly roleCount: number;
-  readonly read: KeyIntervals;
-  readonly write: KeyIntervals;
+  readonly read: UserPermissions;
+  readonly write: UserPermissions;
 }
 
 /** What etcd answers for the role root, whatever is stored. */
@@ -127,15 +136,27 @@ export class AuthStore {
   /** @throws {EtcdError} `userEmpty`, `authOldRevision`, `permissionDenied`. */
   requireRead(caller: Caller, key: Uint8Array, rangeEnd: Uint8Array): void {
     const access = this.#accessAtRevision(caller);
-    if (access === undefined || isOpen(access.read, key, rangeEnd)) return;
+    if (access === undefined || access.read.cover(key, rangeEnd, this.#ordersByEnd)) return;
     throw new EtcdError("permissionDenied");
   }
 
   /** As {@link requireRead}, for puts and deletes. */
   requireWrite(caller: Caller, key: Uint8Array, rangeEnd: Uint8Array): void {
     const access = this.#accessAtRevision(caller);
-    if (access === undefined || isOpen(access.write, key, rangeEnd)) return;
+    if (access === undefined || access.write.cover(key, rangeEnd, this.#ordersByEnd)) return;
     throw new EtcdError("permissionDenied");
+  }
+
+  /** Does in steps the work that the first check of an inverted range would otherwise do in one. */
+  *prepareInvertedRanges({ username }: Caller): Steps<void> {
+    const access = this.#isEnabled ? this.#accessOf(username) : undefined;
+    if (access === undefined || access.isRoot) return;
+    yield* access.read.tree(this.#ordersByEnd, this.meter);
+    yield* access.write.tree(this.#ordersByEnd, this.meter);
+  }
+
+  get #ordersByEnd(): boolean {
+    return this.#options.ordersPermissionsByEnd?.() ?? false;
   }
 
   /** @throws {EtcdError} `userEmpty`, `userNotFound`, `permissionDenied`. The caller's revision does not matter. */
@@ -187,8 +208,8 @@ export class AuthStore {
     return {
       isRoot: user.roles.includes(rootRole),
       roleCount: roles.length,
-      read: new KeyIntervals(roles.map((role) => role.read)),
-      write: new KeyIntervals(roles.map((role) => role.write)),
+      read: new UserPermissions(roles.map((role) => role.read)),
+      write: new UserPermissions(roles.map((role) => role.write)),
     };
   }
 
@@ -249,15 +270,19 @@ export class AuthStore {
     this.#options.info("disabled authentication");
   }
 
-  /** @throws {EtcdError} `userEmpty`, `userAlreadyExists`, `noPasswordUser` (the hash is not base64). */
-  addUser(request: AuthUserAddRequest): void {
+  /**
+   * @param entryOptions - the request's options as the entry encodes them.
+   * @throws {EtcdError} `userEmpty`, `userAlreadyExists`, `noPasswordUser` (the hash is not base64).
+   */
+  addUser(request: AuthUserAddRequest, entryOptions?: Uint8Array): void {
     const { name } = request;
     if (name === "") throw new EtcdError("userEmpty");
     checkNameLength(name);
     if (readUser(this.#backend, name) !== undefined) throw new EtcdError("userAlreadyExists");
     const options = request.options ?? { noPassword: false };
     const password = options.noPassword ? new Uint8Array(0) : this.#storedPassword(request);
-    writeUser(this.#backend, { name: Buffer.from(name), password, roles: [], options });
+    const encodedOptions = entryOptions ?? UserAddOptions.encode(options).finish();
+    writeUser(this.#backend, { name: encodeName(name), password, roles: [], options, encodedOptions });
     this.#countChange();
     this.#options.info("added a user", { "user-name": name });
   }
@@ -388,12 +413,12 @@ export class AuthStore {
   /** Takes effect in the last step. */
   *#saveRole(name: string, keyPermission: Permission[]): Steps<void> {
     const access = yield* buildRoleAccess(keyPermission, this.meter);
-    yield* writeRole(this.#backend, { name: Buffer.from(name), keyPermission }, this.meter);
+    yield* writeRole(this.#backend, { name: encodeName(name), keyPermission }, this.meter);
     this.#roles.set(name, access);
     this.#countChange();
   }
 
-  #requireUser(name: string): User {
+  #requireUser(name: string): StoredUser {
     const user = readUser(this.#backend, name);
     if (user === undefined) throw new EtcdError("userNotFound");
     return user;
@@ -405,7 +430,7 @@ export class AuthStore {
     return role;
   }
 
-  #takeRole(user: User, role: string): void {
+  #takeRole(user: StoredUser, role: string): void {
     writeUser(this.#backend, { ...user, roles: user.roles.filter((one) => one !== role) });
   }
 
@@ -424,17 +449,13 @@ export class AuthStore {
   }
 }
 
-function isOpen(intervals: KeyIntervals, key: Uint8Array, rangeEnd: Uint8Array): boolean {
-  return rangeEnd.length === 0 ? intervals.hasKey(key) : intervals.hasRange(key, rangeEnd);
-}
-
 function isSame(permission: Permission, { key, rangeEnd }: Pick<Permission, "key" | "rangeEnd">): boolean {
   return equalBytes(permission.key, key) && equalBytes(permission.rangeEnd, rangeEnd);
 }
 
 /** Names compare by their bytes, as Go's strings do. */
 function compareText(a: string, b: string): number {
-  return compareBytes(Buffer.from(a), Buffer.from(b));
+  return compareBytes(encodeName(a), encodeName(b));
 }
 
 /** Go's base64.StdEncoding: padded, line breaks ignored, nothing else forgiven. */

@@ -75,11 +75,9 @@ test("to the end of the keys reaches only who was granted that", () => {
   expect(granted(["a", "\xff\xff\xff"]).hasRange(bytes("b"), bytes("\0"))).toBe(false);
 });
 
-test("a range without keys is open when its key is", () => {
-  const intervals = granted(["a", "c"], ["d", "\0"]);
-  expect(intervals.hasRange(bytes("b"), bytes("b"))).toBe(true);
-  expect(intervals.hasRange(bytes("c"), bytes("c"))).toBe(false);
-  expect(intervals.hasRange(bytes("e"), bytes("c"))).toBe(true);
+test("a range that ends at its key is open when that key is", () => {
+  expect(granted(["a", "c"]).hasRange(bytes("b"), bytes("b"))).toBe(true);
+  expect(granted(["a", "c"]).hasRange(bytes("c"), bytes("c"))).toBe(false);
 });
 
 test("without a key, or with an end that is not behind it, there is no interval", () => {

@@ -5,7 +5,7 @@
  *     runs      [a ────── d)       [f, f\0)     [m ──────
  *
  * A range is open when runs hold all of it; they need not belong to one permission or role. Source: etcd
- * server/auth/range_perm_cache.go, whose interval tree gives the same results.
+ * server/auth/range_perm_cache.go, whose interval tree gives the same results for every range that is not inverted.
  */
 import { assert } from "../base/assert.ts";
 import { compareBytes } from "../base/bytes.ts";
@@ -34,8 +34,13 @@ export function isOpenEnd(rangeEnd: Uint8Array): boolean {
   return rangeEnd.length === 1 && rangeEnd[0] === 0;
 }
 
+/** Whether a range of the API ends before its key. */
+export function isInverted(key: Uint8Array, rangeEnd: Uint8Array): boolean {
+  return rangeEnd.length > 0 && !isOpenEnd(rangeEnd) && compareBytes(rangeEnd, key) < 0;
+}
+
 /** The key immediately after `key`. */
-function successor(key: Uint8Array): Uint8Array {
+export function successor(key: Uint8Array): Uint8Array {
   const next = new Uint8Array(key.length + 1);
   next.set(key);
   return next;
@@ -57,18 +62,10 @@ export class KeyIntervals {
     return this.#runHolding(key) !== undefined;
   }
 
-  /**
-   * Whether all keys of a range of the API are open; `rangeEnd` is not empty.
-   *
-   * A range without keys (`rangeEnd` not after `key`) is open when `key` is: nothing would be read or written, but
-   * members must agree on whether the transaction around it is rejected. (etcd agrees where `rangeEnd` is `key` itself;
-   * where it lies before, its tree may miss the permission, depending on the order in which permissions were put into
-   * it.)
-   */
+  /** Whether all keys of a range of the API are open. A range that ends at its key is open when that key is. */
   hasRange(key: Uint8Array, rangeEnd: Uint8Array): boolean {
-    assert(rangeEnd.length > 0, "a range has an end; ask for a single key otherwise");
+    assert(rangeEnd.length > 0 && !isInverted(key, rangeEnd), "a range has an end that is not before its key");
     const isOpen = isOpenEnd(rangeEnd);
-    if (!isOpen && compareBytes(key, rangeEnd) >= 0) return this.hasKey(key);
     for (let run = this.#runHolding(key); run !== undefined; run = this.#runHolding(run.end)) {
       if (run.end === undefined || (!isOpen && compareBytes(rangeEnd, run.end) <= 0)) return true;
     }

@@ -9,11 +9,14 @@ import type { Steps } from "../base/steps.ts";
 import type { DeleteRangeRequest, PutRequest, RequestOp, TxnRequest } from "../wire/hot/types.ts";
 import type { AuthStore } from "./auth-store.ts";
 import type { Caller } from "./caller.ts";
+import { isInverted } from "./key-intervals.ts";
 
 /** The keys attached to a lease; none when there is no such lease. */
 export interface LeasedKeys {
   keysOf(leaseId: bigint): Iterable<Uint8Array>;
 }
+
+type KeyRange = Pick<DeleteRangeRequest, "key" | "rangeEnd">;
 
 /** @throws {EtcdError} as `AuthStore.requireRead`. */
 export function* requirePut(auth: AuthStore, leases: LeasedKeys, caller: Caller, request: PutRequest): Steps<void> {
@@ -23,25 +26,35 @@ export function* requirePut(auth: AuthStore, leases: LeasedKeys, caller: Caller,
   if (request.prevKv) auth.requireRead(caller, request.key, emptyBytes);
 }
 
-export function requireDeleteRange(auth: AuthStore, caller: Caller, request: DeleteRangeRequest): void {
+export function* requireRange(auth: AuthStore, caller: Caller, { key, rangeEnd }: KeyRange): Steps<void> {
+  if (isInverted(key, rangeEnd)) yield* auth.prepareInvertedRanges(caller);
+  auth.requireRead(caller, key, rangeEnd);
+}
+
+export function* requireDeleteRange(auth: AuthStore, caller: Caller, request: DeleteRangeRequest): Steps<void> {
+  if (isInverted(request.key, request.rangeEnd)) yield* auth.prepareInvertedRanges(caller);
   auth.requireWrite(caller, request.key, request.rangeEnd);
   if (request.prevKv) auth.requireRead(caller, request.key, request.rangeEnd);
 }
 
 /** All compares and both branches, to any depth: which branch is taken is itself information. */
 export function* requireTxn(auth: AuthStore, leases: LeasedKeys, caller: Caller, request: TxnRequest): Steps<void> {
-  for (const { key, rangeEnd } of request.compare) {
-    auth.requireRead(caller, key, rangeEnd);
+  for (const compare of request.compare) {
+    yield* requireRange(auth, caller, compare);
     if (auth.meter.spend()) yield;
   }
   for (const op of request.success) yield* requireOp(auth, leases, caller, op);
   for (const op of request.failure) yield* requireOp(auth, leases, caller, op);
 }
 
-/** The ranges at the top of a transaction, which etcd's members do not all look at. */
-export function requireTopRanges(auth: AuthStore, caller: Caller, request: TxnRequest): void {
-  for (const op of request.success) requireTopRange(auth, caller, op);
-  for (const op of request.failure) requireTopRange(auth, caller, op);
+/** The top-level ranges of a transaction, which only the proposer checks up to etcd 3.6. */
+export function* requireTopRanges(auth: AuthStore, caller: Caller, request: TxnRequest): Steps<void> {
+  for (const ops of [request.success, request.failure]) {
+    for (const op of ops) {
+      if (op.kind === "range") yield* requireRange(auth, caller, op.range);
+      if (auth.meter.spend()) yield;
+    }
+  }
 }
 
 /** Write permission on every key of a lease: it may be revoked then, or kept alive, or given another key. */
@@ -62,21 +75,15 @@ export function* requireLeaseRead(auth: AuthStore, leases: LeasedKeys, caller: C
   }
 }
 
-function requireTopRange(auth: AuthStore, caller: Caller, op: RequestOp): void {
-  if (op.kind === "range") auth.requireRead(caller, op.range.key, op.range.rangeEnd);
-}
-
 function* requireOp(auth: AuthStore, leases: LeasedKeys, caller: Caller, op: RequestOp): Steps<void> {
   if (auth.meter.spend()) yield;
   switch (op.kind) {
     case "range":
-      return auth.requireRead(caller, op.range.key, op.range.rangeEnd);
+      return yield* requireRange(auth, caller, op.range);
     case "put":
       return yield* requirePut(auth, leases, caller, op.put);
     case "deleteRange":
-      // The other way round than on its own: the client sees which of two refusals comes first.
-      if (op.deleteRange.prevKv) auth.requireRead(caller, op.deleteRange.key, op.deleteRange.rangeEnd);
-      return auth.requireWrite(caller, op.deleteRange.key, op.deleteRange.rangeEnd);
+      return yield* requireDeleteRange(auth, caller, op.deleteRange);
     case "txn":
       return yield* requireTxn(auth, leases, caller, op.txn);
     case "none":

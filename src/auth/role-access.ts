@@ -1,28 +1,84 @@
 /** The keys that each role may read and write. Users share these sets, so a permission change rebuilds only one role. */
-import { copyBytes } from "../base/bytes.ts";
-import type { Steps, WorkMeter } from "../base/steps.ts";
+import { copyBytes, emptyBytes } from "../base/bytes.ts";
+import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { type Permission, Permission_Type as PermissionType } from "../wire/gen/authpb/auth.ts";
 import { type AuthReader, readNames, readRole } from "./auth-rows.ts";
-import { keyInterval, type KeyInterval, type KeyRuns, mergeIntervals } from "./key-intervals.ts";
+import {
+  isInverted,
+  isOpenEnd,
+  keyInterval,
+  type KeyInterval,
+  KeyIntervals,
+  type KeyRuns,
+  mergeIntervals,
+  successor,
+} from "./key-intervals.ts";
+import { type Bounds, PermissionTree } from "./permission-tree.ts";
+
+/** A role's permissions to read, or to write. */
+interface Granted {
+  readonly runs: KeyRuns;
+  /** Each permission, in stored order. */
+  readonly bounds: readonly Bounds[];
+}
 
 export interface RoleAccess {
-  readonly read: KeyRuns;
-  readonly write: KeyRuns;
+  readonly read: Granted;
+  readonly write: Granted;
+}
+
+/** A user's permissions to read, or to write. */
+export class UserPermissions {
+  readonly #roles: readonly Granted[];
+  readonly #intervals: KeyIntervals;
+  #tree: PermissionTree | undefined;
+
+  /** @param roles - in the order of the user's row. */
+  constructor(roles: readonly Granted[]) {
+    this.#roles = roles;
+    this.#intervals = new KeyIntervals(roles.map(({ runs }) => runs));
+  }
+
+  /** Whether a key or a range of the API is permitted. @param ordersByEnd - see permission-tree.ts. */
+  cover(key: Uint8Array, rangeEnd: Uint8Array, ordersByEnd: boolean): boolean {
+    if (rangeEnd.length === 0) return this.#intervals.hasKey(key);
+    if (!isInverted(key, rangeEnd)) return this.#intervals.hasRange(key, rangeEnd);
+    return runAtOnce(this.tree(ordersByEnd, new WorkMeter())).permitsInverted(key, rangeEnd);
+  }
+
+  /** Built on first use, as only inverted ranges need it. */
+  *tree(ordersByEnd: boolean, meter: WorkMeter): Steps<PermissionTree> {
+    if (this.#tree?.ordersByEnd === ordersByEnd) return this.#tree;
+    const tree = new PermissionTree(ordersByEnd);
+    for (const role of this.#roles) {
+      for (const bounds of role.bounds) {
+        tree.insert(bounds);
+        if (meter.spend(4)) yield;
+      }
+    }
+    return (this.#tree = tree);
+  }
 }
 
 export function* buildRoleAccess(permissions: readonly Permission[], meter: WorkMeter): Steps<RoleAccess> {
-  const read: KeyInterval[] = [];
-  const write: KeyInterval[] = [];
-  for (const { permType, key, rangeEnd } of permissions) {
-    if (meter.spendBytes(key.length + rangeEnd.length)) yield;
-    const interval = keyInterval(copyBytes(key), copyBytes(rangeEnd));
-    if (interval === undefined) continue;
-    const isBoth = permType === PermissionType.READWRITE;
-    if (isBoth || permType === PermissionType.READ) read.push(interval);
-    if (isBoth || permType === PermissionType.WRITE) write.push(interval);
+  const read = yield* grantedFor(PermissionType.READ, permissions, meter);
+  return { read, write: yield* grantedFor(PermissionType.WRITE, permissions, meter) };
+}
+
+function* grantedFor(type: PermissionType, permissions: readonly Permission[], meter: WorkMeter): Steps<Granted> {
+  const intervals: KeyInterval[] = [];
+  const bounds: Bounds[] = [];
+  for (const permission of permissions) {
+    if (meter.spendBytes(permission.key.length + permission.rangeEnd.length)) yield;
+    if (permission.permType !== type && permission.permType !== PermissionType.READWRITE) continue;
+    const [start, rangeEnd] = [copyBytes(permission.key), copyBytes(permission.rangeEnd)];
+    const interval = keyInterval(start, rangeEnd);
+    if (interval !== undefined) intervals.push(interval);
+    const end = interval?.end ?? (rangeEnd.length === 0 ? successor(start) : rangeEnd);
+    bounds.push({ start, end: isOpenEnd(rangeEnd) ? emptyBytes : end });
   }
-  return { read: yield* mergeIntervals(read, meter), write: yield* mergeIntervals(write, meter) };
+  return { runs: yield* mergeIntervals(intervals, meter), bounds };
 }
 
 /** All roles of a database, by name. */

@@ -124,7 +124,6 @@ class Replay {
 
   #txn(request: TxnRequest): Json {
     const isReadOnly = [...request.success, ...request.failure].every((op) => op.kind === "range");
-    if (!isReadOnly) runAtOnce(this.#store.checkTxn(request));
     const { revision, response } = isReadOnly
       ? runAtOnce(this.#store.readTxn(request))
       : runAtOnce(this.#store.applyTxn(request, true));

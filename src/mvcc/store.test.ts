@@ -10,6 +10,7 @@ import { EtcdError } from "../wire/errors.ts";
 import type { PutRequest, RangeRequest, RequestOp, TxnRequest } from "../wire/hot/types.ts";
 import type { Change } from "./change.ts";
 import { Store } from "./store.ts";
+import { allRangesChecked } from "./txn-plan.ts";
 import { PairReader } from "./stored-pair.ts";
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, "latin1"));
@@ -362,7 +363,8 @@ test("changes of one transaction come in execution order with the bytes of their
   expect(Array.from(historyOf(store, 2), ([change]) => line(change))).toEqual(expected);
 });
 
-test("without a waiting client top-level ranges are dropped before the checks; with one they fail the answer and not the writes", () => {
+test("an unchecked top-level range fails the response and not the writes; a nested range rejects the transaction", () => {
+  const rules = { ...allRangesChecked, checksTopRanges: false };
   const open = (): Store => {
     const store = Store.open(new MemoryBackend());
     for (let round = 0; round < 3; round++) store.applyPut(putOf("foo", `${round}`));
@@ -373,16 +375,16 @@ test("without a waiting client top-level ranges are dropped before the checks; w
   const request = txnOf([rangeOp("foo", "", { revision: 2 }), putOp("x", "y")]);
   const proposer = open();
   const other = open();
-  expect(reasonOf(() => runAtOnce(proposer.checkTxn(request)))).toBe("compacted");
-  expect(proposer.currentRevision).toBe(4);
   expect(reasonOf(() => runAtOnce(proposer.applyTxn(request, true)))).toBe("compacted");
-  expect(runAtOnce(other.applyTxn(request, false)).revision).toBe(5);
+  expect(proposer.currentRevision).toBe(4);
+  expect(reasonOf(() => runAtOnce(proposer.applyTxn(request, true, rules)))).toBe("compacted");
+  expect(runAtOnce(other.applyTxn(request, false, rules)).revision).toBe(5);
   expect(proposer.currentRevision).toBe(5);
   expect(hashOf(proposer, 0)).toBe(hashOf(other, 0));
 
   const nested = txnOf([{ kind: "txn", txn: request }, putOp("z", "y")]);
   for (const store of [proposer, other])
-    expect(reasonOf(() => runAtOnce(store.applyTxn(nested, store === proposer)))).toBe("compacted");
+    expect(reasonOf(() => runAtOnce(store.applyTxn(nested, store === proposer, rules)))).toBe("compacted");
   expect(proposer.currentRevision).toBe(5);
 });
 
@@ -404,8 +406,7 @@ test("of several faults in a transaction the first one in its order is told", ()
         txnOf([nested, second]),
         txnOf([putOp("x", "1"), first, second]),
       ]) {
-        expect(reasonOf(() => runAtOnce(store.checkTxn(request)))).toBe(reason);
-        if (second.kind === "put") expect(reasonOf(() => runAtOnce(store.applyTxn(request, true)))).toBe(reason);
+        expect(reasonOf(() => runAtOnce(store.applyTxn(request, true)))).toBe(reason);
       }
     }
   }

@@ -39,7 +39,7 @@ import { restore } from "./restore.ts";
 import type { RowStore } from "./row-store.ts";
 import { StreamedRange } from "./streamed-range.ts";
 import { applyDeleteRange, applyPut, applyTxn, currentRow, readTxn } from "./txn.ts";
-import { TxnPlan } from "./txn-plan.ts";
+import { allRangesChecked, type TxnRules } from "./txn-plan.ts";
 import { largestPrefixes, totalUsage } from "./usage/largest-prefixes.ts";
 import { topKeys, type TopKeys } from "./usage/top-keys.ts";
 import type { Usage, UsageReport } from "./usage/usage.ts";
@@ -263,21 +263,11 @@ export class Store {
   /**
    * Applies a transaction from the Raft log.
    *
-   * @param isProposer - whether a local client waits for the response. If not, top-level ranges are skipped, as in etcd
-   *   3.5 and 3.6. If so, a failing top-level range turns the response into an error but never suppresses the writes,
-   *   so that all members write the same. Call {@link checkTxn} before proposing to reject such a transaction entirely.
+   * @param isProposer - whether a local client waits for the response; if not, nothing is read for it.
    * @throws {EtcdError} `compacted`, `futureRevision`, `keyNotFound`, `leaseNotFound`.
    */
-  applyTxn(request: TxnRequest, isProposer: boolean): Steps<Answer<TxnResponse>> {
-    return applyTxn(this.#core, this.#write, request, isProposer);
-  }
-
-  /**
-   * The checks of {@link applyTxn}, top-level ranges included, against the current state. @throws {EtcdError} as there.
-   */
-  *checkTxn(request: TxnRequest): Steps<void> {
-    const view = new ReadView(this.#core);
-    yield* view.isolate(new TxnPlan(view, "throw").add(request));
+  applyTxn(request: TxnRequest, isProposer: boolean, rules: TxnRules = allRangesChecked): Steps<Answer<TxnResponse>> {
+    return applyTxn(this.#core, this.#write, request, isProposer, rules);
   }
 
   /**

@@ -1,6 +1,7 @@
 /**
  * What happens before a transaction writes: all compares, nested ones too, are evaluated on the state before it, and the
- * operations on the chosen branches are checked in order. Source: etcd server/etcdserver/txn/txn.go, release 3.6.
+ * operations on the chosen branches are checked. The plan alone decides whether the transaction is executed, so it does
+ * not know whether a client waits for the response. Source: etcd server/etcdserver/txn/txn.go.
  */
 import { withItem } from "../base/short-list.ts";
 import type { Steps } from "../base/steps.ts";
@@ -9,59 +10,66 @@ import type { PutRequest, RangeRequest, TxnRequest } from "../wire/hot/types.ts"
 import { holdsForKey, holdsForRange } from "./compare.ts";
 import type { ReadView } from "./read-view.ts";
 
-/** How a top-level range with an unreadable revision is handled. */
-type TopRanges =
-  /** Ignored: upstream drops top-level ranges on members where no client waits. */
-  | "skip"
-  /** The client gets the error, but the writes happen, as on the other members. */
-  | "remember"
-  | "throw";
+/** The checks in which etcd's versions differ. */
+export interface TxnRules {
+  /** Whether a top-level range can reject a transaction. A nested range always can. */
+  readonly checksTopRanges: boolean;
+  /** Whether the error of any put wins over the error of an earlier range. */
+  readonly checksPutsFirst: boolean;
+  /** Whether a put's missing lease wins over its missing key. */
+  readonly checksLeaseFirst: boolean;
+}
 
-export class TxnPlan {
-  /** Whether each transaction's compares hold, depth first along the chosen branches. */
-  path: boolean[] = [];
-  /** What the client gets instead of the response, after everything is executed. */
-  error: EtcdError | undefined;
-  readonly #view: ReadView;
-  readonly #topRanges: TopRanges;
+export const allRangesChecked: TxnRules = { checksTopRanges: true, checksPutsFirst: false, checksLeaseFirst: false };
 
-  constructor(view: ReadView, topRanges: TopRanges) {
-    this.#view = view;
-    this.#topRanges = topRanges;
+/**
+ * @returns whether each transaction's compares hold, depth first along the chosen branches.
+ * @throws {EtcdError} `compacted`, `futureRevision`, `keyNotFound`, `leaseNotFound`.
+ */
+export function* planTxn(view: ReadView, txn: TxnRequest, rules: TxnRules): Steps<boolean[]> {
+  const plan: Plan = { view, rules, path: [], rangeError: undefined };
+  yield* add(plan, txn, rules.checksTopRanges);
+  if (plan.rangeError !== undefined) throw plan.rangeError;
+  return plan.path;
+}
+
+/** Unlike a range request, a range in a transaction may not name a negative revision after a compaction. */
+export function errorOfRange(view: ReadView, { revision }: RangeRequest): EtcdError | undefined {
+  if (revision === 0 || (revision >= view.compactRevision && revision <= view.revision)) return undefined;
+  return new EtcdError(revision > view.revision ? "futureRevision" : "compacted");
+}
+
+interface Plan {
+  readonly view: ReadView;
+  readonly rules: TxnRules;
+  path: boolean[];
+  rangeError: EtcdError | undefined;
+}
+
+function* add(plan: Plan, txn: TxnRequest, checksRanges: boolean): Steps<void> {
+  const { view, rules } = plan;
+  const { meter, counters } = view.core;
+  let holds = true;
+  for (let at = 0; holds && at < txn.compare.length; at++) {
+    const compare = txn.compare[at];
+    counters.ranges++;
+    holds = compare.rangeEnd.length === 0 ? holdsForKey(view, compare) : yield* holdsForRange(view, compare);
+    if (meter.spend()) yield;
   }
-
-  /** @throws {EtcdError} the first error, if any prevents the writes. */
-  *add(txn: TxnRequest, isTop = true): Steps<void> {
-    const view = this.#view;
-    const { meter, counters } = view.core;
-    let holds = true;
-    for (let at = 0; holds && at < txn.compare.length; at++) {
-      const compare = txn.compare[at];
-      counters.ranges++;
-      holds = compare.rangeEnd.length === 0 ? holdsForKey(view, compare) : yield* holdsForRange(view, compare);
-      if (meter.spend()) yield;
-    }
-    this.path = withItem(this.path, holds);
-    for (const op of holds ? txn.success : txn.failure) {
-      if (op.kind === "txn") yield* this.add(op.txn, false);
-      else if (op.kind === "put") this.#checkPut(op.put);
-      else if (op.kind === "range") this.#checkRange(op.range, isTop ? this.#topRanges : "throw");
-      if (meter.spend(1 / 4)) yield;
-    }
+  plan.path = withItem(plan.path, holds);
+  for (const op of holds ? txn.success : txn.failure) {
+    if (op.kind === "txn") yield* add(plan, op.txn, true);
+    else if (op.kind === "put") checkPut(plan, op.put);
+    else if (op.kind === "range" && checksRanges) plan.rangeError ??= errorOfRange(view, op.range);
+    if (plan.rangeError !== undefined && !rules.checksPutsFirst) throw plan.rangeError;
+    if (meter.spend(1 / 4)) yield;
   }
+}
 
-  #checkPut({ key, lease, ignoreValue, ignoreLease }: PutRequest): void {
-    const { core, revision } = this.#view;
-    if ((ignoreValue || ignoreLease) && !core.exists(key, revision)) throw this.error ?? new EtcdError("keyNotFound");
-    if (lease !== 0n && !core.leases.has(lease)) throw this.error ?? new EtcdError("leaseNotFound");
-  }
-
-  /** Unlike a range request, a range in a transaction may not name a negative revision after a compaction. */
-  #checkRange({ revision }: RangeRequest, handling: TopRanges): void {
-    const view = this.#view;
-    if (handling === "skip" || revision === 0) return;
-    if (revision >= view.compactRevision && revision <= view.revision) return;
-    this.error ??= new EtcdError(revision > view.revision ? "futureRevision" : "compacted");
-    if (handling === "throw") throw this.error;
-  }
+function checkPut({ view, rules }: Plan, { key, lease, ignoreValue, ignoreLease }: PutRequest): void {
+  const { core, revision } = view;
+  const lacksKey = (ignoreValue || ignoreLease) && !core.exists(key, revision);
+  const lacksLease = lease !== 0n && !core.leases.has(lease);
+  if (lacksLease && (rules.checksLeaseFirst || !lacksKey)) throw new EtcdError("leaseNotFound");
+  if (lacksKey) throw new EtcdError("keyNotFound");
 }

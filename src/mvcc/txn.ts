@@ -22,7 +22,7 @@ import type {
 import { requireRow, type Core } from "./core.ts";
 import { executeRange, wholeRange } from "./range.ts";
 import { type Answer, ReadView } from "./read-view.ts";
-import { TxnPlan } from "./txn-plan.ts";
+import { allRangesChecked, errorOfRange, planTxn, type TxnRules } from "./txn-plan.ts";
 import type { WriteTxn } from "./write-txn.ts";
 
 const noPrevious: PutResponse = { prevKv: undefined };
@@ -61,22 +61,21 @@ export function* applyTxn(
   write: WriteTxn,
   request: TxnRequest,
   isProposer: boolean,
+  rules: TxnRules,
 ): Steps<Answer<TxnResponse>> {
   const view = new ReadView(core);
-  const plan = new TxnPlan(view, isProposer ? "remember" : "skip");
-  yield* plan.add(request);
-  const response = yield* execute({ view, write: write.begin(), plan, isProposer, entered: 0 }, request);
+  const path = yield* planTxn(view, request, rules);
+  const run: Run = { view, write: write.begin(), path, isProposer, entered: 0, error: undefined };
+  const response = yield* execute(run, request);
   const revision = write.end();
-  if (plan.error !== undefined) throw plan.error;
+  if (run.error !== undefined) throw run.error;
   return view.answer(revision, response);
 }
 
 /** A transaction of top-level ranges only. */
 export function* readTxn(view: ReadView, request: TxnRequest): Steps<Answer<TxnResponse>> {
   const { revision, core } = view;
-  const plan = new TxnPlan(view, "throw");
-  yield* plan.add(request);
-  const [succeeded] = plan.path;
+  const [succeeded] = yield* planTxn(view, request, allRangesChecked);
   const responses: ResponseOp[] = [];
   for (const op of succeeded ? request.success : request.failure) {
     assert(op.kind === "range", "a read-only transaction has only ranges");
@@ -93,15 +92,18 @@ export function* readTxn(view: ReadView, request: TxnRequest): Steps<Answer<TxnR
 interface Run {
   readonly view: ReadView;
   readonly write: WriteTxn;
-  readonly plan: TxnPlan;
+  readonly path: readonly boolean[];
+  /** Decides only what is read for the response. */
   readonly isProposer: boolean;
-  /** Transactions entered so far: the position in `plan.path`. */
+  /** Transactions entered so far: the position in `path`. */
   entered: number;
+  /** Replaces the response, but does not prevent the writes. quorate proposes no transaction that can set it. */
+  error: EtcdError | undefined;
 }
 
 function* execute(run: Run, txn: TxnRequest): Steps<TxnResponse> {
-  const { view, plan } = run;
-  const succeeded = plan.path[run.entered++];
+  const { view, path } = run;
+  const succeeded = path[run.entered++];
   let responses: ResponseOp[] = [];
   for (const op of succeeded ? txn.success : txn.failure) {
     const response = op.kind === "put" && !op.put.prevKv ? putOp(run, op.put, noPrevious) : yield* executeOp(run, op);
@@ -115,10 +117,12 @@ function* execute(run: Run, txn: TxnRequest): Steps<TxnResponse> {
 function* executeOp(run: Run, op: RequestOp): Steps<ResponseOp | undefined> {
   const { view, write } = run;
   const revision = write.readRevision;
-  const isWanted = run.isProposer && run.plan.error === undefined && !view.isOverLimit;
+  const isWanted = run.isProposer && run.error === undefined && !view.isOverLimit;
   switch (op.kind) {
     case "range": {
       if (!isWanted) return undefined;
+      run.error = errorOfRange(view, op.range);
+      if (run.error !== undefined) return undefined;
       write.countRange();
       const range = yield* executeRange(view, op.range, op.range.revision > 0 ? op.range.revision : revision);
       return { kind: "range", revision, range };
@@ -140,10 +144,11 @@ function* executeOp(run: Run, op: RequestOp): Steps<ResponseOp | undefined> {
   }
 }
 
-function putOp({ view, write, plan }: Run, request: PutRequest, put: PutResponse): ResponseOp {
-  // The API's duplicate check accepts a delete to the end of the key space followed by a put with ignore_value of one of
-  // those keys. Upstream crashes on that entry at every start; here the put does nothing.
-  if (!executePut(view.core, write, request)) plan.error ??= new EtcdError("keyNotFound");
+function putOp(run: Run, request: PutRequest, put: PutResponse): ResponseOp {
+  const { view, write } = run;
+  // Upstream accepts a delete to the end of the key space followed by a put with ignore_value of one of those keys, and
+  // crashes on that entry at every start. Here the put does nothing.
+  if (!executePut(view.core, write, request)) run.error ??= new EtcdError("keyNotFound");
   return { kind: "put", revision: write.readRevision, put };
 }
 

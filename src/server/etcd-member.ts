@@ -19,7 +19,7 @@ import type { Platform } from "../platform/platform.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { Backend } from "../storage/backend/backend.ts";
 import type { SnapMetrics } from "../storage/snap/snap-metrics.ts";
-import type { DecodedRequest, RequestKind } from "../wire/hot/raft-request.ts";
+import type { RequestKind } from "../wire/hot/raft-request.ts";
 import { AppliedLog } from "./apply/applied-log.ts";
 import { Applier } from "./apply/applier.ts";
 import { EntryApplier } from "./apply/entry-applier.ts";
@@ -37,6 +37,7 @@ import { Applied } from "./consensus/applied.ts";
 import { Consensus } from "./consensus/consensus.ts";
 import { advanceFirstElection } from "./consensus/first-election.ts";
 import type { MemberContext } from "./consensus/member-context.ts";
+import { RequestIds } from "./consensus/ids.ts";
 import { RaftLoop } from "./consensus/raft-loop.ts";
 import { RaftView } from "./consensus/raft-node.ts";
 import type { Bootstrapped } from "./contract/bootstrapped.ts";
@@ -90,6 +91,7 @@ export class EtcdMember implements Member {
 
   readonly #base: MemberContext;
   readonly #consensus: Consensus;
+  readonly #leaseIds: RequestIds;
   readonly #space: SpaceComponents;
   readonly #cluster: ClusterComponents;
   readonly #background: Background;
@@ -140,6 +142,7 @@ export class EtcdMember implements Member {
       membershipApplier: new MembershipApplier({ membership, log, snapshotter }),
       peers,
       leadership,
+      quota,
       spaceAlarm,
     });
     const publication = new Publication({
@@ -158,6 +161,7 @@ export class EtcdMember implements Member {
     this.raft = new RaftView(consensus.node, applied, membership);
     this.#base = base;
     this.#consensus = consensus;
+    this.#leaseIds = RequestIds.fromTime(memberId, clock.now());
     this.#cluster = cluster;
     this.#background = background;
     this.#leadership = leadership;
@@ -316,14 +320,8 @@ export class EtcdMember implements Member {
     return this.lifecycle.whenReady();
   }
 
-  propose(
-    kind: RequestKind,
-    request: Uint8Array,
-    callback: ProposalCallback,
-    caller?: Caller,
-    decoded?: DecodedRequest,
-  ): void {
-    this.#consensus.propose(kind, request, callback, caller, decoded);
+  propose(kind: RequestKind, request: Uint8Array, callback: ProposalCallback, caller?: Caller): void {
+    this.#consensus.propose(kind, request, callback, caller);
   }
 
   readIndex(callback: ReadCallback): void {
@@ -336,9 +334,8 @@ export class EtcdMember implements Member {
     applied.until(index).then(proceed, proceed);
   }
 
-  nextRequestId(): bigint {
-    const { ids } = this.#consensus;
-    return ids.toBigInt(ids.next());
+  nextLeaseId(): bigint {
+    return BigInt.asUintN(63, this.#leaseIds.toBigInt(this.#leaseIds.next()));
   }
 
   renewLeaseAtOnce(leaseId: bigint): number | undefined {

@@ -12,7 +12,6 @@ import { EtcdError, type ReasonName } from "../../wire/errors.ts";
 import { decodeRangeRequest } from "../../wire/hot/kv-requests.ts";
 import type { RaftRequest } from "../../wire/hot/raft-request.ts";
 import type { PutRequest } from "../../wire/hot/types.ts";
-import { Quota } from "./quota.ts";
 import { Applier } from "./applier.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
 
@@ -49,22 +48,20 @@ const alarm = (action: 0 | 1 | 2, type: 0 | 1 | 2, memberID = 7n): RaftRequest =
   alarm: { action, memberID, alarm: type },
 });
 
-let backend: MemoryBackend & { size: number };
 let store: Store;
 let applier: Applier;
 
 beforeEach(() => {
-  backend = Object.assign(new MemoryBackend(), { size: 0 });
+  const backend = new MemoryBackend();
   const asBackend = backend as unknown as Backend;
   const lessor = Lessor.open(backend, { minTtlSeconds: 2, persistCheckpoints: false });
   store = Store.open(backend, lessor);
   const alarms = AlarmStore.open(asBackend);
-  const quota = new Quota(asBackend, 1_000);
   const silent = { info: () => undefined, unknownUser: () => undefined };
   const auth = AuthStore.open(backend, { tokens: noTokens, hashPassword: (text) => text, ...silent });
   const clock = new NodeClock();
   const membership = { clusterVersion: undefined };
-  applier = new Applier({ store, lessor, alarms, auth, membership, quota, clock, consistentIndex: { index: 1 } });
+  applier = new Applier({ store, lessor, alarms, auth, membership, clock, consistentIndex: { index: 1 } });
 });
 
 /** The reason of the refusal, or the result. */
@@ -114,15 +111,6 @@ describe("alarms", () => {
     expect(apply(alarm(0, AlarmType.None))).toEqual(raised);
     expect(apply(alarm(0, AlarmType.Corrupt))).toEqual({ kind: "alarm", alarms: [] });
   });
-});
-
-test("what exceeds the quota is written all the same, and only the answer says so", () => {
-  backend.size = 999;
-  expect(apply(put)).toBe("noSpace");
-  expect(store.currentRevision).toBe(2);
-  expect(apply(leaseGrant)).toBe("noSpace");
-  expect(apply(leaseGrant)).toBe("leaseExists");
-  expect(apply(deleteRange)).toMatchObject({ kind: "deleteRange", response: { deleted: 1 } });
 });
 
 test("a read that stands in the log answers nobody", () => {

@@ -1,21 +1,16 @@
 /**
- * Applies client requests from the Raft log to the replicated state: the same request on the same state must have the
- * same effect on every member, errors included.
- *
- *     corrupt alarm ──► space alarm ──► permissions ──► quota ──► the state
- *
- * Alarms and permissions reject a request before it has any effect. The quota affects only the response: a committed
- * write is applied even if it does not fit, and the error makes the proposer raise the alarm through Raft. Source: etcd
- * server/etcdserver/apply.
+ * Applies client requests from the Raft log to the replicated state. What is written, and whether the request is rejected,
+ * is a function of the request, the replicated state and the cluster version. The applier therefore has no access to the
+ * member's configuration, quota or pending proposals. Source: etcd server/etcdserver/apply.
  */
 import type { Steps } from "../../base/steps.ts";
 import { type AlarmMember, type AlarmStore, AlarmType } from "../../alarm/alarm-store.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
+import { type LeasedKeys, requireTopRanges } from "../../auth/request-permissions.ts";
 import { InvariantError } from "../../base/assert.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Clock } from "../../platform/clock.ts";
-import { EtcdError } from "../../wire/errors.ts";
 import {
   AlarmRequest_AlarmAction as AlarmAction,
   type AlarmRequest,
@@ -25,11 +20,12 @@ import {
 } from "../../wire/gen/etcdserverpb/rpc.ts";
 import type { Membership } from "../../membership/membership.ts";
 import type { RaftRequest } from "../../wire/hot/raft-request.ts";
-import type { PutRequest, TxnRequest } from "../../wire/hot/types.ts";
-import { LEASE_GRANT_COST_BYTES, putCost, type Quota, txnCost } from "./quota.ts";
+import type { TxnRequest } from "../../wire/hot/types.ts";
+import { type ApplyRules, applyRulesOf } from "./apply-rules.ts";
 import { AuthApplier, type AuthRequest } from "./auth-applier.ts";
 import type { ConsistentIndex } from "./consistent-index.ts";
 import { PhysicalCompaction } from "./physical-compaction.ts";
+import { callerOf, checkAlarms, checkPermissions } from "./request-checks.ts";
 import type { AlarmResult, ApplyResult } from "../contract/apply-result.ts";
 
 export interface ApplierParts {
@@ -38,7 +34,7 @@ export interface ApplierParts {
   readonly alarms: AlarmStore;
   readonly auth: AuthStore;
   readonly membership: Pick<Membership, "clusterVersion">;
-  readonly quota: Quota;
+  /** Only for the expiry times of leases, which are not stored. */
   readonly clock: Clock;
   /** Already at the entry that is being applied. */
   readonly consistentIndex: Pick<ConsistentIndex, "index">;
@@ -48,43 +44,45 @@ export class Applier {
   readonly #store: Store;
   readonly #lessor: Lessor;
   readonly #alarms: AlarmStore;
-  readonly #auth: AuthApplier;
+  readonly #auth: AuthStore;
+  readonly #authApplier: AuthApplier;
+  readonly #leases: LeasedKeys;
+  readonly #membership: Pick<Membership, "clusterVersion">;
   readonly #consistentIndex: Pick<ConsistentIndex, "index">;
-  readonly #quota: Quota;
   readonly #clock: Clock;
 
   constructor(parts: ApplierParts) {
     this.#store = parts.store;
     this.#lessor = parts.lessor;
     this.#alarms = parts.alarms;
-    this.#auth = new AuthApplier({
-      auth: parts.auth,
-      membership: parts.membership,
-      leases: { keysOf: (leaseId) => parts.lessor.attachedKeys(leaseId) },
-    });
+    this.#auth = parts.auth;
+    this.#authApplier = new AuthApplier(parts.auth);
+    this.#leases = { keysOf: (leaseId) => parts.lessor.attachedKeys(leaseId) };
+    this.#membership = parts.membership;
     this.#consistentIndex = parts.consistentIndex;
-    this.#quota = parts.quota;
     this.#clock = parts.clock;
   }
 
   /**
-   * @param isProposer - a local client waits for the response.
+   * @param isProposer - a local client waits for the response. It decides only what is read for the response.
    * @returns undefined for a read-only request, which is never proposed and changes nothing.
-   * @throws {EtcdError} the outcome for the proposer. With `noSpace` the request may have been carried out.
+   * @throws {EtcdError} the outcome for the proposer.
    */
   *apply(request: RaftRequest, isProposer: boolean): Steps<ApplyResult | undefined> {
-    if (this.#alarms.isRaised(AlarmType.Corrupt)) refuseWhileCorrupt(request);
-    if (this.#alarms.isRaised(AlarmType.NoSpace)) refuseWhileFull(request);
-    if (this.#auth.isEnabled) yield* this.#auth.requirePermission(request);
+    const rules = applyRulesOf(this.#membership.clusterVersion);
+    checkAlarms(this.#alarms, request);
+    if (this.#auth.isEnabled) yield* checkPermissions(this.#auth, this.#leases, request, rules);
     switch (request.kind) {
-      case "put":
-        return this.#put(request.put);
+      case "put": {
+        const { revision, response } = this.#store.applyPut(request.put);
+        return { kind: "put", revision, response };
+      }
       case "deleteRange": {
         const { revision, response, pin } = yield* this.#store.applyDeleteRange(request.deleteRange, isProposer);
         return { kind: "deleteRange", revision, response, pin };
       }
       case "txn":
-        return yield* this.#txn(request, request.txn, isProposer);
+        return yield* this.#txn(request, request.txn, isProposer, rules);
       case "compaction":
         return this.#compaction(request.compaction);
       case "leaseGrant":
@@ -110,20 +108,16 @@ export class Applier {
     }
   }
 
-  #put(put: PutRequest): ApplyResult {
-    const isAvailable = this.#quota.isAvailable(putCost(put));
-    const { revision, response } = this.#store.applyPut(put);
-    if (!isAvailable) throw new EtcdError("noSpace");
-    return { kind: "put", revision, response };
-  }
-
-  *#txn(request: RaftRequest, txn: TxnRequest, isProposer: boolean): Steps<ApplyResult> {
-    const isAvailable = this.#quota.isAvailable(txnCost(txn));
-    const refusal = isProposer ? this.#auth.topRangeRefusal(request, txn) : undefined;
-    const { revision, response, pin } = yield* this.#store.applyTxn(txn, isProposer);
-    if (refusal !== undefined || !isAvailable) pin?.release();
-    if (refusal !== undefined) throw refusal;
-    if (!isAvailable) throw new EtcdError("noSpace");
+  *#txn(request: RaftRequest, txn: TxnRequest, isProposer: boolean, rules: ApplyRules): Steps<ApplyResult> {
+    const { revision, response, pin } = yield* this.#store.applyTxn(txn, isProposer, rules);
+    try {
+      // A range that cannot reject the transaction must still not be returned without permission.
+      const isUnchecked = isProposer && !rules.checksTopRanges && this.#auth.isEnabled;
+      if (isUnchecked) yield* requireTopRanges(this.#auth, callerOf(request), txn);
+    } catch (error) {
+      pin?.release();
+      throw error;
+    }
     return { kind: "txn", revision, response, pin };
   }
 
@@ -138,9 +132,7 @@ export class Applier {
   }
 
   #leaseGrant(request: LeaseGrantRequest): ApplyResult {
-    const isAvailable = this.#quota.isAvailable(LEASE_GRANT_COST_BYTES);
     const lease = this.#lessor.grant(request.ID, Number(request.TTL), this.#clock.monotonic());
-    if (!isAvailable) throw new EtcdError("noSpace");
     const revision = this.#store.currentRevision;
     return { kind: "leaseGrant", revision, leaseId: lease.id, ttlSeconds: lease.ttlSeconds };
   }
@@ -154,7 +146,7 @@ export class Applier {
   *#users(request: AuthRequest, isProposer: boolean): Steps<ApplyResult | undefined> {
     // etcd moves its index when an entry first writes, and assigning a token writes nothing: tokens name the entry before.
     const tokenIndex = this.#consistentIndex.index - 1;
-    const outcome = yield* this.#auth.apply(request, tokenIndex, isProposer);
+    const outcome = yield* this.#authApplier.apply(request, tokenIndex, isProposer);
     return outcome === undefined ? undefined : { ...outcome, revision: this.#store.currentRevision };
   }
 
@@ -174,23 +166,4 @@ export class Applier {
         return answer(undefined);
     }
   }
-}
-
-function refuseWhileCorrupt({ kind }: RaftRequest): void {
-  switch (kind) {
-    case "put":
-    case "deleteRange":
-    case "txn":
-    case "compaction":
-    case "leaseGrant":
-    case "leaseRevoke":
-      throw new EtcdError("corrupt");
-    default:
-  }
-}
-
-function refuseWhileFull(request: RaftRequest): void {
-  const isRefused =
-    request.kind === "put" || request.kind === "leaseGrant" || (request.kind === "txn" && txnCost(request.txn) > 0);
-  if (isRefused) throw new EtcdError("noSpace");
 }

@@ -1,103 +1,25 @@
-/**
- * Checks the permissions of an entry's caller against the state at that entry, which is the same on every member, and
- * applies the requests about users and roles.
- *
- * On members that did not propose a transaction, etcd drops its top-level ranges before checking permissions, because
- * no response is needed. Such a range therefore cannot decide whether the transaction is applied. On the proposer, a
- * forbidden range replaces the response with an error but does not prevent the writes. Source: etcd
- * server/etcdserver/apply/apply_auth.go.
- */
+/** Applies the requests about users and roles. Source: etcd server/etcdserver/apply/apply_auth.go. */
 import type { AuthStore } from "../../auth/auth-store.ts";
-import type { Caller } from "../../auth/caller.ts";
-import {
-  type LeasedKeys,
-  requireDeleteRange,
-  requireLeaseWrite,
-  requirePut,
-  requireTopRanges,
-  requireTxn,
-} from "../../auth/request-permissions.ts";
 import type { Steps } from "../../base/steps.ts";
-import type { Membership } from "../../membership/membership.ts";
-import { isNew } from "../../membership/version.ts";
-import { EtcdError } from "../../wire/errors.ts";
+import { decodeWithNames } from "../../wire/exact-names.ts";
 import * as rpc from "../../wire/gen/etcdserverpb/rpc.ts";
 import { InternalAuthenticateRequest } from "../../wire/gen/etcdserverpb/raft_internal.ts";
 import type { RaftRequest } from "../../wire/hot/raft-request.ts";
-import type { RequestOp, TxnRequest } from "../../wire/hot/types.ts";
+import { bytesField } from "../../wire/hot/wire-reader.ts";
 import type { AuthOutcome } from "../contract/apply-result.ts";
+import { callerOf } from "./request-checks.ts";
 
 /** A request about users and roles. */
 export type AuthRequest = Extract<RaftRequest, { readonly payload: Uint8Array }>;
 
-export interface AuthApplierParts {
-  readonly auth: AuthStore;
-  readonly leases: LeasedKeys;
-  readonly membership: Pick<Membership, "clusterVersion">;
-}
+/** `AuthUserAddRequest.options`. */
+const optionsField = 3;
 
 export class AuthApplier {
   readonly #auth: AuthStore;
-  readonly #leases: LeasedKeys;
-  readonly #membership: Pick<Membership, "clusterVersion">;
 
-  constructor({ auth, leases, membership }: AuthApplierParts) {
+  constructor(auth: AuthStore) {
     this.#auth = auth;
-    this.#leases = leases;
-    this.#membership = membership;
-  }
-
-  get isEnabled(): boolean {
-    return this.#auth.isEnabled;
-  }
-
-  /**
-   * Whether the caller of an entry may do what it asks for. Requires {@link isEnabled}.
-   *
-   * @throws {EtcdError} the rejection, the same on every member.
-   */
-  *requirePermission(request: RaftRequest): Steps<void> {
-    const caller = callerOf(request);
-    switch (request.kind) {
-      case "put":
-        return yield* requirePut(this.#auth, this.#leases, caller, request.put);
-      case "deleteRange":
-        return requireDeleteRange(this.#auth, caller, request.deleteRange);
-      case "txn":
-        return yield* requireTxn(this.#auth, this.#leases, caller, withoutTopRanges(request.txn));
-      case "leaseRevoke":
-        return yield* requireLeaseWrite(this.#auth, this.#leases, caller, request.leaseRevoke.ID);
-      case "authStatus":
-        if (!isNew(this.#membership.clusterVersion)) this.#auth.requireAdmin(caller);
-        return;
-      case "authEnable":
-      case "authDisable":
-      case "authUserAdd":
-      case "authUserDelete":
-      case "authUserChangePassword":
-      case "authUserGrantRole":
-      case "authUserRevokeRole":
-      case "authUserList":
-      case "authRoleAdd":
-      case "authRoleDelete":
-      case "authRoleGrantPermission":
-      case "authRoleRevokePermission":
-      case "authRoleList":
-        return this.#auth.requireAdmin(caller);
-      default:
-    }
-  }
-
-  /** The error that replaces the response to a permitted transaction; undefined if there is none. */
-  topRangeRefusal(request: RaftRequest, txn: TxnRequest): EtcdError | undefined {
-    if (!this.#auth.isEnabled) return undefined;
-    try {
-      requireTopRanges(this.#auth, callerOf(request), txn);
-    } catch (error) {
-      if (!(error instanceof EtcdError)) throw error;
-      return error;
-    }
-    return undefined;
   }
 
   /**
@@ -116,36 +38,36 @@ export class AuthApplier {
         auth.disable();
         return done;
       case "authenticate": {
-        const { name, simpleToken } = InternalAuthenticateRequest.decode(payload);
+        const { name, simpleToken } = decodeWithNames(InternalAuthenticateRequest, payload);
         const token = auth.authenticate(name, { prefix: simpleToken, index: tokenIndex, isProposer });
         return { kind: "authenticate", token };
       }
       case "authUserAdd":
-        auth.addUser(rpc.AuthUserAddRequest.decode(payload));
+        auth.addUser(decodeWithNames(rpc.AuthUserAddRequest, payload), bytesField(payload, optionsField));
         return done;
       case "authUserDelete":
-        auth.deleteUser(rpc.AuthUserDeleteRequest.decode(payload).name);
+        auth.deleteUser(decodeWithNames(rpc.AuthUserDeleteRequest, payload).name);
         return done;
       case "authUserChangePassword":
-        auth.changePassword(rpc.AuthUserChangePasswordRequest.decode(payload));
+        auth.changePassword(decodeWithNames(rpc.AuthUserChangePasswordRequest, payload));
         return done;
       case "authUserGrantRole":
-        auth.grantRole(rpc.AuthUserGrantRoleRequest.decode(payload));
+        auth.grantRole(decodeWithNames(rpc.AuthUserGrantRoleRequest, payload));
         return done;
       case "authUserRevokeRole":
-        auth.revokeRole(rpc.AuthUserRevokeRoleRequest.decode(payload));
+        auth.revokeRole(decodeWithNames(rpc.AuthUserRevokeRoleRequest, payload));
         return done;
       case "authRoleAdd":
-        auth.addRole(rpc.AuthRoleAddRequest.decode(payload).name);
+        auth.addRole(decodeWithNames(rpc.AuthRoleAddRequest, payload).name);
         return done;
       case "authRoleDelete":
-        yield* auth.deleteRole(rpc.AuthRoleDeleteRequest.decode(payload).role);
+        yield* auth.deleteRole(decodeWithNames(rpc.AuthRoleDeleteRequest, payload).role);
         return done;
       case "authRoleGrantPermission":
-        yield* auth.grantPermission(rpc.AuthRoleGrantPermissionRequest.decode(payload));
+        yield* auth.grantPermission(decodeWithNames(rpc.AuthRoleGrantPermissionRequest, payload));
         return done;
       case "authRoleRevokePermission":
-        yield* auth.revokePermission(rpc.AuthRoleRevokePermissionRequest.decode(payload));
+        yield* auth.revokePermission(decodeWithNames(rpc.AuthRoleRevokePermissionRequest, payload));
         return done;
       default:
         return isProposer ? yield* this.#read(request) : undefined;
@@ -163,12 +85,12 @@ export class AuthApplier {
       case "authRoleList":
         return { kind: "authNames", names: yield* auth.roleNames() };
       case "authUserGet": {
-        const { name } = rpc.AuthUserGetRequest.decode(request.payload);
+        const { name } = decodeWithNames(rpc.AuthUserGetRequest, request.payload);
         if (name !== caller.username) auth.requireAdmin(caller);
         return { kind: "authNames", names: auth.rolesOf(name) };
       }
       default: {
-        const { role } = rpc.AuthRoleGetRequest.decode(request.payload);
+        const { role } = decodeWithNames(rpc.AuthRoleGetRequest, request.payload);
         if (!auth.hasRole(caller.username, role)) auth.requireAdmin(caller);
         return { kind: "authPermissions", permissions: yield* auth.permissionsOf(role) };
       }
@@ -177,12 +99,3 @@ export class AuthApplier {
 }
 
 const done: AuthOutcome = { kind: "authChange" };
-
-function callerOf({ username, authRevision }: RaftRequest): Caller {
-  return { username, revision: Number(authRevision) };
-}
-
-function withoutTopRanges(txn: TxnRequest): TxnRequest {
-  const keeps = (op: RequestOp): boolean => op.kind !== "range";
-  return { compare: txn.compare, success: txn.success.filter(keeps), failure: txn.failure.filter(keeps) };
-}

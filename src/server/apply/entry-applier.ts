@@ -5,6 +5,9 @@
  *     entry ─┬─ empty          a leader's first entry in its term
  *            ├─ conf change    validated on the membership as of this entry, then passed to Raft
  *            └─ request        membership and versions, or the chain of applier.ts; then the waiter gets its response
+ *
+ * The request is always decoded from the entry. Local state, such as the pending proposals and the quota, is used only here,
+ * and only for the response: a committed write is applied even if it exceeds the quota, and the alarm then goes through Raft.
  */
 import type { Steps } from "../../base/steps.ts";
 import { assert, InvariantError } from "../../base/assert.ts";
@@ -24,6 +27,7 @@ import { applyRequest } from "./apply-request.ts";
 import { decodeEntryRequest, decodeLongEntryRequest, type EntryRequest, shortEntryBytesMax } from "./entry-request.ts";
 import { ConfChangeApplier } from "./conf-change.ts";
 import type { MembershipApplier } from "./membership-applier.ts";
+import { type Quota, requestCost } from "./quota.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
 import type { CommittedLog } from "../contract/committed-log.ts";
 
@@ -35,8 +39,9 @@ export interface EntryApplierParts {
   readonly membershipApplier: MembershipApplier;
   /** A change of the group took effect; `member` as it is now, undefined when it was removed. */
   readonly peers: { changed(change: ConfChange, member: ClusterMember | undefined): void };
-  /** The first entry of a term was applied. */
-  readonly leadership: { termStarted(): void };
+  /** An empty entry of this term was applied: a leader's first entry, or a configuration change that Raft dropped. */
+  readonly leadership: { termStarted(term: number): void };
+  readonly quota: Pick<Quota, "isAvailable">;
   /** Raises the NOSPACE alarm through Raft, then calls back; immediately if it is already raised. */
   readonly spaceAlarm: { raiseFirst(callback: () => void): void };
 }
@@ -88,10 +93,10 @@ export class EntryApplier {
     this.lastRequest.request = undefined;
     if (isNew) consistentIndex.moveTo(entry.index, entry.term);
     if (entry.type === EntryType.Normal) {
-      if (entry.data.length === 0) leadership.termStarted();
+      if (entry.data.length === 0) leadership.termStarted(entry.term);
       else if (isNew) yield* this.#applyRequest(entry.data);
     } else if (entry.type === EntryType.ConfChange) {
-      this.#applyConfChange(decodeConfChange(entry.data), isNew);
+      this.#applyConfChange(entry.data, isNew);
     } else {
       throw new InvariantError("an entry in the log has a type that etcd does not write");
     }
@@ -115,23 +120,25 @@ export class EntryApplier {
   }
 
   *#applyRequest(data: Uint8Array): Steps<void> {
-    const { ids, proposals } = this.#consensus;
+    const { proposals } = this.#consensus;
     const request =
-      proposals.requestIn(data) ??
-      (data.length <= shortEntryBytesMax
+      data.length <= shortEntryBytesMax
         ? decodeEntryRequest(data)
-        : yield* decodeLongEntryRequest(data, slicerOf(this.#parts.base.platform.clock).meter));
-    const sequence = ids.sequenceOfId(request.id);
-    const isProposer = proposals.has(sequence);
+        : yield* decodeLongEntryRequest(data, slicerOf(this.#parts.base.platform.clock).meter);
+    const sequence = proposals.waiterOf(request.id, data);
+    const isProposer = sequence >= 0;
     let result: ApplyResult | undefined;
     this.lastRequest.request = request;
     this.lastRequest.hasSucceeded = true;
     this.lastRequest.error = undefined;
     try {
+      const fits = this.#parts.quota.isAvailable(requestCost(request));
       result = yield* applyRequest(this.#parts, request, isProposer);
+      if (!fits) throw new EtcdError("noSpace");
       this.lastRequest.result = result;
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error;
+      releasePin(result);
       this.lastRequest.result = undefined;
       this.lastRequest.error = error;
       // As in etcd, a `compacted` error counts as a success.
@@ -144,15 +151,16 @@ export class EntryApplier {
       return;
     }
     if (isProposer) proposals.settle(sequence, undefined, result);
-    if (result?.kind === "txn" || result?.kind === "deleteRange") result.pin?.release();
+    releasePin(result);
   }
 
-  #applyConfChange(change: ConfChange, isNew: boolean): void {
+  #applyConfChange(data: Uint8Array, isNew: boolean): void {
     const { consistentIndex, base } = this.#parts;
     const { config, log, bootstrapped, consensus, applied } = base;
     const { membership, replayTable } = bootstrapped;
-    const { ids, proposals } = consensus;
-    const sequence = ids.sequenceOfId(change.id);
+    const { proposals } = consensus;
+    const change = decodeConfChange(data);
+    const sequence = proposals.waiterOf(change.id, data);
     const refusal = isNew ? membership.validate(change) : replayTable.validate(change, config.maxLearners);
     if (refusal !== undefined) {
       const error = new EtcdError(refusal);
@@ -173,4 +181,8 @@ export class EntryApplier {
     this.#parts.peers.changed(change, member);
     if (member === undefined && change.nodeId === bootstrapped.memberId) base.lifecycle.removed();
   }
+}
+
+function releasePin(result: ApplyResult | undefined): void {
+  if (result?.kind === "txn" || result?.kind === "deleteRange") result.pin?.release();
 }

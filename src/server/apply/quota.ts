@@ -9,6 +9,7 @@ import type { Logger } from "../../platform/logger.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import type { PutRequest, RequestOp, TxnRequest } from "../../wire/hot/types.ts";
 import type { MemberConfig } from "../contract/config.ts";
+import type { EntryRequest } from "./entry-request.ts";
 
 export const QUOTA_BYTES_DEFAULT = 2 * 1024 * 1024 * 1024;
 /** Above this etcd warns that performance may suffer. */
@@ -23,6 +24,12 @@ export function putCost(put: PutRequest): number {
 
 export function txnCost(txn: TxnRequest): number {
   return Math.max(branchCost(txn.success), branchCost(txn.failure));
+}
+
+export function requestCost(request: EntryRequest): number {
+  if (request.kind === "put") return putCost(request.put);
+  if (request.kind === "txn") return txnCost(request.txn);
+  return request.kind === "leaseGrant" ? LEASE_GRANT_COST_BYTES : 0;
 }
 
 function branchCost(operations: readonly RequestOp[]): number {

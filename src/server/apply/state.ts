@@ -9,6 +9,7 @@ import type { Membership } from "../../membership/membership.ts";
 import { Store } from "../../mvcc/store.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
+import { applyRulesOf } from "./apply-rules.ts";
 import { ConsistentIndex } from "./consistent-index.ts";
 import { Passwords } from "../auth/passwords.ts";
 import { createTokens } from "../auth/token-options.ts";
@@ -46,6 +47,7 @@ export function* openState(
   const auth = yield* AuthStore.load(backend, {
     meter: slicerOf(platform.clock).meter,
     tokens: createTokens(config.authToken, config.authTokenTtlSeconds, platform),
+    ordersPermissionsByEnd: () => applyRulesOf(membership.clusterVersion).ordersPermissionsByEnd,
     hashPassword: (password) => passwords.hashNow(password),
     info: (message, fields) => authLog.info(message, fields),
     unknownUser: (name) => authLog.error("cannot find a user for permission check", { "user-name": name }),

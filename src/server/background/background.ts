@@ -57,7 +57,7 @@ export class Background {
       failpoints,
       checkpoints: config.leaseCheckpoint,
       propose: (kind, request, callback) =>
-        consensus.propose(kind, request, callback, auth.isEnabled ? root() : undefined),
+        consensus.proposeAsLeader(kind, request, callback, auth.isEnabled ? root() : undefined),
       forward: (id, renewHere) => leaseRequests.renew(id, renewHere),
       readIndex: (callback) => consensus.readIndex(callback),
       confirmLeader: (callback) => consensus.confirmLeader(callback),
@@ -75,7 +75,7 @@ export class Background {
       currentRevision: () => store.currentRevision,
       compact: (revision, callback) => {
         const request = CompactionRequest.encode({ revision: BigInt(revision), physical: false }).finish();
-        consensus.propose("compaction", request, callback);
+        consensus.proposeAsLeader("compaction", request, callback);
       },
     });
   }

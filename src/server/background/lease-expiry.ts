@@ -151,6 +151,7 @@ export class LeaseExpiry {
     // A renewal restores only the TTL that remained at the last checkpoint. Clear the checkpoint first, so that the
     // lease gets its full TTL here and under the next leader.
     this.#proposeCheckpoints([{ ID: id, remainingTTL: 0n }], (error) => {
+      if (error?.reason === "notLeader") return elsewhere();
       if (error !== undefined) return callback(error, 0);
       if (!this.#parts.lessor.isPrimary) return elsewhere();
       this.#renewInMemory(renewal);

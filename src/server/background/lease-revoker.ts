@@ -23,7 +23,7 @@ export interface LeaseRevokerParts {
   readonly lessor: Lessor;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Proposes in the member's own name: it may revoke any lease. */
+  /** Proposes as root, and only as the leader of the current term. @see Consensus.proposeAsLeader */
   readonly propose: (kind: RequestKind, request: Uint8Array, callback: ProposalCallback) => void;
   readonly readIndex: (callback: ReadCallback) => void;
 }

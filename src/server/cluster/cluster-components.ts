@@ -144,7 +144,7 @@ export class ClusterComponents {
       log,
       requestTimeoutMs: timeoutMs,
       waitApplied: () => consensus.whenApplied(),
-      propose: (change, callback) => consensus.proposeConfChange(change, callback),
+      propose: (change, callback, asLeader) => consensus.proposeConfChange(change, callback, asLeader),
     });
     this.versions = new VersionMonitor({
       memberId,
@@ -156,7 +156,7 @@ export class ClusterComponents {
       downgradeCheckTimeMs: config.downgradeCheckTimeMs,
       isLeader: () => node.isLeader,
       serverVersions: () => serverVersionsOf({ membership, memberId, client, log, timeoutMs }),
-      propose: (kind, request, callback) => consensus.propose(kind, request, callback),
+      propose: (kind, request, callback) => consensus.proposeAsLeader(kind, request, callback),
     });
   }
 

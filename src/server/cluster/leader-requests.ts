@@ -42,8 +42,12 @@ export class LeaderRequests {
     const { clock, timeoutMs } = this.#parts;
     const deadlineMs = clock.monotonic() + timeoutMs;
     for (;;) {
-      const here = answerHere();
-      if (here !== undefined) return here;
+      try {
+        const here = answerHere();
+        if (here !== undefined) return await here;
+      } catch (error) {
+        if (!(error instanceof EtcdError) || error.reason !== "notLeader") throw error;
+      }
       for (const url of await this.#leaderUrls(deadlineMs)) {
         try {
           return await ask(url);

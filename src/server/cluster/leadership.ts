@@ -59,13 +59,14 @@ export class Leadership {
     this.tell();
   }
 
-  /** The first entry of a term is applied here. */
-  termStarted(): void {
+  /** An empty entry of `term` is applied here. */
+  termStarted(term: number): void {
     const { lessor, versions, base } = this.#parts;
     const { config, platform, consensus, lifecycle } = base;
     const nowMs = platform.clock.monotonic();
     consensus.reads.firstCommitInTerm(nowMs);
-    if (!consensus.node.isLeader) return;
+    // Promotion extends expired leases. Their revocation must not be in flight, from this leader or an earlier one.
+    if (!consensus.node.isLeader || term !== consensus.node.term || lessor.isPrimary) return;
     lessor.promote(config.electionTimeoutMs, nowMs);
     lifecycle.nextTurn(() => versions.check());
   }

@@ -57,6 +57,8 @@ export class LeaseRequests {
   async #timeToLiveHere(id: bigint, withKeys: boolean, point: Failpoint | undefined): Promise<LeaseRemaining> {
     const { lessor, clock, consensus } = this.#parts;
     await consensus.whenApplied();
+    // A lease that this member lacks may have been granted under a newer leader.
+    if (!lessor.has(id)) await consensus.confirmRead();
     await point?.pass();
     const lease = lessor.lookup(id);
     if (lease === undefined) throw new EtcdError("leaseNotFound");

@@ -47,7 +47,8 @@ export interface ReconfigurationParts {
   readonly requestTimeoutMs: number;
   /** Resolves when everything that is committed now is applied here. */
   readonly waitApplied: () => Promise<void>;
-  readonly propose: (change: Omit<ConfChange, "id">, callback: ProposalCallback) => void;
+  /** @param asLeader - the change fails with `notLeader` instead of being forwarded. */
+  readonly propose: (change: Omit<ConfChange, "id">, callback: ProposalCallback, asLeader: boolean) => void;
 }
 
 /** All reject with an EtcdError; the reasons of applying are those of `ConfChangeRefusal`. */
@@ -118,7 +119,7 @@ export class Reconfiguration implements MembershipChanges {
     await this.#parts.waitApplied();
     this.#checkPromotion(id);
     const member = { id, peerUrls: [], isLearner: false, name: "", clientUrls: [] };
-    await this.#configure(ConfChangeType.AddNode, id, confChangeContextToJson({ member, isPromote: true }));
+    await this.#configure(ConfChangeType.AddNode, id, confChangeContextToJson({ member, isPromote: true }), true);
   }
 
   #checkAddition(member: ClusterMember): void {
@@ -206,11 +207,11 @@ export class Reconfiguration implements MembershipChanges {
     return true;
   }
 
-  #configure(type: ConfChange["type"], nodeId: bigint, context: string): Promise<void> {
+  #configure(type: ConfChange["type"], nodeId: bigint, context: string, asLeader = false): Promise<void> {
     const { propose, log, memberId } = this.#parts;
     const bytes = new Uint8Array(Buffer.from(context, "utf8"));
     return new Promise((resolve, reject) => {
-      propose({ type, nodeId, context: bytes }, (error) => {
+      const applied: ProposalCallback = (error) => {
         if (error !== undefined) return reject(error);
         log.info("applied a configuration change through raft", {
           "local-member-id": formatId(memberId),
@@ -218,7 +219,8 @@ export class Reconfiguration implements MembershipChanges {
           "raft-conf-change-node-id": formatId(nodeId),
         });
         resolve();
-      });
+      };
+      propose({ type, nodeId, context: bytes }, applied, asLeader);
     });
   }
 

@@ -16,7 +16,7 @@ import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { EtcdError, type ReasonName } from "../../wire/errors.ts";
-import type { DecodedRequest, RequestKind } from "../../wire/hot/raft-request.ts";
+import type { RequestKind } from "../../wire/hot/raft-request.ts";
 import {
   type ConfChange,
   ConfChangeType,
@@ -77,7 +77,7 @@ export class Consensus {
     this.turns = new ReadyScheduler(clock);
     this.node = createRaftNode({ config, memberId, storage, random, log: platform.log.withCaller("raft") });
     this.#soleVoter = new SoleVoter(config, this.node, parts.applied);
-    this.ids = new RequestIds(memberId, clock.now());
+    this.ids = RequestIds.fromRandom(memberId, random);
     this.proposals = new Proposals({
       ids: this.ids,
       node: this.node,
@@ -103,42 +103,48 @@ export class Consensus {
   }
 
   /** @see Member.propose */
-  propose(
-    kind: RequestKind,
-    request: Uint8Array,
-    callback: ProposalCallback,
-    caller?: Caller,
-    decoded?: DecodedRequest,
-  ): void {
-    const { lifecycle, applied, config } = this.#parts;
-    if (lifecycle.isStopping) return callback(new EtcdError("stopped"), undefined);
-    if (isTooFarBehind(this.node.committed - applied.index, kind, config.priorityRequest)) {
-      return callback(new EtcdError("tooManyRequests"), undefined);
-    }
-    this.submit(kind, request, callback, caller, decoded);
+  propose(kind: RequestKind, request: Uint8Array, callback: ProposalCallback, caller?: Caller): void {
+    const rejection = this.#rejectionOf(kind);
+    if (rejection === undefined) this.submit(kind, request, callback, caller);
+    else callback(new EtcdError(rejection), undefined);
   }
 
   /** Like {@link propose}, but without the checks for shutdown and apply lag. */
-  submit(
-    kind: RequestKind,
-    request: Uint8Array,
-    callback: ProposalCallback,
-    caller?: Caller,
-    decoded?: DecodedRequest,
-  ): void {
-    try {
-      this.proposals.propose(kind, request, callback, this.#parts.platform.clock.monotonic(), caller, decoded);
-    } catch (error) {
-      if (!(error instanceof EtcdError)) throw error;
-      return callback(error, undefined);
-    }
-    this.turns.ask();
+  submit(kind: RequestKind, request: Uint8Array, callback: ProposalCallback, caller?: Caller): void {
+    this.#queue(callback, (nowMs) => this.proposals.propose(kind, request, callback, nowMs, caller));
   }
 
-  proposeConfChange(change: Omit<ConfChange, "id">, callback: ProposalCallback): void {
+  /**
+   * Proposes what only the leader may decide. The proposal is never forwarded and never appended in a later term: it
+   * fails with `notLeader`, and has no effect then.
+   */
+  proposeAsLeader(kind: RequestKind, request: Uint8Array, callback: ProposalCallback, caller?: Caller): void {
+    const rejection = this.#rejectionOf(kind) ?? (this.#isEstablishedLeader ? undefined : "notLeader");
+    if (rejection !== undefined) return callback(new EtcdError(rejection), undefined);
+    this.#queue(callback, (nowMs) => this.proposals.proposeAsLeader(kind, request, callback, nowMs, caller));
+  }
+
+  /** @param asLeader - see {@link proposeAsLeader}. */
+  proposeConfChange(change: Omit<ConfChange, "id">, callback: ProposalCallback, asLeader = false): void {
     if (this.#parts.lifecycle.isStopping) return callback(new EtcdError("stopped"), undefined);
+    this.#queue(callback, (nowMs) => this.proposals.proposeConfChange(change, callback, nowMs, asLeader));
+  }
+
+  /** A leader's state is current once it has applied an entry of its own term. */
+  get #isEstablishedLeader(): boolean {
+    return this.node.isLeader && this.#parts.applied.term === this.node.term;
+  }
+
+  #rejectionOf(kind: RequestKind): ReasonName | undefined {
+    const { lifecycle, applied, config } = this.#parts;
+    if (lifecycle.isStopping) return "stopped";
+    const isBehind = isTooFarBehind(this.node.committed - applied.index, kind, config.priorityRequest);
+    return isBehind ? "tooManyRequests" : undefined;
+  }
+
+  #queue(callback: ProposalCallback, add: (nowMs: number) => void): void {
     try {
-      this.proposals.proposeConfChange(change, callback, this.#parts.platform.clock.monotonic());
+      add(this.#parts.platform.clock.monotonic());
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error;
       return callback(error, undefined);

@@ -9,8 +9,8 @@ test("ids at bootstrap are those that etcd 3.5.30 gave for the same URLs and tok
   expect(deriveClusterId(ids)).toBe(0xbebe5fdc20949fcfn);
 });
 
-test("request ids count up from member bits and milliseconds", () => {
-  const ids = new RequestIds(0x1234_5678_9abc_deffn, 0x123_4567_89ab);
+test("IDs from the clock count up from the member's low bits and the milliseconds", () => {
+  const ids = RequestIds.fromTime(0x1234_5678_9abc_deffn, 0x123_4567_89ab);
   expect(ids.next()).toBe(0);
   expect(ids.next()).toBe(1);
   expect(ids.toBigInt(0)).toBe(0xdeff_2345_6789_ab01n);
@@ -21,10 +21,10 @@ test("a sequence is found by the halves of its id, and ids of others are not", (
   fc.assert(
     fc.property(
       fc.bigInt(0n, 2n ** 64n - 1n),
-      fc.nat(2 ** 45),
+      fc.oneof(fc.integer({ min: 0, max: 2 ** 48 - 1 }), fc.constant(2 ** 48 - 1)),
       fc.integer({ min: 1, max: 300 }),
-      (member, now, count) => {
-        const ids = new RequestIds(member, now);
+      (member, first, count) => {
+        const ids = new RequestIds(member, first);
         for (let made = 0; made < count; made++) ids.next();
         const last = count - 1;
         expect(ids.sequenceOf(ids.high(last), ids.low(last))).toBe(last);

@@ -2,14 +2,17 @@
  * Member and cluster IDs, derived at bootstrap, and request IDs, generated at run time.
  *
  * Member: the first 8 bytes of SHA-1 over the concatenated sorted peer URLs and the cluster token. Cluster: the first 8
- * bytes of SHA-1 over the sorted member ids, 8 bytes big endian each. Request: unique across members and restarts, so
- * that a waiter never receives the result of another request:
+ * bytes of SHA-1 over the sorted member ids, 8 bytes big endian each. Request and lease:
  *
- *     | 16 bits: low end of the member id | 40 bits: milliseconds since 1970 | 8 bits: 0 |  + 1 for each further id
+ *     | 16 bits: low end of the member ID | 48 bits: a counter |
+ *
+ * etcd starts the counter at 256 times the milliseconds since 1970. Members can share their low 16 bits, and a clock can
+ * be set back, so such IDs can repeat. Request IDs therefore start at a random value.
  *
  * Sources: etcd server/etcdserver/api/membership/member.go and cluster.go, pkg/idutil/id.go.
  */
 import { createHash } from "node:crypto";
+import type { Random } from "../../platform/random.ts";
 import { highOf, lowOf, toUint64 } from "../../wire/hot/words.ts";
 
 /** @param peerUrls - formatted as by Go's `url.URL.String`; the order does not matter. */
@@ -40,11 +43,21 @@ export class RequestIds {
   readonly #first: number;
   #next: number;
 
-  /** @param nowMs - milliseconds since 1970. */
-  constructor(memberId: bigint, nowMs: number) {
+  /** @param first - the first value of the counter, below 2^48. */
+  constructor(memberId: bigint, first: number) {
     this.#memberBits = Number(memberId & 0xffffn);
-    this.#first = (nowMs % 0x100_0000_0000) * 256 + 1;
-    this.#next = this.#first;
+    this.#first = first;
+    this.#next = first;
+  }
+
+  /** For proposals and ReadIndex requests, whose responses are matched by ID. */
+  static fromRandom(memberId: bigint, random: Random): RequestIds {
+    return new RequestIds(memberId, (random.uint32() & 0xffff) * WORD + random.uint32());
+  }
+
+  /** For leases, as in etcd. A repeated lease ID is detected when the grant is applied. */
+  static fromTime(memberId: bigint, nowMs: number): RequestIds {
+    return new RequestIds(memberId, (nowMs % 0x100_0000_0000) * 256 + 1);
   }
 
   /** Allocates the next sequence. Sequences are consecutive and start at 0. */
@@ -74,7 +87,7 @@ export class RequestIds {
   /** The sequence of an ID, or -1 if this instance did not generate it. */
   sequenceOf(high: number, low: number): number {
     if (high >>> 16 !== this.#memberBits) return -1;
-    // The 48 bits wrap around once in 34 years.
+    // The counter wraps around at 2^48.
     const sequence = ((high & 0xffff) * WORD + low - this.#first + SEQUENCES) % SEQUENCES;
     return sequence < this.#next - this.#first ? sequence : -1;
   }

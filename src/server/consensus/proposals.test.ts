@@ -1,10 +1,10 @@
 /** Raft gets no more proposals than there is room for; the rest waits, in order, and is refused only beyond a limit. */
 import { expect, test } from "vitest";
+import { RaftError } from "../../raft/errors.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
+import type { EtcdError } from "../../wire/errors.ts";
 import { decodeRaftRequest, encodeRaftRequest } from "../../wire/hot/raft-request.ts";
-import { decodeTxnRequest } from "../../wire/hot/txn-request.ts";
-import { TxnRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
-import { NONE } from "../../wire/raft/types.ts";
+import { ConfChangeType, NONE } from "../../wire/raft/types.ts";
 import { RequestIds } from "./ids.ts";
 import { Proposals } from "./proposals.ts";
 
@@ -14,6 +14,8 @@ function fixture(room: number) {
   const handed: Uint8Array[] = [];
   const node = {
     lead: 1n,
+    term: 2,
+    isLeader: true,
     proposeBatch: (entries: readonly Uint8Array[]) => void handed.push(...entries),
   };
   const state = { room, wanted: 0, nowMs: 0 };
@@ -88,36 +90,49 @@ test("what was answered counts as a success, what ran out of time does not", () 
   ]);
 });
 
-const txnBytes = TxnRequest.encode(
-  TxnRequest.create({
-    compare: [{ result: 0, target: 2, key: Buffer.from("key"), modRevision: 7n }],
-    success: [{ requestPut: { key: Buffer.from("key"), value: Buffer.alloc(300, "v"), lease: 5n } }],
-    failure: [{ requestRange: { key: Buffer.from("key") } }],
-  }),
-).finish();
-
-test("a decoded transaction is found by its entry until that is answered, whoever sent it", () => {
-  const { ids, proposals, handed } = fixture(1 << 20);
-  const decoded = { kind: "txn", txn: decodeTxnRequest(txnBytes) } as const;
-  for (const name of ["", "root", "u".repeat(200)]) {
-    const username = { username: name, revision: 3 };
-    proposals.propose("txn", txnBytes, () => undefined, 0, username, decoded);
-  }
-  proposals.flush();
-  for (const entry of handed) expect(proposals.requestIn(entry)).toEqual(decodeRaftRequest(entry));
-  proposals.settle(ids.sequenceOfId(decodeRaftRequest(handed[0]).id), undefined, undefined);
-  expect(handed.map((entry) => proposals.requestIn(entry) === undefined)).toEqual([true, false, false]);
-});
-
-test("entries of others, of other kinds and torn ones hold nothing that was proposed here", () => {
-  const { proposals, handed, propose } = fixture(1 << 20);
-  proposals.propose("txn", txnBytes, () => undefined, 0, undefined, { kind: "txn", txn: decodeTxnRequest(txnBytes) });
+test("an entry with a pending ID has a waiter only if its bytes are the proposal's", () => {
+  const { ids, proposals, handed, propose } = fixture(1 << 20);
   propose(10);
   proposals.flush();
-  const [own, put] = handed;
-  const other = encodeRaftRequest("txn", txnBytes, { id: 99n << 48n, username: "", authRevision: 0n });
-  const user = encodeRaftRequest("authUserGet", txnBytes, { id: 5n, username: "", authRevision: 0n });
-  for (const entry of [put, other, user, new Uint8Array(0)]) expect(proposals.requestIn(entry)).toBeUndefined();
-  const idEnd = own.length - 1;
-  for (let length = 0; length < idEnd; length++) expect(proposals.requestIn(own.subarray(0, length))).toBeUndefined();
+  const [own] = handed;
+  const header = { id: ids.toBigInt(0), username: "", authRevision: 0n };
+  const { id } = header;
+  const sequence = proposals.waiterOf(id, Uint8Array.from(own));
+  expect(sequence).toBe(0);
+  const others = [
+    encodeRaftRequest("put", new Uint8Array(10).fill(1), header),
+    encodeRaftRequest("deleteRange", new Uint8Array(10), header),
+    encodeRaftRequest("put", new Uint8Array(10), { ...header, username: "other" }),
+  ];
+  expect(others.map((entry) => proposals.waiterOf(id, entry))).toEqual([-1, -1, -1]);
+  proposals.settle(sequence, undefined, undefined);
+  expect(proposals.waiterOf(id, own)).toBe(-1);
+});
+
+test("a leader's decision does not wait for the write buffer", () => {
+  const { proposals, handed, propose } = fixture(0);
+  propose(kibibyte);
+  proposals.proposeAsLeader("leaseRevoke", new Uint8Array(0), () => undefined, 0);
+  proposals.flush();
+  expect(handed.map((entry) => decodeRaftRequest(entry).kind)).toEqual(["leaseRevoke"]);
+});
+
+test.each([
+  ["follows another leader", { lead: 2n, term: 3, isLeader: false }],
+  ["steps down within the term", { lead: NONE, isLeader: false }],
+  ["is elected again", { term: 4 }],
+])("decisions that a leadership transfer delayed fail when the member %s", (_, later) => {
+  const { proposals, node, handed, answers } = fixture(1 << 20);
+  const { proposeBatch } = node;
+  node.proposeBatch = () => {
+    throw new RaftError("proposalDropped");
+  };
+  const note = (error: EtcdError | undefined): void => void answers.push(error?.reason);
+  proposals.proposeAsLeader("leaseRevoke", new Uint8Array(0), note, 0);
+  proposals.proposeConfChange({ type: ConfChangeType.AddNode, nodeId: 5n, context: new Uint8Array(0) }, note, 0, true);
+  proposals.flush();
+  expect(answers).toEqual([]);
+  Object.assign(node, later, { proposeBatch });
+  proposals.flush();
+  expect([answers, handed, proposals.count]).toEqual([["notLeader", "notLeader"], [], 0]);
 });

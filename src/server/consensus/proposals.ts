@@ -12,21 +12,18 @@
  * A timeout does not cancel a proposal: its entry may still be applied, without a response. Only a proposal that is
  * still queued is removed and certain to have no effect. All proposals have the same timeout, so the oldest expires
  * first.
+ *
+ * A follower forwards proposals to the leader. The exception is a proposal that only the leader may decide, such as the
+ * revocation of an expired lease: it is appended to this member's log in the term of the decision, or it fails.
  */
 import { type Caller, nobody } from "../../auth/caller.ts";
+import { equalBytes } from "../../base/bytes.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import { RaftError } from "../../raft/errors.ts";
 import { type ConfChange, NONE } from "../../wire/raft/types.ts";
 import { EtcdError, type ReasonName } from "../../wire/errors.ts";
-import {
-  type DecodedRequest,
-  encodeRaftRequest,
-  type RaftRequest,
-  readTxnId,
-  type RequestKind,
-  withHeader,
-} from "../../wire/hot/raft-request.ts";
-import { WireReader } from "../../wire/hot/wire-reader.ts";
+import { encodeRaftRequest, type RequestKind } from "../../wire/hot/raft-request.ts";
+import { encodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
 import type { RequestIds } from "./ids.ts";
 import type { ProposalCallback } from "../contract/member.ts";
@@ -45,10 +42,16 @@ interface Pending {
   readonly callback: ProposalCallback;
   /** Monotonic time. */
   readonly startedMs: number;
-  /** Size of the entry; 0 for a configuration change. */
-  readonly bytes: number;
-  /** The decoded request, if the proposer supplied it. */
-  readonly request: RaftRequest | undefined;
+  /** The data of its entry. */
+  readonly entry: Uint8Array;
+}
+
+/** A proposal that does not wait for the write buffer: a configuration change, or a decision of the leader. */
+interface Urgent {
+  readonly sequence: number;
+  /** Set if this member must still be the leader of this term. */
+  readonly leaderTerm: number | undefined;
+  readonly content: Uint8Array | ConfChange;
 }
 
 export interface ProposalsOptions {
@@ -74,7 +77,7 @@ export class Proposals {
   #queued: Uint8Array[] = [];
   /** Sequences of the entries in `#queued`, in the same order. */
   #queuedSequences: number[] = [];
-  #queuedChanges: ConfChange[] = [];
+  #urgent: Urgent[] = [];
   /** Total size of `#queued`. */
   #queuedBytes = 0;
   /** Total size of all unsettled proposals. */
@@ -113,63 +116,84 @@ export class Proposals {
    * Encodes and queues a request; the caller must ensure that {@link flush} runs in this turn of the loop.
    *
    * @param request - borrowed until the call returns.
-   * @param decoded - the decoded request, if available, so that the entry is not decoded again when it is applied.
    * @throws {EtcdError} `requestTooLarge`, `noLeader`, `tooManyRequests`: not queued, the callback is not called.
    */
-  propose(
+  propose(kind: RequestKind, request: Uint8Array, callback: ProposalCallback, nowMs: number, caller?: Caller): void {
+    const { ids, node } = this.#options;
+    if (node.lead === NONE && this.#queued.length >= QUEUED_WITHOUT_LEADER_MAX) throw new EtcdError("noLeader");
+    const sequence = ids.next();
+    const entry = this.#encode(sequence, kind, request, caller);
+    if (this.#queuedBytes + entry.length > this.#options.queuedBytesMax) throw new EtcdError("tooManyRequests");
+    this.#add(sequence, { kind, callback, startedMs: nowMs, entry });
+    this.#queued.push(entry);
+    this.#queuedSequences.push(sequence);
+    this.#queuedBytes += entry.length;
+  }
+
+  /**
+   * Like {@link propose}, but fails with `notLeader` unless this member can append the entry as the leader of the
+   * current term. The caller limits how many are in flight.
+   */
+  proposeAsLeader(
     kind: RequestKind,
     request: Uint8Array,
     callback: ProposalCallback,
     nowMs: number,
-    caller: Caller = nobody,
-    decoded?: DecodedRequest,
+    caller?: Caller,
   ): void {
-    const { ids, node, requestBytesMax } = this.#options;
-    if (node.lead === NONE && this.#queued.length >= QUEUED_WITHOUT_LEADER_MAX) throw new EtcdError("noLeader");
+    const { ids, node } = this.#options;
     const sequence = ids.next();
-    const header = {
-      id: ids.toBigInt(sequence),
-      username: caller.username,
-      authRevision: caller.revision === 0 ? 0n : BigInt(caller.revision),
-    };
-    const entry = encodeRaftRequest(kind, request, header);
-    if (entry.length > requestBytesMax) throw new EtcdError("requestTooLarge");
-    if (this.#queuedBytes + entry.length > this.#options.queuedBytesMax) throw new EtcdError("tooManyRequests");
-    this.#pending.add(sequence, {
-      kind,
-      callback,
-      startedMs: nowMs,
-      bytes: entry.length,
-      request: decoded === undefined ? undefined : withHeader(decoded, header),
-    });
-    this.#queued.push(entry);
-    this.#queuedSequences.push(sequence);
-    this.#queuedBytes += entry.length;
-    this.#pendingBytes += entry.length;
+    const entry = this.#encode(sequence, kind, request, caller);
+    this.#add(sequence, { kind, callback, startedMs: nowMs, entry });
+    this.#urgent.push({ sequence, leaderTerm: node.term, content: entry });
   }
 
   /**
-   * Queues a configuration change and assigns its ID. Otherwise like {@link propose}.
+   * Queues a configuration change and assigns its ID. Otherwise like {@link propose} or {@link proposeAsLeader}.
    *
-   * @throws {EtcdError} `noLeader`
+   * @throws {EtcdError} `noLeader`, `notLeader`
    */
-  proposeConfChange(change: Omit<ConfChange, "id">, callback: ProposalCallback, nowMs: number): void {
+  proposeConfChange(
+    fields: Omit<ConfChange, "id">,
+    callback: ProposalCallback,
+    nowMs: number,
+    asLeader: boolean,
+  ): void {
     const { ids, node } = this.#options;
-    if (node.lead === NONE && this.#queuedChanges.length >= QUEUED_CHANGES_MAX) throw new EtcdError("noLeader");
+    if (asLeader && !node.isLeader) throw new EtcdError("notLeader");
+    if (node.lead === NONE && this.#urgent.length >= QUEUED_CHANGES_MAX) throw new EtcdError("noLeader");
     const sequence = ids.next();
-    this.#pending.add(sequence, { kind: undefined, callback, startedMs: nowMs, bytes: 0, request: undefined });
-    this.#queuedChanges.push({ ...change, id: ids.toBigInt(sequence) });
+    const change = { ...fields, id: ids.toBigInt(sequence) };
+    this.#add(sequence, { kind: undefined, callback, startedMs: nowMs, entry: encodeConfChange(change) });
+    const leaderTerm = asLeader ? node.term : undefined;
+    this.#urgent.push({ sequence, leaderTerm, content: change });
+  }
+
+  #encode(sequence: number, kind: RequestKind, request: Uint8Array, caller: Caller = nobody): Uint8Array {
+    const entry = encodeRaftRequest(kind, request, {
+      id: this.#options.ids.toBigInt(sequence),
+      username: caller.username,
+      authRevision: caller.revision === 0 ? 0n : BigInt(caller.revision),
+    });
+    if (entry.length > this.#options.requestBytesMax) throw new EtcdError("requestTooLarge");
+    return entry;
+  }
+
+  #add(sequence: number, pending: Pending): void {
+    this.#pending.add(sequence, pending);
+    this.#pendingBytes += pending.entry.length;
   }
 
   /** Passes queued proposals to Raft if there is a leader. Call at the start of a turn. */
   flush(): void {
     const { node } = this.#options;
     this.#respondedMs = undefined;
+    if (this.#urgent.length > 0) this.#failDeposed();
     if (node.lead === NONE) return;
-    if (this.#queuedChanges.length > 0) this.#flushChanges();
-    if (this.#queued.length === 0) return;
-    const room = this.#options.room() - (this.#pendingBytes - this.#queuedBytes);
     try {
+      while (this.#urgent.length > 0) this.#flushUrgent();
+      if (this.#queued.length === 0) return;
+      const room = this.#options.room() - (this.#pendingBytes - this.#queuedBytes);
       if (this.#queuedBytes <= room) this.#flushAll();
       else this.#flushSome(room);
     } catch (error) {
@@ -207,27 +231,38 @@ export class Proposals {
     this.#isHeldBack = false;
   }
 
-  #flushChanges(): void {
-    try {
-      while (this.#queuedChanges.length > 0) {
-        this.#options.node.proposeConfChange(this.#queuedChanges[0]);
-        this.#queuedChanges.shift();
-      }
-    } catch (error) {
-      if (!(error instanceof RaftError)) throw error;
+  #failDeposed(): void {
+    const { node } = this.#options;
+    const isDeposed = ({ leaderTerm }: Urgent): boolean =>
+      leaderTerm !== undefined && !(node.isLeader && node.term === leaderTerm);
+    const deposed = this.#urgent.filter(isDeposed);
+    this.#urgent = this.#urgent.filter((urgent) => !isDeposed(urgent));
+    for (const { sequence } of deposed) this.#fail(sequence, "notLeader");
+  }
+
+  /** Passes the first urgent proposal to Raft; if it is a request, in one batch with the requests that follow it. */
+  #flushUrgent(): void {
+    const { node } = this.#options;
+    const batch: Uint8Array[] = [];
+    for (const { content } of this.#urgent) {
+      if (!(content instanceof Uint8Array)) break;
+      batch.push(content);
     }
+    const first = this.#urgent[0].content;
+    if (first instanceof Uint8Array) node.proposeBatch(batch);
+    else node.proposeConfChange(first);
+    this.#urgent.splice(0, Math.max(1, batch.length));
   }
 
-  /** The decoded request of an entry, if it was proposed locally with one. */
-  requestIn(entry: Uint8Array): RaftRequest | undefined {
-    const reader = new WireReader(entry);
-    if (!readTxnId(reader)) return undefined;
-    return this.#pending.get(this.#options.ids.sequenceOf(reader.high, reader.low))?.request;
-  }
-
-  /** Whether a local caller is waiting for this entry. */
-  has(sequence: number): boolean {
-    return this.#pending.has(sequence);
+  /**
+   * Finds the proposal that an entry came from. An equal ID is not enough: another member can generate the same ID.
+   *
+   * @returns its sequence, or -1 if no local caller waits for the entry.
+   */
+  waiterOf(id: bigint, entry: Uint8Array): number {
+    const sequence = this.#options.ids.sequenceOfId(id);
+    const own = this.#pending.get(sequence)?.entry;
+    return own !== undefined && (own === entry || equalBytes(own, entry)) ? sequence : -1;
   }
 
   /** Delivers the result to the waiter of an applied entry, if there is one. */
@@ -241,7 +276,7 @@ export class Proposals {
     if (pending === undefined) return;
     const { kind, startedMs } = pending;
     if (kind !== undefined) this.durations.observe(kind, this.#nowMs(isApplied) - startedMs, isApplied);
-    this.#pendingBytes -= pending.bytes;
+    this.#pendingBytes -= pending.entry.length;
     const { timeline } = this;
     timeline.settling = sequence;
     timeline.isApplying = isApplied && kind !== undefined;
@@ -277,7 +312,7 @@ export class Proposals {
     this.#queued = [];
     this.#queuedSequences = [];
     this.#queuedBytes = 0;
-    this.#queuedChanges = [];
+    this.#urgent = [];
     for (let sequence = this.#pending.oldest(); sequence >= 0; sequence = this.#pending.oldest()) {
       this.#fail(sequence, reason);
     }
@@ -292,10 +327,9 @@ export class Proposals {
       this.#queuedSequences.splice(place, 1);
       return true;
     }
-    const id = this.#options.ids.toBigInt(sequence);
-    const change = this.#queuedChanges.findIndex((queued) => queued.id === id);
-    if (change >= 0) this.#queuedChanges.splice(change, 1);
-    return change >= 0;
+    const urgent = this.#urgent.findIndex((queued) => queued.sequence === sequence);
+    if (urgent >= 0) this.#urgent.splice(urgent, 1);
+    return urgent >= 0;
   }
 
   #fail(sequence: number, reason: ReasonName): void {

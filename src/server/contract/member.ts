@@ -33,7 +33,7 @@ import type { WalMetrics } from "./wal-metrics.ts";
 import type { WriteTimeline } from "./write-timeline.ts";
 import type { RaftStatus } from "../../raft/status.ts";
 import type { SnapMetrics } from "../../storage/snap/snap-metrics.ts";
-import type { DecodedRequest, RequestKind } from "../../wire/hot/raft-request.ts";
+import type { RequestKind } from "../../wire/hot/raft-request.ts";
 
 /**
  * Receives the outcome of a proposal, exactly once. If the proposal is rejected up front, this may be before `propose`
@@ -190,17 +190,10 @@ export interface Member {
    * @param request - canonical bytes of that field's message; borrowed until the call returns (copied once, into the
    *   log entry).
    * @param caller - the authenticated caller; anonymous if absent. Applying it checks what the caller may do.
-   * @param decoded - the same request, decoded from immutable bytes, so that it need not be decoded again.
    * @param callback - see {@link ProposalCallback}. Etcd's reasons: `requestTooLarge`, `tooManyRequests`, `timeout`,
    *   `noLeader`, `stopped`, and whatever applying the request gives.
    */
-  propose(
-    kind: RequestKind,
-    request: Uint8Array,
-    callback: ProposalCallback,
-    caller?: Caller,
-    decoded?: DecodedRequest,
-  ): void;
+  propose(kind: RequestKind, request: Uint8Array, callback: ProposalCallback, caller?: Caller): void;
 
   /**
    * Calls `proceed` once the entry at `index` is applied. It is also called after a second, or if there are too many
@@ -215,8 +208,8 @@ export interface Member {
    */
   readIndex(callback: ReadCallback): void;
 
-  /** A fresh id, unique over members and restarts: lease ids are made from it as etcd does (`id & 2^63-1`). */
-  nextRequestId(): bigint;
+  /** A positive ID for a new lease. Another member may choose the same ID, which makes the later grant fail. */
+  nextLeaseId(): bigint;
 
   /** Deadline of internal requests: 5 s + 2 election timeouts. */
   readonly requestTimeoutMs: number;

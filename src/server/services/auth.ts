@@ -2,11 +2,20 @@
  * `etcdserverpb.Auth`: users and roles. Every request goes through Raft, including reads. Passwords are never proposed:
  * an entry contains a bcrypt hash, or the name of a user whose password was right.
  */
+import { isUtf8 } from "node:buffer";
 import { checkNameLength } from "../../auth/auth-rows.ts";
 import { promised } from "../../base/promised.ts";
 import { assert } from "../../base/assert.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
+import { isNew } from "../../membership/version.ts";
 import { EtcdError } from "../../wire/errors.ts";
+import {
+  decodeName,
+  decodeWithNames,
+  encodeName,
+  encodeWithNames,
+  type GeneratedCodec,
+} from "../../wire/exact-names.ts";
 import { Permission } from "../../wire/gen/authpb/auth.ts";
 import { InternalAuthenticateRequest } from "../../wire/gen/etcdserverpb/raft_internal.ts";
 import * as rpc from "../../wire/gen/etcdserverpb/rpc.ts";
@@ -35,7 +44,7 @@ export class AuthService {
   }
 
   #registerPasswords(server: MethodRegistry): void {
-    const { unary } = bound(this.#context);
+    const unary = this.#unary.bind(this);
     server.unary(
       path("Authenticate"),
       unary(rpc.AuthenticateRequest, rpc.AuthenticateResponse, async ({ name, password }, reply, call) => {
@@ -48,7 +57,7 @@ export class AuthService {
       unary(rpc.AuthUserAddRequest, rpc.AuthUserAddResponse, async (request, reply, call) => {
         checkNameLength(request.name);
         if (request.options?.noPassword !== true) await this.#hash(request);
-        const bytes = rpc.AuthUserAddRequest.encode(request).finish();
+        const bytes = encodeWithNames(rpc.AuthUserAddRequest, request);
         reply({ header: await this.#change("authUserAdd", bytes, call) });
       }),
     );
@@ -56,7 +65,7 @@ export class AuthService {
       path("UserChangePassword"),
       unary(rpc.AuthUserChangePasswordRequest, rpc.AuthUserChangePasswordResponse, async (request, reply, call) => {
         if (request.password !== "") await this.#hash(request);
-        const bytes = rpc.AuthUserChangePasswordRequest.encode(request).finish();
+        const bytes = encodeWithNames(rpc.AuthUserChangePasswordRequest, request);
         reply({ header: await this.#change("authUserChangePassword", bytes, call) });
       }),
     );
@@ -66,11 +75,11 @@ export class AuthService {
     const change = <Request>(
       method: string,
       kind: RequestKind,
-      request: MessageCodec<Request>,
-      response: MessageCodec<HeaderOnly>,
+      request: GeneratedCodec<Request>,
+      response: GeneratedCodec<HeaderOnly>,
     ): void => {
-      const handler = this.#context.unary(request, response, async (message, reply, call) => {
-        reply({ header: await this.#change(kind, request.encode(message).finish(), call) });
+      const handler = this.#unary(request, response, async (message, reply, call) => {
+        reply({ header: await this.#change(kind, encodeWithNames(request, message), call) });
       });
       server.unary(path(method), handler);
     };
@@ -81,9 +90,9 @@ export class AuthService {
     change("UserRevokeRole", "authUserRevokeRole", rpc.AuthUserRevokeRoleRequest, rpc.AuthUserRevokeRoleResponse);
     server.unary(
       path("RoleAdd"),
-      this.#context.unary(rpc.AuthRoleAddRequest, rpc.AuthRoleAddResponse, async (request, reply, call) => {
+      this.#unary(rpc.AuthRoleAddRequest, rpc.AuthRoleAddResponse, async (request, reply, call) => {
         checkNameLength(request.name);
-        reply({ header: await this.#change("authRoleAdd", rpc.AuthRoleAddRequest.encode(request).finish(), call) });
+        reply({ header: await this.#change("authRoleAdd", encodeWithNames(rpc.AuthRoleAddRequest, request), call) });
       }),
     );
     change("RoleDelete", "authRoleDelete", rpc.AuthRoleDeleteRequest, rpc.AuthRoleDeleteResponse);
@@ -102,12 +111,12 @@ export class AuthService {
   }
 
   #registerQuestions(server: MethodRegistry): void {
-    const { unary } = bound(this.#context);
+    const unary = this.#unary.bind(this);
     const header = ({ revision }: AuthResult): rpc.ResponseHeader => this.#context.coldHeader(revision);
     server.unary(
       path("AuthStatus"),
       unary(rpc.AuthStatusRequest, rpc.AuthStatusResponse, async (request, reply, call) => {
-        const bytes = rpc.AuthStatusRequest.encode(request).finish();
+        const bytes = encodeWithNames(rpc.AuthStatusRequest, request);
         const result = await this.#propose("authStatus", bytes, call, "authStatus");
         reply({ header: header(result), enabled: result.enabled, authRevision: BigInt(result.authRevision) });
       }),
@@ -115,7 +124,7 @@ export class AuthService {
     server.unary(
       path("UserGet"),
       unary(rpc.AuthUserGetRequest, rpc.AuthUserGetResponse, async (request, reply, call) => {
-        const bytes = rpc.AuthUserGetRequest.encode(request).finish();
+        const bytes = encodeWithNames(rpc.AuthUserGetRequest, request);
         const result = await this.#propose("authUserGet", bytes, call, "authNames");
         reply({ header: header(result), roles: [...result.names] });
       }),
@@ -123,15 +132,15 @@ export class AuthService {
     server.unary(
       path("UserList"),
       unary(rpc.AuthUserListRequest, rpc.AuthUserListResponse, async (request, _reply, call) => {
-        const bytes = rpc.AuthUserListRequest.encode(request).finish();
+        const bytes = encodeWithNames(rpc.AuthUserListRequest, request);
         const result = await this.#propose("authUserList", bytes, call, "authNames");
-        this.#respondWithList(call, header(result), result.names, (name) => Buffer.from(name));
+        this.#respondWithList(call, header(result), result.names, encodeName);
       }),
     );
     server.unary(
       path("RoleGet"),
       unary(rpc.AuthRoleGetRequest, rpc.AuthRoleGetResponse, async (request, _reply, call) => {
-        const bytes = rpc.AuthRoleGetRequest.encode(request).finish();
+        const bytes = encodeWithNames(rpc.AuthRoleGetRequest, request);
         const result = await this.#propose("authRoleGet", bytes, call, "authPermissions");
         this.#respondWithList(call, header(result), result.permissions, (each) => Permission.encode(each).finish());
       }),
@@ -139,11 +148,28 @@ export class AuthService {
     server.unary(
       path("RoleList"),
       unary(rpc.AuthRoleListRequest, rpc.AuthRoleListResponse, async (request, _reply, call) => {
-        const bytes = rpc.AuthRoleListRequest.encode(request).finish();
+        const bytes = encodeWithNames(rpc.AuthRoleListRequest, request);
         const result = await this.#propose("authRoleList", bytes, call, "authNames");
-        this.#respondWithList(call, header(result), result.names, (name) => Buffer.from(name));
+        this.#respondWithList(call, header(result), result.names, encodeName);
       }),
     );
+  }
+
+  /** A handler whose messages keep names that are not UTF-8. etcd 3.7 rejects those, and cannot decode such an entry. */
+  #unary<Request, Response>(
+    request: GeneratedCodec<Request>,
+    response: GeneratedCodec<Response>,
+    handle: (request: Request, reply: (answer: Response) => void, call: UnaryCall) => Promise<void>,
+  ): (call: UnaryCall, bytes: Uint8Array) => void {
+    const decodeString = (bytes: Uint8Array): string => {
+      if (isUtf8(bytes) || !isNew(this.#context.member.membership.clusterVersion)) return decodeName(bytes);
+      throw new EtcdError("unmarshalling", { detail: "string field contains invalid UTF-8" });
+    };
+    const exact = <T>(codec: GeneratedCodec<T>): MessageCodec<T> => ({
+      decode: (bytes) => decodeWithNames(codec, bytes, decodeString),
+      encode: (message) => ({ finish: () => encodeWithNames(codec, message) }),
+    });
+    return this.#context.unary(exact(request), exact(response), handle);
   }
 
   /** The list responses all consist of a header and the list in field 2. */
@@ -169,7 +195,7 @@ export class AuthService {
       const checkedRevision = member.auth.revision;
       await this.#checkPassword(name, password);
       const request = { name, password: "", simpleToken: member.auth.tokens.newPrefix() };
-      const bytes = InternalAuthenticateRequest.encode(request).finish();
+      const bytes = encodeWithNames(InternalAuthenticateRequest, request);
       const result = await this.#propose("authenticate", bytes, call, "authenticate");
       if (checkedRevision === member.auth.revision || call.cancelled) return result;
     }
@@ -185,7 +211,7 @@ export class AuthService {
       if (!(error instanceof EtcdError) || error.reason === "authNotEnabled") throw error;
       refusal = error;
     }
-    if (await passwords.matches(password, stored, name)) return;
+    if (await passwords.matches(passwordText(password), stored, name)) return;
     const log = platform.log.withCaller("server/services/auth.ts");
     if (refusal.reason === "authFailed") log.info("invalid password", { "user-name": name });
     log.warn("invalid authentication was requested", { user: name, error: refusal });
@@ -193,7 +219,7 @@ export class AuthService {
   }
 
   async #hash(request: { password: string; hashedPassword: string }): Promise<void> {
-    const hash = await this.#context.member.passwords.hash(request.password);
+    const hash = await this.#context.member.passwords.hash(passwordText(request.password));
     request.hashedPassword = Buffer.from(hash).toString("base64");
     request.password = "";
   }
@@ -209,7 +235,7 @@ export class AuthService {
     call: UnaryCall,
     outcome: Kind,
   ): Promise<Extract<ApplyResult, { readonly kind: Kind }>> {
-    const { member, callers } = this.#context;
+    const { member, proposer } = this.#context;
     return new Promise((resolve, reject) => {
       const settle: ProposalCallback = (error, result) => {
         if (error !== undefined) return reject(error);
@@ -217,7 +243,8 @@ export class AuthService {
         resolve(result as Extract<ApplyResult, { readonly kind: Kind }>);
       };
       // Who asks for a token has none yet.
-      member.propose(kind, request, settle, kind === "authenticate" ? undefined : callers.of(call));
+      if (kind === "authenticate") member.propose(kind, request, settle);
+      else proposer.propose(call, kind, request, settle);
     });
   }
 }
@@ -226,6 +253,7 @@ function path(method: string): string {
   return `/etcdserverpb.Auth/${method}`;
 }
 
-function bound(context: ServiceContext): Pick<ServiceContext, "unary"> {
-  return { unary: context.unary.bind(context) };
+/** bcrypt takes a string, in which invalid UTF-8 is replaced. */
+function passwordText(password: string): string {
+  return encodeName(password).toString();
 }

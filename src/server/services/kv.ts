@@ -1,7 +1,5 @@
 /** `etcdserverpb.KV`: the hot path. Requests are views of the socket's bytes; what goes on later is copied first. */
 import type { RowPin } from "../../mvcc/read-view.ts";
-import { AlarmType } from "../../alarm/alarm-store.ts";
-import type { Caller } from "../../auth/caller.ts";
 import { copyBriefly, copyBytes } from "../../base/bytes.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
 import type { Steps } from "../../base/steps.ts";
@@ -21,7 +19,6 @@ import { isWideTxn } from "../../wire/wide-request.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
 import type { DeleteRangeResult, PutResult, TxnResult } from "../contract/apply-result.ts";
 import type { ProposalCallback } from "../contract/member.ts";
-import { txnCost } from "../apply/quota.ts";
 import type { RequestStatistics } from "../statistics/request-statistics.ts";
 import { respondDeleteRange, respondRange, respondTxn } from "./kv-respond.ts";
 import type { LeaderGuard } from "./leader-guard.ts";
@@ -29,21 +26,11 @@ import { streamRange } from "./range-stream.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
 import type { PutSummary } from "../../wire/hot/request-text.ts";
-import {
-  checkDeleteRange,
-  checkPut,
-  checkRange,
-  checkTxn,
-  hasRange,
-  hasRevisionRange,
-  isReadOnly,
-  isSerializable,
-} from "./txn-check.ts";
+import { checkDeleteRange, checkPut, checkRange, checkTxn, isReadOnly, isSerializable } from "./txn-check.ts";
 import { WideTxnQueue } from "./wide-txn-queue.ts";
 
 /**
- * Transactions up to this size are copied and kept until the response, so that they are decoded once and can be logged
- * if they are slow. To decode a larger one twice costs less than to copy it once more.
+ * Transactions up to this size are copied and kept until the response, so that they can be logged if they are slow.
  */
 const ownBytesMax = 4096;
 
@@ -150,7 +137,7 @@ export class KvService {
     let pin: RowPin | undefined;
     try {
       const caller = context.callers.of(call);
-      context.requireRead(caller, request.key, request.rangeEnd);
+      yield* context.requireRange(caller, request);
       if (startedMs >= 0) readMs = context.member.platform.clock.monotonic();
       const answer = yield* context.member.store.rangeInSteps(request);
       ({ pin } = answer);
@@ -190,7 +177,7 @@ export class KvService {
         writePutResponse(response, header, target, offset),
       );
     };
-    member.propose("put", canonicalPutRequest(bytes, request), answer, this.#context.callers.of(call));
+    this.#context.proposer.propose(call, "put", canonicalPutRequest(bytes, request), answer);
   }
 
   #deleteRange(call: UnaryCall, bytes: Uint8Array): void {
@@ -203,7 +190,7 @@ export class KvService {
       respondDeleteRange(this.#context, call, result as DeleteRangeResult);
     };
     const canonical = canonicalDeleteRangeRequest(bytes, request);
-    this.#context.member.propose("deleteRange", canonical, answer, this.#context.callers.of(call));
+    this.#context.proposer.propose(call, "deleteRange", canonical, answer);
   }
 
   #txn(call: UnaryCall, bytes: Uint8Array): void {
@@ -220,12 +207,13 @@ export class KvService {
     call.request = own;
     if (isReadOnly(request))
       return this.#readTxn(call, own === undefined ? decodeTxnRequest(copyBytes(bytes)) : request);
-    const caller = this.#context.callers.of(call);
+    const { proposer } = this.#context;
     const canonical = canonicalTxnRequest(bytes, request);
-    if (this.#mustCheckRanges(request, bytes)) {
-      return this.#context.attemptInSlices(call, "txn", this.#checkAndPropose(call, caller, copyBytes(canonical)));
-    }
-    this.#proposeTxn(call, caller, canonical, own !== undefined && canonical === bytes ? request : undefined);
+    if (!proposer.mustPrepare(request)) return proposer.propose(call, "txn", canonical, this.#txnResponder(call));
+    const isOwn = own !== undefined && canonical === bytes;
+    const kept = isOwn ? own : copyBytes(canonical);
+    const steps = proposer.proposeTxn(call, kept, isOwn ? request : decodeTxnRequest(kept), this.#txnResponder(call));
+    this.#context.attemptInSlices(call, "txn", steps);
   }
 
   *#wideTxn(call: UnaryCall, request: TxnRequest, canonical: Uint8Array): Steps<void> {
@@ -235,44 +223,15 @@ export class KvService {
       return this.#context.refuseForSpace(call, refusal, canonical, (copy) => this.#txn(call, copy));
     }
     if (isReadOnly(request)) return this.#readTxn(call, request);
-    const caller = this.#context.callers.of(call);
-    if (this.#mustCheckRanges(request, canonical)) yield* this.#checkRanges(caller, request);
-    this.#proposeTxn(call, caller, canonical, undefined);
+    yield* this.#context.proposer.proposeTxn(call, canonical, request, this.#txnResponder(call));
   }
 
-  /** Members other than the proposer skip top-level ranges, so whether those fail is decided before the proposal. */
-  #mustCheckRanges(request: TxnRequest, bytes: Uint8Array): boolean {
-    const canFail = this.#context.member.auth.isEnabled ? hasRange(request) : hasRevisionRange(request);
-    return canFail && !this.#isRefusedAnyway(request, bytes);
-  }
-
-  *#checkRanges(caller: Caller, request: TxnRequest): Steps<void> {
-    yield* this.#context.requireTxn(caller, request);
-    if (hasRevisionRange(request)) yield* this.#context.member.store.checkTxn(request);
-  }
-
-  *#checkAndPropose(call: UnaryCall, caller: Caller, canonical: Uint8Array): Steps<void> {
-    const request = decodeTxnRequest(canonical);
-    yield* this.#checkRanges(caller, request);
-    this.#proposeTxn(call, caller, canonical, request);
-  }
-
-  /** @param txn - the decoded request if it stays valid, so that applying it need not decode it again. */
-  #proposeTxn(call: UnaryCall, caller: Caller, canonical: Uint8Array, txn: TxnRequest | undefined): void {
-    const answer: ProposalCallback = (error, result) => {
+  #txnResponder(call: UnaryCall): ProposalCallback {
+    return (error, result) => {
       if (error !== undefined) return this.#context.fail(call, error);
       if ((result as TxnResult).pin !== undefined) this.#statistics.noteApplied(call);
       respondTxn(this.#context, call, result as TxnResult);
     };
-    const decoded = txn === undefined ? undefined : { kind: "txn" as const, txn };
-    this.#context.member.propose("txn", canonical, answer, caller, decoded);
-  }
-
-  /** For its size, or on every member for an alarm: those reasons come first. */
-  #isRefusedAnyway(request: TxnRequest, bytes: Uint8Array): boolean {
-    const { alarms, config } = this.#context.member;
-    if (bytes.length > config.maxRequestBytes || alarms.isRaised(AlarmType.Corrupt)) return true;
-    return alarms.isRaised(AlarmType.NoSpace) && txnCost(request) > 0;
   }
 
   /** @param request - owned. */
@@ -323,17 +282,12 @@ export class KvService {
       if (request.physical) result.whenPhysicallyDone(done);
       else done();
     });
-    member.propose(
-      "compaction",
-      CompactionRequest.encode(request).finish(),
-      (error, result) => {
-        // A physical compaction reports `compacted` only after a compaction in progress has finished.
-        const mayBeInProgress = request.physical && error?.reason === "compacted";
-        if (mayBeInProgress) member.store.whenCompacted(() => answer(error, result));
-        else answer(error, result);
-      },
-      this.#context.callers.of(call),
-    );
+    this.#context.proposer.propose(call, "compaction", CompactionRequest.encode(request).finish(), (error, result) => {
+      // A physical compaction reports `compacted` only after a compaction in progress has finished.
+      const mayBeInProgress = request.physical && error?.reason === "compacted";
+      if (mayBeInProgress) member.store.whenCompacted(() => answer(error, result));
+      else answer(error, result);
+    });
   }
 }
 

@@ -29,7 +29,6 @@ import type { LeaderGuard } from "./leader-guard.ts";
 import type { ServiceContext } from "./service-context.ts";
 import { MessageGate, type MethodRegistry } from "./token-gate.ts";
 
-const positive63 = (1n << 63n) - 1n;
 /** Maximum pending renewals per stream; only a client that does not read would exceed it. */
 const waitingRenewalsMax = 10_000;
 /** The permissions for a lease with more keys are checked in slices. */
@@ -79,28 +78,25 @@ export class LeaseService {
     if (refusal !== undefined) {
       return this.#context.refuseForSpace(call, refusal, new Uint8Array(), () => this.#grant(request, reply, call));
     }
-    // The id is chosen before the proposal, so that every member grants the same one.
-    while (request.ID === 0n) request.ID = member.nextRequestId() & positive63;
     call.request = request;
-    member.propose(
-      "leaseGrant",
-      LeaseGrantRequest.encode(request).finish(),
+    this.#context.proposer.grantLease(
+      call,
+      request,
       this.#context.settle(call, "leaseGrant", ({ leaseId, ttlSeconds, revision }) =>
         reply({ header: this.#context.coldHeader(revision), ID: leaseId, TTL: BigInt(ttlSeconds), error: "" }),
       ),
-      this.#context.callers.of(call),
     );
   }
 
   #revoke(request: LeaseRevokeRequest, reply: (answer: LeaseRevokeResponse) => void, call: UnaryCall): void {
     call.request = request;
-    this.#context.member.propose(
+    this.#context.proposer.propose(
+      call,
       "leaseRevoke",
       LeaseRevokeRequest.encode(request).finish(),
       this.#context.settle(call, "leaseRevoke", ({ revision }) =>
         reply({ header: this.#context.coldHeader(revision) }),
       ),
-      this.#context.callers.of(call),
     );
   }
 

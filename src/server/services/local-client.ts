@@ -11,7 +11,6 @@ import type { UnaryCall, StreamCall } from "../../grpc/calls.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { WatchSink } from "../../mvcc/watch/watch-stream.ts";
 import { EtcdError } from "../../wire/errors.ts";
-import { LeaseGrantRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { decodeKeyValue } from "../../wire/hot/key-value.ts";
 import { encodeDeleteRangeRequest } from "../../wire/hot/kv-requests.ts";
 import { encodeTxnRequest } from "../../wire/hot/txn-request.ts";
@@ -31,8 +30,6 @@ import type { ApplyResult, DeleteRangeResult, LeaseGrantResult, TxnResult } from
 import type { Member, ProposalCallback } from "../contract/member.ts";
 import type { IdentifiedCall } from "./callers.ts";
 import type { ServiceContext } from "./service-context.ts";
-
-const positive63 = (1n << 63n) - 1n;
 
 /** The caller of a recipe; ends its waiting when it goes away. */
 export type RecipeCall = Pick<UnaryCall | StreamCall, "cancelled"> & { onOver(callback: () => void): void };
@@ -64,25 +61,26 @@ export class LocalClient {
 
   async txn(compare: Compare[], success: RequestOp[], failure: RequestOp[] = []): Promise<TxnOutcome> {
     const request = { compare, success, failure };
-    if (this.#member.auth.isEnabled) {
-      const check = this.#context.requireTxn(this.#context.callers.of(this.#call), request);
-      await slicerOf(this.#member.platform.clock).run("permission check", check);
-    }
-    const { revision, response } = await this.#propose<TxnResult>("txn", encodeTxnRequest(request));
+    const { revision, response } = await resultOf<TxnResult>((callback, reject) => {
+      const steps = this.#context.proposer.proposeTxn(this.#call, encodeTxnRequest(request), request, callback);
+      slicerOf(this.#member.platform.clock).start("txn", steps, () => undefined, reject);
+    });
     return { revision, ...response };
   }
 
   async delete(key: Uint8Array): Promise<{ revision: number }> {
-    const request = { key, rangeEnd: emptyBytes, prevKv: false };
-    const { revision } = await this.#propose<DeleteRangeResult>("deleteRange", encodeDeleteRangeRequest(request));
+    const request = encodeDeleteRangeRequest({ key, rangeEnd: emptyBytes, prevKv: false });
+    const { revision } = await resultOf<DeleteRangeResult>((callback) =>
+      this.#context.proposer.propose(this.#call, "deleteRange", request, callback),
+    );
     return { revision };
   }
 
   async grant(ttlSeconds: number): Promise<bigint> {
     this.#context.callers.require(this.#call);
-    const ID = this.#member.nextRequestId() & positive63;
-    const request = LeaseGrantRequest.encode({ ID, TTL: BigInt(ttlSeconds) }).finish();
-    const { leaseId } = await this.#propose<LeaseGrantResult>("leaseGrant", request);
+    const { leaseId } = await resultOf<LeaseGrantResult>((callback) =>
+      this.#context.proposer.grantLease(this.#call, { ID: 0n, TTL: BigInt(ttlSeconds) }, callback),
+    );
     return leaseId;
   }
 
@@ -123,16 +121,14 @@ export class LocalClient {
       stream.watch(0n, { ...range, startRevision, prevKv: false, noPut: false, noDelete: false });
     });
   }
+}
 
-  #propose<Result extends ApplyResult>(kind: Parameters<Member["propose"]>[0], request: Uint8Array): Promise<Result> {
-    return new Promise((resolve, reject) => {
-      const answer: ProposalCallback = (error, result) => {
-        if (error === undefined) resolve(ownedPairs(result as Result));
-        else reject(error);
-      };
-      this.#member.propose(kind, request, answer, this.#context.callers.of(this.#call));
-    });
-  }
+function resultOf<Result extends ApplyResult>(
+  propose: (callback: ProposalCallback, reject: (error: unknown) => void) => void,
+): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    propose((error, result) => (error === undefined ? resolve(ownedPairs(result as Result)) : reject(error)), reject);
+  });
 }
 
 /**

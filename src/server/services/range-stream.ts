@@ -55,7 +55,7 @@ export function checkRangeStream(request: RangeRequest): void {
 function* begin(context: ServiceContext, call: StreamCall, request: RangeRequest): Steps<void> {
   const { store } = context.member;
   const caller = context.callers.of(call);
-  context.requireRead(caller, request.key, request.rangeEnd);
+  yield* context.requireRange(caller, request);
   if (!request.countOnly) return new Sender(context, call, caller, yield* store.streamRange(request)).send();
   const { response, revision } = yield* store.rangeInSteps(request);
   call.send(new RangeMessage().finish(context.header(revision), false, response.count));

@@ -5,14 +5,14 @@
 import type { Steps, WorkMeter } from "../../base/steps.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import type { Caller } from "../../auth/caller.ts";
-import { type LeasedKeys, requireTxn } from "../../auth/request-permissions.ts";
+import { type LeasedKeys, requireRange, requireTxn } from "../../auth/request-permissions.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
 import { DiskError } from "../../platform/disk.ts";
 import { Code, EtcdError } from "../../wire/errors.ts";
 import type { ResponseHeader } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { HeaderEncoder } from "../../wire/hot/response-header.ts";
-import type { TxnRequest } from "../../wire/hot/types.ts";
+import type { RangeRequest, TxnRequest } from "../../wire/hot/types.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
 import { assert } from "../../base/assert.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
@@ -22,6 +22,7 @@ import type { StreamTracer } from "../contract/stream-tracer.ts";
 import type { MemberStatistics } from "../statistics/member-statistics.ts";
 import { Callers } from "./callers.ts";
 import { permissionFor } from "./method-permissions.ts";
+import { Proposer } from "./proposer.ts";
 import { ServiceMetrics } from "./service-metrics.ts";
 
 /** Codec of one message, as generated. */
@@ -62,6 +63,7 @@ export class ServiceContext {
   readonly callers: Callers;
   /** For the permissions of who touches a lease. */
   readonly leases: LeasedKeys;
+  readonly proposer: Proposer;
   readonly #headers: HeaderEncoder;
   /** Version of the last call, which is nearly always that of the next, and its keys in `clientRequests`. */
   #version = "";
@@ -74,6 +76,7 @@ export class ServiceContext {
     this.streamTracer = streamTracer;
     this.callers = new Callers(member);
     this.leases = { keysOf: (leaseId) => member.lessor.attachedKeys(leaseId) };
+    this.proposer = new Proposer(member, this.callers, this.leases);
     this.#headers = new HeaderEncoder({ clusterId: member.clusterId, memberId: member.memberId });
   }
 
@@ -129,6 +132,13 @@ export class ServiceContext {
   requireRead(caller: Caller, key: Uint8Array, rangeEnd: Uint8Array): void {
     if (!this.member.auth.isEnabled) return;
     this.member.auth.requireRead(caller, key, rangeEnd);
+    this.requireCurrent(caller);
+  }
+
+  /** As {@link requireRead}, for a range of keys. */
+  *requireRange(caller: Caller, request: RangeRequest): Steps<void> {
+    if (!this.member.auth.isEnabled) return;
+    yield* requireRange(this.member.auth, caller, request);
     this.requireCurrent(caller);
   }
 

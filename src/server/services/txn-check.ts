@@ -110,9 +110,3 @@ export function hasRange({ success, failure }: TxnRequest): boolean {
   const isRange = (op: RequestOp): boolean => op.kind === "range";
   return success.some(isRange) || failure.some(isRange);
 }
-
-/** A range on the top level that names a revision may fail: see `Store.checkTxn`. */
-export function hasRevisionRange({ success, failure }: TxnRequest): boolean {
-  const names = (op: RequestOp): boolean => op.kind === "range" && op.range.revision !== 0;
-  return success.some(names) || failure.some(names);
-}

@@ -13,6 +13,7 @@ import type { DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest } from ".
 import { WireReader, WireType } from "./wire-reader.ts";
 import { sizeOfBigField, sizeOfVarint, writeBigField, writeVarint } from "./wire-writer.ts";
 import { EtcdError } from "../errors.ts";
+import { decodeName, encodeName } from "../exact-names.ts";
 import { WireError } from "../wire-error.ts";
 
 /** Field numbers of the requests. */
@@ -89,9 +90,6 @@ type Body =
   | { readonly kind: "downgradeVersionTest"; readonly downgradeVersionTest: rpc.DowngradeVersionTestRequest }
   | { readonly kind: AuthKind; readonly payload: Uint8Array };
 
-/** A request that its proposer has decoded already: a transaction, where that takes long. Its bytes stay as they are until it is applied. */
-export type DecodedRequest = Extract<Body, { readonly kind: "txn" }>;
-
 const headerFields = [undefined, "ID", "Username", "AuthRevision"];
 /** Those below the header; a later one with a wrong wire type passes as not known. */
 const requestFields = [
@@ -121,7 +119,7 @@ const entries = new Slab();
 export function encodeRaftRequest(kind: RequestKind, request: Uint8Array, header: RaftRequestHeader): Uint8Array {
   const field = fields[kind];
   const tag = field * 8 + WireType.Bytes;
-  const username = header.username === "" ? undefined : Buffer.from(header.username);
+  const username = header.username === "" ? undefined : encodeName(header.username);
   const userSize = username === undefined ? 0 : 1 + sizeOfVarint(username.length) + username.length;
   const headerSize = sizeOfBigField(header.id) + userSize + sizeOfBigField(header.authRevision);
   const requestSize = sizeOfVarint(tag) + sizeOfVarint(request.length) + request.length;
@@ -145,35 +143,6 @@ function writeRequest(target: Uint8Array, offset: number, tag: number, request: 
   const at = writeVarint(target, writeVarint(target, offset, tag), request.length);
   target.set(request, at);
   return at + request.length;
-}
-
-/** As decoding its entry would give it. */
-export function withHeader(decoded: DecodedRequest, header: RaftRequestHeader): RaftRequest {
-  const { kind, txn } = decoded;
-  return { id: header.id, username: header.username, authRevision: header.authRevision, kind, txn };
-}
-
-/**
- * Reads the id in the header of an entry, without the rest: its halves are in the reader's `low` and `high`.
- *
- * @returns false when the entry does not look like one that {@link encodeRaftRequest} makes of a transaction.
- */
-export function readTxnId(reader: WireReader): boolean {
-  const { bytes } = reader;
-  if (bytes[0] !== fields.txn * 8 + WireType.Bytes) return false;
-  try {
-    reader.at = 1;
-    reader.varint();
-    reader.at += reader.low;
-    if (!reader.hasMore || reader.tag() !== headerTag) return false;
-    reader.varint();
-    if (!reader.hasMore || reader.tag() !== 0x08) return false;
-    reader.varint();
-    return true;
-  } catch (error) {
-    if (error instanceof WireError) return false;
-    throw error;
-  }
 }
 
 export type TxnReader = typeof readTxnRequest;
@@ -205,7 +174,7 @@ function readRaftRequest(bytes: Uint8Array, readTxn: TxnReader): RaftRequest {
       while (reader.hasMore) {
         const inner = reader.tag();
         if (inner === 0x08) headerId = reader.bigUint64();
-        else if (inner === 0x12) username = Buffer.from(reader.view()).toString();
+        else if (inner === 0x12) username = decodeName(reader.view());
         else if (inner === 0x18) authRevision = reader.bigUint64();
         else reader.unknown(inner, headerFields);
       }

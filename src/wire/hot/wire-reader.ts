@@ -193,3 +193,15 @@ export class WireReader {
     this.at += count;
   }
 }
+
+/** The last occurrence of a length-delimited field, as a view. @throws {WireError} */
+export function bytesField(message: Uint8Array, field: number): Uint8Array | undefined {
+  const reader = new WireReader(message);
+  let found: Uint8Array | undefined;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === field * 8 + WireType.Bytes) found = reader.view();
+    else reader.skip(tag);
+  }
+  return found;
+}

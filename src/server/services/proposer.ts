@@ -1,0 +1,145 @@
+/**
+ * Proposes a client's request in the client's name.
+ *
+ * An error is a read, and this member's state may be stale. A request is therefore rejected when its entry is applied, or else
+ * after a ReadIndex. The second way is for entries that some upstream members would apply while the others reject them, and
+ * which must stay out of the log:
+ *
+ * - a transaction with a forbidden top-level range, which only the proposer checks up to 3.6;
+ * - any rejected request while an alarm is raised in a cluster with 3.5, whose members then skip the permission checks.
+ */
+import { AlarmType } from "../../alarm/alarm-store.ts";
+import type { Caller } from "../../auth/caller.ts";
+import { type LeasedKeys, requireTopRanges } from "../../auth/request-permissions.ts";
+import { assert } from "../../base/assert.ts";
+import { copyBytes } from "../../base/bytes.ts";
+import type { Steps } from "../../base/steps.ts";
+import { type Slicer, slicerOf } from "../../platform/slicer.ts";
+import { EtcdError } from "../../wire/errors.ts";
+import { LeaseGrantRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { hasRevisionRange, nestRanges, unnestRanges } from "../../wire/hot/nested-ranges.ts";
+import { encodeRaftRequest, type RequestKind } from "../../wire/hot/raft-request.ts";
+import type { TxnRequest } from "../../wire/hot/types.ts";
+import { applyRulesOf } from "../apply/apply-rules.ts";
+import { decodeLongEntryRequest } from "../apply/entry-request.ts";
+import { checkAlarms, checkPermissions } from "../apply/request-checks.ts";
+import type { Member, ProposalCallback } from "../contract/member.ts";
+import type { Callers, IdentifiedCall } from "./callers.ts";
+import { hasRange } from "./txn-check.ts";
+
+/** Limit on the requests that wait for a ReadIndex. */
+const waitingBytesMax = 64 << 20;
+
+export class Proposer {
+  readonly #member: Member;
+  readonly #callers: Callers;
+  readonly #leases: LeasedKeys;
+  readonly #slicer: Slicer;
+  #waitingBytes = 0;
+
+  constructor(member: Member, callers: Callers, leases: LeasedKeys) {
+    this.#member = member;
+    this.#callers = callers;
+    this.#leases = leases;
+    this.#slicer = slicerOf(member.platform.clock);
+  }
+
+  /** @see Member.propose. @throws {EtcdError} if the caller's token is invalid; the callback is not called then. */
+  propose(call: IdentifiedCall, kind: RequestKind, request: Uint8Array, callback: ProposalCallback): void {
+    const caller = this.#callers.of(call);
+    if (this.#peersMaySkipChecks) this.#checkAndPropose(call, kind, request, callback);
+    else this.#member.propose(kind, request, callback, caller);
+  }
+
+  /** Whether a transaction needs {@link proposeTxn}; if not, {@link propose} is enough. */
+  mustPrepare(txn: TxnRequest): boolean {
+    return this.#member.auth.isEnabled ? hasRange(txn) : hasRevisionRange(txn);
+  }
+
+  /** @param bytes - the canonical encoding of `txn`. Both must stay unchanged until the last step. */
+  *proposeTxn(call: IdentifiedCall, bytes: Uint8Array, txn: TxnRequest, callback: ProposalCallback): Steps<void> {
+    const nested = hasRevisionRange(txn) ? yield* nestRanges(bytes, txn, this.#slicer.meter) : undefined;
+    const request = nested?.bytes ?? bytes;
+    const respond: ProposalCallback = (error, result) => {
+      if (nested === undefined || result?.kind !== "txn") return callback(error, result);
+      callback(error, { ...result, response: unnestRanges(result.response, nested) });
+    };
+    const caller = this.#callers.of(call);
+    if (!this.#peersMaySkipChecks && (yield* this.#permitsTopRanges(caller, txn))) {
+      this.#member.propose("txn", request, respond, caller);
+    } else {
+      this.#checkAndPropose(call, "txn", request, respond);
+    }
+  }
+
+  /** Chooses the lease's ID if the client did not, and another one if that is in use. */
+  grantLease(call: IdentifiedCall, request: LeaseGrantRequest, callback: ProposalCallback): void {
+    const ID = request.ID === 0n ? this.#member.nextLeaseId() : request.ID;
+    this.propose(call, "leaseGrant", LeaseGrantRequest.encode({ ...request, ID }).finish(), (error, result) => {
+      if (error?.reason !== "leaseExists" || request.ID !== 0n) return callback(error, result);
+      try {
+        this.grantLease(call, request, callback);
+      } catch (cause) {
+        fail(callback, cause);
+      }
+    });
+  }
+
+  get #peersMaySkipChecks(): boolean {
+    const { alarms, membership } = this.#member;
+    if (membership.clusterVersion?.minor !== 5) return false;
+    return alarms.isRaised(AlarmType.NoSpace) || alarms.isRaised(AlarmType.Corrupt);
+  }
+
+  /** If so, they are permitted at apply too, or else the auth revision has changed and every write is rejected. */
+  *#permitsTopRanges(caller: Caller, txn: TxnRequest): Steps<boolean> {
+    const { auth } = this.#member;
+    if (!auth.isEnabled) return true;
+    if (caller.revision !== auth.revision) return false;
+    try {
+      yield* requireTopRanges(auth, caller, txn);
+      return true;
+    } catch (error) {
+      if (!(error instanceof EtcdError)) throw error;
+      return false;
+    }
+  }
+
+  #checkAndPropose(call: IdentifiedCall, kind: RequestKind, borrowed: Uint8Array, callback: ProposalCallback): void {
+    const member = this.#member;
+    if (borrowed.length > member.config.maxRequestBytes) return fail(callback, new EtcdError("requestTooLarge"));
+    if (this.#waitingBytes > waitingBytesMax) return fail(callback, new EtcdError("tooManyRequests"));
+    const request = copyBytes(borrowed);
+    this.#waitingBytes += request.length;
+    const rejected = (error: unknown): void => {
+      this.#waitingBytes -= request.length;
+      fail(callback, error);
+    };
+    const accepted = (caller: Caller): void => {
+      this.#waitingBytes -= request.length;
+      member.propose(kind, request, callback, caller);
+    };
+    member.readIndex((error) => {
+      if (error !== undefined) rejected(error);
+      else this.#slicer.start("request check", this.#check(call, kind, request), accepted, rejected);
+    });
+  }
+
+  /** The checks of applying, top-level ranges included. @returns the caller. @throws {EtcdError} */
+  *#check(call: IdentifiedCall, kind: RequestKind, bytes: Uint8Array): Steps<Caller> {
+    const { alarms, auth, membership } = this.#member;
+    const caller = this.#callers.of(call);
+    const header = { id: 1n, username: caller.username, authRevision: BigInt(caller.revision) };
+    const request = yield* decodeLongEntryRequest(encodeRaftRequest(kind, bytes, header), this.#slicer.meter);
+    assert(request.kind !== "old", "a client request is not a v2 request");
+    checkAlarms(alarms, request);
+    const rules = { ...applyRulesOf(membership.clusterVersion), checksTopRanges: true };
+    if (auth.isEnabled) yield* checkPermissions(auth, this.#leases, request, rules);
+    return caller;
+  }
+}
+
+function fail(callback: ProposalCallback, error: unknown): void {
+  if (!(error instanceof EtcdError)) throw error;
+  callback(error, undefined);
+}

@@ -1,0 +1,40 @@
+/**
+ * Names of users and roles as strings, without loss. etcd up to 3.6 accepts any bytes in a protobuf string and stores them, so
+ * replacing invalid UTF-8 would write other rows than upstream. In a name that is not valid UTF-8, each byte from 0x80 on
+ * becomes the unpaired surrogate U+DC00 + byte, which no valid name contains.
+ */
+import { isUtf8 } from "node:buffer";
+import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { asBuffer } from "../base/bytes.ts";
+
+const escapeBase = 0xdc00;
+const escapedName = /^\p{ASCII}*[\udc80-\udcff][\p{ASCII}\udc80-\udcff]*$/u;
+
+export interface GeneratedCodec<T> {
+  encode(message: T, writer?: BinaryWriter): BinaryWriter;
+  decode(input: BinaryReader | Uint8Array): T;
+}
+
+export function decodeName(bytes: Uint8Array): string {
+  if (isUtf8(bytes)) return asBuffer(bytes).toString();
+  const units = Buffer.alloc(2 * bytes.length);
+  for (const [at, byte] of bytes.entries()) units.writeUInt16LE(byte < 0x80 ? byte : escapeBase + byte, 2 * at);
+  return units.toString("utf16le");
+}
+
+/** The result is owned. */
+export function encodeName(name: string): Buffer<ArrayBuffer> {
+  if (!escapedName.test(name)) return Buffer.from(name);
+  // Latin-1 keeps the low byte of each code unit. An escaped form of a valid name must not become an alias for it.
+  const bytes = Buffer.from(name, "latin1");
+  return isUtf8(bytes) ? Buffer.from(name) : bytes;
+}
+
+/** @param decode - for the message's strings. */
+export function decodeWithNames<T>(codec: GeneratedCodec<T>, bytes: Uint8Array, decode = decodeName): T {
+  return codec.decode(new BinaryReader(bytes, decode));
+}
+
+export function encodeWithNames<T>(codec: GeneratedCodec<T>, message: T): Uint8Array {
+  return codec.encode(message, new BinaryWriter(encodeName)).finish();
+}
