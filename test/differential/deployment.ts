@@ -100,8 +100,9 @@ export class Deployment {
   /** Starts a member on the data that it has, and waits until it serves. */
   async launch(member: Member): Promise<void> {
     const isQuorate = member.program === "quorate";
+    const release = this.setup.newer?.[this.members.indexOf(member)] ?? this.setup.version;
     const server = ServerProcess.spawn({
-      command: isQuorate ? (this.#instrumented?.command ?? program("etcd")) : theGoEtcd(this.setup.version).etcd,
+      command: isQuorate ? (this.#instrumented?.command ?? program("etcd")) : theGoEtcd(release).etcd,
       flags: this.#flagsOf(member),
       env: isQuorate ? (this.#instrumented?.env ?? {}) : {},
       port: Number(new URL(member.clientUrl).port),

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { type Release, releases, theGoEtcd } from "../interop/go-etcd.ts";
+import { Coverage } from "./coverage.ts";
 import { generatePlan, type PlanOptions } from "./generator/generate.ts";
 import { type Difference, type Mode, type Plan, readPlan, writePlan } from "./plan.ts";
 import { runPlan } from "./run.ts";
@@ -19,6 +20,7 @@ const usage = `Usage: npm run test:differential -- [OPTIONS]
   --seconds N           start runs for this long; default: one run per mode and version
   --steps N             steps per run; default 1500
   --tls                 use mutual TLS in every run; default: the seed decides
+  --coverage            report the code of the apply path that the runs did not reach
   --shrink-seconds N    time limit for shrinking each kind of failure; default 120
   --out DIRECTORY       where replay files are written; default: in the temporary directory`;
 
@@ -33,6 +35,7 @@ const { values: options } = parseArgs({
     seconds: { type: "string" },
     steps: { type: "string", default: "1500" },
     tls: { type: "boolean" },
+    coverage: { type: "boolean" },
     "shrink-seconds": { type: "string", default: "120" },
     out: { type: "string", default: join(tmpdir(), "quorate-differential") },
   },
@@ -124,9 +127,11 @@ async function main(): Promise<number> {
   if (options.replay === undefined) for (const { version } of targets) theGoEtcd(version);
   const replaysByKind = new Map<string, string[]>();
   const total = { runs: 0, steps: 0, failed: 0 };
+  const coverage = options.coverage === true ? new Coverage() : undefined;
   for (const job of jobs()) {
     const start = performance.now();
-    const failures = failuresOf(job.plan, await runPlan(job.plan));
+    const failures = failuresOf(job.plan, await runPlan(job.plan, coverage?.instrumented));
+    coverage?.collect();
     const seconds = ((performance.now() - start) / 1000).toFixed(1);
     console.log(`${failures.length === 0 ? "ok  " : "FAIL"} ${job.title} (${seconds} s)`);
     total.runs++;
@@ -144,9 +149,11 @@ async function main(): Promise<number> {
       replaysByKind.set(kind, [...earlier, repeat]);
     }
   }
+  const gaps = coverage?.report() ?? 0;
+  coverage?.close();
   console.log(`\n${total.runs} runs, ${total.steps} steps, ${total.failed} failed`);
   for (const [kind, replays] of replaysByKind) console.log(`${replays.length} x ${kind}\n    ${replays[0]}`);
-  return total.failed === 0 ? 0 : 1;
+  return total.failed + gaps === 0 ? 0 : 1;
 }
 
 if (options.help === true) console.log(usage);

@@ -78,7 +78,10 @@ export class MixedRun {
       await this.#catchUp(proposer);
     }
     await this.#session.send(proposer, avoid.has("alone as root") ? { ...step, as: "root" } : step, requestTimeoutMs);
-    if (/Alarm|AuthEnable|AuthDisable/.test(step.call)) await this.#readSituation(proposer);
+    if (!/Alarm|AuthEnable|AuthDisable/.test(step.call)) return;
+    await this.#readSituation(proposer);
+    // quorate's checks before a proposal must see the new situation.
+    await Promise.all(available.map((other) => this.#catchUp(other)));
   }
 
   #avoidances(step: Call, { program }: Member): Set<Avoidance> {

@@ -12,6 +12,8 @@ export interface Setup {
   readonly mode: Mode;
   readonly version: Release;
   readonly members: readonly Program[];
+  /** By position, the releases of upstream members that are newer than the cluster. */
+  readonly newer?: Readonly<Record<number, Release>>;
   /** Mutual TLS for clients and peers. */
   readonly tls?: boolean;
   /** JWTs, which carry the auth revision, instead of simple tokens. */

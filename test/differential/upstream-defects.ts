@@ -32,6 +32,7 @@ interface Defect {
 }
 
 const alarmAction = { get: 0, activate: 1, deactivate: 2 };
+const noSpace = 1;
 
 const defects: readonly Defect[] = [
   {
@@ -95,9 +96,15 @@ const defects: readonly Defect[] = [
       return version === "3.5" && type !== 0 && [...alarms].some((active) => active !== type) && "skip";
     },
   },
+  {
+    // Under NOSPACE, 3.5.30 applies a transaction whose puts are all nested. Later releases reject it, as quorate does.
+    name: "nested-put-without-space",
+    avoid: ({ call, request }, { version, proposer, alarms }) => {
+      if (version !== "3.5" || proposer !== "upstream" || call !== "KV/Txn" || !alarms.has(noSpace)) return false;
+      return !hasPut(request, false) && hasPut(request, true) && "through quorate";
+    },
+  },
 ];
-
-export const defectNames: readonly string[] = defects.map(({ name }) => name);
 
 /** @param demonstrated - a defect that is not avoided. */
 export function avoidances(step: Call, situation: Situation, demonstrated: string | undefined): Set<Avoidance> {
@@ -112,6 +119,12 @@ export function activatedAlarm({ call, request }: Call): number {
 }
 
 const branchesOf = (txn: Message): Message[][] => [messagesOf(txn, "success"), messagesOf(txn, "failure")];
+
+function hasPut(txn: Message, includesNested: boolean): boolean {
+  const isPut = (op: Message): boolean =>
+    "request_put" in op || (includesNested && messagesOf(op, "request_txn").some((nested) => hasPut(nested, true)));
+  return branchesOf(txn).flat().some(isPut);
+}
 
 /** @param deletedFrom - the start keys of the open-ended deletes that may run earlier. This function adds to it. */
 function reusesDeletedKey(txn: Message, deletedFrom: string[]): boolean {

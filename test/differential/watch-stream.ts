@@ -14,7 +14,7 @@ const method = methodOf("Watch/Watch");
 const noWatcher = "-1";
 
 /** Every server rejects this request, so its response proves that all earlier requests were processed. */
-const barrier: Message = { create_request: { key: "b", range_end: "a" } };
+const barrier: Message = { create_request: { key: "b", range_end: "a", start_revision: -1 } };
 
 export class WatchStream {
   readonly #stream: Stream;

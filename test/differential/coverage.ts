@@ -1,0 +1,124 @@
+/**
+ * Reports the code of the apply path that no run reached. The members run a bundle with a source map and write V8's
+ * block coverage when they exit; a member that is killed contributes nothing.
+ */
+import { spawnSync } from "node:child_process";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { SourceMap, type SourceMapPayload } from "node:module";
+import { join, relative, resolve } from "node:path";
+import { removeFolder, temporaryFolder } from "../support/process.ts";
+import type { Instrumented } from "./deployment.ts";
+import { reasonNotReached } from "./unreachable.ts";
+
+const measured =
+  /^src\/(server\/apply\/|auth\/|alarm\/|mvcc\/(txn|compare|write-txn|range\.ts|range-sort)|server\/services\/.*txn)/;
+
+interface Block {
+  readonly startOffset: number;
+  readonly endOffset: number;
+  readonly count: number;
+}
+
+interface ProcessCoverage {
+  readonly result: readonly { url: string; functions: readonly { ranges: readonly Block[] }[] }[];
+}
+
+/** A block that did not run. */
+interface Gap {
+  readonly file: string;
+  readonly line: number;
+  /** The first line, with `»` before the first token that did not run. */
+  readonly code: string;
+  /** The line that declares the enclosing function or class member. */
+  readonly owner: string;
+}
+
+export class Coverage {
+  readonly instrumented: Instrumented;
+  readonly #folder = temporaryFolder();
+  readonly #bundle = join(this.#folder, "etcd.cjs");
+  readonly #output = join(this.#folder, "coverage");
+  readonly #text: string;
+  /** For each character of the bundle, whether any process ran it. */
+  readonly #isReached: Uint8Array;
+
+  constructor() {
+    const script = `
+      import { buildSync } from "esbuild";
+      import { bundleOptions } from "./scripts/bundle-options.mjs";
+      const entry = { entryPoints: ["src/cli/etcd/main.ts"], outfile: process.argv[1] };
+      buildSync({ ...bundleOptions, ...entry, sourcemap: "external", supported: { "dynamic-import": false } });`;
+    const built = spawnSync(process.execPath, ["--input-type=module", "-e", script, this.#bundle], { stdio: "inherit" });
+    if (built.status !== 0) throw new Error("the bundle for coverage could not be built");
+    const command = join(this.#folder, "etcd");
+    writeFileSync(command, '#!/usr/bin/env node\nrequire("./etcd.cjs");\n', { mode: 0o755 });
+    this.instrumented = { command, env: { NODE_V8_COVERAGE: this.#output } };
+    this.#text = readFileSync(this.#bundle, "utf8");
+    this.#isReached = new Uint8Array(this.#text.length);
+  }
+
+  /** Adds and deletes the files that exited members have written. */
+  collect(): void {
+    for (const name of readdirSync(this.#folder).includes("coverage") ? readdirSync(this.#output) : []) {
+      const { result } = JSON.parse(readFileSync(join(this.#output, name), "utf8")) as ProcessCoverage;
+      rmSync(join(this.#output, name));
+      const functions = result.find(({ url }) => url.endsWith("/etcd.cjs"))?.functions ?? [];
+      const ran = new Uint8Array(this.#text.length);
+      // An inner block overrides the count of the blocks around it.
+      const blocks = functions.flatMap(({ ranges }) => ranges);
+      blocks.sort((a, b) => a.startOffset - b.startOffset || b.endOffset - a.endOffset);
+      for (const { startOffset, endOffset, count } of blocks) ran.fill(Math.min(count, 1), startOffset, endOffset);
+      for (let at = 0; at < ran.length; at++) this.#isReached[at] |= ran[at];
+    }
+  }
+
+  /** Prints the gaps, grouped by the reason for which no client reaches them. Returns the number without a reason. */
+  report(): number {
+    const byReason = new Map<string | undefined, Gap[]>();
+    for (const gap of this.#gaps()) {
+      const reason = reasonNotReached(gap.file, gap.owner, gap.code);
+      byReason.set(reason, [...(byReason.get(reason) ?? []), gap]);
+    }
+    const unexplained = byReason.get(undefined) ?? [];
+    byReason.delete(undefined);
+    for (const [reason, gaps] of [...byReason, ["NOT REACHED, without a known reason", unexplained] as const]) {
+      console.log(`\n${reason}: ${gaps.length}`);
+      for (const { file, line, code } of gaps) console.log(`  ${file}:${line}  ${code}`);
+    }
+    return unexplained.length;
+  }
+
+  close(): void {
+    removeFolder(this.#folder);
+  }
+
+  #gaps(): Gap[] {
+    const map = new SourceMap(JSON.parse(readFileSync(`${this.#bundle}.map`, "utf8")) as SourceMapPayload);
+    const gaps: Gap[] = [];
+    let lineStart = 0;
+    let isInGap = false;
+    for (const [line, text] of this.#text.split("\n").entries()) {
+      // Words only: V8 counts the brace after a `return` as not run.
+      for (const { index } of text.matchAll(/[\w#"]+/g)) {
+        const wasInGap = isInGap;
+        isInGap = this.#isReached[lineStart + index] === 0;
+        if (!isInGap || wasInGap) continue;
+        const entry = map.findEntry(line, index);
+        if (!("originalSource" in entry)) continue;
+        const file = relative(".", resolve(this.#folder, entry.originalSource));
+        if (measured.test(file)) gaps.push(gapAt(file, entry.originalLine, entry.originalColumn));
+      }
+      lineStart += text.length + 1;
+      // Every unused function is a gap of its own.
+      if (/^ {0,4}}/.test(text)) isInGap = false;
+    }
+    return gaps;
+  }
+}
+
+function gapAt(file: string, line: number, column: number): Gap {
+  const lines = readFileSync(file, "utf8").split("\n");
+  const declaration = /^(export |function|const )|^ {2}(?!if |for |while |switch |return |const |let )[*#\w ]+\(.*[{(]$/;
+  const owner = lines.slice(0, line + 1).findLast((text) => declaration.test(text)) ?? "";
+  return { file, line: line + 1, code: `${lines[line].slice(0, column).trimStart()}»${lines[line].slice(column)}`, owner };
+}
