@@ -252,6 +252,7 @@ test("an empty range and a negative start are refused", () => {
   const stream = hub.openStream(sink);
   expect(() => stream.watch(0n, options("b", { rangeEnd: bytes("a") }))).toThrow("mvcc: watcher range is empty");
   expect(() => stream.watch(0n, options("b", { startRevision: -1 }))).toThrow(WatchRefused);
+  expect(() => stream.watch(0n, options("b", { rangeEnd: bytes("a"), startRevision: -1 }))).toThrow("compacted");
   expect(hub.watcherCount).toBe(0);
 });
 

@@ -74,11 +74,11 @@ export class WatchStream {
    */
   watch(id: bigint, options: WatchOptions): Watcher {
     const { key, rangeEnd, startRevision } = options;
+    if (startRevision < 0) throw new WatchRefused(new EtcdError("compacted").message);
     const toTheEnd = rangeEnd.length === 1 && rangeEnd[0] === 0;
     if (rangeEnd.length > 0 && !toTheEnd && compareBytes(key, rangeEnd) >= 0) {
       throw new WatchRefused("mvcc: watcher range is empty");
     }
-    if (startRevision < 0) throw new WatchRefused(new EtcdError("compacted").message);
     if (id !== 0n && this.watchers.has(id)) {
       throw new WatchRefused("mvcc: duplicate watch ID provided on the WatchStream");
     }
