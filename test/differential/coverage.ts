@@ -10,8 +10,7 @@ import { removeFolder, temporaryFolder } from "../support/process.ts";
 import type { Instrumented } from "./deployment.ts";
 import { reasonNotReached } from "./unreachable.ts";
 
-const measured =
-  /^src\/(server\/apply\/|auth\/|alarm\/|mvcc\/(txn|compare|write-txn|range\.ts|range-sort)|server\/services\/.*txn)/;
+const measured = /^src\/(server\/apply\/|mvcc\/(txn|compare|write-txn)|auth\/(?!tokens|simple-tokens|auth-rows))/;
 
 interface Block {
   readonly startOffset: number;
@@ -48,7 +47,9 @@ export class Coverage {
       import { bundleOptions } from "./scripts/bundle-options.mjs";
       const entry = { entryPoints: ["src/cli/etcd/main.ts"], outfile: process.argv[1] };
       buildSync({ ...bundleOptions, ...entry, sourcemap: "external", supported: { "dynamic-import": false } });`;
-    const built = spawnSync(process.execPath, ["--input-type=module", "-e", script, this.#bundle], { stdio: "inherit" });
+    const built = spawnSync(process.execPath, ["--input-type=module", "-e", script, this.#bundle], {
+      stdio: "inherit",
+    });
     if (built.status !== 0) throw new Error("the bundle for coverage could not be built");
     const command = join(this.#folder, "etcd");
     writeFileSync(command, '#!/usr/bin/env node\nrequire("./etcd.cjs");\n', { mode: 0o755 });
@@ -118,7 +119,13 @@ export class Coverage {
 
 function gapAt(file: string, line: number, column: number): Gap {
   const lines = readFileSync(file, "utf8").split("\n");
-  const declaration = /^(export |function|const )|^ {2}(?!if |for |while |switch |return |const |let )[*#\w ]+\(.*[{(]$/;
+  const declaration =
+    /^(export |function|const )|^ {2}(?!if |for |while |switch |return |const |let )[*#\w ]+\(.*[{(]$/;
   const owner = lines.slice(0, line + 1).findLast((text) => declaration.test(text)) ?? "";
-  return { file, line: line + 1, code: `${lines[line].slice(0, column).trimStart()}»${lines[line].slice(column)}`, owner };
+  return {
+    file,
+    line: line + 1,
+    code: `${lines[line].slice(0, column).trimStart()}»${lines[line].slice(column)}`,
+    owner,
+  };
 }

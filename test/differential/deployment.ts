@@ -13,7 +13,6 @@ import type { Program, Setup } from "./plan.ts";
 /** The common name of the client certificate, and therefore the user of a request without a token. */
 const certificateUser = "u1";
 
-export const maxTxnOps = 16;
 export const maxRequestBytes = 128 << 10;
 const smallQuotaBytes = 400 << 10;
 
@@ -39,6 +38,8 @@ export class Member {
   process: ServerProcess | undefined;
   /** Describes an exit that no step asked for. */
   crash: string | undefined;
+  /** The member is being removed from the cluster, so it may exit. */
+  isLeaving = false;
 
   constructor(name: string, kind: Program, [clientUrl, peerUrl]: string[], tls: SecureContextOptions | undefined) {
     this.name = name;
@@ -91,30 +92,40 @@ export class Deployment {
     }
     await Promise.all(this.members.map((member) => this.launch(member)));
     // Before the cluster version is set, members apply by different rules.
-    const hasVersion = (line: string): boolean => line.includes(`"cluster-version":"${this.setup.version}"`);
+    const hasVersion = (line: string): boolean =>
+      new RegExp(`"(cluster-version|to)":"${this.setup.version}"`).test(line);
     await eventually("the cluster version is set", () =>
       this.members.every(({ process }) => process?.lines.some(hasVersion)),
     );
   }
 
   /** Starts a member on the data that it has, and waits until it serves. */
-  async launch(member: Member): Promise<void> {
+  async launch(member: Member, flags: readonly string[] = []): Promise<void> {
     const isQuorate = member.program === "quorate";
     const release = this.setup.newer?.[this.members.indexOf(member)] ?? this.setup.version;
     const server = ServerProcess.spawn({
       command: isQuorate ? (this.#instrumented?.command ?? program("etcd")) : theGoEtcd(release).etcd,
-      flags: this.#flagsOf(member),
-      env: isQuorate ? (this.#instrumented?.env ?? {}) : {},
+      flags: [...this.#flagsOf(member), ...flags],
+      // Upstream's verification takes a stack trace at every lock, which is slow.
+      env: isQuorate ? (this.#instrumented?.env ?? {}) : { ETCD_VERIFY: "" },
       port: Number(new URL(member.clientUrl).port),
       peerUrl: member.peerUrl,
     });
     member.process = server;
+    member.isLeaving = false;
     const exited = server.exit().then((code) => {
-      if (member.process === server) member.crash = `exited with ${code}:\n${causeOfExit(server.lines)}`;
+      if (member.process === server && !member.isLeaving)
+        member.crash = `exited with ${code}:\n${causeOfExit(server.lines)}`;
     });
     if (await server.becomesReady()) return;
     await exited;
     throw new Error(`${member.label} did not start`);
+  }
+
+  /** Starts a member that was added to the cluster again, with an empty data directory. */
+  rejoin(member: Member): Promise<void> {
+    removeFolder(join(this.folder, member.name));
+    return this.launch(member, ["--initial-cluster-state=existing"]);
   }
 
   async close(): Promise<void> {
@@ -137,7 +148,6 @@ export class Deployment {
       `--listen-peer-urls=${member.peerUrl}`,
       `--initial-advertise-peer-urls=${member.peerUrl}`,
       `--initial-cluster=${cluster.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",")}`,
-      `--max-txn-ops=${maxTxnOps}`,
       `--max-request-bytes=${maxRequestBytes}`,
       "--bcrypt-cost=4",
       // The check depends on how long the members have been connected.

@@ -1,7 +1,7 @@
 /** Sends requests through all members of one cluster while members restart, and compares the members' states. */
 import { eventually } from "../support/eventually.ts";
 import type { Deployment, Member } from "./deployment.ts";
-import { isSet, messageOf, messagesOf, numberOf, textOf } from "./message.ts";
+import { isSet, type Message, messageOf, messagesOf, numberOf, textOf } from "./message.ts";
 import { describe, firstMismatch } from "./mismatch.ts";
 import type { Call, Difference, Plan, Restart } from "./plan.ts";
 import { readReplicas } from "./replicas.ts";
@@ -42,6 +42,7 @@ export class MixedRun {
       for (const step of [...this.#plan.steps, { check: true } as const]) {
         if ("call" in step) await this.#call(step);
         else if ("restart" in step) await this.#beginRestart(step);
+        else if ("replace" in step) await this.#replace(step.replace);
         else if ("check" in step) await this.#check();
         if (this.differences.length > 0 || this.#hasCrashed()) return;
         if (this.#plan.setup.concurrent !== true) await Promise.all([...this.#inFlight, this.#restart]);
@@ -106,6 +107,45 @@ export class MixedRun {
     })();
     // The next restart or check reports a failure.
     this.#restart.catch(() => {});
+  }
+
+  async #replace(position: number): Promise<void> {
+    // The replacement would hide a divergence of this member.
+    await this.#check();
+    const { members, setup } = this.#deployment;
+    const member = members[position];
+    const peers = members.filter((other) => other !== member);
+    // Without a 3.5 member, the cluster would upgrade to 3.6.
+    if (setup.version === "3.5" && peers.every(({ program }) => program === "quorate")) return;
+    if (this.differences.length > 0) return;
+    const session = this.#session;
+    /** Sends the next request that is needed until there is none, because the outcome of a request may be unknown. */
+    const reconfigure = (what: string, next: (listed: Message[]) => [string, Message] | undefined): Promise<void> =>
+      this.#retried(what, async () => {
+        const list = await session.ask(peers[0], "Cluster/MemberList", { linearizable: true }, requestTimeoutMs);
+        const request = next(messagesOf(list, "members"));
+        if (request === undefined) return undefined;
+        await session.ask(peers[0], `Cluster/${request[0]}`, request[1], requestTimeoutMs);
+        return false;
+      });
+    const isMember = (listed: Message): boolean => textOf(listed, "peerURLs") === member.peerUrl;
+    member.isLeaving = true;
+    await reconfigure("the member and all learners are removed", (listed) => {
+      const removed = listed.find((other) => isSet(other, "isLearner")) ?? listed.find(isMember);
+      return removed && ["MemberRemove", { ID: removed["ID"] }];
+    });
+    await member.stop("SIGTERM");
+    await reconfigure("the member is added", (listed) =>
+      listed.some(isMember) ? undefined : ["MemberAdd", { peerURLs: [member.peerUrl], isLearner: true }],
+    );
+    await this.#catchUp(peers[1]);
+    await this.#deployment.rejoin(member);
+    await reconfigure("the member is promoted", (listed) => {
+      const added = listed.find(isMember);
+      session.memberIds.set(`member${position}`, BigInt(textOf(added, "ID")));
+      return isSet(added, "isLearner") ? ["MemberPromote", { ID: added?.["ID"] }] : undefined;
+    });
+    session.memberIds.delete("learner");
   }
 
   async #check(): Promise<void> {

@@ -56,6 +56,7 @@ export class PairRun {
   #execute(step: Step): Promise<unknown> {
     if ("call" in step) return this.#call(step);
     if ("watch" in step) return this.#watch(step);
+    if ("replace" in step) throw new Error("a single member cannot be replaced");
     return "restart" in step ? this.#restart(step) : this.#check();
   }
 

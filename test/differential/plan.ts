@@ -52,12 +52,17 @@ export interface Restart {
   readonly swap?: boolean;
 }
 
+/** Mixed only: removes the member at a position, adds it again as a learner without data, and promotes it. */
+export interface Replace {
+  readonly replace: number;
+}
+
 /** Compares the state. Every plan ends with an implicit check. */
 export interface Check {
   readonly check: true;
 }
 
-export type Step = Call | Watch | Restart | Check;
+export type Step = Call | Watch | Restart | Replace | Check;
 
 export interface Plan {
   readonly description?: string;

@@ -29,7 +29,7 @@ export async function shrink(failure: Failure, seconds: number): Promise<Failure
   };
 
   await keeping((_, at) => at === best.plan.steps.length - 1);
-  for (const group of ["restart", "check", "watch"]) await keeping((step) => !(group in step));
+  for (const group of ["replace", "restart", "check", "watch"]) await keeping((step) => !(group in step));
   for (const option of ["concurrent", "tls", "snapshots", "smallQuota", "jwt"] as const) {
     if (best.plan.setup[option] === true) await attempt({ setup: { ...best.plan.setup, [option]: false } });
   }

@@ -29,7 +29,7 @@ export function maintenanceRequest(dice: Dice, { mode, members }: Setup): Reques
     [1, () => request("Hash")],
     [0.5, () => request("Defragment")],
     [1, () => request("MoveLeader", { targetID: target() })],
-    [1, () => request("Downgrade", { action: 0, version: version() })],
+    [1, () => request("Downgrade", { action: dice.pick([0, 0, 2, 3]), version: version() })],
   ]);
 }
 

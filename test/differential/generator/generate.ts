@@ -6,7 +6,7 @@ import { AuthRequests, unusualNames, users } from "./auth.ts";
 import { alarm, concurrencyRequest, maintenanceRequest, membershipRequest } from "./cluster.ts";
 import { Dice, type Request, type Weighted } from "./dice.ts";
 import { reencode } from "./encodings.ts";
-import { compaction, keyRequest, leaseRequest, watchCreation } from "./keys.ts";
+import { compaction, keyRequest, largeWrite, leaseRequest, watchCreation } from "./keys.ts";
 
 export interface PlanOptions {
   readonly mode: Mode;
@@ -63,8 +63,11 @@ class Generator {
       [isPair ? 30 : 0, () => this.#watch()],
       [isPair ? 10 : 3, () => this.#steps.push({ check: true })],
       [isPair ? 1 : 3, () => this.#restart()],
+      [isPair ? 0 : 0.4, () => this.#steps.push({ replace: dice.below(this.#setup.members.length) })],
+      [this.#setup.smallQuota === true ? 2 : 0.7, () => this.#writeLargeValues()],
     ];
     while (this.#steps.length < count) dice.weighted(actions);
+    if (this.#setup.version !== "3.5" && dice.chance(0.3)) this.#downgrade();
     return this.#steps;
   }
 
@@ -128,6 +131,26 @@ class Generator {
         dice.list(3, 12, () => dice.weighted(requests));
       }
     }
+  }
+
+  #writeLargeValues(): void {
+    this.#dice.list(8, 20, () => this.#add(largeWrite(this.#dice), 0.9));
+    this.#add({ call: "KV/DeleteRange", request: { key: "\0", range_end: "\0", prev_kv: true } }, 0.9);
+    if (this.#setup.smallQuota !== true) return;
+    this.#add({ call: "KV/Compact", request: { revision: "revision", physical: true } }, 1);
+    for (const via of this.#setup.members.keys()) {
+      this.#steps.push({ call: "Maintenance/Defragment", request: {}, as: "root", via });
+    }
+    this.#steps.push({ check: true });
+    for (const position of this.#setup.members.keys()) {
+      this.#add({ call: "Maintenance/Alarm", request: { action: 2, alarm: 1, memberID: `member${position}` } }, 1);
+    }
+  }
+
+  /** Ends a plan, because the cluster version then changes at an unknown time. */
+  #downgrade(): void {
+    const version = this.#setup.version === "3.7" ? "3.6" : "3.5";
+    this.#steps.push({ check: true }, { call: "Maintenance/Downgrade", request: { action: 1, version }, as: "root" });
   }
 
   #watch(): void {

@@ -1,5 +1,5 @@
 /** Requests of the KV, Watch and Lease services. The domains are small, so that requests meet the same keys and leases. */
-import { maxRequestBytes, maxTxnOps } from "../deployment.ts";
+import { maxRequestBytes } from "../deployment.ts";
 import type { Message, Value } from "../message.ts";
 import type { Dice, Request } from "./dice.ts";
 
@@ -110,12 +110,42 @@ function txn(dice: Dice, depth: number, isReadOnly: boolean): Message {
       [depth < 3 ? 3 + 12 * writes : 0, () => ({ request_txn: txn(dice, depth + 1, isReadOnly) })],
       [0.3, () => ({})],
     ]);
-  const opsMax = dice.chance(0.02) ? maxTxnOps + 1 : 3;
   return {
     compare: dice.list(0, 2, () => compare(dice)),
-    success: dice.list(0, opsMax, op),
+    success: dice.list(0, dice.pick([3, 3, 3, 6]), op),
     failure: dice.list(0, 2, op),
   };
+}
+
+/**
+ * A transaction near the limit of 128 operations, which nested transactions share. quorate decodes and applies the
+ * larger ones in several steps. Its keys lie between the common keys, so later ranges are long too.
+ */
+function wideTxn(dice: Dice): Message {
+  const prefix = `${dice.pick(commonKeys)}/w`;
+  const lease = dice.maybe(0.4, () => leaseId(dice));
+  let puts = 0;
+  const read = (): Message => ({ request_range: { key: key(dice) || "a", range_end: dice.maybe(0.1, () => "e") } });
+  const write = (): Message => ({
+    request_put: { key: `${prefix}${puts++}`, value: "1", lease, prev_kv: dice.flag(0.2) },
+  });
+  const op = dice.pick([read, write, () => dice.pick([read, write])()]);
+  const holds = (): Message => ({ result: 3, key: dice.pick(commonKeys), version: -1 });
+  const flat = (min: number, max: number): Message => ({
+    compare: dice.list(0, max, holds),
+    success: dice.list(min, max, op),
+  });
+  return dice.chance(0.6) ? flat(120, 129) : { success: dice.list(4, 10, () => ({ request_txn: flat(90, 119) })) };
+}
+
+/** Values that exceed a small quota, and that quorate sends from the database instead of copying them. */
+export function largeWrite(dice: Dice): Request {
+  const request = { key: key(dice), value: { $length: dice.pick([30_000, 100_000]) }, prev_kv: dice.flag(0.3) };
+  return dice.pick<Request>([
+    { call: "KV/Put", request },
+    { call: "KV/Txn", request: { success: [{ request_put: request }, { request_range: range(dice) }] } },
+    { call: "Lease/LeaseGrant", request: { TTL: 3600, ID: leaseId(dice) } },
+  ]);
 }
 
 export function keyRequest(dice: Dice, hasRangeStream: boolean): Request {
@@ -126,6 +156,7 @@ export function keyRequest(dice: Dice, hasRangeStream: boolean): Request {
     [6, () => ({ call: "KV/DeleteRange", request: deleteRange(dice) })],
     [40, () => ({ call: "KV/Txn", request: txn(dice, 0, false) })],
     [6, () => ({ call: "KV/Txn", request: txn(dice, 0, true) })],
+    [0.4, () => ({ call: "KV/Txn", request: wideTxn(dice) })],
   ]);
 }
 
