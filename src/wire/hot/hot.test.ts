@@ -155,10 +155,9 @@ test("TxnRequest: hot and generated codecs agree, nested and with zero operands"
     fc.property(txnMessage, (message) => {
       const encoded = rpc.TxnRequest.encode(message).finish();
       const decoded = decodeTxnRequest(encoded);
-      const reencoded = encodeTxnRequest(decoded);
-      // Saturated numbers do not survive; the canonical bytes always do.
-      expect(hex(canonicalTxnRequest(encoded, decoded))).toBe(hex(encoded));
-      if (reencoded.length === encoded.length && numbersAreSafe(message)) expect(hex(reencoded)).toBe(hex(encoded));
+      const canonical = canonicalTxnRequest(encoded, decoded);
+      expect(decodeTxnRequest(canonical)).toEqual(decoded);
+      if (numbersAreSafe(message)) expect(hex(encodeTxnRequest(decoded))).toBe(hex(encoded));
     }),
   );
 });
@@ -225,6 +224,12 @@ test("nesting has a limit that the stack does not notice", () => {
     message = Buffer.concat([Buffer.from([0x12]), varint(op.length), op]);
   }
   expect(() => decodeTxnRequest(message)).toThrow("etcdserver: too many operations in txn request");
+});
+
+test("an operation with several requests is proposed as the last one, which is the one that was validated", () => {
+  const [put, range] = ["12030a016b", "0a030a0161"];
+  const request = Buffer.from(`120a${put}${range}`, "hex");
+  expect(hex(canonicalTxnRequest(request, decodeTxnRequest(request)))).toBe(`1205${range}`);
 });
 
 test("a deep transaction with superfluous bytes is made canonical all the same", () => {

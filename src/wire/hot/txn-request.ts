@@ -2,7 +2,6 @@
 import { emptyBytes } from "../../base/bytes.ts";
 import { withItem } from "../../base/short-list.ts";
 import { EtcdError } from "../errors.ts";
-import * as rpc from "../gen/etcdserverpb/rpc.ts";
 import {
   readDeleteRangeRequest,
   readPutRequest,
@@ -34,8 +33,6 @@ import {
  * allows, so that etcd refuses it as well, with the same error.
  */
 export const txnDepthMax = 512;
-/** The generated codec nests 100 messages and no more; a transaction in a transaction takes two. */
-const generatedDepthMax = 48;
 
 export const txnFields = [undefined, "Compare", "Success", "Failure"];
 const opFields = [undefined, "RequestRange", "RequestPut", "RequestDeleteRange", "RequestTxn"];
@@ -188,17 +185,9 @@ export function encodeTxnRequest(request: TxnRequest): Uint8Array {
 /** As `canonicalPutRequest`. */
 export function canonicalTxnRequest(bytes: Uint8Array, decoded: TxnRequest): Uint8Array {
   if (bytes.length === sizeOfTxnRequest(decoded)) return bytes;
-  // Deep and superfluous at once: encode what was decoded. Numbers beyond 2^53 come out saturated, which compares the same.
-  if (depthOf(decoded) > generatedDepthMax) return encodeTxnRequest(decoded);
-  return rpc.TxnRequest.encode(rpc.TxnRequest.decode(bytes)).finish();
-}
-
-function depthOf(request: TxnRequest): number {
-  let inner = 0;
-  for (const ops of [request.success, request.failure]) {
-    for (const op of ops) if (op.kind === "txn") inner = Math.max(inner, depthOf(op.txn));
-  }
-  return inner + 1;
+  // The entry must hold what was validated. The generated codec would keep every member of a oneof, not only the last.
+  // Numbers beyond 2^53 come out saturated, which compares the same.
+  return encodeTxnRequest(decoded);
 }
 
 function sizeOfRequestOp(op: RequestOp): number {
