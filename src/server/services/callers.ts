@@ -44,6 +44,11 @@ export class Callers {
     }
   }
 
+  /** Whether the call has a token, valid or not, or a certificate that names a user. */
+  hasCredentials(call: IdentifiedCall): boolean {
+    return tokenOf(call) !== undefined || this.#ofCertificate(call) !== undefined;
+  }
+
   /** Requires any authenticated caller. @throws {EtcdError} `userEmpty`, `invalidAuthToken`. */
   require(call: IdentifiedCall): void {
     if (this.#member.auth.isEnabled && this.of(call) === nobody) throw new EtcdError("userEmpty");

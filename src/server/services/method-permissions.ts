@@ -87,3 +87,20 @@ for (const [service, methods] of Object.entries(services)) {
 export function permissionFor(path: string): MethodPermission {
   return byPath.get(path) ?? "admin";
 }
+
+const checkedBeforeProposal = new Set([
+  "/etcdserverpb.KV/Compact",
+  "/etcdserverpb.Lease/LeaseGrant",
+  "/etcdserverpb.Lease/LeaseRevoke",
+  "/etcdserverpb.Cluster/MemberAdd",
+  "/etcdserverpb.Cluster/MemberRemove",
+  "/etcdserverpb.Cluster/MemberUpdate",
+  "/etcdserverpb.Cluster/MemberPromote",
+  "/etcdserverpb.Maintenance/Alarm",
+  "/etcdserverpb.Maintenance/Downgrade",
+]);
+
+/** Whether the method changes replicated state, and applying its entry does not repeat the permission check. */
+export function isCheckedBeforeProposal(path: string): boolean {
+  return checkedBeforeProposal.has(path);
+}

@@ -2,6 +2,8 @@
  * A simple token reaches other members slightly after the member that issued it. A request with such a token waits
  * until this member has applied the entry that the token names. Otherwise a client that has just authenticated would be
  * rejected by any lagging member.
+ *
+ * For the same reason, a permission that is checked only before the proposal is checked after a ReadIndex.
  */
 import { assert } from "../../base/assert.ts";
 import { copyBytes } from "../../base/bytes.ts";
@@ -9,6 +11,7 @@ import type { ServerStreamHandler, UnaryHandler } from "../../grpc/calls.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { Member } from "../contract/member.ts";
 import type { Callers, IdentifiedCall } from "./callers.ts";
+import { isCheckedBeforeProposal, permissionFor } from "./method-permissions.ts";
 
 /** Messages of one stream that wait for its token. */
 const waitingMessagesMax = 100;
@@ -19,7 +22,10 @@ export type MethodRegistry = Pick<GrpcServer, "unary" | "serverStream" | "bidi">
 /** Makes the calls of unary and server-streaming methods wait for their token; others see to it with a {@link MessageGate}. */
 export function tokenGate(server: GrpcServer, member: Member, callers: Callers): MethodRegistry {
   return {
-    unary: (path, handle) => server.unary(path, waiting(member, callers, handle)),
+    unary: (path, handle) => {
+      const current = isCheckedBeforeProposal(path) ? withCurrentUsers(member, callers, path, handle) : handle;
+      server.unary(path, waiting(member, callers, current));
+    },
     serverStream: (path, handle) => server.serverStream(path, waitingStream(member, callers, handle)),
     bidi: (path, handle) => server.bidi(path, handle),
   };
@@ -32,6 +38,17 @@ function waiting(member: Member, callers: Callers, handle: UnaryHandler): UnaryH
     if (index === 0 && held === undefined) return handle(call, request);
     const owned = copyBytes(request);
     whenFree(member, held, index, () => handle(call, owned));
+  };
+}
+
+function withCurrentUsers(member: Member, callers: Callers, path: string, handle: UnaryHandler): UnaryHandler {
+  const acceptsAnyUser = permissionFor(path) === "caller";
+  return (call, request) => {
+    // Without a leader nothing can be proposed, and the method's own error is more useful than a timeout.
+    if (!member.auth.isEnabled || member.raft.leaderId === 0n) return handle(call, request);
+    if (acceptsAnyUser && callers.hasCredentials(call)) return handle(call, request);
+    const owned = copyBytes(request);
+    member.readIndex((error) => (error === undefined ? handle(call, owned) : call.fail(error.code, error.message)));
   };
 }
 

@@ -4,7 +4,11 @@
  * etcd visits a list in this order: its deletes, its nested transactions, its puts. A put conflicts with any write visited
  * before it, unless the two are in opposite branches of a transaction. So a put in one nested transaction and a delete in a
  * later one do not conflict. Source: `checkIntervals` in etcd server/etcdserver/api/v3rpc/key.go.
+ *
+ * etcd overlooks a delete to the end of the key space. A later put that keeps the value or lease of a key that it deleted then
+ * crashes every upstream member, at every start. Such a put is rejected here too.
  */
+import { isOpenEnd } from "../../auth/key-intervals.ts";
 import { compareBytes } from "../../base/bytes.ts";
 import { goSortInSteps } from "../../base/go-sort.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
@@ -21,6 +25,38 @@ export function* checkOverlaps(ops: readonly RequestOp[], meter: WorkMeter): Ste
   if (keys.length === 0) return;
   yield* goSortInSteps(keys, (a, b) => compareBytes(a, b) < 0, meter);
   yield* visit(ops, new Writes(keys), meter);
+  yield* checkOpenDeletes(ops, undefined, meter);
+}
+
+/**
+ * Visits the operations in execution order.
+ *
+ * @param deletedFrom - the lowest key of an earlier delete to the end of the key space.
+ * @returns the same after `ops`.
+ */
+function* checkOpenDeletes(
+  ops: readonly RequestOp[],
+  deletedFrom: Uint8Array | undefined,
+  meter: WorkMeter,
+): Steps<Uint8Array | undefined> {
+  let from = deletedFrom;
+  for (const op of ops) {
+    if (op.kind === "deleteRange" && isOpenEnd(op.deleteRange.rangeEnd)) {
+      from = lower(from, op.deleteRange.key);
+    } else if (op.kind === "put" && (op.put.ignoreValue || op.put.ignoreLease)) {
+      if (from !== undefined && compareBytes(from, op.put.key) <= 0) throw new EtcdError("duplicateKey");
+    } else if (op.kind === "txn") {
+      const afterSuccess = yield* checkOpenDeletes(op.txn.success, from, meter);
+      from = lower(afterSuccess, yield* checkOpenDeletes(op.txn.failure, from, meter));
+    }
+    if (meter.spend()) yield;
+  }
+  return from;
+}
+
+function lower(a: Uint8Array | undefined, b: Uint8Array | undefined): Uint8Array | undefined {
+  if (a === undefined || b === undefined) return a ?? b;
+  return compareBytes(a, b) <= 0 ? a : b;
 }
 
 function* collectPutKeys(ops: readonly RequestOp[], keys: Uint8Array[], meter: WorkMeter): Steps<void> {

@@ -1,0 +1,106 @@
+/** A virtual cluster whose members serve gRPC, and whose apply loops a test can pause. */
+import { Failpoints } from "../../src/base/failpoints.ts";
+import type { Method } from "../../src/client/methods.ts";
+import { GrpcClient } from "../../src/grpc/client.ts";
+import { GrpcServer } from "../../src/grpc/server.ts";
+import type { MemberConfig } from "../../src/server/contract/config.ts";
+import { registerServices } from "../../src/server/services/register.ts";
+import { connectionPair } from "./memory-connection.ts";
+import { call } from "./service-member.ts";
+import { VirtualCluster, type VirtualMember } from "./virtual-cluster.ts";
+
+export class ServedMember {
+  readonly virtual: VirtualMember;
+  readonly #cluster: VirtualCluster;
+  readonly #failpoints: Failpoints;
+  #client!: GrpcClient;
+  #paused: Promise<void> = Promise.resolve();
+
+  constructor(cluster: VirtualCluster, virtual: VirtualMember) {
+    this.virtual = virtual;
+    this.#cluster = cluster;
+    this.#failpoints = new Failpoints({
+      panic: (message) => {
+        throw new Error(message);
+      },
+      delay: () => this.#paused,
+      chance: () => 0,
+      print: () => undefined,
+    });
+    virtual.failpoints = this.#failpoints.slots;
+  }
+
+  get member(): VirtualMember["member"] {
+    return this.virtual.member;
+  }
+
+  /** Restarts the member with this configuration, and connects to it. */
+  async restart(changes: Partial<MemberConfig> = {}): Promise<void> {
+    await this.#cluster.run(this.member.stop());
+    this.#cluster.crash(this.virtual);
+    await this.#cluster.run(this.#cluster.start(this.virtual, changes));
+    await this.#cluster.run(this.member.whenReady());
+    const { clock } = this.virtual.platform;
+    const server = new GrpcServer({ clock, maxReceiveBytes: 64 << 20 });
+    registerServices(server, this.member);
+    const [near, far] = connectionPair(clock);
+    server.handleConnection(far);
+    this.#client = new GrpcClient(near, { clock, authority: "test", maxSendBytes: 64 << 20 });
+  }
+
+  /** The member keeps replicating and voting. @returns a function that lets it apply entries again. */
+  pauseApply(): () => void {
+    let resume!: () => void;
+    this.#paused = new Promise((resolve) => (resume = resolve));
+    this.#failpoints.set("beforeApplyOneEntryNormal", "sleep(1)");
+    return () => {
+      this.#failpoints.clear("beforeApplyOneEntryNormal");
+      resume();
+    };
+  }
+
+  /** Sends a request without advancing time. */
+  send<Request extends object, Response>(
+    method: Method<Request, Response>,
+    fields: object,
+    token?: string,
+  ): Promise<Response> {
+    return call(this.#client, method, fields, token === undefined ? {} : { metadata: { token } });
+  }
+
+  call<Request extends object, Response>(
+    method: Method<Request, Response>,
+    fields: object,
+    token?: string,
+  ): Promise<Response> {
+    return this.#cluster.run(this.send(method, fields, token));
+  }
+}
+
+export interface ServedCluster {
+  readonly cluster: VirtualCluster;
+  readonly leader: ServedMember;
+  readonly follower: ServedMember;
+  readonly other: ServedMember;
+  readonly members: readonly ServedMember[];
+}
+
+export async function startServedCluster(changes: Partial<MemberConfig> = {}): Promise<ServedCluster> {
+  const cluster = await VirtualCluster.found(3, { bcryptCost: 4, ...changes });
+  const members = cluster.members.map((virtual) => new ServedMember(cluster, virtual));
+  for (const member of members) await member.restart();
+  // The cluster version is decided, and the peers count as connected for the reconfiguration check.
+  await cluster.scheduler.runFor(6_000);
+  await cluster.leader();
+  const [leader] = members.filter(({ virtual }) => virtual.isLeader);
+  const [follower, other] = members.filter((member) => member !== leader);
+  return { cluster, leader, follower, other, members };
+}
+
+/** @returns "ok", or the message of the error. */
+export function outcomeOf(response: Promise<unknown>): Promise<string> {
+  return response.then(
+    () => "ok",
+    (error: Error) => error.message.replace(/^.*?etcdserver: /, ""),
+  );
+}
