@@ -49,7 +49,7 @@ export class MemberTable {
    * Undefined when the change may be made. A removed id never comes back: its refusal is reported as `memberNotFound`,
    * which is what clients of etcd get for it.
    *
-   * @param maxLearners - `--max-learners`; counts for changes that add a learner.
+   * @param maxLearners - the limit for a change that adds a learner and does not carry its proposer's limit.
    * @throws {SyntaxError} when the context is not a member's JSON.
    */
   validate(change: ConfChange, maxLearners: number): ConfChangeRefusal | undefined {
@@ -58,7 +58,7 @@ export class MemberTable {
     switch (change.type) {
       case ConfChangeType.AddNode:
       case ConfChangeType.AddLearnerNode: {
-        const { member, isPromote } = parseConfChangeContext(change.context);
+        const { member, isPromote, maxLearners: limit = maxLearners } = parseConfChangeContext(change.context);
         if (isPromote) {
           if (known === undefined) return "memberNotFound";
           return known.isLearner ? undefined : "memberNotLearner";
@@ -66,7 +66,7 @@ export class MemberTable {
         if (known !== undefined) return "memberExists";
         if (this.#usesUrlOf(member)) return "peerUrlExists";
         if (!member.isLearner || change.type !== ConfChangeType.AddLearnerNode) return undefined;
-        return this.#learnerCount() + 1 > maxLearners ? "tooManyLearners" : undefined;
+        return this.#learnerCount() + 1 > limit ? "tooManyLearners" : undefined;
       }
       case ConfChangeType.RemoveNode:
         return known === undefined ? "memberNotFound" : undefined;

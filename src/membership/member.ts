@@ -23,6 +23,8 @@ export interface ClusterMember {
 export interface ConfChangeContext {
   readonly member: ClusterMember;
   readonly isPromote: boolean;
+  /** The proposer's `--max-learners`, so that all members apply one limit. Upstream ignores the field and does not write it. */
+  readonly maxLearners?: number | undefined;
 }
 
 /** Lowercase hex without leading zeros, as etcd prints ids. */
@@ -49,8 +51,10 @@ export function memberToJson(member: ClusterMember): string {
 
 /** The context of a configuration change. A promotion names the id alone. */
 export function confChangeContextToJson(context: ConfChangeContext): string {
-  const { member, isPromote } = context;
-  return isPromote ? `{${memberFields(member, undefined)},"isPromote":true}` : memberToJson(member);
+  const { member, isPromote, maxLearners } = context;
+  if (isPromote) return `{${memberFields(member, undefined)},"isPromote":true}`;
+  if (maxLearners === undefined) return memberToJson(member);
+  return `{${memberFields(member, member.peerUrls)},"maxLearners":${maxLearners}}`;
 }
 
 function memberFields(member: ClusterMember, peerUrls: readonly string[] | undefined): string {
@@ -79,7 +83,8 @@ export function raftAttributesToJson(member: ClusterMember): string {
 /** @throws {SyntaxError} when the bytes are not such JSON. */
 export function parseConfChangeContext(bytes: Uint8Array): ConfChangeContext {
   const fields = asObject(parseJson(asBuffer(bytes).toString("utf8")));
-  return { member: memberFromFields(fields), isPromote: fields["isPromote"] === true };
+  const maxLearners = fields["maxLearners"] === undefined ? undefined : Number(asString(fields["maxLearners"]));
+  return { member: memberFromFields(fields), isPromote: fields["isPromote"] === true, maxLearners };
 }
 
 /** @throws {SyntaxError} when the bytes are not such JSON. */

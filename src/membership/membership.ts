@@ -94,9 +94,14 @@ export class Membership {
     return this.#downgrade;
   }
 
+  /** `--max-learners`, or 1 in a cluster with etcd 3.5, which has no such flag. */
+  get maxLearners(): number {
+    return this.#clusterVersion?.minor === 5 ? 1 : this.#maxLearners;
+  }
+
   /** Whether the change may be applied now; see {@link MemberTable.validate}. */
   validate(change: ConfChange): ConfChangeRefusal | undefined {
-    return this.#table.validate(change, this.#maxLearners);
+    return this.#table.validate(change, this.maxLearners);
   }
 
   /** Applies a valid change. @returns the member as it is now; undefined when it was removed. */

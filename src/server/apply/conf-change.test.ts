@@ -94,3 +94,11 @@ test("a promotion that etcd 3.5 lost on the way to the database is repaired when
   ]);
   expect(Membership.open(backend, 1).member(7n)?.isLearner).toBe(false);
 });
+
+test("a replayed learner without its proposer's limit is accepted if, and only if, the database has it", () => {
+  const membership = Membership.open(backend, 1);
+  const [second, third] = [8n, 9n].map((id) => ({ ...learner, id, peerUrls: [`http://10.0.0.${id}:2380`] }));
+  for (const member of [learner, second]) membership.apply(change(ConfChangeType.AddLearnerNode, member));
+  expect(changes(membership, [learner]).validate(change(ConfChangeType.AddLearnerNode, second), false)).toBeUndefined();
+  expect(changes(membership).validate(change(ConfChangeType.AddLearnerNode, third), false)).toBe("tooManyLearners");
+});

@@ -7,6 +7,7 @@
  * Source: etcd server/etcdserver/api/membership/cluster.go.
  */
 import { formatId, type ClusterMember, memberToText, parseConfChangeContext } from "../../membership/member.ts";
+import type { ConfChangeRefusal } from "../../membership/member-table.ts";
 import type { LogFields, Logger } from "../../platform/logger.ts";
 import { type ConfChange, ConfChangeType } from "../../wire/raft/types.ts";
 import type { Bootstrapped } from "../contract/bootstrapped.ts";
@@ -20,6 +21,15 @@ export class ConfChangeApplier {
   constructor(group: Group, log: Logger) {
     this.#group = group;
     this.#log = log;
+  }
+
+  /** @param isNew - false for a change that the database already contains. */
+  validate(change: ConfChange, isNew: boolean): ConfChangeRefusal | undefined {
+    const { membership, replayTable } = this.#group;
+    if (isNew) return membership.validate(change);
+    // `--max-learners` may have changed since. The database shows whether the learner was accepted.
+    const wasAccepted = membership.member(change.nodeId) !== undefined || membership.isRemoved(change.nodeId);
+    return replayTable.validate(change, wasAccepted ? Infinity : 0);
   }
 
   /** Applies a valid change. @returns the member as it is now; undefined when it was removed. */

@@ -156,12 +156,11 @@ export class EntryApplier {
 
   #applyConfChange(data: Uint8Array, isNew: boolean): void {
     const { consistentIndex, base } = this.#parts;
-    const { config, log, bootstrapped, consensus, applied } = base;
-    const { membership, replayTable } = bootstrapped;
+    const { log, bootstrapped, consensus, applied } = base;
     const { proposals } = consensus;
     const change = decodeConfChange(data);
     const sequence = proposals.waiterOf(change.id, data);
-    const refusal = isNew ? membership.validate(change) : replayTable.validate(change, config.maxLearners);
+    const refusal = this.#groupChanges.validate(change, isNew);
     if (refusal !== undefined) {
       const error = new EtcdError(refusal);
       const fields = { "member-id": formatId(change.nodeId), shouldApplyV3: isNew, error };

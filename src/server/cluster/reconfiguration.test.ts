@@ -64,6 +64,7 @@ function clusterOf(letters: string, { strict = true, isLeader = true } = {}) {
       member: (id) => membership.get(id),
       members: () => members,
       voters: () => membership.voters(),
+      maxLearners: 1,
     },
     peers: {
       activeSince,

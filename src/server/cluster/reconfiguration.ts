@@ -38,7 +38,7 @@ export interface ReconfigurationParts {
   readonly clusterId: bigint;
   readonly strict: boolean;
   readonly node: RaftMembers;
-  readonly membership: Pick<Membership, "member" | "members" | "voters">;
+  readonly membership: Pick<Membership, "member" | "members" | "voters" | "maxLearners">;
   readonly peers: Pick<Peers, "activeSince" | "countConnectedSince">;
   readonly client: Pick<PeerClient, "promoteMember">;
   readonly leaderRequests: Pick<LeaderRequests, "send">;
@@ -71,7 +71,8 @@ export class Reconfiguration implements MembershipChanges {
     const member = { id: deriveMemberId(peerUrls, String(seconds)), peerUrls, isLearner, name: "", clientUrls: [] };
     if (this.#parts.strict) this.#checkAddition(member);
     const type = isLearner ? ConfChangeType.AddLearnerNode : ConfChangeType.AddNode;
-    await this.#configure(type, member.id, memberToJson(member));
+    const maxLearners = isLearner ? this.#parts.membership.maxLearners : undefined;
+    await this.#configure(type, member.id, confChangeContextToJson({ member, isPromote: false, maxLearners }));
     return member;
   }
 
