@@ -26,7 +26,7 @@ export interface LeaderRequest<T> {
   readonly ask: (url: string) => Promise<T>;
   /** Whether an error is the leader's final response; any other error is retried. */
   readonly isAnswer: (error: EtcdError) => boolean;
-  /** Serves the request locally if this member has become the leader; otherwise returns undefined. */
+  /** Serves the request locally if this member has become the leader; otherwise returns undefined. `notLeader` is retried. */
   readonly answerHere: () => Promise<T> | undefined;
 }
 

@@ -5,7 +5,7 @@ import type { Lessor } from "../../lease/lessor.ts";
 import type { PeerClient } from "../../peer/client.ts";
 import type { LeaseRemaining } from "../../peer/handlers.ts";
 import type { Clock } from "../../platform/clock.ts";
-import { EtcdError } from "../../wire/errors.ts";
+import { EtcdError, type ReasonName } from "../../wire/errors.ts";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { LeaderRequests } from "./leader-requests.ts";
 
@@ -42,7 +42,7 @@ export class LeaseRequests {
     return leaderRequests.send({
       answerHere: () => {
         if (!lessor.isPrimary) return undefined;
-        return this.#timeToLiveHere(id, withKeys, failpoints.beforeLookupWhenLeaseTimeToLive);
+        return this.#timeToLiveHere(id, withKeys, failpoints.beforeLookupWhenLeaseTimeToLive, "notLeader");
       },
       ask: (url) => client.leaseTimeToLive(url, id, withKeys, timeoutMs),
       isAnswer: ({ reason }) => reason === "leaseNotFound",
@@ -51,10 +51,21 @@ export class LeaseRequests {
 
   /** For another member, which takes this one for the leader. Also `notPrimaryLessor`. */
   timeToLiveForOther(id: bigint, withKeys: boolean): Promise<LeaseRemaining> {
-    return this.#timeToLiveHere(id, withKeys, this.#parts.failpoints.beforeLookupWhenForwardLeaseTimeToLive);
+    return this.#timeToLiveHere(
+      id,
+      withKeys,
+      this.#parts.failpoints.beforeLookupWhenForwardLeaseTimeToLive,
+      "notPrimaryLessor",
+    );
   }
 
-  async #timeToLiveHere(id: bigint, withKeys: boolean, point: Failpoint | undefined): Promise<LeaseRemaining> {
+  /** @param demoted - the error if this member is not the primary. */
+  async #timeToLiveHere(
+    id: bigint,
+    withKeys: boolean,
+    point: Failpoint | undefined,
+    demoted: ReasonName,
+  ): Promise<LeaseRemaining> {
     const { lessor, clock, consensus } = this.#parts;
     await consensus.whenApplied();
     // A lease that this member lacks may have been granted under a newer leader.
@@ -62,7 +73,7 @@ export class LeaseRequests {
     await point?.pass();
     const lease = lessor.lookup(id);
     if (lease === undefined) throw new EtcdError("leaseNotFound");
-    if (!lessor.isPrimary) throw new EtcdError("notPrimaryLessor");
+    if (!lessor.isPrimary) throw new EtcdError(demoted);
     return {
       ttlSeconds: lessor.remainingSeconds(id, clock.monotonic()) ?? -1,
       grantedTtlSeconds: lease.ttlSeconds,
