@@ -1,4 +1,7 @@
-/** Upstream tests that fail against quorate, and why. A listed test that passes, or fails without its evidence, fails the run. */
+/**
+ * Upstream tests that fail against quorate or do not run as they are, and why. An expected failure that passes, or fails without its
+ * evidence, fails the run.
+ */
 
 export interface ExpectedFailure {
   /** Full names. Where only some subtests fail, these are listed, so that their siblings must still pass. */
@@ -52,6 +55,27 @@ export const expectedFailures: readonly ExpectedFailure[] = [
     timeoutSeconds: 30,
   },
   {
+    tests: ["TestEtctlutlMigrate/Upgrade_v3.6_to_v3.7_with_force_should_work"],
+    reason:
+      "Waits for the warning that an unknown storage version was forced. quorate knows 3.7 and migrates to it normally.",
+    evidence: /updated storage version\s+\{"new-storage-version": "3\.7\.0"\}/,
+    timeoutSeconds: 60,
+  },
+  {
+    tests: ["TestForceNewCluster_BackendConsistentIndexAheadOfWAL"],
+    reason:
+      "Requires --force-new-cluster to fail if the database is ahead of the WAL. quorate continues after the database's index.",
+    evidence: /The bootstrap must fail cleanly[^]*ready to serve client requests[^]*An error is expected but got nil/,
+  },
+  {
+    tests: ["TestEtcdUnixPeers"],
+    reason:
+      "Sends SIGTERM without waiting for the exit. As the only test of its process, it then fails the suite's check for leaked " +
+      "goroutines, with upstream's etcd too.",
+    evidence: /--- PASS: TestEtcdUnixPeers [^]*Unexpected goroutines running[^]*\(\*ExpectProcess\)/,
+    mayPass: true,
+  },
+  {
     tests: ["TestEtcdExampleConfig"],
     reason: "Reads a file from the root of etcd's repository, which the tests module does not contain.",
     evidence: /etcd\.conf\.yml\.sample: no such file or directory/,
@@ -64,4 +88,18 @@ export const exclusions: readonly { readonly test: string; readonly reason: stri
     test: "TestEtcdPeerLocalAddr",
     reason: "Finds the host's address through a route to the internet, which the test's network namespace lacks.",
   },
+  {
+    test: "TestAuthority",
+    reason: "Waits for the HTTP/2 headers that Go's runtime logs with GODEBUG=http2debug=2.",
+  },
+];
+
+/**
+ * Tests of the server that start etcdctl up to 1,000 times within a fixed timeout. quorate's etcdctl needs about ten times the CPU
+ * time of upstream's to start, so they run with upstream's.
+ */
+export const withUpstreamEtcdctl: readonly string[] = [
+  "TestCtlV3AuthCertCNWithWithConcurrentOperation",
+  "TestCtlV3AuthFromKeyPerm",
+  "TestEtcdHealthyWithTinySnapshotCatchupEntries",
 ];

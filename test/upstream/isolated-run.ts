@@ -4,7 +4,7 @@
  */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtemp, open, rm } from "node:fs/promises";
+import { mkdir, mkdtemp, open, rm, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { Suite } from "./suites.ts";
@@ -23,6 +23,8 @@ const unshareArguments = [
 
 export interface RunOptions {
   readonly binDir: string;
+  /** Replaces the etcdctl of `binDir`. */
+  readonly etcdctl: string | undefined;
   readonly timeoutSeconds: number;
   /** Receives the output of the test and of every process that it starts. */
   readonly logFile: string;
@@ -36,12 +38,13 @@ export function checkIsolation(): void {
 
 /** @returns whether the process exited with status 0. */
 export async function runIsolated(suite: Suite, test: string, options: RunOptions): Promise<boolean> {
-  const { binDir, timeoutSeconds, logFile } = options;
+  const { timeoutSeconds, logFile } = options;
   const pattern = test.replace(/[^\w/]/g, "\\$&").replace(/[^/]+/g, "^$&$$");
-  const flags = ["-test.v", "-test.run", pattern, `-test.timeout=${timeoutSeconds}s`, "-bin-dir", binDir];
   const temporary = await mkdtemp(join(tmpdir(), "upstream-"));
   const log = await open(logFile, "w");
   try {
+    const binDir = await binDirFor(options, temporary);
+    const flags = ["-test.v", "-test.run", pattern, `-test.timeout=${timeoutSeconds}s`, "-bin-dir", binDir];
     const child = spawn("unshare", [...unshareArguments, suite.executable, ...flags, ...suite.flags], {
       cwd: suite.directory,
       env: { PATH: process.env["PATH"], TMPDIR: temporary, EXPECT_DEBUG: "true", RESULTS_DIR: dirname(logFile) },
@@ -53,4 +56,13 @@ export async function runIsolated(suite: Suite, test: string, options: RunOption
     await log.close();
     await rm(temporary, { recursive: true, force: true });
   }
+}
+
+async function binDirFor({ binDir, etcdctl }: RunOptions, temporary: string): Promise<string> {
+  if (etcdctl === undefined) return binDir;
+  const mixed = join(temporary, "bin");
+  await mkdir(mixed);
+  await symlink(etcdctl, join(mixed, "etcdctl"));
+  for (const name of ["etcd", "etcdutl"]) await symlink(join(binDir, name), join(mixed, name));
+  return mixed;
 }

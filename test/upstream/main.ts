@@ -4,7 +4,7 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { messageOf } from "../../src/base/errors.ts";
 import { ciSelection } from "./ci-selection.ts";
-import { exclusions, expectedFailures } from "./expected-failures.ts";
+import { exclusions, expectedFailures, withUpstreamEtcdctl } from "./expected-failures.ts";
 import { checkIsolation, runIsolated } from "./isolated-run.ts";
 import { buildE2e, buildRobustness, type Suite } from "./suites.ts";
 import { type Verdict, verdictOf } from "./verdict.ts";
@@ -28,6 +28,7 @@ const flags = {
 } as const;
 
 const defaultTimeoutSeconds = 600;
+const peers = resolve(process.env["QUORATE_PEERS"] ?? "node_modules/.cache/peers");
 
 interface Run {
   readonly suite: Suite;
@@ -41,8 +42,7 @@ async function main(): Promise<number> {
   const repeat = positiveInteger("--repeat", values.repeat);
   const jobs = positiveInteger("--jobs", values.jobs);
   checkIsolation();
-  const lastRelease = resolve(process.env["QUORATE_PEERS"] ?? "node_modules/.cache/peers", "etcd35");
-  const suites = [buildE2e(lastRelease), buildRobustness()];
+  const suites = [buildE2e(join(peers, "etcd35")), buildRobustness()];
   const named = [...positionals, ...(values.ci === true ? ciSelection : [])];
   const selected = (named.length > 0 ? named : suites.flatMap(({ tests }) => tests)).flatMap((name) =>
     find(suites, name),
@@ -101,11 +101,14 @@ async function runAll(runs: readonly Run[], jobs: number, binDir: string): Promi
 
 async function runOne({ suite, test, logFile }: Run, binDir: string): Promise<Verdict> {
   const { timeoutSeconds = defaultTimeoutSeconds } = expectedFailures.find(({ tests }) => tests.includes(test)) ?? {};
+  const etcdctl = withUpstreamEtcdctl.includes(test) ? join(peers, "etcdctl35") : undefined;
   const startedMs = performance.now();
-  const exitedCleanly = await runIsolated(suite, test, { binDir, timeoutSeconds, logFile });
+  const exitedCleanly = await runIsolated(suite, test, { binDir, etcdctl, timeoutSeconds, logFile });
   const output = readFileSync(logFile, "latin1");
   const verdict = verdictOf({ test, output, exitedCleanly }, expectedFailures);
-  console.log(`${verdict.outcome.padEnd(18)} ${test} (${Math.round((performance.now() - startedMs) / 1000)} s)`);
+  const seconds = Math.round((performance.now() - startedMs) / 1000);
+  const note = etcdctl === undefined ? "" : ", with upstream's etcdctl";
+  console.log(`${verdict.outcome.padEnd(18)} ${test} (${seconds} s${note})`);
   // CI keeps only what is printed.
   if (verdict.outcome === "failed") console.log(messagesOfTest(output).slice(-20).join("\n"));
   return verdict;

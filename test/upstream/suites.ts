@@ -8,6 +8,12 @@ import { downloadGoModule, runGo } from "../support/go-module.ts";
 const testsModule = "go.etcd.io/etcd/tests/v3";
 const cache = resolve("node_modules/.cache/upstream");
 
+/** Tests whose cases get a process each, because one case panics or hangs (see expected-failures.ts), and their source files. */
+const splitTests = new Map([
+  ["TestHTTPLivezReadyzHandler", "http_health_check_test.go"],
+  ["TestEtctlutlMigrate", "utl_migrate_test.go"],
+]);
+
 export interface Suite {
   readonly executable: string;
   readonly flags: readonly string[];
@@ -23,11 +29,12 @@ export interface Suite {
  */
 export function buildE2e(lastRelease: string): Suite {
   const suite = compile(join(checkOut(usualVersion), "e2e"), usualVersion);
-  // One of these cases panics (see expected-failures.ts), which would skip the later ones if they shared its process.
-  const probes = "TestHTTPLivezReadyzHandler";
-  const source = readFileSync(join(suite.directory, "http_health_check_test.go"), "utf8");
-  const cases = subtestsOf(probes, source.slice(source.indexOf(`func ${probes}`)), /name:\s+"([\w ]+)"/g);
-  const tests = suite.tests.flatMap((test) => (test === probes ? cases : test));
+  const tests = suite.tests.flatMap((test) => {
+    const file = splitTests.get(test);
+    if (file === undefined) return test;
+    const source = readFileSync(join(suite.directory, file), "utf8");
+    return subtestsOf(test, source.slice(source.indexOf(`func ${test}`)), /name:\s+"([\w .-]+)"/g);
+  });
   return { ...suite, tests, flags: ["-bin-last-release", lastRelease] };
 }
 
@@ -80,8 +87,8 @@ function copyModule(directory: string, target: string): void {
  * The suites partition a member by dropping the bytes of the connections that it accepts, which carry its Raft messages to its
  * peers. It falls behind only when the leader's window of 512 unacknowledged appends is full. But after five seconds its peers close
  * their silent streams, the proxy forwards the close, and the member posts its responses over new connections that bypass the proxy.
- * Upstream usually fills the window first; quorate, which batches proposals into fewer appends, does not. So the proxy must withhold
- * the close too, as a real partition does.
+ * Upstream fills the window first if the machine is fast enough; quorate batches proposals into fewer appends and rarely does. So the
+ * proxy must withhold the close too, as a real partition does.
  *
  * @param version - a version of the proxy's module that has `PauseClose`.
  */
