@@ -2,6 +2,7 @@
  * A client of an etcd cluster: typed calls with deadlines, retried and worded as Go's clientv3 does it, over a
  * {@link Channel} of connections. Watches, leases and locks build on it (see the files beside).
  */
+import { quorumSize } from "../base/quorum.ts";
 import type { Metadata } from "../grpc/client.ts";
 import { GrpcError } from "../grpc/status.ts";
 import type { Timer } from "../platform/clock.ts";
@@ -228,7 +229,7 @@ export class Client {
 
   /** Waits when a quorum of the endpoints has been asked once more. */
   #pauseBefore(attempt: number): Promise<void> | undefined {
-    const quorum = Math.floor(this.endpoints.length / 2) + 1;
+    const quorum = quorumSize(this.endpoints.length);
     if (attempt === 0 || attempt % quorum !== 0) return undefined;
     return new Promise((resolve) => this.channel.clock.setTimer(resolve, retryPauseMs));
   }

@@ -2,6 +2,7 @@
  * Probes the members of the old cluster. A quorum that is only partitioned from clients, or is electing a leader, must not
  * be recovered.
  */
+import { quorumSize } from "../base/quorum.ts";
 import { asError } from "../base/errors.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import { PeerClient } from "../peer/client.ts";
@@ -76,7 +77,7 @@ function isLiving({ state }: PeerProbe): boolean {
 export function refuseLiveQuorum(probes: readonly PeerProbe[]): string | undefined {
   const voters = probes.filter(({ member }) => !member.isLearner);
   const living = voters.filter(isLiving);
-  const quorum = Math.floor(voters.length / 2) + 1;
+  const quorum = quorumSize(voters.length);
   if (voters.length === 0 || living.length < quorum) return undefined;
   return (
     `the cluster is not lost: ${living.length} of ${voters.length} voters respond ` +

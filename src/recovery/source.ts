@@ -1,4 +1,5 @@
 /** Describes the sources of a recovery as plain data, which may have been read on another machine. */
+import { quorumSize } from "../base/quorum.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { SshOptions } from "./ssh-options.ts";
 import type { WalPosition, SalvagedRun } from "../storage/wal/salvage.ts";
@@ -65,5 +66,5 @@ export function absentVoters(members: readonly ClusterMember[], sources: readonl
 /** Every write reached a quorum. If fewer disks than a quorum are missing, a source has it. */
 export function isEveryWriteHere(members: readonly ClusterMember[], sources: readonly Source[]): boolean {
   const voters = members.filter(({ isLearner }) => !isLearner);
-  return absentVoters(members, sources).length < Math.floor(voters.length / 2) + 1;
+  return absentVoters(members, sources).length < quorumSize(voters.length);
 }

@@ -1,4 +1,5 @@
 /** Decides between copies of a database that differ. A copy is confirmed if it has the majority on every disputed row. */
+import { rowVerdict } from "../base/corruption-verdicts.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { decodeRowKey } from "../storage/backend/row-key.ts";
 import { type DatabaseCopy, diffDatabases, isSameValue, type RowAddress } from "./database-diff.ts";
@@ -46,12 +47,12 @@ export class CopyVote {
         opposition.set(id, { row: { bucket, key, value: copy.get(bucket, key) }, against });
       }
     }
-    const margins = [...opposition.values()].map(({ row, against }) => ({
+    const verdicts = [...opposition.values()].map(({ row, against }) => ({
       row,
-      margin: this.#support(copy, row) - this.#votes(against),
+      verdict: rowVerdict({ agreeing: this.#support(copy, row), differing: this.#votes(against) }),
     }));
-    if (margins.some(({ margin }) => margin < 0)) return false;
-    const tied = margins.filter(({ margin }) => margin === 0).map(({ row }) => row);
+    if (verdicts.some(({ verdict }) => verdict === "outvoted")) return false;
+    const tied = verdicts.filter(({ verdict }) => verdict === "tied").map(({ row }) => row);
     return tied.length === 0 || witness?.(tied).size === tied.length;
   }
 

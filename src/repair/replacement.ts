@@ -14,6 +14,7 @@
  * A learner does not count for the quorum. The checks are those that members make themselves with `--strict-reconfig-check`,
  * with the names of those that are missing.
  */
+import { quorumSize } from "../base/quorum.ts";
 import { formatId } from "../membership/member.ts";
 
 /** A member, and how it is now. */
@@ -186,12 +187,12 @@ function isCalled({ name, id }: MemberHealth, text: string): boolean {
 function withoutQuorum({ members }: ClusterHealth, fresh: MemberHealth | undefined): Outcome | undefined {
   const voters = votersOf(members);
   const up = voters.filter(({ isUp }) => isUp).length;
-  if (up >= quorumOf(voters.length)) return undefined;
-  if (fresh?.isLearner === false && !fresh.isUp && up + 1 >= quorumOf(voters.length)) {
+  if (up >= quorumSize(voters.length)) return undefined;
+  if (fresh?.isLearner === false && !fresh.isUp && up + 1 >= quorumSize(voters.length)) {
     return { kind: "start", member: fresh };
   }
   const reason =
-    `the cluster has no quorum: ${missing(members)}, and ${quorumOf(voters.length)} of ${voters.length} are ` +
+    `the cluster has no quorum: ${missing(members)}, and ${quorumSize(voters.length)} of ${voters.length} are ` +
     "needed. Start them, or run this where their client URLs can be reached. If they are permanently lost, " +
     "run `quorate recover`";
   return { kind: "refused", reason };
@@ -202,7 +203,7 @@ function mayAddFirst({ members }: ClusterHealth, { peerUrls }: Replacement): boo
   const voters = votersOf(members);
   const up = voters.filter(({ isUp }) => isUp).length;
   const isFree = !members.some((member) => member.isLearner || member.peerUrls.some((url) => peerUrls.includes(url)));
-  return isFree && voters.length % 2 === 0 && up >= quorumOf(voters.length + 1);
+  return isFree && voters.length % 2 === 0 && up >= quorumSize(voters.length + 1);
 }
 
 function addition({ members }: ClusterHealth): Outcome {
@@ -216,7 +217,7 @@ function addition({ members }: ClusterHealth): Outcome {
   }
   const voters = votersOf(members);
   const up = voters.filter(({ isUp }) => isUp).length;
-  if (voters.length === 1 || up >= quorumOf(voters.length + 1)) return { kind: "add" };
+  if (voters.length === 1 || up >= quorumSize(voters.length + 1)) return { kind: "add" };
   const reason = `adding a member could cause quorum loss, as ${missing(members)}: replace or start that one first`;
   return { kind: "refused", reason };
 }
@@ -224,7 +225,7 @@ function addition({ members }: ClusterHealth): Outcome {
 function removalOfLiving({ members, leaderId }: ClusterHealth, old: MemberHealth, fresh: MemberHealth): Outcome {
   const voters = votersOf(members);
   const up = voters.filter(({ isUp }) => isUp).length;
-  if (up - 1 < quorumOf(voters.length - 1)) {
+  if (up - 1 < quorumSize(voters.length - 1)) {
     const reason = `without ${nameOf(old)} there would be no quorum, as ${missing(members)}: start that one first`;
     return { kind: "refused", reason };
   }
@@ -236,10 +237,6 @@ function removalOfLiving({ members, leaderId }: ClusterHealth, old: MemberHealth
 
 function votersOf(members: readonly MemberHealth[]): readonly MemberHealth[] {
   return members.filter(({ isLearner }) => !isLearner);
-}
-
-function quorumOf(count: number): number {
-  return Math.floor(count / 2) + 1;
 }
 
 /** `m2 is missing`, `m2 and m3 are missing`. */

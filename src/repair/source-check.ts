@@ -1,4 +1,5 @@
 /** Compares the data of the voters over their client ports, before a new member copies the leader's. */
+import { sourceVerdict } from "../base/corruption-verdicts.ts";
 import { messageOf } from "../base/errors.ts";
 import { ClientError } from "../client/client-error.ts";
 import { hashAtRevision } from "../client/hash-kv.ts";
@@ -49,10 +50,8 @@ async function compareVoters(access: ClusterAccess): Promise<readonly bigint[]> 
   const readable = hashes.filter((response) => response !== undefined);
   if (new Set(readable.map(({ compactRevision }) => compactRevision)).size > 1)
     throw new Error("their compact revisions differ");
-  const majority = readable.find(
-    ({ hash }) => 2 * readable.filter((other) => other.hash === hash).length > readable.length,
-  );
-  if (majority !== undefined) return voters.filter((_, at) => hashes[at]?.hash !== majority.hash).map(({ id }) => id);
+  const majority = sourceVerdict(hashes.map((response) => response?.hash));
+  if (majority !== undefined) return voters.filter((_, at) => hashes[at]?.hash !== majority).map(({ id }) => id);
   const list = voters.map(({ name }, at) => `${name} ${hashes[at]?.hash ?? "unreadable"}`).join(", ");
   throw new DisagreementError(`HashKV at revision ${revision}: ${list}`);
 }

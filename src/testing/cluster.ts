@@ -12,6 +12,7 @@
  *     const next = await cluster.waitForLeader();
  *     await cluster.close();
  */
+import { quorumSize } from "../base/quorum.ts";
 import { parseArguments } from "../embed/settings/parse.ts";
 import { resolveSettings, type Settings } from "../embed/settings/settings.ts";
 import type { LogLevel, Logger } from "../platform/logger.ts";
@@ -212,7 +213,7 @@ export class TestCluster implements AsyncDisposable {
    * @throws {Error} when no majority runs and is connected, or nobody is elected within 10 seconds.
    */
   async waitForLeader(): Promise<ClusterMember> {
-    const majority = Math.floor(this.members.length / 2) + 1;
+    const majority = quorumSize(this.members.length);
     const { clock } = this.#hosts.client;
     const deadline = clock.monotonic() + leaderTimeoutMs;
     while (clock.monotonic() < deadline) {

@@ -1,4 +1,5 @@
 /** Whether the cluster has a quorum, how many more voters it can lose, and which members are missing. */
+import { quorumSize } from "../../base/quorum.ts";
 import { isDenied } from "../connections.ts";
 import { isRunning, type Observation, type ObservedMember } from "../observation.ts";
 import { counted, listNames, printableEndpoint, printableError } from "../text.ts";
@@ -17,7 +18,7 @@ export function checkQuorum(observation: Observation): Finding[] {
   if (!hasQuorum(observation)) return [noQuorum(observation, voters)];
   if (!observation.isComplete) return [];
   const down = voters.filter((voter) => !participates(voter, observation));
-  const needed = Math.floor(voters.length / 2) + 1;
+  const needed = quorumSize(voters.length);
   const margin = voters.length - down.length - needed;
   const evidence = [
     `${voters.length - down.length} of ${counted(voters.length, "voter")} are healthy; a quorum is ${needed}`,

@@ -2,6 +2,7 @@
  * A set of voters that decides by majority: which log index a majority holds, and whether a majority granted a vote.
  * Mirrors etcd-io/raft quorum/majority.go.
  */
+import { quorumSize } from "../../base/quorum.ts";
 import type { VoteResult } from "./vote-result.ts";
 
 /** The highest index that a voter has acknowledged, or `undefined` if it has not responded. */
@@ -22,7 +23,7 @@ export function majorityIndex(indexes: number[]): number {
     for (; j >= 0 && indexes[j] > value; j--) indexes[j + 1] = indexes[j];
     indexes[j + 1] = value;
   }
-  return indexes[count - (Math.floor(count / 2) + 1)];
+  return indexes[count - quorumSize(count)];
 }
 
 /** An immutable set of ids, in ascending order. */
@@ -70,7 +71,7 @@ export class MajorityConfig {
       if (vote === undefined) missing++;
       else if (vote) granted++;
     }
-    const quorum = Math.floor(this.ids.length / 2) + 1;
+    const quorum = quorumSize(this.ids.length);
     if (granted >= quorum) return "won";
     return granted + missing >= quorum ? "pending" : "lost";
   }

@@ -4,6 +4,7 @@
  * A mismatch at the same revision and compact revision prevents the start, or raises the CORRUPT alarm, which stops all writes.
  * Source: etcd server/etcdserver/corrupt.go.
  */
+import { memberVerdict } from "../../base/corruption-verdicts.ts";
 import { AlarmType } from "../../alarm/alarm-store.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import { formatDuration } from "../../base/duration.ts";
@@ -54,7 +55,7 @@ interface Mismatch {
   readonly fields: Record<string, unknown>;
 }
 
-/** Who has which hash of one compaction. */
+/** Who has which hash of one compaction. The local member comes first. */
 interface CompactionVote {
   readonly members: ReadonlyMap<number, readonly bigint[]>;
   readonly peersCompared: number;
@@ -243,7 +244,7 @@ export class CorruptionCheck {
     // Who has not compacted yet has computed the hash, by slightly other rules.
     if (vote.members.size > 1) vote = this.#vote(own, await this.#hashesOfCompacted(own.revision));
     if (vote.members.size > 1) {
-      this.#reportMinority(checks, own, vote.members, peers.length + 1);
+      this.#reportMinority(checks, own, vote.members);
       return true;
     }
     const fields = {
@@ -298,15 +299,11 @@ export class CorruptionCheck {
   }
 
   /** Reports the members that differ from a majority. Without a majority, the alarm is raised for the whole cluster. */
-  #reportMinority(
-    checks: LeaderChecks,
-    own: KeyValueHash,
-    members: ReadonlyMap<number, readonly bigint[]>,
-    count: number,
-  ): void {
-    const quorum = Math.floor(count / 2) + 1;
-    const counts = (id: bigint): boolean => id !== this.#parts.memberId || this.#parts.isVerified();
-    const right = [...members.values()].find((ids) => ids.filter(counts).length >= quorum);
+  #reportMinority(checks: LeaderChecks, own: KeyValueHash, members: ReadonlyMap<number, readonly bigint[]>): void {
+    const [local, ...differing] = members.values();
+    const [largest] = differing.toSorted((a, b) => b.length - a.length);
+    const majority = majorityOf(this.#parts, { agreeing: local.slice(1), differing });
+    const right = { local, peers: largest, none: undefined }[majority];
     const leader = {
       "leader-id": formatId(this.#parts.memberId),
       "leader-revision": own.revision,
@@ -346,11 +343,14 @@ export function peersOf({ membership, memberId }: CorruptionCheckParts): Cluster
 /** Which side's data a majority of all members holds. */
 export function majorityOf(
   { membership, isVerified }: CorruptionCheckParts,
-  { agreeing, differing }: HashComparison,
+  { agreeing, differing }: Pick<HashComparison, "agreeing" | "differing">,
 ): "local" | "peers" | "none" {
-  const quorum = Math.floor(membership.members().length / 2) + 1;
-  if (agreeing.length + Number(isVerified()) >= quorum) return "local";
-  return differing.some((ids) => ids.length >= quorum) ? "peers" : "none";
+  return memberVerdict({
+    members: membership.members().length,
+    isVerified: isVerified(),
+    agreeing: agreeing.length,
+    differing: differing.map((ids) => ids.length),
+  });
 }
 
 /** The mismatches in a follower's hash, which it computed between the leader's two hashes. */

@@ -6,6 +6,7 @@
  * have ever started, or too few have been connected for the last five seconds. Source: etcd server/etcdserver/server.go
  * and server/etcdserver/api/membership/cluster.go (`IsReadyTo...`).
  */
+import { quorumSize } from "../../base/quorum.ts";
 import { confChangeContextToJson, formatId, type ClusterMember, memberToJson } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
 import { parsePeerUrls } from "../../membership/peer-urls.ts";
@@ -139,7 +140,7 @@ export class Reconfiguration implements MembershipChanges {
     }
     // The new member counts as one that is down.
     const connected = peers.countConnectedSince(voters, this.#healthySince());
-    if (voters.length > 1 && connected < quorum(voters.length + 1)) {
+    if (voters.length > 1 && connected < quorumSize(voters.length + 1)) {
       log.warn(
         "rejecting member add request; local member has not been connected to majority peers, reconfigure breaks active quorum",
         fields,
@@ -197,11 +198,11 @@ export class Reconfiguration implements MembershipChanges {
 
   /** Whether the started members would fall short of a quorum after the change. If so, logs the numbers. */
   #tooFewStarted(change: "add" | "remove" | "promote", after: { voters: number; started: number }): boolean {
-    if (after.started >= quorum(after.voters)) return false;
+    if (after.started >= quorumSize(after.voters)) return false;
     const { log, clusterId, memberId } = this.#parts;
     log.warn(`rejecting member ${change}; started member will be less than quorum`, {
       "number-of-started-member": after.started,
-      quorum: quorum(after.voters),
+      quorum: quorumSize(after.voters),
       "cluster-id": formatId(clusterId),
       "local-member-id": formatId(memberId),
     });
@@ -231,10 +232,6 @@ export class Reconfiguration implements MembershipChanges {
 }
 
 const typeNames = ["ConfChangeAddNode", "ConfChangeRemoveNode", "ConfChangeUpdateNode", "ConfChangeAddLearnerNode"];
-
-function quorum(count: number): number {
-  return Math.floor(count / 2) + 1;
-}
 
 /** A member has a name from its first start on. */
 function started(members: readonly ClusterMember[]): number {

@@ -8,6 +8,7 @@
  *
  * An unverified member declines hash requests until a witness confirms it, so a copy never counts as a second vote for its source.
  */
+import { snapshotVerdict, type SnapshotVerdict as Verdict } from "../../base/corruption-verdicts.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import { type ClusterMember, formatId, isPublished } from "../../membership/member.ts";
 import { Membership } from "../../membership/membership.ts";
@@ -36,8 +37,6 @@ export interface SnapshotVerifierParts {
   readonly state: MemberState;
   readonly client: PeerClient;
 }
-
-type Verdict = "confirmed" | "disputed" | "unknown";
 
 export class SnapshotVerifier {
   readonly #parts: SnapshotVerifierParts;
@@ -227,10 +226,13 @@ export class SnapshotVerifier {
   }
 }
 
-/** The copy stands for its sender's vote. If every witness declines, the sender is the only source that exists. */
-function verdictOf({ agreeing, differing, declining }: HashComparison, witnessCount: number): Verdict {
-  if (differing.flat().length > agreeing.length) return "disputed";
-  return agreeing.length > 0 || declining.length === witnessCount ? "confirmed" : "unknown";
+function verdictOf({ agreeing, differing, declining }: HashComparison, witnesses: number): Verdict {
+  return snapshotVerdict({
+    witnesses,
+    agreeing: agreeing.length,
+    differing: differing.flat().length,
+    declining: declining.length,
+  });
 }
 
 function mismatchFields(

@@ -5,6 +5,7 @@
  *                                                                            │
  *     remove the oldest  ◄── name it, write what is known beside it  ◄── encrypt, remove the plain part
  */
+import { quorumSize } from "../../../base/quorum.ts";
 import { join } from "node:path";
 import type { Client } from "../../../client/client.ts";
 import { hashAtRevision } from "../../../client/hash-kv.ts";
@@ -140,7 +141,7 @@ async function compareWithPeers({ log }: RestoreHost, options: SaveOptions, copy
   const differing = responses.filter((hash) => hash !== undefined && hash !== copy.hash);
   if (differing.length === 0) return;
   const advice = "compare `etcdctl endpoint hashkv --cluster`";
-  if (differing.some((hash) => 2 * differing.filter((other) => other === hash).length > peers.length + 1)) {
+  if (differing.some((hash) => differing.filter((other) => other === hash).length >= quorumSize(peers.length + 1))) {
     throw new Error(
       `${endpoint} is corrupt: its HashKV at revision ${copy.hashRevision} differs from that of a majority; back up another member, and ${advice}`,
     );
