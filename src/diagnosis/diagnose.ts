@@ -3,6 +3,7 @@ import { type BackupOptions, checkBackups } from "./checks/backups.ts";
 import { type CertificateOptions, checkCertificates } from "./checks/certificates.ts";
 import { checkHeavyClients, checkSlowWatchers } from "./checks/clients.ts";
 import { checkClocks } from "./checks/clocks.ts";
+import { checkConsistency, type ConsistencyOptions } from "./checks/consistency.ts";
 import { checkCpu } from "./checks/cpu.ts";
 import { checkDisks } from "./checks/disks.ts";
 import { checkElections } from "./checks/elections.ts";
@@ -15,10 +16,11 @@ import { accessLimitations } from "./statistics-methods.ts";
 import { listNames, printableError } from "./text.ts";
 import type { Diagnosis, Finding, Severity } from "./types.ts";
 
-export type CheckOptions = BackupOptions & CertificateOptions;
+export type CheckOptions = BackupOptions & CertificateOptions & ConsistencyOptions;
 
 /** Causes come before their symptoms. */
 const checks: readonly ((observation: Observation, options: CheckOptions) => Finding[])[] = [
+  checkConsistency,
   checkQuorum,
   checkAlarms,
   checkReachability,
@@ -42,13 +44,14 @@ const ranks: Record<Severity, number> = { critical: 0, warning: 1, info: 2 };
 
 export function diagnose(observation: Observation, options: CheckOptions = {}): Diagnosis {
   const findings = checks.flatMap((check) => check(observation, options));
+  const uncompared = options.consistency?.limitation;
   return {
     at: observation.at,
     clusterId: clusterIdOf(observation),
     hasQuorum: hasQuorum(observation),
     members: observation.members.map((member) => summarize(member, observation)),
     findings: findings.sort((one, other) => ranks[one.severity] - ranks[other.severity]),
-    limitations: limitationsOf(observation),
+    limitations: [...limitationsOf(observation), ...(uncompared === undefined ? [] : [uncompared])],
   };
 }
 

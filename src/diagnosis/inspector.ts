@@ -4,6 +4,7 @@
  */
 import { methods } from "../client/methods.ts";
 import { type ClusterAccess, Connections, isDenied } from "./connections.ts";
+import { compareMembers, type Consistency } from "./consistency.ts";
 import { type CheckOptions, diagnose } from "./diagnose.ts";
 import { mergeHeat } from "./heat-map.ts";
 import { type LoadSelection, type MemberLoad, mergeLoad } from "./load.ts";
@@ -61,6 +62,11 @@ export class Inspector {
     const earlier = this.#remember(members, startedMs);
     const { loginError } = this.#connections;
     return { ...survey, at, windowSeconds, members, load: mergeLoad(loads, at, selection), earlier, loginError };
+  }
+
+  /** Every voter reads its whole database for this, so {@link diagnose} does not include it. */
+  compare({ members }: Observation): Promise<Consistency> {
+    return compareMembers(this.#connections, members);
   }
 
   async load(options: WindowOption & Partial<LoadSelection> = {}): Promise<LoadReport> {

@@ -7,6 +7,7 @@ export type Severity = "critical" | "warning" | "info";
 
 export type CheckName =
   | "quorum"
+  | "inconsistent-data"
   | "unreachable-member"
   | "lagging-member"
   | "slow-disk"

@@ -98,7 +98,8 @@ function refuseSecondCluster(repair: SelfRepair): Promise<void> {
     if (own.length === 0 || own.some((member) => isPublished(member) || member.name === "")) return;
     throw new SecondClusterError(
       "the peers have never seen this member start, so they may have bootstrapped a second cluster. Nothing was " +
-        "changed. Compare the disks with `quorate recover`; or, to discard this member's data, run `quorate member replace`",
+        "changed. To keep this member's data, stop all members and run `quorate recover` with only its directory; to " +
+        "discard it, run `quorate member replace`",
     );
   });
 }

@@ -5,6 +5,7 @@ import { methods } from "../../src/client/methods.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { Backend } from "../../src/storage/backend/backend.ts";
 import { decodeKeyValue, encodeKeyValue } from "../../src/wire/hot/key-value.ts";
+import { doctor, expectFindings } from "../diagnosis/support.ts";
 import { bytes, get, put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
 import { program, ServerProcess } from "../support/process.ts";
@@ -123,4 +124,26 @@ test("with --quorate-repair a running member with other data gets the others' in
   expect(await withClient(changed.endpoint, (client) => get(client, "k"))).toBe("v");
   process?.signal("SIGTERM");
   expect(await process?.ends()).toBe(0);
+});
+
+test("doctor finds no difference during writes and compactions, and then the member with other data", async () => {
+  cluster = await TestCluster.found(ours);
+  const [first, , changed] = cluster.members;
+  const load = { isRunning: true };
+  const writing = withClient(first.endpoint, async (client) => {
+    for (let count = 1; load.isRunning; count++) {
+      const { header } = await client.call(methods.put, { key: bytes(`k${count % 7}`), value: bytes("v") });
+      if (count % 50 === 0) await client.call(methods.compact, { revision: header?.revision ?? 0n });
+    }
+    await put(client, "k", "v");
+  });
+  const { findings } = await doctor(first.endpoint).finally(() => (load.isRunning = false));
+  await writing;
+  expect(findings.map(({ check }) => check)).not.toContain("inconsistent-data");
+  await cluster.hashes();
+  await changed.stop();
+  await corrupt(changed);
+  await cluster.start(changed);
+  const evidence = ["m1", "m2", "m3"].map((name): unknown => expect.stringContaining(`${name}: HashKV`));
+  await expectFindings("inconsistent-data", [{ severity: "critical", evidence }], first.endpoint);
 });

@@ -4,6 +4,7 @@ import { formatId } from "../../membership/member.ts";
 import { describeMinutes } from "../../mvcc/usage/summary.ts";
 import { nameOf, nowOf, type Observation, type ObservedMember, summarize } from "../observation.ts";
 import { counted, duration, listNames, percent, size } from "../text.ts";
+import { keepHistoryAdvice } from "./consistency.ts";
 import type { Finding } from "../types.ts";
 
 export const quotaShareMax = 0.8;
@@ -30,6 +31,11 @@ export function checkAlarms(observation: Observation): Finding[] {
       const advice = "Compact the history or delete keys, then defragment and disarm the alarm.";
       const commands = [...compactCommands(observation), "quorate defrag --cluster --auto-disalarm"];
       return { ...finding, evidence: ["the cluster rejects writes that add data"], advice, commands };
+    }
+    // A member cannot be corrupt before its first start. It has run in another cluster with the same IDs.
+    if (observation.members.some(({ id, endpoint }) => ids.includes(id) && endpoint === undefined)) {
+      const evidence = ["the cluster rejects writes", "the member has data, but has never started in this cluster"];
+      return { ...finding, evidence, advice: keepHistoryAdvice, commands: ["quorate recover --from DATA_DIR"] };
     }
     const replace = ids.filter((id) => id !== "0").map((id) => `quorate member replace ${id} --with NAME=PEER_URL`);
     const advice = "Find the member whose hash differs, replace it, then disarm the alarm.";

@@ -24,8 +24,8 @@ import { writeUsedIdMarker } from "./used-id-marker.ts";
 const REMINDER_MS = 30_000;
 const RETRY_MS_MAX = 60_000;
 const advice =
-  "a cluster was bootstrapped or restored twice under the same IDs, and this member has kept its data. Stop the " +
-  "members and compare their disks with `quorate recover`; or, to discard the data of one member, run `quorate member replace`";
+  "a cluster was bootstrapped or restored twice under the same IDs. To keep the data of one member, stop all members " +
+  "and run `quorate recover --from DATA_DIR` with only its directory; to discard it, run `quorate member replace`";
 
 export interface HistoryCheckParts extends StateComparisonParts {
   readonly urlsOf: (peerId: bigint) => readonly string[];

@@ -79,6 +79,7 @@ async function run(invocation: Invocation): Promise<void> {
     const observation = await observeTwice(inspector, { windowSeconds });
     const directory = flags.text("dir");
     const diagnosis = diagnose(observation, {
+      consistency: await inspector.compare(observation),
       maxBackupAgeMs: flags.duration("max-backup-age"),
       backupDirectory: directory === "" ? undefined : readBackupDirectory(disk, directory, clusterIdOf(observation)),
       minCertificateValidityMs: flags.duration("min-cert-validity"),

@@ -1,0 +1,202 @@
+/** Lost volumes and second clusters on real processes with mutual TLS between the peers, some of them upstream etcd. */
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { methods } from "../../src/client/methods.ts";
+import { doctor, expectFindings } from "../diagnosis/support.ts";
+import { CertificateAuthority } from "../support/certificates.ts";
+import { bytes, get, put, withClient } from "../support/client.ts";
+import { eventually } from "../support/eventually.ts";
+import { isolation } from "../support/lost-volumes.ts";
+import { freePorts, program, removeFolder, runBeside, temporaryFolder } from "../support/process.ts";
+import { TlsMember } from "../support/tls-member.ts";
+import { goEtcd, releases, theGoEtcd, titleFor } from "./go-etcd.ts";
+
+const all = [0, 1, 2];
+let folder: string;
+let ports: number[];
+let tlsFlags: string[];
+let commands: string[];
+let members: (TlsMember | undefined)[];
+
+beforeEach(async () => {
+  folder = temporaryFolder();
+  ports = await freePorts(6);
+  members = [];
+  const authority = new CertificateAuthority(folder);
+  const { cert, key } = authority.sign("peer", { usage: ["serverAuth", "clientAuth"], names: ["IP:127.0.0.1"] });
+  tlsFlags = [
+    `--peer-cert-file=${cert}`,
+    `--peer-key-file=${key}`,
+    `--peer-trusted-ca-file=${authority.cert}`,
+    "--peer-client-cert-auth",
+  ];
+});
+
+afterEach(async () => {
+  await stop(...all);
+  removeFolder(folder);
+});
+
+const endpoint = (at: number): string => `http://127.0.0.1:${ports[2 * at]}`;
+const peerUrl = (at: number): string => `https://127.0.0.1:${ports[2 * at + 1]}`;
+const dataDir = (at: number): string => join(folder, `m${at}`);
+const initialCluster = (): string => all.map((at) => `m${at}=${peerUrl(at)}`).join(",");
+
+async function launch(at: number, ...flags: string[]): Promise<TlsMember> {
+  return (members[at] = await TlsMember.launch({
+    folder,
+    command: commands[at],
+    name: `m${at}`,
+    clientScheme: "http",
+    peerScheme: "https",
+    ports: [ports[2 * at], ports[2 * at + 1]],
+    dataDir: dataDir(at),
+    initialCluster: initialCluster(),
+    flags: [...tlsFlags, ...flags],
+  }));
+}
+
+async function start(...which: number[]): Promise<void> {
+  await Promise.all(which.map(async (at) => (await launch(at)).ready()));
+}
+
+async function stop(...which: number[]): Promise<void> {
+  await Promise.all(which.map(async (at) => await members[at]?.stop()));
+}
+
+async function wipe(...which: number[]): Promise<void> {
+  await stop(...which);
+  for (const at of which) removeFolder(dataDir(at));
+}
+
+const read = (at: number): Promise<string | undefined> => withClient(endpoint(at), (client) => get(client, "key"));
+
+async function write(value: string, count: number, readers: readonly number[]): Promise<void> {
+  for (let number = 0; number < count; number++) await withClient(endpoint(0), (client) => put(client, "key", value));
+  for (const at of readers) expect(await read(at)).toBe(value);
+}
+
+/** m2 is down with the first history, and the other two have made a second one. */
+async function formTwice(firstWrites: number, secondWrites: number): Promise<void> {
+  await start(...all);
+  await write("first", firstWrites, all);
+  await stop(2);
+  await wipe(0, 1);
+  await start(0, 1);
+  await write("second", secondWrites, [1]);
+}
+
+async function expectSurvivorsData(): Promise<void> {
+  await stop(...all);
+  await (await launch(2, "--force-new-cluster")).ready();
+  expect(await read(2)).toBe("first");
+}
+
+function expectAlarm(): Promise<void> {
+  return eventually("the alarm is raised", async () => {
+    const { alarms } = await withClient(endpoint(0), (client) => client.call(methods.alarm, {}));
+    expect(alarms).toMatchObject([{ alarm: 2 }]);
+  });
+}
+
+test("doctor explains the alarm of a second cluster, and its remedy recovers the survivor's data", async () => {
+  commands = all.map(() => program("etcd"));
+  await formTwice(3, 3);
+  expect(await (await launch(2)).says(isolation)).toBe(true);
+  await expectAlarm();
+  await expectFindings("alarm", [{ commands: ["quorate recover --from DATA_DIR"] }], endpoint(0));
+  const { clusterId = "" } = await doctor(endpoint(0));
+  await stop(...all);
+  const to = join(folder, "recovered");
+  const args = ["recover", `--from=${dataDir(2)}`, `--to=${to}`, `--yes=${clusterId}`];
+  expect(await runBeside(program("quorate"), args)).toMatchObject({ code: 0 });
+  await Promise.all(all.map(async (at) => (await launch(at, `--data-dir=${join(to, `m${at}`)}`)).ready()));
+  for (const at of all) expect(await read(at)).toBe("first");
+});
+
+for (const release of releases) {
+  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "lost volumes"), () => {
+    /** @param layout - `q` for quorate and `u` for upstream, per member. */
+    function use(layout: string): void {
+      commands = all.map((at) => (layout[at] === "q" ? program("etcd") : theGoEtcd(release).etcd));
+    }
+
+    test("an empty member exits, whether its upstream peers run before or after it, until it is replaced", async () => {
+      use("uuq");
+      await start(...all);
+      await write("first", 1, all);
+      const expectRefused = async (member: TlsMember): Promise<void> => {
+        expect(await member.says(`quorate member replace m2 --with m2=${peerUrl(2)}`)).toBe(true);
+        expect(await member.says("ready to serve client requests")).toBe(false);
+        expect(member.log()).toContain("has already been bootstrapped");
+        await wipe(2);
+      };
+      await wipe(2);
+      await expectRefused(await launch(2, "--initial-cluster-state=existing"));
+      await stop(0, 1);
+      const early = await launch(2);
+      await early.says("now serving peer/client/metrics");
+      await start(0, 1);
+      await expectRefused(early);
+      const args = ["member", "replace", "m2", `--with=m2=${peerUrl(2)}`, `--endpoints=${endpoint(0)}`];
+      const replacing = runBeside(program("quorate"), args);
+      await eventually("the learner is added", async () => {
+        const list = await withClient(endpoint(0), (client) => client.call(methods.memberList, {}));
+        expect(list.members.filter(({ isLearner }) => isLearner)).toHaveLength(1);
+      });
+      await launch(2, "--initial-cluster-state=existing");
+      expect(await replacing).toMatchObject({ code: 0 });
+      expect(await read(2)).toBe("first");
+    });
+
+    test.each([
+      { first: 2, second: 9 },
+      { first: 9, second: 2 },
+    ])("a survivor with $first writes isolates a second upstream cluster with $second", async ({ first, second }) => {
+      use("uuq");
+      await formTwice(first, second);
+      const survivor = await launch(2);
+      await eventually("both are isolated", async () => expect(survivor.log().split(isolation)).toHaveLength(3));
+      expect(survivor.log()).not.toContain("ready to serve client requests");
+      await expectSurvivorsData();
+    });
+
+    test("a second cluster isolates an upstream survivor and raises the alarm", async () => {
+      use("qqu");
+      await formTwice(2, 9);
+      const survivor = await launch(2);
+      await expectAlarm();
+      expect(survivor.log()).not.toContain("ready to serve client requests");
+      await expectSurvivorsData();
+    });
+
+    test("doctor is silent on upstream members under load, and reports those restored from different snapshots", async () => {
+      use("uuu");
+      await start(...all);
+      const { etcdctl, etcdutl } = theGoEtcd(release);
+      const load = { isRunning: true };
+      const save = (name: string) =>
+        runBeside(etcdctl, [`--endpoints=${endpoint(0)}`, "snapshot", "save", join(folder, name)]);
+      await save("old.db");
+      const writing = withClient(endpoint(0), async (client) => {
+        for (let count = 1; load.isRunning; count++) {
+          const { header } = await client.call(methods.put, { key: bytes("key"), value: bytes("v") });
+          if (count % 50 === 0) await client.call(methods.compact, { revision: header?.revision ?? 0n });
+        }
+      });
+      const { findings } = await doctor(endpoint(0)).finally(() => (load.isRunning = false));
+      await writing;
+      expect(findings.map(({ check }) => check)).not.toContain("inconsistent-data");
+      await save("new.db");
+      await wipe(...all);
+      for (const at of all) {
+        const flags = [`--name=m${at}`, `--data-dir=${dataDir(at)}`, `--initial-cluster=${initialCluster()}`];
+        const args = [join(folder, at === 2 ? "old.db" : "new.db"), `--initial-advertise-peer-urls=${peerUrl(at)}`];
+        expect(await runBeside(etcdutl, ["snapshot", "restore", ...args, ...flags])).toMatchObject({ code: 0 });
+      }
+      await start(...all);
+      const evidence = [expect.stringContaining("m2 is at revision 1 after a linearizable read")];
+      await expectFindings("inconsistent-data", [{ severity: "critical", evidence }], endpoint(0));
+    });
+  });
+}
