@@ -1,5 +1,6 @@
 /** Members with the same IDs and different histories never serve different reads, and no history is overwritten. */
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
+import { PeerClient } from "../../src/peer/client.ts";
 import { createStderrLogger } from "../../src/platform/node/index.ts";
 import { VirtualClock } from "../../src/platform/virtual/index.ts";
 import { restoreSnapshot } from "../../src/restore/restore.ts";
@@ -14,7 +15,17 @@ const database = "/etcd/member/snap/db";
 
 let fleet: VirtualFleet;
 
-afterEach(() => fleet.close());
+afterEach(() => {
+  fleet.close();
+  vi.restoreAllMocks();
+});
+
+/** Leaves the members only the endpoints that upstream etcd has. */
+function withoutHistoryEndpoint(): void {
+  vi.spyOn(PeerClient.prototype, "history").mockResolvedValue(undefined);
+}
+
+const endpoints = [{ hasHistory: true }, { hasHistory: false }];
 
 interface History {
   readonly writes: number;
@@ -79,7 +90,8 @@ describe("the survivor of a cluster that was bootstrapped again", () => {
     await expectFirstHistory("m3", first.writes);
   });
 
-  test("forms no quorum with one member of the second cluster", async () => {
+  test.each(endpoints)("forms no quorum with one member of the second cluster: %o", async ({ hasHistory }) => {
+    if (!hasHistory) withoutHistoryEndpoint();
     await formTwice({ writes: 3 }, { writes: 3 });
     fleet.kill("m2");
     launch(fleet, "m3");
@@ -88,7 +100,8 @@ describe("the survivor of a cluster that was bootstrapped again", () => {
     await expectFirstHistory("m3", 3);
   });
 
-  test("is isolated when it was only partitioned", async () => {
+  test.each(endpoints)("is isolated when it was only partitioned: %o", async ({ hasHistory }) => {
+    if (!hasHistory) withoutHistoryEndpoint();
     fleet = await VirtualFleet.found(3);
     await write(fleet, "m3", "first");
     for (const host of ["10.0.0.1", "10.0.0.2"]) fleet.internet.cut(host, "10.0.0.3");
@@ -118,24 +131,39 @@ describe("the survivor of a cluster that was bootstrapped again", () => {
   });
 });
 
-test("a member is isolated after a stale peer and an empty one have replaced its committed entries", async () => {
-  fleet = VirtualFleet.plan(3);
-  await startAll(fleet, ["m1", "m3"]);
-  await fleet.pass(300);
-  fleet.kill("m1");
-  await startAll(fleet, ["m2"]);
-  await write(fleet, "m2", "first", 3);
-  fleet.kill("m3");
-  fleet.wipe("m2");
-  await startAll(fleet, ["m1", "m2"]);
-  await write(fleet, "m2", "second", 5);
+test.each(endpoints)(
+  "a stale and an empty member that replaced committed entries are isolated: %o",
+  async ({ hasHistory }) => {
+    if (!hasHistory) withoutHistoryEndpoint();
+    fleet = VirtualFleet.plan(3);
+    await startAll(fleet, ["m1", "m3"]);
+    await fleet.pass(300);
+    fleet.kill("m1");
+    await startAll(fleet, ["m2"]);
+    await write(fleet, "m2", "first", 3);
+    fleet.kill("m3");
+    fleet.wipe("m2");
+    await startAll(fleet, ["m1", "m2"]);
+    await write(fleet, "m2", "second", 5);
+    launch(fleet, "m3");
+    await fleet.pass(5_000);
+    expect(await read(fleet, "m3")).toBe("refused");
+    fleet.kill("m3");
+    // Only the checksums distinguish this history from corruption.
+    vi.restoreAllMocks();
+    const start = fleet.restart("m3", ["--feature-gates=InitialCorruptCheck=true"]);
+    await expect(fleet.run(start)).rejects.toThrow("found data inconsistency with peers");
+    await expectFirstHistory("m3", 3);
+  },
+);
+
+test("a survivor keeps its data if its only peer has no quorum and has compacted both its log and its keys", async () => {
+  await formTwice({ writes: 2 }, { writes: 40, compacts: true }, shortLog);
+  fleet.kill("m2");
   launch(fleet, "m3");
-  await fleet.pass(5_000);
+  await fleet.pass(20_000);
   expect(await read(fleet, "m3")).toBe("refused");
-  fleet.kill("m3");
-  const start = fleet.restart("m3", ["--feature-gates=InitialCorruptCheck=true"]);
-  await expect(fleet.run(start)).rejects.toThrow("found data inconsistency with peers");
-  await expectFirstHistory("m3", 3);
+  await expectFirstHistory("m3", 2);
 });
 
 describe("members restored under the same IDs", () => {
@@ -211,7 +239,8 @@ describe("members restored under the same IDs", () => {
   });
 });
 
-test("lag, compaction, snapshots and restarts isolate no member", async () => {
+test.each(endpoints)("lag, compaction, snapshots and restarts isolate no member: %o", async ({ hasHistory }) => {
+  if (!hasHistory) withoutHistoryEndpoint();
   fleet = VirtualFleet.plan(3, shortLog);
   await startAll(fleet, ["m1", "m2"]);
   // m1 lags from before the first start of m3, which is what a second cluster looks like.
@@ -227,4 +256,15 @@ test("lag, compaction, snapshots and restarts isolate no member", async () => {
     const state = [await read(fleet, name), hasAlarm(fleet, name), fleet.machine(name).said(isolation)];
     expect(state).toEqual(["second", false, false]);
   }
+});
+
+test("a member that restarts causes no hash and misses no election", async () => {
+  fleet = await VirtualFleet.found(3);
+  await write(fleet, "m1", "first");
+  const hashKv = vi.spyOn(PeerClient.prototype, "hashKv");
+  const { term } = memberOf(fleet, "m1").raft;
+  for (const name of all) fleet.kill(name);
+  await startAll(fleet, all);
+  expect(hashKv).not.toHaveBeenCalled();
+  expect(memberOf(fleet, "m1").raft.term).toBe(term + 1);
 });

@@ -13,11 +13,11 @@ import type { PeerClient } from "../../peer/client.ts";
 import type { HistoryReport } from "../../peer/history-handler.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { type Message, MessageType, NONE } from "../../wire/raft/types.ts";
+import { requestTimeoutMs } from "../contract/config.ts";
 import { UsedIdError } from "../contract/start-error.ts";
 import { raiseAlarm } from "./corruption-check.ts";
 import { BOOTSTRAP_TERM, LogHistory } from "./log-history.ts";
 import { type Admission, type GateCheck, PeerGate, type PeerGateParts } from "./peer-gate.ts";
-import { peerDialTimeoutMs } from "./peers.ts";
 import { type Difference, StateComparison, type StateComparisonParts } from "./state-comparison.ts";
 import { writeUsedIdMarker } from "./used-id-marker.ts";
 
@@ -248,7 +248,7 @@ export class HistoryCheck {
   async #fetchReport(peerId: bigint, urls = this.#parts.urlsOf(peerId)): Promise<PeerReport | undefined> {
     const { base, client } = this.#parts;
     try {
-      return await Promise.any(urls.map((url) => this.#fetchFrom(client, url, peerDialTimeoutMs(base.config))));
+      return await Promise.any(urls.map((url) => this.#fetchFrom(client, url, requestTimeoutMs(base.config))));
     } catch (error) {
       const fields = { "remote-peer-id": formatId(peerId), error: asError(error) };
       this.#logger.debug("cannot fetch the history of a peer", fields);

@@ -31,7 +31,7 @@ export class LogHistory {
 
   /** Whether the WAL holds an entry that a leader created. */
   get hasLeaderEntry(): boolean {
-    return (this.#storage.term(this.#storage.lastIndex()) ?? 0) > BOOTSTRAP_TERM;
+    return Math.max(this.#applied.term, this.#storage.term(this.#storage.lastIndex()) ?? 0) > BOOTSTRAP_TERM;
   }
 
   get isReplayed(): boolean {

@@ -192,8 +192,10 @@ export class Peers {
 
   #reportLost({ type, to }: Message): void {
     const { handlers } = this.#parts;
+    // Alerts on unreachable members watch this counter.
+    if (this.urlsOf(to).length > 0) this.metrics.of(to).sendFailures++;
     if (type === MessageType.Snap) handlers.reportSnapshot(to, false);
-    else if (type === MessageType.App) handlers.reportUnreachable(to);
+    else handlers.reportUnreachable(to);
   }
 
   #receive(message: Message): boolean {

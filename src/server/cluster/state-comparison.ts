@@ -6,10 +6,26 @@
 import { type ClusterMember, isPublished } from "../../membership/member.ts";
 import type { PeerClient } from "../../peer/client.ts";
 import type { RevisionHash } from "../../peer/handlers.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import type { MemberState } from "../apply/state.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
 import { requestTimeoutMs } from "../contract/config.ts";
 import { hashKv, hashTimeoutMs, isDeclined, PRESENT } from "./peer-hashes.ts";
+
+const countAll = {
+  key: Uint8Array.of(0),
+  rangeEnd: Uint8Array.of(0),
+  limit: 0,
+  sortOrder: 0,
+  sortTarget: 0,
+  serializable: true,
+  keysOnly: false,
+  countOnly: true,
+  minModRevision: 0,
+  maxModRevision: 0,
+  minCreateRevision: 0,
+  maxCreateRevision: 0,
+} as const;
 
 export interface StateComparisonParts {
   readonly base: MemberContext;
@@ -84,8 +100,14 @@ export class StateComparison {
     if (local.compactRevision !== remote.compactRevision) throw incomparable();
     if (local.hash === remote.hash) return undefined;
     // Without live keys, upstream's hash depends on the progress of a compaction.
-    if (local.compactRevision > 0 && local.keyCount === 0) return undefined;
+    if (local.compactRevision > 0 && !(await this.#hasKeysAt(revision))) return undefined;
     return `HashKV at revision ${revision} is ${remote.hash} on the peer and ${local.hash} on this member`;
+  }
+
+  async #hasKeysAt(revision: number): Promise<boolean> {
+    const slicer = slicerOf(this.#parts.base.platform.clock);
+    const counting = this.#parts.state.store.rangeInSteps({ ...countAll, revision });
+    return (await slicer.run("hash", counting)).response.count > 0;
   }
 
   /** Undefined if the peer's database is a copy that it received and could not verify yet. */
