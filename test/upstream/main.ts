@@ -7,7 +7,7 @@ import { ciSelection } from "./ci-selection.ts";
 import { exclusions, expectedFailures, withUpstreamEtcdctl } from "./expected-failures.ts";
 import { checkIsolation, runIsolated } from "./isolated-run.ts";
 import { buildE2e, buildRobustness, type Suite } from "./suites.ts";
-import { type Verdict, verdictOf } from "./verdict.ts";
+import { type Verdict, verdictOf, wasSkippedByRace } from "./verdict.ts";
 
 const usage = `usage: npm run test:upstream -- [OPTIONS] [TEST[/SUBTEST]...]    (default: all tests)
   --ci           run the selection for CI
@@ -28,6 +28,7 @@ const flags = {
 } as const;
 
 const defaultTimeoutSeconds = 600;
+const attemptsMax = 5;
 const peers = resolve(process.env["QUORATE_PEERS"] ?? "node_modules/.cache/peers");
 
 interface Run {
@@ -99,12 +100,13 @@ async function runAll(runs: readonly Run[], jobs: number, binDir: string): Promi
   return counts.failed === 0 ? 0 : 1;
 }
 
-async function runOne({ suite, test, logFile }: Run, binDir: string): Promise<Verdict> {
+async function runOne({ suite, test, logFile }: Run, binDir: string, attempt = 1): Promise<Verdict> {
   const { timeoutSeconds = defaultTimeoutSeconds } = expectedFailures.find(({ tests }) => tests.includes(test)) ?? {};
   const etcdctl = withUpstreamEtcdctl.includes(test) ? join(peers, "etcdctl35") : undefined;
   const startedMs = performance.now();
   const exitedCleanly = await runIsolated(suite, test, { binDir, etcdctl, timeoutSeconds, logFile });
   const output = readFileSync(logFile, "latin1");
+  if (attempt < attemptsMax && wasSkippedByRace(output)) return runOne({ suite, test, logFile }, binDir, attempt + 1);
   const verdict = verdictOf({ test, output, exitedCleanly }, expectedFailures);
   const seconds = Math.round((performance.now() - startedMs) / 1000);
   const note = etcdctl === undefined ? "" : ", with upstream's etcdctl";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { verdictOf } from "./verdict.ts";
+import { verdictOf, wasSkippedByRace } from "./verdict.ts";
 
 const expected = [{ tests: ["TestA/known"], reason: "by design", evidence: /status 200/ }];
 const known = "--- FAIL: TestA (1s)\n    --- FAIL: TestA/known (1s)\n";
@@ -17,4 +17,10 @@ test.each([
   ["an error exit after a pass", "failed", "--- PASS: TestA (1s)", false],
 ])("%s counts as %s", (_title, outcome, output, exitedCleanly) => {
   expect(verdictOf({ test: "TestA", output, exitedCleanly }, expected).outcome).toBe(outcome);
+});
+
+test("a run is repeated only if the framework's goroutine check skipped it and nothing failed", () => {
+  const skip = "--- SKIP: TestA (0s)\n";
+  const race = `leak.go:103: Found leaked goroutined BEFORE test appears to have leaked\n${skip}`;
+  expect([race, skip, race + known].map(wasSkippedByRace)).toEqual([true, false, false]);
 });

@@ -24,11 +24,18 @@ export function verdictOf(run: FinishedRun, expected: readonly ExpectedFailure[]
   for (const name of expected.flatMap(({ tests, mayPass }) => (mayPass === true ? [] : tests))) {
     if (results.get(name) === "PASS") problems.push(`${name} passed, but is listed as an expected failure`);
   }
-  // The suites skip a test only when a program or a failpoint is missing.
   for (const [name, result] of results) if (result === "SKIP") problems.push(`${name} was skipped`);
   if (problems.length > 0) return { outcome: "failed", problems };
   if (failures.length > 0) return { outcome: "failed as expected", problems };
   return { outcome: "passed", problems };
+}
+
+/**
+ * Whether nothing failed, but a race in the framework caused a skip: it skips a test if the goroutine that read the output of an earlier
+ * process, such as `etcd --version`, takes more than 10 ms to end.
+ */
+export function wasSkippedByRace(output: string): boolean {
+  return output.includes("Found leaked goroutined BEFORE test") && !output.includes("--- FAIL: ");
 }
 
 /** The innermost tests that failed: a parent fails with each of its subtests. */
