@@ -65,3 +65,23 @@ test("a defragmentation is announced, and what the disk refuses to it is told to
   expect(states).toEqual([true, false, true, false]);
   await running.run(put(client, "still", "here"));
 });
+
+test.each([
+  [6, "memberID:1 alarm:NOSPACE "],
+  [7, "memberID:1 alarm:NOSPACE"],
+])("the status of a 3.%i member prints an alarm as %j", async (minor, text) => {
+  const running = await ServiceMember.start({ askedVersion: { major: 3, minor, patch: 0 } });
+  const { client } = running.connect();
+  await running.run(call(client, methods.alarm, { action: 1, memberID: 1n, alarm: 1 }));
+  expect((await running.run(call(client, methods.status, {}))).errors).toEqual([text]);
+});
+
+test("an alarm of an unknown type is rejected only while 3.5 members, which it would crash, may be present", async () => {
+  const running = await ServiceMember.start();
+  const { client } = running.connect();
+  const activate = (alarm: number): Promise<unknown> => running.run(call(client, methods.alarm, { action: 1, alarm }));
+  await activate(3);
+  running.member.membership.setClusterVersion({ major: 3, minor: 5, patch: 0 });
+  await expect(activate(4)).rejects.toThrow("unknown method");
+  expect(running.member.alarms.list().map(({ alarm }) => alarm)).toEqual([3]);
+});

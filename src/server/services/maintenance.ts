@@ -4,6 +4,7 @@ import { formatDuration } from "../../base/duration.ts";
 import { humanSize } from "../../base/human-size.ts";
 import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
 import type { Steps } from "../../base/steps.ts";
+import { isNew, parseVersion } from "../../membership/version.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { hashIgnores } from "../../storage/backend/schema.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -121,6 +122,9 @@ export class MaintenanceService {
     }
     if (action === AlarmRequest_AlarmAction.GET) this.#context.callers.require(call);
     else this.#context.callers.requireAdmin(call);
+    // Every 3.5 member panics when it applies the activation of an unknown type.
+    const isUnknownType = action === AlarmRequest_AlarmAction.ACTIVATE && !(request.alarm in alarmNames);
+    if (isUnknownType && member.membership.clusterVersion?.minor === 5) throw new EtcdError("unknownMethod");
     member.propose(
       "alarm",
       AlarmRequest.encode(request).finish(),
@@ -138,7 +142,10 @@ export class MaintenanceService {
     const { raft, backend, membership, quota } = member;
     const errors: string[] = [];
     if (raft.leaderId === 0n) errors.push(new EtcdError("noLeader").message);
-    for (const { memberId, alarm } of member.alarms.list()) errors.push(alarmText(memberId, alarm));
+    for (const { memberId, alarm } of member.alarms.list()) {
+      const text = alarmText(memberId, alarm);
+      errors.push(isNew(parseVersion(member.serverVersion)) ? text.trimEnd() : text);
+    }
     return {
       header: this.#context.coldHeader(),
       version: member.serverVersion,
@@ -211,7 +218,7 @@ export class MaintenanceService {
   }
 }
 
-/** One alarm in the text form of protobuf, as Go prints it in `Status.errors`, trailing blank included. */
+/** One alarm in the text form of protobuf, as Go prints it in `Status.errors`, with the trailing space of 3.6. */
 function alarmText(memberId: bigint, alarm: number): string {
   const member = memberId === 0n ? "" : `memberID:${memberId} `;
   return `${member}${alarm === AlarmType.None ? "" : `alarm:${alarmNames[alarm] ?? alarm} `}`;
