@@ -2,7 +2,7 @@
 import { randomInt } from "node:crypto";
 import { mkdirSync, readdirSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { basename, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { type Release, releases, theGoEtcd } from "../interop/go-etcd.ts";
 import { Coverage } from "./coverage.ts";
@@ -13,6 +13,7 @@ import { shrink } from "./shrink.ts";
 
 const usage = `Usage: npm run test:differential -- [OPTIONS]
   --ci                  run the stored replays and fixed seeds in every mode and version
+  --shrink FILE         run a replay file and shrink it further
   --replay FILE         run a replay file; may be repeated
   --mode pair|mixed     default: both
   --version VERSION     3.5 (mixed only), 3.6 or 3.7; default: all
@@ -29,6 +30,7 @@ const { values: options } = parseArgs({
     help: { type: "boolean" },
     ci: { type: "boolean" },
     replay: { type: "string", multiple: true },
+    shrink: { type: "string" },
     mode: { type: "string" },
     version: { type: "string" },
     seed: { type: "string" },
@@ -74,6 +76,9 @@ function generatedJob(plan: PlanOptions): Job {
 function* jobs(): Generator<Job> {
   const steps = wholeNumber(options.steps);
   if (options.replay !== undefined) return yield* options.replay.map(replayJob);
+  if (options.shrink !== undefined) {
+    return yield { ...replayJob(options.shrink), fileName: basename(options.shrink, ".json") };
+  }
   if (options.ci === true) {
     const files = readdirSync(replayFolder, { recursive: true, encoding: "utf8" }).filter((name) =>
       name.endsWith(".json"),

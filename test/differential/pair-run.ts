@@ -6,7 +6,7 @@ import type { Deployment, Member } from "./deployment.ts";
 import { type Message, messageOf, numberOf, textOf } from "./message.ts";
 import { abridged, describe, firstMismatch } from "./mismatch.ts";
 import type { Call, Difference, Plan, Restart, Step, Watch } from "./plan.ts";
-import { comparable, withoutIdentity } from "./responses.ts";
+import { comparable, hasComparableCaller, withoutIdentity } from "./responses.ts";
 import { Session } from "./session.ts";
 import { avoidances } from "./upstream-defects.ts";
 import { WatchStream } from "./watch-stream.ts";
@@ -53,7 +53,8 @@ export class PairRun {
     }
   }
 
-  #execute(step: Step): Promise<unknown> {
+  async #execute(step: Step): Promise<unknown> {
+    if ("as" in step && !hasComparableCaller(step, this.#plan.setup)) return undefined;
     if ("call" in step) return this.#call(step);
     if ("watch" in step) return this.#watch(step);
     if ("replace" in step) throw new Error("a single member cannot be replaced");

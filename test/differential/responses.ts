@@ -2,6 +2,7 @@
  * Makes the responses of two clusters comparable. Everything that is not compared is in this file: values that also
  * differ between two upstream clusters, and the intended differences of docs/reference/compatibility.md.
  */
+import { isUtf8 } from "node:buffer";
 import type { Release } from "../interop/go-etcd.ts";
 import {
   isSet,
@@ -15,7 +16,7 @@ import {
   valuesOf,
   without,
 } from "./message.ts";
-import { type Call, show } from "./plan.ts";
+import { type Call, type Setup, show, type Watch } from "./plan.ts";
 import type { Outcome, Session } from "./session.ts";
 
 /** No run takes longer, so a lease cannot have lost more of its TTL. */
@@ -40,7 +41,8 @@ const withoutVariation: Readonly<Record<string, (response: Message, request: Mes
   "Maintenance/Status": (response) => ({
     ...without(response, "dbSize", "dbSizeInUse", "raftIndex", "raftAppliedIndex", "storageVersion"),
     version: textOf(response, "version").replace(/\.\d+$/, ""),
-    errors: sorted(valuesOf(response, "errors")),
+    // Go's protobuf library doubles the spaces between fields in some builds.
+    errors: sorted(valuesOf(response, "errors").map((error) => (error as string).replace("  ", " "))),
   }),
 };
 
@@ -59,6 +61,11 @@ export function withoutIdentity(response: Message, { memberIds }: Session): Mess
     const counts = ["name", "peerURLs", "clientURLs"].map((field) => [field, valuesOf(message, field).length]);
     return { ...message, ...(Object.fromEntries(counts) as Message) };
   });
+}
+
+/** Intended: "JWT of a user whose name is not UTF-8". Upstream's token names another user. */
+export function hasComparableCaller({ as = "" }: Call | Watch, { jwt }: Setup): boolean {
+  return jwt !== true || isUtf8(Buffer.from(as, "latin1"));
 }
 
 export function comparable(step: Call, outcome: Outcome, session: Session, version: Release): Message {

@@ -34,33 +34,40 @@ interface Defect {
 const alarmAction = { get: 0, activate: 1, deactivate: 2 };
 const noSpace = 1;
 
+/** For a request that quorate rejects before the proposal. A pair has no upstream response to compare with. */
+function rejectedByQuorate({ mode, proposer }: Situation): Avoidance | false {
+  return mode === "pair" ? "skip" : proposer === "upstream" && "through quorate";
+}
+
 const defects: readonly Defect[] = [
   {
     // The duplicate check reads the range end "\0" as an empty range. If the delete removes the key, the put finds no
     // previous value, and every member panics, again at each restart.
     name: "put-after-open-delete",
-    avoid: ({ call, request }) => call === "KV/Txn" && reusesDeletedKey(request, []) && "skip",
+    avoid: ({ call, request }, situation) =>
+      call === "KV/Txn" && reusesDeletedKey(request, []) && rejectedByQuorate(situation),
   },
   {
     // The applier returns neither a response nor an error, and the proposer dereferences nil.
     name: "unknown-alarm-action",
-    avoid: ({ call, request }, { mode, proposer }) =>
+    avoid: ({ call, request }, situation) =>
       call === "Maintenance/Alarm" &&
       !Object.values(alarmAction).includes(numberOf(request, "action")) &&
-      (mode === "pair" ? "skip" : proposer === "upstream" && "through quorate"),
+      rejectedByQuorate(situation),
   },
   {
     // Every 3.5 member panics with "unimplemented alarm activation".
     name: "unknown-alarm-type",
-    avoid: (step, { version }) => version === "3.5" && ![0, 1, 2].includes(activatedAlarm(step)) && "skip",
+    avoid: (step, situation) =>
+      situation.version === "3.5" && ![0, 1, 2].includes(activatedAlarm(step)) && rejectedByQuorate(situation),
   },
   {
     // bbolt rejects the key, and every member exits, again at each restart.
     name: "long-name",
-    avoid: ({ call, request }, { mode, proposer }) =>
+    avoid: ({ call, request }, situation) =>
       /^Auth\/(User|Role)Add$/.test(call) &&
       numberOf(messageOf(request, "name"), "$length") > 32_768 &&
-      (mode === "pair" ? "skip" : proposer === "upstream" && "through quorate"),
+      rejectedByQuorate(situation),
   },
   {
     // In 3.5 and 3.6 only the proposer checks the top-level ranges of a transaction. If one is compacted, in the future
@@ -79,11 +86,12 @@ const defects: readonly Defect[] = [
   },
   {
     // When an alarm is activated, a 3.5 member replaces its chain of appliers by one without permission checks, but
-    // after a restart it has the whole chain. So a forbidden request is applied by some members only.
+    // after a restart it has the whole chain. So a forbidden request is applied by some members only. quorate rejects
+    // it before the proposal, which is exact only while no other request changes the permissions.
     name: "alarm-disables-permissions",
-    avoid: (step, { version, isAuthEnabled, alarms }) => {
+    avoid: (step, { version, proposer, isAuthEnabled, alarms }) => {
       if (version !== "3.5") return false;
-      if (isAuthEnabled && alarms.size > 0) return "alone as root";
+      if (isAuthEnabled && alarms.size > 0) return proposer === "upstream" ? "alone as root" : "alone";
       return (step.call === "Maintenance/Alarm" || step.call === "Auth/AuthEnable") && "alone";
     },
   },

@@ -6,7 +6,7 @@ import { AuthRequests, unusualNames, users } from "./auth.ts";
 import { alarm, concurrencyRequest, maintenanceRequest, membershipRequest } from "./cluster.ts";
 import { Dice, type Request, type Weighted } from "./dice.ts";
 import { reencode } from "./encodings.ts";
-import { compaction, keyRequest, largeWrite, leaseRequest, watchCreation } from "./keys.ts";
+import { compaction, key, keyRequest, largeWrite, leaseId, leaseRequest, watchCreation } from "./keys.ts";
 
 export interface PlanOptions {
   readonly mode: Mode;
@@ -59,6 +59,7 @@ class Generator {
     const actions: Weighted<unknown> = [
       [1000, () => dice.weighted(requests)],
       [usesAuth ? 12 : 1, () => this.#toggleAuth()],
+      [usesAuth ? 3 : 0, () => this.#probePermissions()],
       [5, () => this.#duringAlarm(requests)],
       [isPair ? 30 : 0, () => this.#watch()],
       [isPair ? 10 : 3, () => this.#steps.push({ check: true })],
@@ -131,6 +132,18 @@ class Generator {
         dice.list(3, 12, () => dice.weighted(requests));
       }
     }
+  }
+
+  /** Small transactions, each of which one permission check decides. Half of the ranges are inverted. */
+  #probePermissions(): void {
+    const dice = this.#dice;
+    if (!this.#expectsAuth) return;
+    dice.list(10, 25, () => {
+      const range = { key: key(dice), range_end: key(dice) };
+      const op = dice.pick([{ request_range: range }, { request_delete_range: range }]);
+      const put = { request_put: { key: key(dice), lease: dice.maybe(0.3, () => leaseId(dice)) } };
+      this.#add({ call: "KV/Txn", request: { success: dice.chance(0.5) ? [put] : [], failure: [op] } }, 0);
+    });
   }
 
   #writeLargeValues(): void {
