@@ -3,7 +3,7 @@
  * and what it wrote is what the history holds there. The linearizability search finds the same and more; this names it.
  */
 import { describeOperation } from "../history/describe.ts";
-import type { Operation, Violation } from "../history/history.ts";
+import type { Operation, Result, Violation } from "../history/history.ts";
 
 export function checkDurability(operations: readonly Operation[], finalRevision: number): Violation[] {
   const violations: Violation[] = [];
@@ -27,14 +27,11 @@ export function checkDurability(operations: readonly Operation[], finalRevision:
 }
 
 /** The revision that an acknowledged operation made; undefined when it made none. */
-export function changedRevision({ request, outcome }: Operation): number | undefined {
-  if (outcome.kind !== "ok") return undefined;
-  const { result } = outcome;
-  if (result.kind === "put") return result.revision;
-  if (result.kind === "delete") return result.deleted > 0 ? result.revision : undefined;
-  if (result.kind !== "txn" || request.kind !== "txn") return undefined;
-  const changes = result.responses.some(
-    (inner) => inner.kind === "put" || (inner.kind === "delete" && inner.deleted > 0),
-  );
-  return changes ? result.revision : undefined;
+export function changedRevision({ outcome }: Operation): number | undefined {
+  return outcome.kind === "ok" && hasChanges(outcome.result) ? outcome.result.revision : undefined;
+}
+
+function hasChanges(result: Result): boolean {
+  if (result.kind === "txn") return result.responses.some(hasChanges);
+  return result.kind === "put" || (result.kind === "delete" && result.deleted > 0);
 }

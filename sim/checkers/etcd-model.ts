@@ -26,7 +26,11 @@ export interface Step {
   undo(): void;
 }
 
-export type StepOrRefusal = Step | { readonly refused: FailureReason };
+/** A transaction may fail for several reasons. Which one is reported depends on the etcd version. */
+export type StepOrRefusal = Step | { readonly refused: readonly FailureReason[] };
+
+/** The result of a range at a given revision. The model has no history; `stale-reads.ts` checks the pairs. */
+const historicalRange: RangeResult = { kind: "range", revision: 0, pairs: [], count: -1 };
 
 export class EtcdModel {
   revision = 1;
@@ -68,10 +72,12 @@ export class EtcdModel {
   }
 
   #kv(request: KvRequest): StepOrRefusal {
-    const refused = this.#refusal(request);
-    if (refused !== undefined) return { refused };
+    // All comparisons and checks, nested ones included, see the state before the transaction.
+    const branches = new Map<TxnRequest, boolean>();
+    const refused = this.#check(request, branches);
+    if (refused.length > 0) return { refused };
     const changes = new Changes(this);
-    const result = this.#execute(request, changes);
+    const result = this.#execute(request, branches, changes);
     if (changes.events.length > 0) this.revision += 1;
     return {
       result: { ...result, revision: this.revision },
@@ -83,52 +89,57 @@ export class EtcdModel {
     };
   }
 
-  #refusal(request: KvRequest): FailureReason | undefined {
-    if (request.kind === "range") {
-      const { revision = 0 } = request;
-      if (revision > this.revision) return "futureRevision";
-      return revision > 0 && revision < this.compactRevision ? "compacted" : undefined;
-    }
-    if (request.kind === "put") {
-      const { lease } = request;
-      return lease === undefined || lease === "0" || this.leases.has(lease) ? undefined : "leaseNotFound";
-    }
-    if (request.kind === "txn") {
-      const branch = this.#holds(request) ? request.success : request.failure;
-      for (const inner of branch) {
-        const refused = this.#refusal(inner);
-        if (refused !== undefined) return refused;
+  /** @param branches - receives the result of each transaction's comparisons. @returns the errors that apply. */
+  #check(request: KvRequest, branches: Map<TxnRequest, boolean>): FailureReason[] {
+    switch (request.kind) {
+      case "range": {
+        const { revision = 0 } = request;
+        if (revision > this.revision) return ["futureRevision"];
+        return revision > 0 && revision < this.compactRevision ? ["compacted"] : [];
+      }
+      case "put": {
+        const { key, lease = "0", ignoresValue } = request;
+        const errors: FailureReason[] = [];
+        if (lease !== "0" && !this.leases.has(lease)) errors.push("leaseNotFound");
+        if (ignoresValue === true && !this.pairs.has(key)) errors.push("keyNotFound");
+        return errors;
+      }
+      case "delete":
+        return [];
+      case "txn": {
+        const succeeded = request.compare.every((one) => holds(one, this.pairs.get(one.key)));
+        branches.set(request, succeeded);
+        return (succeeded ? request.success : request.failure).flatMap((inner) => this.#check(inner, branches));
       }
     }
-    return undefined;
   }
 
-  #holds({ compare }: TxnRequest): boolean {
-    return compare.every((one) => holds(one, this.pairs.get(one.key)));
-  }
-
-  #execute(request: KvRequest, changes: Changes): KvResult {
+  #execute(request: KvRequest, branches: ReadonlyMap<TxnRequest, boolean>, changes: Changes): KvResult {
     switch (request.kind) {
       case "range":
-        return { kind: "range", revision: 0, ...this.range(request) };
-      case "put":
-        return { kind: "put", revision: 0, previous: changes.put(request.key, request.value, request.lease ?? "0") };
+        return request.revision ? historicalRange : { kind: "range", revision: 0, ...this.range(request) };
+      case "put": {
+        const kept = request.ignoresValue === true ? this.pairs.get(request.key)?.value : undefined;
+        const previous = changes.put(request.key, kept ?? request.value, request.lease ?? "0");
+        return { kind: "put", revision: 0, previous };
+      }
       case "delete": {
         const doomed = rangeOf(this.pairs, request).pairs;
         for (const { key } of doomed) changes.delete(key);
         return { kind: "delete", revision: 0, deleted: doomed.length };
       }
       case "txn": {
-        const succeeded = this.#holds(request);
-        const responses = (succeeded ? request.success : request.failure).map((inner) => this.#execute(inner, changes));
+        const succeeded = branches.get(request) === true;
+        const branch = succeeded ? request.success : request.failure;
+        const responses = branch.map((inner) => this.#execute(inner, branches, changes));
         return { kind: "txn", revision: 0, succeeded, responses };
       }
     }
   }
 
   #compact(revision: number): StepOrRefusal {
-    if (revision <= this.compactRevision) return { refused: "compacted" };
-    if (revision > this.revision) return { refused: "futureRevision" };
+    if (revision <= this.compactRevision) return { refused: ["compacted"] };
+    if (revision > this.revision) return { refused: ["futureRevision"] };
     const before = this.compactRevision;
     this.compactRevision = revision;
     return {
@@ -139,7 +150,7 @@ export class EtcdModel {
   }
 
   #setLease(lease: string, isGranted: boolean): StepOrRefusal {
-    if (this.leases.has(lease) === isGranted) return { refused: isGranted ? "leaseExists" : "leaseNotFound" };
+    if (this.leases.has(lease) === isGranted) return { refused: [isGranted ? "leaseExists" : "leaseNotFound"] };
     this.#toggleLease(lease);
     return {
       result: { kind: "leaseGrant", revision: this.revision },
@@ -149,7 +160,7 @@ export class EtcdModel {
   }
 
   #revoke(lease: string): StepOrRefusal {
-    if (!this.leases.has(lease)) return { refused: "leaseNotFound" };
+    if (!this.leases.has(lease)) return { refused: ["leaseNotFound"] };
     const changes = new Changes(this);
     const doomed = [...this.pairs.values()].filter((pair) => pair.lease === lease).map(({ key }) => key);
     // Sorted, as etcd does it, so that all members delete in one order.
@@ -270,7 +281,10 @@ export function sameResult(model: Result, seen: Result, { ignoresRevision = fals
   if (!ignoresRevision && model.revision !== seen.revision && !isVague(seen)) return false;
   switch (seen.kind) {
     case "range":
-      return model.kind === "range" && model.count === seen.count && samePairs(model.pairs, seen.pairs);
+      if (model.kind !== "range") return false;
+      return (
+        model.count === historicalRange.count || (model.count === seen.count && samePairs(model.pairs, seen.pairs))
+      );
     case "put":
       if (seen.previous === undefined) return true;
       return model.kind === "put" && samePair(model.previous ?? null, seen.previous);

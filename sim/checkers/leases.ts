@@ -4,10 +4,13 @@
  * A lease that was granted or kept alive by a call begun at `t` lives at least until `t + TTL`. When it really ended nobody sees;
  * but in the linearization the revocation stands before some operation that had returned by `u`, so it was before `u`.
  * `u < t + TTL` is too early. A pair that is still read long after its lease's time, in quiet times, is too late.
+ *
+ * In the linearization an expiry can explain any "lease not found". Such a response before `t + TTL` is too early as well.
  */
 import { describeOperation } from "../history/describe.ts";
 import {
   covers,
+  leasesOf,
   type Operation,
   type Request,
   type Violation,
@@ -40,6 +43,7 @@ export function checkLeases(
   const lifetimes = lifetimesOf(operations);
   return [
     ...tooEarly(lifetimes, operations, linearization, firstSightings(watches), rules),
+    ...falselyMissing(lifetimes, operations, rules),
     ...tooLate(lifetimes, operations, rules),
   ];
 }
@@ -51,7 +55,8 @@ function lifetimesOf(operations: readonly Operation[]): Map<string, Lifetime> {
       const { ttlSeconds } = request;
       // An unknown grant may have happened at once or late; only what is certain is used below.
       const grant = { call, return: end ?? Infinity, ttlSeconds };
-      lifetimes.set(request.lease, { ttlSeconds, renewals: [grant] });
+      const earlier = lifetimes.get(request.lease)?.renewals ?? [];
+      lifetimes.set(request.lease, { ttlSeconds, renewals: [...earlier, grant] });
     }
   }
   for (const { request, outcome, call, return: end } of operations) {
@@ -101,7 +106,7 @@ function tooEarly(
       continue;
     const seenBy = Math.min(endedBy, sightings.get(revision) ?? Infinity);
     const renewals = (lifetimes.get(request.lease)?.renewals ?? []).filter((renewal) => renewal.return < seenBy);
-    const livesUntil = Math.max(...renewals.map(({ call, ttlSeconds }) => call + ttlSeconds * 1000 * (1 - clockDrift)));
+    const livesUntil = earliestExpiry(renewals, clockDrift);
     if (seenBy >= livesUntil) continue;
     violations.push({
       checker: "leases",
@@ -119,6 +124,37 @@ function tooEarly(
     });
   }
   return violations;
+}
+
+function earliestExpiry(renewals: Lifetime["renewals"], clockDrift: number): number {
+  return Math.max(...renewals.map(({ call, ttlSeconds }) => call + ttlSeconds * 1000 * (1 - clockDrift)));
+}
+
+/** Responses that report a lease as missing although it was granted, not revoked, and within its TTL. */
+function falselyMissing(
+  lifetimes: ReadonlyMap<string, Lifetime>,
+  operations: readonly Operation[],
+  { clockDrift }: LeaseRules,
+): Violation[] {
+  const revocations = operations.filter(
+    ({ request, outcome }) => request.kind === "leaseRevoke" && outcome.kind !== "failed",
+  );
+  return operations.filter(reportsMissingLease).flatMap((operation) => {
+    const end = operation.return ?? Infinity;
+    const isAlive = (lease: string): boolean => {
+      if (revocations.some(({ request, call }) => call <= end && leasesOf(request).includes(lease))) return false;
+      const renewals = (lifetimes.get(lease)?.renewals ?? []).filter((renewal) => renewal.return <= operation.call);
+      return end < earliestExpiry(renewals, clockDrift);
+    };
+    if (!leasesOf(operation.request).every(isAlive)) return [];
+    const message = "a lease is reported as not found before its TTL has elapsed";
+    return [{ checker: "leases", message, story: [describeOperation(operation)] }];
+  });
+}
+
+function reportsMissingLease({ outcome }: Operation): boolean {
+  if (outcome.kind === "failed") return outcome.reason === "leaseNotFound";
+  return outcome.kind === "ok" && outcome.result.kind === "leaseKeepAlive" && outcome.result.ttlSeconds === 0;
 }
 
 /** Whether a client's own request, of unknown outcome perhaps, may have deleted the keys. */

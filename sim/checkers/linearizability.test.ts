@@ -167,7 +167,7 @@ function simulate(
     now += 1;
     const step = model.step(request);
     if ("refused" in step) {
-      return operation(client, now - 0.9, now + 0.9, request, { kind: "failed", reason: step.refused, message: "" });
+      return operation(client, now - 0.9, now + 0.9, request, { kind: "failed", reason: step.refused[0], message: "" });
     }
     if (losesAnswer) return operation(client, now - 0.9, null, request, unknown);
     // They overlap with their neighbours.

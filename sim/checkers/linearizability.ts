@@ -11,9 +11,10 @@
  * revision. An unknown operation fits there only if it does all of that.
  *
  * Leases expire by themselves: for each lease there is a revocation that may happen at any time after the grant.
- * Reads at an old revision and serializable reads do not belong to the order; `stale-reads.ts` compares them with its result.
+ * An error such as "compacted" or "key not found" is a read: it has no effect, and the state at its position must explain it.
+ * Serializable reads are not in the order. `stale-reads.ts` checks their pairs, and the pairs of reads at a given revision.
  */
-import { covers, type Operation, type Request, type Violation, type WatchEvent } from "../history/history.ts";
+import { covers, leasesOf, type Operation, type Request, type Violation, type WatchEvent } from "../history/history.ts";
 import { describeOperation } from "../history/describe.ts";
 import { EtcdModel, sameResult, type Step } from "./etcd-model.ts";
 import { changedRevision } from "./durability.ts";
@@ -83,10 +84,8 @@ export function checkLinearizability(
 /** Whether an operation takes part in the one order that all agree on. */
 function isOrdered({ request, outcome }: Operation): boolean {
   if (request.kind === "leaseKeepAlive") return false;
-  if (request.kind === "range") {
-    // A read whose answer never came says nothing.
-    return outcome.kind === "ok" && request.isSerializable !== true && (request.revision ?? 0) === 0;
-  }
+  // A read whose answer never came says nothing.
+  if (request.kind === "range" && (outcome.kind === "unknown" || request.isSerializable === true)) return false;
   return !(outcome.kind === "failed" && outcome.reason === "other");
 }
 
@@ -198,11 +197,11 @@ class Search {
     if (step.events.length > 0) return true;
     const { request } = candidate.operation;
     if (request.kind === "leaseGrant") return this.#needsLease(request.lease, open);
-    return open.some(({ operation: { outcome, request: refused } }) => {
-      if (outcome.kind !== "failed") return false;
-      if (request.kind === "compact") return outcome.reason === "compacted";
-      if (request.kind !== "leaseRevoke" || outcome.reason !== "leaseNotFound") return false;
-      return refersTo(refused, request.lease);
+    return open.some(({ operation: { outcome, request: other } }) => {
+      const reason = outcome.kind === "failed" ? outcome.reason : undefined;
+      if (request.kind === "compact") return reason === "compacted";
+      if (request.kind !== "leaseRevoke" || !refersTo(other, request.lease)) return false;
+      return reason === "leaseNotFound" || (other.kind === "leaseGrant" && outcome.kind === "ok");
     });
   }
 
@@ -210,8 +209,10 @@ class Search {
   #needsLease(lease: string, open: readonly Candidate[]): boolean {
     const uses = ({ operation: { request, client } }: Candidate): boolean =>
       request.kind !== "leaseGrant" && client !== expiryClient && refersTo(request, lease);
+    const foundIt = ({ operation: { request, outcome } }: Candidate): boolean =>
+      outcome.kind === "failed" && outcome.reason === "leaseExists" && refersTo(request, lease);
     return (
-      open.some((candidate) => candidate.operation.outcome.kind === "ok" && uses(candidate)) ||
+      open.some((candidate) => foundIt(candidate) || (candidate.operation.outcome.kind === "ok" && uses(candidate))) ||
       this.#unknown.some((candidate) => !candidate.isTaken && uses(candidate))
     );
   }
@@ -233,7 +234,17 @@ class Search {
       write ??= candidate;
     }
     // Not while somebody who saw this revision has not been taken: he may stand behind an operation that says nothing of it.
-    return (this.#answersAt.get(this.#model.revision) ?? 0) === 0 ? write : undefined;
+    if (write === undefined || (this.#answersAt.get(this.#model.revision) ?? 0) > 0) return undefined;
+    return this.#mayHavePredecessor(write) ? undefined : write;
+  }
+
+  /** An error or a lease operation names no revision, and may need the state before the write. */
+  #mayHavePredecessor(write: Candidate): boolean {
+    for (let index = this.#firstOpen; this.#known[index]?.call <= write.end; index++) {
+      const { isTaken, operation } = this.#known[index];
+      if (!isTaken && (operation.outcome.kind === "failed" || !isKv(operation.request))) return true;
+    }
+    return false;
   }
 
   /** Lets the model answer. @returns the step if the answer is the one seen; nothing has happened otherwise. */
@@ -242,7 +253,7 @@ class Search {
     if (outcome.kind === "ok" && cannotFitAt(outcome.result.revision, request, this.#model.revision)) return undefined;
     const step = this.#model.step(request);
     if ("refused" in step) {
-      return outcome.kind === "failed" && outcome.reason === step.refused ? nothing : undefined;
+      return outcome.kind === "failed" && step.refused.includes(outcome.reason) ? nothing : undefined;
     }
     const fits =
       outcome.kind === "unknown"
@@ -355,7 +366,7 @@ class Search {
     for (const { operation } of [...open, ...late.slice(0, 4)]) {
       story.push(`  ${describeOperation(operation)}`);
       const { request } = operation;
-      if (request.kind === "range") {
+      if (request.kind === "range" && !request.revision) {
         const { pairs } = this.#model.range(request);
         const expected = pairs.map(({ key, value, modRevision }) => `${key}=${value}@${modRevision}`).join(", ");
         story.push(`    expected {${expected}} (revision ${this.#model.revision})`);
@@ -379,8 +390,7 @@ function isKv({ kind }: Request): boolean {
 }
 
 function refersTo(request: Request, lease: string): boolean {
-  if (request.kind === "txn") return [...request.success, ...request.failure].some((inner) => refersTo(inner, lease));
-  return "lease" in request && request.lease === lease;
+  return leasesOf(request).includes(lease);
 }
 
 /** Whether an answer names a revision that this state, or the next one, does not have. */

@@ -1,5 +1,6 @@
 /** What watchers and readers saw of each revision: it leaves the search for an order fewer ways to try. */
 import type { KeyRange, Operation, WatchEvent, WatchRecord } from "../history/history.ts";
+import { snapshotReadsOf } from "./snapshot-reads.ts";
 
 /** What watchers and readers saw. */
 export interface Seen {
@@ -41,11 +42,9 @@ export function collectSeen(operations: readonly Operation[], watches: readonly 
       }
     }
   }
-  for (const { request, outcome } of operations) {
-    if (outcome.kind !== "ok" || outcome.result.kind !== "range" || request.kind !== "range") continue;
-    const { pairs, revision } = outcome.result;
-    const end = (request.revision ? request.revision : revision) + 1;
-    for (const { key, value, modRevision, createRevision, version } of pairs) {
+  for (const { result, at } of operations.flatMap(snapshotReadsOf)) {
+    const end = at + 1;
+    for (const { key, value, modRevision, createRevision, version } of result.pairs) {
       add(modRevision, key, { type: "put", value, createRevision, version });
       extend(unchanged, key, modRevision, end);
       extend(alive, key, createRevision, end);

@@ -6,18 +6,15 @@ import { describeOperation, describePair } from "../history/describe.ts";
 import type { Operation, Pair, RangeRequest, RangeResult, Violation } from "../history/history.ts";
 import { covers } from "../history/history.ts";
 import type { Linearization } from "./linearizability.ts";
+import { snapshotReadsOf } from "./snapshot-reads.ts";
 
 export function checkStaleReads(
   operations: readonly Operation[],
   { effects, finalRevision }: Pick<Linearization, "effects" | "finalRevision">,
 ): Violation[] {
-  const reads = operations.flatMap((operation) => {
-    const { request, outcome } = operation;
-    if (request.kind !== "range" || outcome.kind !== "ok" || outcome.result.kind !== "range") return [];
-    const at = request.revision ? request.revision : outcome.result.revision;
-    if (request.isSerializable !== true && !request.revision) return [];
-    return [{ operation, request, result: outcome.result, at }];
-  });
+  const reads = operations
+    .flatMap(snapshotReadsOf)
+    .filter(({ request }) => request.isSerializable === true || (request.revision ?? 0) > 0);
   reads.sort((a, b) => a.at - b.at);
   const violations = wrongRefusals(operations);
   // Walks through the revisions once, as all reads are in their order.

@@ -15,8 +15,10 @@ export function describeRequest(request: Request): string {
       const at = request.revision ? ` @${request.revision}` : "";
       return `${request.isSerializable === true ? "get (serializable)" : "get"} ${describeRange(request)}${at}`;
     }
-    case "put":
-      return `put ${request.key}=${request.value}${request.lease === undefined ? "" : ` lease ${request.lease}`}`;
+    case "put": {
+      const value = request.ignoresValue === true ? " (ignore value)" : `=${request.value}`;
+      return `put ${request.key}${value}${request.lease === undefined ? "" : ` lease ${request.lease}`}`;
+    }
     case "delete":
       return `delete ${describeRange(request)}`;
     case "txn": {

@@ -35,6 +35,8 @@ export interface PutRequest {
   readonly key: string;
   readonly value: string;
   readonly lease?: string | undefined;
+  /** Keeps the current value; `value` is empty. */
+  readonly ignoresValue?: boolean | undefined;
 }
 
 export interface DeleteRequest extends KeyRange {
@@ -130,7 +132,7 @@ export type KvResult = RangeResult | PutResult | DeleteResult | TxnResult;
 export type Result = KvResult | OtherResult;
 
 /** Why it certainly did not happen, as far as a model can check it. */
-export type FailureReason = "compacted" | "futureRevision" | "leaseNotFound" | "leaseExists" | "other";
+export type FailureReason = "compacted" | "futureRevision" | "leaseNotFound" | "leaseExists" | "keyNotFound" | "other";
 
 export type Outcome =
   | { readonly kind: "ok"; readonly result: Result }
@@ -200,6 +202,12 @@ export interface Violation {
   readonly checker: string;
   readonly message: string;
   readonly story: readonly string[];
+}
+
+/** The leases that a request names, in any branch. */
+export function leasesOf(request: Request): string[] {
+  if (request.kind === "txn") return [...request.success, ...request.failure].flatMap(leasesOf);
+  return "lease" in request && request.lease !== undefined ? [request.lease] : [];
 }
 
 /** Whether `key` lies in `range`. */

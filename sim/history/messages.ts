@@ -38,12 +38,13 @@ export function toRangeMessage(request: RangeRequest): rpc.RangeRequest {
 }
 
 /** Puts ask for the pair before, as it tells much about the order. */
-export function toPutMessage({ key, value, lease }: PutRequest): rpc.PutRequest {
+export function toPutMessage({ key, value, lease, ignoresValue }: PutRequest): rpc.PutRequest {
   return rpc.PutRequest.fromPartial({
     key: toBytes(key),
     value: toBytes(value),
     lease: BigInt(lease ?? 0),
     prevKv: true,
+    ignoreValue: ignoresValue === true,
   });
 }
 
@@ -138,11 +139,13 @@ function pick({ value, modRevision }: Pair): { value: string; modRevision: numbe
   return { value, modRevision };
 }
 
-/** Refusals that a model can check. `leaseExists` is not among them: our own first attempt may have made it. */
+/** Errors that depend on the replicated state, so that a model can check them. */
 const checked: ReadonlyMap<string, FailureReason> = new Map([
   [reasons.compacted.message, "compacted"],
   [reasons.futureRevision.message, "futureRevision"],
   [reasons.leaseNotFound.message, "leaseNotFound"],
+  [reasons.leaseExists.message, "leaseExists"],
+  [reasons.keyNotFound.message, "keyNotFound"],
 ]);
 
 /** Refusals before anything was proposed, or by all members alike. */
@@ -155,20 +158,15 @@ const certain: ReadonlySet<string> = new Set([
   reasons.duplicateKey.message,
 ]);
 
-/**
- * What an error says about what happened: when in doubt, nothing.
- *
- * @param isRepeated - the client may have sent the request before, and the error is of a later attempt.
- */
-export function outcomeOfError(error: unknown, isRepeated: boolean): Outcome {
+/** The outcome of a request that was sent at most once. When in doubt, it is unknown. */
+export function outcomeOfError(error: unknown): Outcome {
   const message = messageOf(error);
   if (!(error instanceof ClientError)) return { kind: "unknown", message };
   const { description, code } = error;
   const reason = checked.get(description);
-  // A lease that is not there to be revoked may have been revoked by the attempt before.
-  if (reason !== undefined && !isRepeated) return { kind: "failed", reason, message };
+  if (reason !== undefined) return { kind: "failed", reason, message };
   // No connection in all the time: nothing was sent.
-  const neverSent = !isRepeated && code === Code.DeadlineExceeded && description.startsWith("latest balancer error");
+  const neverSent = code === Code.DeadlineExceeded && description.startsWith("latest balancer error");
   if (neverSent || certain.has(description)) return { kind: "failed", reason: "other", message };
   return { kind: "unknown", message };
 }

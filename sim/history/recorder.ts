@@ -20,6 +20,10 @@ import {
   toWatchMessage,
 } from "./messages.ts";
 
+/** The client would retry these methods, and the error of a retry reveals nothing about the first attempt. */
+const grantOnce = { ...methods.leaseGrant, repeatable: false };
+const revokeOnce = { ...methods.leaseRevoke, repeatable: false };
+
 /** Where all clients of a run write. */
 export class Recording {
   readonly operations: Operation[] = [];
@@ -66,7 +70,7 @@ export class RecordingClient {
     try {
       pending.outcome = { kind: "ok", result: await this.#execute(request) };
     } catch (error) {
-      pending.outcome = outcomeOfError(error, request.kind === "leaseGrant" || request.kind === "leaseRevoke");
+      pending.outcome = outcomeOfError(error);
     }
     if (pending.outcome.kind !== "unknown") pending.return = now();
     recording.onOperation?.(pending);
@@ -91,10 +95,10 @@ export class RecordingClient {
         await client.call(methods.compact, { revision: BigInt(request.revision), physical: false }, options);
         return { kind: "compact", revision: 0 };
       case "leaseGrant":
-        await client.call(methods.leaseGrant, { ID: BigInt(request.lease), TTL: BigInt(request.ttlSeconds) }, options);
+        await client.call(grantOnce, { ID: BigInt(request.lease), TTL: BigInt(request.ttlSeconds) }, options);
         return { kind: "leaseGrant", revision: 0 };
       case "leaseRevoke":
-        await client.call(methods.leaseRevoke, { ID: BigInt(request.lease) }, options);
+        await client.call(revokeOnce, { ID: BigInt(request.lease) }, options);
         return { kind: "leaseRevoke", revision: 0 };
       case "leaseKeepAlive":
         return { kind: "leaseKeepAlive", revision: 0, ttlSeconds: await this.#keepAlive(BigInt(request.lease)) };
