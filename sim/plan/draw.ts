@@ -147,6 +147,7 @@ export function drawPlan(options: DrawOptions): Plan {
     segmentSize: pick(random, [64 << 10, 256 << 10, 64 << 20]),
     keepers: seeds(random, 1 + random.below(2)),
     libraryUsers: seeds(random, 1),
+    errorProbes: seeds(random, 1),
     fillers: filling.fillers,
     reserveUser: filling.reserveUser,
   };

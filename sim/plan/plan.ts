@@ -120,6 +120,8 @@ export interface Plan {
   readonly keepers: readonly number[];
   /** Programs that use the client library's watches and leases. */
   readonly libraryUsers: readonly number[];
+  /** Clients that provoke errors such as "compacted" and "lease not found" across members. */
+  readonly errorProbes?: readonly number[] | undefined;
   /** Clients that fill the database; none where the quota is large. */
   readonly fillers: readonly number[];
   /** A client that fills the database with live data and relies on the space reserve. */

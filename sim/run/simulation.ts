@@ -16,6 +16,7 @@ import { RaftInvariants } from "../checkers/raft-invariants.ts";
 import type { Violation } from "../history/history.ts";
 import { Recording, RecordingClient } from "../history/recorder.ts";
 import type { Plan } from "../plan/plan.ts";
+import { probeErrors } from "../workload/error-probe.ts";
 import { fillDatabase } from "../workload/filler.ts";
 import { KvClient } from "../workload/kv-client.ts";
 import { keepLeases } from "../workload/lease-keeper.ts";
@@ -169,8 +170,9 @@ class Simulation {
     this.#nemesis.schedule(this.#plan.faults);
     const work = this.#plan.clients.map((seed, position) => this.#runClient(seed, position));
     void world.sleep(500).then(() => {
-      const { fillers, keepers, libraryUsers, watchers } = this.#plan;
+      const { errorProbes = [], fillers, keepers, libraryUsers, watchers } = this.#plan;
       for (const [position, seed] of keepers.entries()) work.push(keepLeases(this.#partsOf(50 + position, seed)));
+      for (const [position, seed] of errorProbes.entries()) work.push(probeErrors(this.#partsOf(60 + position, seed)));
       for (const [position, seed] of libraryUsers.entries()) work.push(useLibrary(this.#partsOf(70 + position, seed)));
       for (const [position, seed] of fillers.entries()) work.push(fillDatabase(this.#partsOf(80 + position, seed)));
       if (this.#plan.reserveUser !== undefined) work.push(this.#useReserve(this.#plan.reserveUser));

@@ -12,6 +12,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { checkHistory } from "../../sim/checkers/check-history.ts";
 import { Recording, RecordingClient } from "../../sim/history/recorder.ts";
+import { probeErrors } from "../../sim/workload/error-probe.ts";
 import { runWatcher } from "../../sim/workload/watcher.ts";
 import type { Request } from "../../sim/history/history.ts";
 import { methods } from "../../src/client/methods.ts";
@@ -43,6 +44,8 @@ const settleMs = 1_000;
 const requestMs = 1_500;
 /** Two requests of a client, on average: the checker has time for some thousand operations. */
 const pauseMs = 60;
+/** Only early expiry is checked: the run ends too soon after its last fault to see a late one. */
+const leaseRules = { clockDrift: 0.01, quietSince: Infinity, slackMs: 0 };
 const keys = ["a", "b", "c", "d", "e"];
 
 const network = await openNetwork(count);
@@ -115,6 +118,19 @@ async function watch(position: number): Promise<void> {
   });
   const choose = (choice: number): RecordingClient => recorders[choice % count];
   await runWatcher({ id, position: 0, random: seen, connect: choose, sleep, isOver: () => isWatched });
+  for (const { client } of recorders) client.close();
+}
+
+/** Upstream members are left out: they write a transaction whose top-level range fails on the proposer. */
+async function probe(): Promise<void> {
+  const id = clients + watchers;
+  const recorders = members.slice(Number(options.go)).map(({ endpoint }) => {
+    return new RecordingClient({ id, client: connect(endpoint), recording, now, timeoutMs: requestMs });
+  });
+  if (recorders.length === 0) return;
+  const choose = (choice: number): RecordingClient => recorders[choice % recorders.length];
+  const seeded = new SeededRandom(Number(options.seed) + id);
+  await probeErrors({ id, random: seeded, connect: choose, sleep, isOver: () => isOver });
   for (const { client } of recorders) client.close();
 }
 
@@ -278,7 +294,7 @@ try {
   console.log(`seed ${options.seed}, ${count} members, ${options.go} of them Go's; logs in ${folder}`);
   for (const member of members) member.start();
   await healed();
-  const loads = Array.from({ length: clients }, (_, id) => load(id));
+  const loads = [...Array.from({ length: clients }, (_, id) => load(id)), probe()];
   const watches = Array.from({ length: watchers }, (_, position) => watch(position));
   const slow = await torture();
   isOver = true;
@@ -290,7 +306,7 @@ try {
   console.log(all.map((line, number) => `m${number}: ${line}`).join("\n"));
   if (new Set(all).size > 1) failed = true;
   const answered = recording.operations.filter(({ outcome }) => outcome.kind === "ok").length;
-  const { violations, isUndecided } = checkHistory(recording);
+  const { violations, isUndecided } = checkHistory(recording, { leases: leaseRules });
   console.log(`${recording.operations.length} operations, ${answered} answered; ${violations.length} violations`);
   for (const { checker, message, story } of violations) console.log(`${checker}: ${message}\n  ${story.join("\n  ")}`);
   if (isUndecided) console.log("the search for an order gave up: nothing is proven");
