@@ -3,13 +3,15 @@ import type { History, Violation } from "../history/history.ts";
 import { checkDurability } from "./durability.ts";
 import { checkLeases, type LeaseRules } from "./leases.ts";
 import { checkLinearizability, searchStepsMax } from "./linearizability.ts";
-import { collectSeen, nothingSeen } from "./seen.ts";
+import { collectSeen, nothingSeen, type Revisions } from "./seen.ts";
 import { checkStaleReads } from "./stale-reads.ts";
 import { checkWatches } from "./watch.ts";
 
 export interface HistoryRules {
   /** Without it leases are not checked. */
   readonly leases?: LeaseRules | undefined;
+  /** What the members applied. It only guides the search: an order must still explain every response. */
+  readonly hints?: Revisions | undefined;
   readonly searchSteps?: number | undefined;
 }
 
@@ -25,7 +27,7 @@ export function checkHistory({ operations, watches }: History, rules: HistoryRul
   const seen = collectSeen(operations, watches);
   const steps = rules.searchSteps ?? searchStepsMax;
   // If watchers or stale reads are wrong, no order may agree with them; then find one without, and let their checks tell.
-  let result = checkLinearizability(operations, seen, steps);
+  let result = checkLinearizability(operations, { ...seen, complete: rules.hints }, steps);
   if (result.kind !== "linearizable")
     result = checkLinearizability(operations, { ...nothingSeen, events: seen.events }, steps);
   if (result.kind === "undecided") {

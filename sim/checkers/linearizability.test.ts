@@ -249,3 +249,16 @@ test("of writes of unknown outcome those happened that leave the key as old as a
   expect(result.kind).toBe("linearizable");
   if (result.kind === "linearizable") expect(result.linearization.effects.get(3)?.[0]?.key).toBe("b");
 });
+
+test("hints decide a search that is too large without them, and wrong hints change no verdict", () => {
+  const lost = Array.from({ length: 30 }, (_, index) => operation(index, 0, null, put(`k${index}`, "1"), unknown));
+  const deleted: Outcome = { kind: "ok", result: { kind: "delete", revision: 7, deleted: 5 } };
+  const operations = [...lost, operation(99, 5, 6, { kind: "delete", key: "k25", end: "k3" }, deleted)];
+  const hintsOf = (...keys: string[]) =>
+    new Map(keys.map((key, at) => [at + 2, [{ type: "put" as const, key, value: "1", modRevision: at + 2 }]]));
+  const hints = hintsOf("k25", "k26", "k27", "k28", "k29");
+  expect(checkHistory({ operations, watches: [] }, { searchSteps: 2_000 }).isUndecided).toBe(true);
+  const decided = { violations: [], isUndecided: false };
+  expect(checkHistory({ operations, watches: [] }, { searchSteps: 2_000, hints })).toEqual(decided);
+  expect(checkHistory({ operations: operations.slice(25), watches: [] }, { hints: hintsOf("x") })).toEqual(decided);
+});

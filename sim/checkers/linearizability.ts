@@ -23,8 +23,8 @@ import { isSamePut, lasted, nothingSeen, type Seen } from "./seen.ts";
 
 /** The client of the revocations that the cluster makes itself when a lease expires. */
 export const expiryClient = -1;
-/** Steps of the search before it gives up undecided. */
-export const searchStepsMax = 1_000_000;
+/** Operations that the search tries before it gives up undecided. */
+export const searchStepsMax = 5_000_000;
 /** Remembered dead ends: about 100 bytes each. */
 const memorySize = 2_000_000;
 
@@ -103,6 +103,7 @@ class Search {
   readonly #frames: Frame[] = [];
   readonly #takenHash: Hash = { high: 0, low: 0 };
   readonly #memory = new Set<string>();
+  #steps = 0;
   #firstOpen = 0;
   #knownTaken = 0;
   #deepest = -1;
@@ -122,7 +123,7 @@ class Search {
   run(stepsMax: number): LinearizabilityResult {
     if (this.#total === 0) return { kind: "linearizable", linearization: this.#linearization() };
     this.#frames.push(this.#frame());
-    for (let steps = 0; steps < stepsMax; steps++) {
+    while (this.#steps < stepsMax) {
       const frame = this.#frames[this.#frames.length - 1];
       if (frame === undefined) return { kind: "violated", violation: this.#violation() };
       if (frame.taken !== undefined) this.#takeBack(frame);
@@ -249,6 +250,7 @@ class Search {
 
   /** Lets the model answer. @returns the step if the answer is the one seen; nothing has happened otherwise. */
   #fits({ operation }: Candidate): Step | undefined {
+    this.#steps += 1;
     const { request, outcome } = operation;
     if (outcome.kind === "ok" && cannotFitAt(outcome.result.revision, request, this.#model.revision)) return undefined;
     const step = this.#model.step(request);
@@ -278,6 +280,12 @@ class Search {
 
   #agreesWithSeen(events: readonly WatchEvent[]): boolean {
     const { revision } = this.#model;
+    const complete = this.#seen.complete?.get(revision);
+    if (complete !== undefined) {
+      const isSame = ({ type, key, value = "" }: WatchEvent, at: number): boolean =>
+        type === complete[at].type && key === complete[at].key && value === (complete[at].value ?? "");
+      return events.length === complete.length && events.every(isSame);
+    }
     const seen = this.#seen.events.get(revision);
     for (const [key, what] of seen ?? []) {
       const event = events.find((one) => one.key === key);

@@ -1,11 +1,14 @@
 /** What watchers and readers saw of each revision: it leaves the search for an order fewer ways to try. */
-import type { KeyRange, Operation, WatchEvent, WatchRecord } from "../history/history.ts";
+import type { KeyRange, Operation, Pair, Request, Result, WatchEvent, WatchRecord } from "../history/history.ts";
+import { changedRevision } from "./durability.ts";
 import { snapshotReadsOf } from "./snapshot-reads.ts";
 
 /** What watchers and readers saw. */
 export interface Seen {
   /** What is known of a revision, by key; it may have more. */
   readonly events: ReadonlyMap<number, ReadonlyMap<string, SeenEvent>>;
+  /** Revisions whose events are all known. */
+  readonly complete?: Revisions | undefined;
   /** Revisions `[from, to)` in which a watcher was told of everything in a range that it saw, if watchers can be trusted. */
   readonly silences: readonly (KeyRange & { readonly from: number; readonly to: number })[];
   /** By key and modification revision: up to which revision (exclusive) readers still saw that. */
@@ -20,6 +23,9 @@ interface SeenEvent {
   readonly createRevision?: number | undefined;
   readonly version?: number | undefined;
 }
+
+/** The complete events of revisions. */
+export type Revisions = ReadonlyMap<number, readonly WatchEvent[]>;
 
 export const nothingSeen: Seen = { events: new Map(), silences: [], unchanged: new Map(), alive: new Map() };
 
@@ -42,15 +48,29 @@ export function collectSeen(operations: readonly Operation[], watches: readonly 
       }
     }
   }
-  for (const { result, at } of operations.flatMap(snapshotReadsOf)) {
-    const end = at + 1;
-    for (const { key, value, modRevision, createRevision, version } of result.pairs) {
+  const addPairs = (pairs: readonly Pair[], end: number): void => {
+    for (const { key, value, modRevision, createRevision, version } of pairs) {
       add(modRevision, key, { type: "put", value, createRevision, version });
       extend(unchanged, key, modRevision, end);
       extend(alive, key, createRevision, end);
     }
+  };
+  for (const operation of operations) {
+    for (const { result, at } of snapshotReadsOf(operation)) addPairs(result.pairs, at + 1);
+    const { request, outcome } = operation;
+    if (outcome.kind === "ok" && request.kind !== "range")
+      addPairs(currentPairs(request, outcome.result), changedRevision(operation) ?? outcome.result.revision + 1);
   }
   return { events, silences: watches.flatMap(silenceOf), unchanged, alive };
+}
+
+/** The pairs that a write replaced, and those that a transaction read without naming a revision. */
+function currentPairs(request: Request, result: Result): readonly Pair[] {
+  if (result.kind === "put") return result.previous ? [result.previous] : [];
+  if (result.kind === "range") return request.kind === "range" && !request.revision ? result.pairs : [];
+  if (result.kind !== "txn" || request.kind !== "txn") return [];
+  const branch = result.succeeded ? request.success : request.failure;
+  return branch.slice(0, result.responses.length).flatMap((inner, at) => currentPairs(inner, result.responses[at]));
 }
 
 /** Remembers that what began at `from` lasted to `end` at least. */
