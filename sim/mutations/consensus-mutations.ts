@@ -1,9 +1,11 @@
 /** Bugs of raft and of what members tell each other, beyond votes and syncs. */
+import { PeerClient } from "../../src/peer/client.ts";
 import { PeerTransport } from "../../src/peer/transport.ts";
 import { Raft } from "../../src/raft/raft.ts";
 import { RaftLog } from "../../src/raft/log.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
 import { Tracker } from "../../src/raft/tracker.ts";
+import { HistoryCheck } from "../../src/server/cluster/history-check.ts";
 import { ReadIndex } from "../../src/server/consensus/read-index.ts";
 import { SoleVoter } from "../../src/server/consensus/sole-voter.ts";
 import { ConfChangeType, type Message, MessageType, NONE } from "../../src/wire/raft/types.ts";
@@ -99,6 +101,21 @@ export const consensusMutations = {
           return this.config.voters.incoming.size === 1;
         }),
         wrap(SoleVoter.prototype, "mayHaveRemovedLeader", () => false),
+      ];
+      return () => undos.forEach((undo) => undo());
+    },
+  },
+  "empty-member-votes": {
+    what: "a member with an empty volume does not learn from its peers that its ID has been used",
+    hints: { faults: ["lostVolume"], fills: false, pace: { meanMs: 2_000, longestMs: 1_000 } },
+    plant: () => {
+      const undos = [
+        wrap(PeerClient.prototype, "members", async function (this: PeerClient, members, ...request) {
+          const cluster = await members.call(this, ...request);
+          return { ...cluster, members: cluster.members.map((member) => ({ ...member, clientUrls: [] })) };
+        }),
+        wrap(HistoryCheck.prototype, "check", () => Promise.resolve("open")),
+        wrap(HistoryCheck.prototype, "refuseUsedId", () => undefined),
       ];
       return () => undos.forEach((undo) => undo());
     },

@@ -24,6 +24,7 @@ import { clientMutations } from "./client-mutations.ts";
 import { consensusMutations } from "./consensus-mutations.ts";
 import { every, type Mutation, onConsistentIndex, onFiles, partitions, restarts } from "./mutation.ts";
 import { backupMutations } from "./backup-mutations.ts";
+import { requestMutations } from "./request-mutations.ts";
 import { spaceMutations } from "./space-mutations.ts";
 import { stateMutations } from "./state-mutations.ts";
 
@@ -280,6 +281,7 @@ export const mutations = {
   ...backupMutations,
   ...stateMutations,
   ...clientMutations,
+  ...requestMutations,
 } as const satisfies Record<string, Mutation>;
 
 export type MutationName = keyof typeof mutations;

@@ -1,6 +1,8 @@
 import { expect, test } from "vitest";
 import { failpointNames } from "../../src/base/failpoints.ts";
-import { drawPlan } from "./draw.ts";
+import { deriveMemberId } from "../../src/server/consensus/ids.ts";
+import { World } from "../world/world.ts";
+import { drawPlan, version37Flag } from "./draw.ts";
 import { describeFault, type Fault } from "./plan.ts";
 
 const plans = Array.from({ length: 60 }, (_, seed) => drawPlan({ seed, minutes: 2, members: undefined }));
@@ -14,8 +16,8 @@ test("a seed gives one plan, and other seeds give others", () => {
 test("every kind of fault comes up, in the order of time and within the run", () => {
   const kinds = new Set(faults.map(({ kind }) => kind));
   const expected =
-    "badNetwork bitFlip blackout clockJump compact compareHashes cut defragment downgrade drift failedSync failpoint fullDisk grow " +
-    "isolate kill lostDisk lostFile moveLeader pause powerFailure powerFailureAtWrite replace reset shrink sleepAlone slicedApply slow slowDisk " +
+    "badNetwork bitFlip blackout clockJump compact compareHashes cut defragment downgrade drift failedSync failpoint fullDisk fullWriteBuffer grow " +
+    "isolate kill lostDisk lostFile lostVolume moveLeader pause powerFailure powerFailureAtWrite replace reset shrink sleepAlone slicedApply slow slowDisk " +
     "snapshot stalledDisk stop storeFault";
   expect([...kinds].sort()).toEqual(expected.split(" "));
   for (const plan of plans) {
@@ -30,4 +32,13 @@ test("failpoints are those that members have, and lines about faults are readabl
     if (fault.kind === "failpoint") expect(failpointNames).toContain(fault.name);
     expect(describeFault(fault)).not.toMatch(/undefined|NaN|\[object/);
   }
+});
+
+test("some plans use version 3.7, and in some the IDs of the first two members collide", () => {
+  expect(plans.filter(({ flags }) => flags.includes(version37Flag)).length).toBeGreaterThan(5);
+  const [{ flags }] = plans.filter(({ collisions }) => collisions !== undefined);
+  const token = flags.find((flag) => flag.startsWith("--initial-cluster-token="))?.split("=")[1] ?? "";
+  const world = new World({ seed: 1, onEnd: () => undefined });
+  const [first, second] = ["m1", "m2"].map((name) => deriveMemberId([world.addMachine(name).peerUrl], token));
+  expect(first & 0xffffn).toBe(second & 0xffffn);
 });

@@ -1,7 +1,8 @@
 /** Draws a plan from a seed. */
 import { SeededRandom } from "../../src/platform/virtual/index.ts";
 import type { FailpointName } from "../../src/base/failpoints.ts";
-import type { Fault, FaultKind, Plan, Target } from "./plan.ts";
+import { collidingToken } from "../world/colliding-ids.ts";
+import type { Collisions, Fault, FaultKind, Plan, Target } from "./plan.ts";
 
 /** Faults of the backup store have their own draw. */
 export type ClusterFaultKind = Exclude<FaultKind, "storeFault">;
@@ -20,12 +21,16 @@ export interface DrawOptions {
   readonly fills?: boolean | "reserve" | undefined;
   /** Whether the members back up continuously; drawn when left out. */
   readonly backup?: boolean | undefined;
+  /** What collides besides two member IDs; drawn when left out. */
+  readonly collisions?: Collisions | "none" | undefined;
   /** Win over those that are drawn. */
   readonly flags?: readonly string[] | undefined;
 }
 
 /** Between two comparisons of all data by the leader. */
 export const corruptCheckMs = 5_000;
+
+export const version37Flag = "--quorate-etcd-version=3.7";
 
 /** How often each kind comes, against the others. */
 const weights: Readonly<Record<ClusterFaultKind, number>> = {
@@ -61,6 +66,8 @@ const weights: Readonly<Record<ClusterFaultKind, number>> = {
   downgrade: 0.5,
   sleepAlone: 4,
   slicedApply: 10,
+  lostVolume: 3,
+  fullWriteBuffer: 3,
 };
 
 /** Points where a member may die, and where it may be held, in any state. */
@@ -133,6 +140,7 @@ export function drawPlan(options: DrawOptions): Plan {
   const durationMs = Math.round(minutes * 60_000);
   const filling = drawFilling(seed, options.fills);
   const backup = drawBackup(seed, durationMs, options.backup);
+  const identity = drawIdentity(seed, options.collisions);
   return {
     seed,
     members: size,
@@ -143,13 +151,28 @@ export function drawPlan(options: DrawOptions): Plan {
       (a, b) => a.atMs - b.atMs,
     ),
     hasBackup: backup.hasBackup,
-    flags: [...drawFlags(random), ...filling.flags, ...backup.flags, ...flags],
+    flags: [...drawFlags(random), ...filling.flags, ...backup.flags, ...identity.flags, ...flags],
     segmentSize: pick(random, [64 << 10, 256 << 10, 64 << 20]),
     keepers: seeds(random, 1 + random.below(2)),
     libraryUsers: seeds(random, 1),
     errorProbes: seeds(random, 1),
+    lateKeepers: seeds(random, 1),
+    collisions: identity.collisions,
     fillers: filling.fillers,
     reserveUser: filling.reserveUser,
+  };
+}
+
+/** One run in four has colliding member IDs, and one in three has cluster version 3.7. */
+function drawIdentity(seed: number, wanted: DrawOptions["collisions"]): Pick<Plan, "collisions" | "flags"> {
+  const random = new SeededRandom(seed ^ 0x1d5);
+  const flags = random.below(3) === 0 ? [version37Flag] : [];
+  const drawn = random.below(4) === 0 ? pick(random, ["clocks", "counters", "counters"] as const) : "none";
+  const kind = wanted ?? drawn;
+  if (kind === "none") return { flags };
+  return {
+    collisions: { seed: random.uint32(), kind },
+    flags: [...flags, `--initial-cluster-token=${collidingToken}`],
   };
 }
 
@@ -323,6 +346,12 @@ function drawFault(random: SeededRandom, kind: ClusterFaultKind, { atMs, members
     case "shrink":
     case "replace":
       return { kind, atMs, target };
+    case "lostVolume": {
+      const peers = pick(random, ["up", "oneDown", "lagging", "lagging", "allDown"] as const);
+      return { kind, atMs, target, state: pick(random, ["unchanged", "existing"]), peers, forMs: forMs % 3_000 };
+    }
+    case "fullWriteBuffer":
+      return { kind, atMs, target: "leader", to: other, forMs: 500 + (forMs % 3_000) };
     case "slowDisk":
       return { kind, atMs, target, syncMs: pick(random, [5, 50, 400, 1_500]), forMs };
     case "fullDisk":

@@ -8,6 +8,8 @@ import type { StoreFault } from "../world/backup-store.ts";
 /** Whom a fault meets: a machine by its place (modulo how many there are), or who leads at that moment. */
 export type Target = number | "leader";
 
+export type Collisions = "clocks" | "counters";
+
 export type LostFile = "database" | "snapshot";
 
 /** Everything that takes `forMs` ends by itself. Machines that are down come up again after `forMs`. */
@@ -82,6 +84,19 @@ export type Fault = { readonly atMs: number } & (
   | { readonly kind: "lostFile"; readonly target: Target; readonly file: LostFile; readonly forMs: number }
   /** Its disk is gone with all on it; the operator puts a new member in its place. */
   | { readonly kind: "lostDisk"; readonly target: Target }
+  /**
+   * It restarts with an empty data directory and its old flags, or with them and the state `existing`. Then the operator
+   * replaces it. `lagging`: only members that lack the latest writes are running.
+   */
+  | {
+      readonly kind: "lostVolume";
+      readonly target: Target;
+      readonly state: "unchanged" | "existing";
+      readonly peers: "up" | "oneDown" | "lagging" | "allDown";
+      readonly forMs: number;
+    }
+  /** Its proposals stay queued. After `forMs` the leadership moves to `to`, and a second later the buffer drains. */
+  | { readonly kind: "fullWriteBuffer"; readonly target: Target; readonly to: number; readonly forMs: number }
   | {
       readonly kind: "failpoint";
       readonly target: Target;
@@ -118,6 +133,13 @@ export interface Plan {
   readonly watchers: readonly number[];
   /** Clients that keep leases alive. */
   readonly keepers: readonly number[];
+  /** Lease keepers that sometimes renew only after the TTL. */
+  readonly lateKeepers?: readonly number[] | undefined;
+  /**
+   * The IDs of m1 and m2 have equal low bits, and every initial member starts with the same wall clock time. With `counters`,
+   * their request counters collide too. The seed is for a client that uses both members concurrently.
+   */
+  readonly collisions?: { readonly seed: number; readonly kind: Collisions } | undefined;
   /** Programs that use the client library's watches and leases. */
   readonly libraryUsers: readonly number[];
   /** Clients that provoke errors such as "compacted" and "lease not found" across members. */

@@ -1,11 +1,14 @@
 /** Carries out the faults of a plan, and takes each back when its time is over. */
 import { join } from "node:path";
+import { fillWriteBuffer } from "./full-write-buffer.ts";
+import { loseVolume } from "./lost-volume.ts";
 import { sliceApplies } from "./sliced-apply.ts";
 import { DiskError } from "../../src/platform/disk.ts";
 import { FileInode } from "../../src/platform/virtual/drive.ts";
 import { FRAME_SIZE, isEndMark, parseRecord, readFrame } from "../../src/storage/wal/record.ts";
 import { parseSegmentName } from "../../src/storage/wal/segment.ts";
 import type { Link, VirtualDrive } from "../../src/platform/virtual/index.ts";
+import type { Violation } from "../history/history.ts";
 import { describeFault, type Fault, type LostFile, type Target } from "../plan/plan.ts";
 import { dataDir, type Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
@@ -21,6 +24,7 @@ export interface NemesisParts {
   readonly operator: Operator;
   /** What really happened, for the story. */
   readonly tell: (line: string) => void;
+  readonly report: (violation: Violation) => void;
 }
 
 export class Nemesis {
@@ -159,6 +163,19 @@ export class Nemesis {
           operator.replaceLost(machine);
           await Promise.resolve();
         });
+      case "lostVolume":
+        return operator.enqueue(fault.kind, async () => {
+          if (this.#isOver || !operator.machines.includes(machine) || !this.#othersAreWell(machine)) return;
+          const isolate = (one: Machine, forMs: number): void =>
+            this.#isolate(one, { way: "both", fromClients: false, forMs });
+          await loseVolume({ ...this.#parts, isolate }, machine, fault);
+        });
+      case "fullWriteBuffer":
+        this.#cureAfter(fault.forMs + 1_000, fillWriteBuffer(machine));
+        world.scheduler.after(fault.forMs, () => {
+          if (!this.#isOver) this.#strike({ ...fault, kind: "moveLeader" }, machine);
+        });
+        return;
       case "failpoint": {
         const { failpoints } = machine;
         failpoints?.set(fault.name, fault.terms);

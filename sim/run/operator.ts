@@ -13,7 +13,7 @@ import {
 } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import type { RangeResult, Violation } from "../history/history.ts";
 import type { RecordingClient } from "../history/recorder.ts";
-import { corruptCheckMs } from "../plan/draw.ts";
+import { corruptCheckMs, version37Flag } from "../plan/draw.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 import { ensureQuorum } from "./last-member.ts";
@@ -48,6 +48,8 @@ export interface OperatorParts {
 export class Operator {
   /** Machines whose member belongs to the cluster, or is about to. */
   readonly machines: Machine[];
+  /** Machines that restart with an empty volume until they are replaced. */
+  readonly emptied = new Set<Machine>();
   hashComparisons = 0;
   backupsChecked = 0;
   readonly #parts: OperatorParts;
@@ -282,8 +284,9 @@ export class Operator {
     const set = (action: DowngradeRequest_DowngradeAction, version: string): Promise<unknown> =>
       this.#ask((client) => client.call(methods.downgrade, { action, version }, { timeoutMs: callMs }));
     const { VALIDATE, ENABLE, CANCEL } = DowngradeRequest_DowngradeAction;
-    await set(VALIDATE, "3.5.0");
-    await set(ENABLE, "3.5.0");
+    const target = this.machines[0].flags.includes(version37Flag) ? "3.6.0" : "3.5.0";
+    await set(VALIDATE, target);
+    await set(ENABLE, target);
     await this.#parts.world.sleep(forMs);
     await set(CANCEL, "");
   }

@@ -13,19 +13,18 @@ import { QuotaController } from "../../src/server/space/quota-controller.ts";
 import { CrashedError, SeededRandom } from "../../src/platform/virtual/index.ts";
 import { checkHistory } from "../checkers/check-history.ts";
 import { RaftInvariants } from "../checkers/raft-invariants.ts";
-import type { Violation } from "../history/history.ts";
+import type { Violation, WatchEvent } from "../history/history.ts";
 import { Recording, RecordingClient } from "../history/recorder.ts";
 import type { Plan } from "../plan/plan.ts";
-import { probeErrors } from "../workload/error-probe.ts";
-import { fillDatabase } from "../workload/filler.ts";
 import { KvClient } from "../workload/kv-client.ts";
-import { keepLeases } from "../workload/lease-keeper.ts";
-import { useLibrary } from "../workload/library-user.ts";
 import { probeRemoval } from "../workload/removal-probe.ts";
 import { useReserve } from "../workload/reserve-user.ts";
 import { runWatcher } from "../workload/watcher.ts";
+import { startWorkloads } from "../workload/workloads.ts";
+import { repeatRequestIds, resetClockAtBoot } from "../world/colliding-ids.ts";
 import { dataDir, type Ending, type Machine } from "../world/machine.ts";
 import { observeRaft } from "../world/observe-raft.ts";
+import { observeRevisions } from "../world/observe-revisions.ts";
 import { World } from "../world/world.ts";
 import { type Undo, wrap } from "../world/wrap.ts";
 import { Nemesis } from "./nemesis.ts";
@@ -56,7 +55,13 @@ const spaceMs = 720_000;
 export async function simulate(plan: Plan, options: SimulationOptions = {}): Promise<SimulationResult> {
   const undos = [limitSegments(plan.segmentSize)];
   const simulation = new Simulation(plan, options);
-  undos.push(observeRaft(simulation.raft), simulation.recordCompactions(), simulation.observeQuota());
+  undos.push(
+    observeRaft(simulation.raft),
+    observeRevisions(simulation.revisions),
+    simulation.recordCompactions(),
+    simulation.observeQuota(),
+    simulation.collideIds(),
+  );
   const strays = (error: unknown): void => simulation.stray(error);
   process.on("unhandledRejection", strays).on("uncaughtException", strays);
   try {
@@ -80,6 +85,7 @@ function limitSegments(segmentSize: number): () => void {
 
 class Simulation {
   readonly raft = new RaftInvariants();
+  readonly revisions = new Map<number, readonly WatchEvent[]>();
   readonly #plan: Plan;
   readonly #options: SimulationOptions;
   readonly #world: World;
@@ -108,6 +114,7 @@ class Simulation {
       onEnd: (machine, ending) => this.#ended(machine, ending),
     });
     const tell = (line: string): void => void this.#chronicle.push(line);
+    const report = (violation: Violation): void => this.#report(violation);
     const founders = Array.from({ length: plan.members }, (_, position) => this.#world.addMachine(`m${position + 1}`));
     const cluster = founders.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
     for (const machine of founders) machine.flags = this.#flags(machine, cluster, "new");
@@ -115,7 +122,7 @@ class Simulation {
       {
         world: this.#world,
         flagsOf: (machine, members, state) => this.#flags(machine, members, state),
-        report: (violation) => this.#report(violation),
+        report,
         tell,
         // As a read that was stale when it came: the checker knows what the store held at its revision.
         onRestored: (result, times) => {
@@ -129,7 +136,7 @@ class Simulation {
       },
       founders,
     );
-    this.#nemesis = new Nemesis({ world: this.#world, operator: this.#operator, tell });
+    this.#nemesis = new Nemesis({ world: this.#world, operator: this.#operator, tell, report });
     this.#recording.onOperation = ({ request, outcome }) => this.#world.note(`${request.kind} ${outcome.kind}`);
   }
 
@@ -164,20 +171,22 @@ class Simulation {
     return this.#overQuota.observe(() => this.#world.nowMs);
   }
 
+  collideIds(): Undo {
+    const kind = this.#plan.collisions?.kind;
+    if (kind !== undefined) for (const machine of this.#operator.machines) resetClockAtBoot(machine);
+    return kind === "counters" ? repeatRequestIds() : () => undefined;
+  }
+
   async run(): Promise<SimulationResult> {
     const world = this.#world;
     for (const machine of this.#operator.machines) void machine.boot();
     this.#nemesis.schedule(this.#plan.faults);
     const work = this.#plan.clients.map((seed, position) => this.#runClient(seed, position));
     void world.sleep(500).then(() => {
-      const { errorProbes = [], fillers, keepers, libraryUsers, watchers } = this.#plan;
-      for (const [position, seed] of keepers.entries()) work.push(keepLeases(this.#partsOf(50 + position, seed)));
-      for (const [position, seed] of errorProbes.entries()) work.push(probeErrors(this.#partsOf(60 + position, seed)));
-      for (const [position, seed] of libraryUsers.entries()) work.push(useLibrary(this.#partsOf(70 + position, seed)));
-      for (const [position, seed] of fillers.entries()) work.push(fillDatabase(this.#partsOf(80 + position, seed)));
+      work.push(...startWorkloads(this.#plan, (id, seed) => this.#partsOf(id, seed)));
       if (this.#plan.reserveUser !== undefined) work.push(this.#useReserve(this.#plan.reserveUser));
       const isOver = (): boolean => this.#phase === "over";
-      for (const [position, seed] of watchers.entries())
+      for (const [position, seed] of this.#plan.watchers.entries())
         void runWatcher({ position, ...this.#partsOf(100 + position, seed, isOver) });
     });
     await this.#runUntil(() => world.nowMs >= this.#plan.durationMs);
@@ -337,6 +346,7 @@ class Simulation {
     this.#options.onHistory?.(this.#recording);
     const { violations, isUndecided, undecided } = checkHistory(this.#recording, {
       leases: { clockDrift, quietSince: this.#quietSinceMs, slackMs: leaseSlackMs },
+      hints: this.revisions,
     });
     this.#isUndecided = isUndecided;
     if (undecided !== undefined)
@@ -378,6 +388,8 @@ class Simulation {
       const { error } = ending;
       const story = error instanceof Error ? (error.stack ?? error.message).split("\n").slice(0, 10) : [String(error)];
       this.#report({ checker: "process", message: `${machine.name} ended by a bug`, story });
+    } else if (this.#operator.emptied.has(machine)) {
+      // It may refuse to start, or stop as soon as a peer recognizes its ID.
     } else if (ending.kind === "fatal" && !isDiskTrouble(ending.error)) {
       const story = (ending.error.stack ?? ending.error.message).split("\n").slice(0, 10);
       this.#report({ checker: "process", message: `${machine.name} could not go on, although its disk works`, story });

@@ -9,6 +9,8 @@ import type { RecordingClient } from "../history/recorder.ts";
 /** The shortest that members grant with their default election timeout. */
 const ttlSeconds = 2;
 const renewEveryMs = 250;
+/** Around the time at which the leader proposes the revocation. */
+const lateMs = { least: 2_000, spread: 1_500 };
 
 export interface LeaseKeeperParts {
   readonly id: number;
@@ -19,7 +21,11 @@ export interface LeaseKeeperParts {
   readonly isOver: () => boolean;
 }
 
-export async function keepLeases({ id, random, connect, sleep, isOver }: LeaseKeeperParts): Promise<void> {
+/** @param isLate - the first renewal of each lease comes after its TTL. If it succeeds, the lease must live on. */
+export async function keepLeases(
+  { id, random, connect, sleep, isOver }: LeaseKeeperParts,
+  isLate = false,
+): Promise<void> {
   for (let leases = 1; !isOver(); leases++) {
     const client = connect(random.below(1_000));
     const lease = String((id + 1) * 1_000_000 + leases);
@@ -30,7 +36,8 @@ export async function keepLeases({ id, random, connect, sleep, isOver }: LeaseKe
     }
     if (!(await done({ kind: "put", key: `kept-${id}`, value: `c${id}-${leases}`, lease }))) continue;
     let troubles = 0;
-    while (!isOver() && troubles < 6) {
+    if (isLate) await sleep(lateMs.least + random.float() * lateMs.spread);
+    for (let renewals = isLate ? 10 : Infinity; renewals > 0 && !isOver() && troubles < 6; renewals--) {
       await sleep(random.float() * 2 * renewEveryMs);
       const outcome = await client.perform({ kind: "leaseKeepAlive", lease });
       if (outcome.kind !== "ok") troubles++;

@@ -24,6 +24,7 @@ import {
   CrashedError,
   createVirtualPlatform,
   type Scheduler,
+  type VirtualClock,
   VirtualDrive,
   type VirtualInternet,
   type VirtualPlatform,
@@ -79,6 +80,8 @@ export class Machine {
   wallOffsetMs = 0;
   rate = 1;
   boots = 0;
+  /** Called before each process starts. `started` settles when it serves or has ended. */
+  onBoot: ((clock: VirtualClock, started: Promise<void>) => void) | undefined;
   readonly #options: MachineOptions;
   #process: Process | undefined;
 
@@ -144,6 +147,7 @@ export class Machine {
     const process: Process = { platform, failpoints, running: undefined, isStopping: false, started };
     this.#process = process;
     platform.clock.onError = (error) => this.#end(process, { kind: "bug", error }, "killed");
+    this.onBoot?.(platform.clock, started);
     void this.#start(process).finally(settle);
     return started;
   }
