@@ -37,6 +37,8 @@ const CALM_ROUND_MS = 10_000;
 /** Interval between log messages about an alarm that cannot be disarmed. */
 const EXPLAIN_MS = 300_000;
 
+type Propose = Consensus["propose"];
+
 export interface QuotaControllerParts {
   readonly memberId: bigint;
   readonly config: MemberConfig;
@@ -44,7 +46,7 @@ export interface QuotaControllerParts {
   readonly log: Logger;
   readonly alarms: AlarmStore;
   readonly store: Store;
-  readonly consensus: Pick<Consensus, "propose" | "node">;
+  readonly consensus: Pick<Consensus, "propose" | "proposeAsLeader" | "node">;
   readonly history: RevisionHistory;
   readonly others: Pick<PeerUsage, "isGo" | "look" | "reclaim">;
   readonly reclaimer: Pick<Reclaimer, "run">;
@@ -91,18 +93,20 @@ export class QuotaController {
   async #round(): Promise<void> {
     const { consensus, others, memberId, report } = this.#parts;
     const { node } = consensus;
+    // A round that the leader began must not take effect under its successor.
+    const propose = consensus[node.isLeader ? "proposeAsLeader" : "propose"].bind(consensus);
     if (!node.isLeader && !(await others.isGo(node.lead))) return;
     const known = await others.look(this.#isArmed);
     const members: KnownMember[] = [...known, { id: memberId, kind: "ours", space: report(), silentMs: 0 }];
     if (node.lead === 0n || keeperOf(members, node.lead) !== memberId) return;
     // The space that a compaction frees is known only later; reclaiming before that would have to be repeated.
-    if (await this.#compactIfNeeded(members)) return;
+    if (await this.#compactIfNeeded(members, propose)) return;
     await this.#reclaimNext(members);
-    await this.#disarmIfOver(members);
+    await this.#disarmIfOver(members, propose);
   }
 
   /** @returns whether it proposed a compaction. */
-  async #compactIfNeeded(members: readonly KnownMember[]): Promise<boolean> {
+  async #compactIfNeeded(members: readonly KnownMember[], propose: Propose): Promise<boolean> {
     const { config, store, history, clock, log, use, describe } = this.#parts;
     if (!config.space.compacts || store.pendingCompactions > 0) return false;
     const spaces = members.flatMap(({ space }) => space ?? []);
@@ -120,7 +124,7 @@ export class QuotaController {
     const from = store.compactRevision;
     const fields = { revision, "compact-revision": from, ...this.#fullest(members), ...describe() };
     log.warn("compacting old revisions to free space", fields);
-    const error = await this.compact(revision);
+    const error = await proposeCompaction(propose, revision);
     if (error === undefined) this.compactions++;
     else if (error.reason !== "compacted") log.warn("failed to compact old revisions", { revision, error });
     return error === undefined;
@@ -128,8 +132,8 @@ export class QuotaController {
 
   /** Proposes a compaction as a client would. @returns the error, if any. */
   compact(revision: number): Promise<EtcdError | undefined> {
-    const request = CompactionRequest.encode({ revision: BigInt(revision), physical: false }).finish();
-    return outcome((done) => this.#parts.consensus.propose("compaction", request, done));
+    const { consensus } = this.#parts;
+    return proposeCompaction(consensus.propose.bind(consensus), revision);
   }
 
   async #reclaimNext(members: readonly KnownMember[]): Promise<void> {
@@ -139,14 +143,14 @@ export class QuotaController {
     else if (next !== undefined) await others.reclaim(next.id);
   }
 
-  async #disarmIfOver(members: readonly KnownMember[]): Promise<void> {
-    const { config, clock, log, alarms, consensus } = this.#parts;
+  async #disarmIfOver(members: readonly KnownMember[], propose: Propose): Promise<void> {
+    const { config, clock, log, alarms } = this.#parts;
     if (!this.#disarmRule.isOver(clock.monotonic(), this.#isArmed, members)) return this.#explain(members);
     if (!config.space.disarms) return;
     for (const { memberId } of alarms.list(AlarmType.NoSpace)) {
       const request = { action: AlarmAction.DEACTIVATE, memberID: memberId, alarm: AlarmType.NoSpace };
       const bytes = AlarmRequest.encode(request).finish();
-      const error = await outcome((done) => consensus.propose("alarm", bytes, done));
+      const error = await outcome((done) => propose("alarm", bytes, done));
       if (error !== undefined) return log.warn("failed to disarm the space alarm", { error });
       log.info("disarmed the space alarm: all members have free space again", {
         "alarmed-member-id": formatId(memberId),
@@ -180,6 +184,11 @@ export class QuotaController {
       ...(this.#disarmRule.relapses === 0 ? {} : { "filled-up-again": this.#disarmRule.relapses }),
     });
   }
+}
+
+function proposeCompaction(propose: Propose, revision: number): Promise<EtcdError | undefined> {
+  const request = CompactionRequest.encode({ revision: BigInt(revision), physical: false }).finish();
+  return outcome((done) => propose("compaction", request, done));
 }
 
 /** @returns the error, or undefined when it was done. */
