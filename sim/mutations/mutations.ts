@@ -39,7 +39,7 @@ export const mutations = {
   },
   "ack-before-sync": {
     what: "the log says that entries are durable when they are only written",
-    hints: { faults: [...restarts, "slowDisk"] },
+    hints: { members: 1, faults: ["blackout", "slowDisk"], fills: false, pace: { meanMs: 700, longestMs: 1_500 } },
     plant: () =>
       wrap(Wal.prototype, "save", function (this: Wal, save, hardState, entries, mustSync, done) {
         save.call(this, hardState, entries, mustSync, () => undefined);
