@@ -61,12 +61,12 @@ async function startOrRepairLocked(
 
 /**
  * With `--quorate-repair`, reacts to a CORRUPT alarm for any member. If a majority disagrees with this member, it must
- * restart, which repairs it. An alarm raised before the start was already checked at startup.
+ * restart, which repairs it. An alarm that is already active counts too: it may have been raised after the startup check.
  */
 export function tellWhenOutvoted(member: Member, onOutvoted: (error: Error) => void): void {
   const { alarms, memberId, lifecycle, platform } = member;
   const log = platform.log.withCaller("embed/start-or-repair.ts");
-  let isSeen = alarms.isRaised(AlarmType.Corrupt);
+  let isSeen = false;
   const look = async (): Promise<void> => {
     if (!alarms.isRaised(AlarmType.Corrupt)) isSeen = false;
     else if (!isSeen) {
