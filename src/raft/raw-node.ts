@@ -88,6 +88,13 @@ export class RawNode {
     return this.#raft.log.committed;
   }
 
+  /** The entries from `index` on, committed or not. `index` must be after the last snapshot. */
+  entriesFrom(index: number): readonly Entry[] {
+    const entries = this.#raft.log.entries(index, Infinity);
+    assert(entries !== undefined, "entries that are not applied are not compacted");
+    return entries;
+  }
+
   /** A copy of the node's status. It allocates, so use the getters above on the hot path. */
   status(): RaftStatus {
     return createStatus(this.#raft);

@@ -9,6 +9,7 @@ import { startAutoCompaction } from "./auto-compaction.ts";
 import { CompactionLoop } from "./compaction-loop.ts";
 import { LeaseExpiry } from "./lease-expiry.ts";
 import { Snapshotter } from "./snapshotter.ts";
+import { UnappliedGrants } from "./unapplied-grants.ts";
 import { UsageMonitor } from "./usage-monitor.ts";
 
 export interface BackgroundParts {
@@ -56,8 +57,9 @@ export class Background {
       lessor,
       failpoints,
       checkpoints: config.leaseCheckpoint,
-      propose: (kind, request, callback) =>
-        consensus.proposeAsLeader(kind, request, callback, auth.isEnabled ? root() : undefined),
+      unappliedGrants: new UnappliedGrants(consensus.node, applied),
+      propose: (kind, request, callback, veto) =>
+        consensus.proposeAsLeader(kind, request, callback, auth.isEnabled ? root() : undefined, veto),
       forward: (id, renewHere) => leaseRequests.renew(id, renewHere),
       readIndex: (callback) => consensus.readIndex(callback),
       confirmLeader: (callback) => consensus.confirmLeader(callback),

@@ -43,3 +43,56 @@ test("a former leader does not report a lease as missing that its successor has 
   cluster.internet.healAll();
   expect((await cluster.run(ttl)).grantedTTL).toBe(600n);
 });
+
+test("a former leader does not report a lease that its successor has revoked", async () => {
+  const { cluster, leader, follower, other } = await startServedCluster();
+  await leader.call(methods.leaseGrant, { ID: 7n, TTL: 600n });
+  for (const { virtual } of [follower, other]) cluster.internet.cut(leader.virtual.host, virtual.host);
+  await cluster.scheduler.runFor(900);
+  expect(leader.member.lessor.isPrimary).toBe(true);
+  const ttl = leader.send(methods.leaseTimeToLive, { ID: 7n });
+  await cluster.leader([follower.virtual, other.virtual]);
+  await follower.call(methods.leaseRevoke, { ID: 7n });
+  cluster.internet.healAll();
+  expect((await cluster.run(ttl)).TTL).toBe(-1n);
+});
+
+test("an expiry does not revoke a new lease with the same ID that the leader has not applied", async () => {
+  const { cluster, leader, follower } = await startServedCluster();
+  await leader.call(methods.leaseGrant, { ID: 7n, TTL: 2n });
+  // The leader confirms the expiry with a ReadIndex. The client's entries enter its log during that round trip.
+  const { lessor } = leader.member;
+  const takeExpired = lessor.takeExpired.bind(lessor);
+  let regranted: Promise<unknown> | undefined;
+  let resume = (): void => undefined;
+  lessor.takeExpired = (nowMs, limit) => {
+    const expired = takeExpired(nowMs, limit);
+    if (expired.length > 0 && regranted === undefined) {
+      resume = leader.pauseApply();
+      void leader.send(methods.leaseRevoke, { ID: 7n });
+      regranted = leader.send(methods.leaseGrant, { ID: 7n, TTL: 600n });
+    }
+    return expired;
+  };
+  cluster.internet.delayMs = 20;
+  await cluster.scheduler.runUntil(() => regranted !== undefined);
+  await cluster.scheduler.runFor(500);
+  resume();
+  await cluster.run(regranted!);
+  await cluster.scheduler.runFor(1_000);
+  expect(follower.member.lessor.lookup(7n)?.ttlSeconds).toBe(600);
+});
+
+test("a checkpoint that is in flight during a renewal does not shorten the lease under the next leader", async () => {
+  const { cluster, leader, follower } = await startServedCluster({ leaseCheckpoint: true });
+  await leader.call(methods.leaseGrant, { ID: 7n, TTL: 315n });
+  await cluster.scheduler.runFor(299_000);
+  const resume = leader.pauseApply();
+  await cluster.scheduler.runUntil(() => leader.member.counters.proposalsPending > 0);
+  const renewed = new Promise((resolve) => leader.member.renewLease(7n, (_, ttlSeconds) => resolve(ttlSeconds)));
+  await cluster.scheduler.runFor(100);
+  resume();
+  expect(await cluster.run(renewed)).toBe(315);
+  await cluster.run(leader.member.moveLeader(follower.member.memberId));
+  expect((await follower.call(methods.leaseTimeToLive, { ID: 7n })).TTL).toBeGreaterThan(300n);
+});

@@ -67,6 +67,7 @@ beforeEach(() => {
       return answerForwarded(renewHere);
     },
     propose: (kind, request, callback) => void proposed.push({ kind, request, callback }),
+    unappliedGrants: { has: () => false },
     isSureToLead: () => isSure,
     get isFast() {
       return isFast;

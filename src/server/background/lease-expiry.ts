@@ -49,6 +49,8 @@ export class LeaseExpiry {
   #isScheduling = false;
   #isCheckpointing = false;
   #isStopped = false;
+  /** Leases whose last checkpoint is proposed, and is not known to be applied. */
+  readonly #checkpointsInFlight = new Set<bigint>();
   /** Renewals of leases that have expired and are not revoked yet. */
   readonly #waitingForRevoke = new Map<bigint, (() => void)[]>();
 
@@ -56,7 +58,10 @@ export class LeaseExpiry {
     this.#parts = parts;
     this.#revoker = new LeaseRevoker(parts);
     this.#timer = parts.clock.setTicker(() => this.#check(), CHECK_INTERVAL_MS);
-    parts.lessor.onRevoked = (id) => this.#wake(id);
+    parts.lessor.onRevoked = (id) => {
+      this.#checkpointsInFlight.delete(id);
+      this.#wake(id);
+    };
   }
 
   /** Leases revoked because they expired. */
@@ -73,18 +78,19 @@ export class LeaseExpiry {
   /** Call when this member stops being the primary. Renewals that wait for a revocation retry on the new primary. */
   demoted(): void {
     this.#revoker.dropBatch();
+    this.#checkpointsInFlight.clear();
     for (const id of this.#waitingForRevoke.keys()) this.#wake(id);
   }
 
   /** The fast path: synchronous. @see Member.renewLeaseAtOnce */
   renewAtOnce(id: bigint): number | undefined {
-    const { lessor, clock, checkpoints, isSureToLead } = this.#parts;
+    const { lessor, clock, isSureToLead } = this.#parts;
     if (this.#isStopped || !lessor.isPrimary || !isSureToLead()) return undefined;
     const lease = lessor.lookup(id);
     if (this.#mustCatchUp(lease)) return undefined;
     if (lease === undefined) return 0;
     if (this.#parts.failpoints.beforeCheckpointInLeaseRenew !== undefined) return undefined;
-    if (lease.remainingTtlSeconds > 0 && checkpoints) return undefined;
+    if (this.#hasCheckpoint(lease)) return undefined;
     return lessor.renew(id, clock.monotonic()) === "expired" ? undefined : lease.ttlSeconds;
   }
 
@@ -147,7 +153,7 @@ export class LeaseExpiry {
 
   #renewKnown(known: Lease, renewal: Renewal): void {
     const { id, callback, elsewhere } = renewal;
-    if (known.remainingTtlSeconds === 0 || !this.#parts.checkpoints) return this.#renewInMemory(renewal);
+    if (!this.#hasCheckpoint(known)) return this.#renewInMemory(renewal);
     // A renewal restores only the TTL that remained at the last checkpoint. Clear the checkpoint first, so that the
     // lease gets its full TTL here and under the next leader.
     this.#proposeCheckpoints([{ ID: id, remainingTTL: 0n }], (error) => {
@@ -156,6 +162,10 @@ export class LeaseExpiry {
       if (!this.#parts.lessor.isPrimary) return elsewhere();
       this.#renewInMemory(renewal);
     });
+  }
+
+  #hasCheckpoint({ id, remainingTtlSeconds }: Lease): boolean {
+    return this.#parts.checkpoints && (remainingTtlSeconds > 0 || this.#checkpointsInFlight.has(id));
   }
 
   #renewInMemory(renewal: Renewal): void {
@@ -220,7 +230,12 @@ export class LeaseExpiry {
         ID: id,
         remainingTTL: BigInt(remainingTtlSeconds),
       }));
-      this.#proposeCheckpoints(checkpoints, ended);
+      for (const { id } of due) this.#checkpointsInFlight.add(id);
+      this.#proposeCheckpoints(checkpoints, (failure) => {
+        // An entry that timed out may still be applied.
+        if (failure === undefined) for (const { id } of due) this.#checkpointsInFlight.delete(id);
+        ended(failure);
+      });
     });
   }
 

@@ -10,7 +10,9 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { LeaseRevokeRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 import type { RequestKind } from "../../wire/hot/raft-request.ts";
+import type { Veto } from "../consensus/proposals.ts";
 import type { ProposalCallback, ReadCallback } from "../contract/member.ts";
+import type { UnappliedGrants } from "./unapplied-grants.ts";
 
 const batchLeasesMax = 2048;
 /** Client writes wait for the revocations in flight, so a lease with many keys takes several slots of the window. */
@@ -24,7 +26,8 @@ export interface LeaseRevokerParts {
   readonly clock: Clock;
   readonly log: Logger;
   /** Proposes as root, and only as the leader of the current term. @see Consensus.proposeAsLeader */
-  readonly propose: (kind: RequestKind, request: Uint8Array, callback: ProposalCallback) => void;
+  readonly propose: (kind: RequestKind, request: Uint8Array, callback: ProposalCallback, veto?: Veto) => void;
+  readonly unappliedGrants: Pick<UnappliedGrants, "has">;
   readonly readIndex: (callback: ReadCallback) => void;
 }
 
@@ -75,16 +78,19 @@ export class LeaseRevoker {
   }
 
   #propose(id: bigint): void {
-    const { lessor, propose, log } = this.#parts;
+    const { lessor, clock, unappliedGrants, propose, log } = this.#parts;
     const slots = Math.min(1 + Math.floor((lessor.lookup(id)?.keyCount ?? 0) / keysPerSlot), leaseSlotsMax);
     this.#usedSlots += slots;
-    propose("leaseRevoke", LeaseRevokeRequest.encode({ ID: id }).finish(), (error) => {
+    const settled: ProposalCallback = (error) => {
       this.#usedSlots -= slots;
       if (error === undefined) this.revoked++;
       else if (error.reason !== "stopped") log.warn("failed to revoke lease", { "lease-id": hex16(id), error });
       // After a timeout or under overload, wait for the next poll.
       if (error === undefined || error.reason === "leaseNotFound") this.#fillWindow();
       else this.dropBatch();
-    });
+    };
+    const veto: Veto = () =>
+      lessor.isExpired(id, clock.monotonic()) && !unappliedGrants.has(id) ? undefined : "leaseNotFound";
+    propose("leaseRevoke", LeaseRevokeRequest.encode({ ID: id }).finish(), settled, veto);
   }
 }

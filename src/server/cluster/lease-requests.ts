@@ -68,8 +68,8 @@ export class LeaseRequests {
   ): Promise<LeaseRemaining> {
     const { lessor, clock, consensus } = this.#parts;
     await consensus.whenApplied();
-    // A lease that this member lacks may have been granted under a newer leader.
-    if (!lessor.has(id)) await consensus.confirmRead();
+    // A newer leader may have granted, renewed or revoked the lease.
+    if (!consensus.isSureToLead()) await consensus.confirmRead();
     await point?.pass();
     const lease = lessor.lookup(id);
     if (lease === undefined) throw new EtcdError("leaseNotFound");

@@ -34,7 +34,7 @@ import { RequestIds } from "./ids.ts";
 import { LeaderLease } from "./leader-lease.ts";
 import { isTooFarBehind } from "./apply-gap.ts";
 import { ReadyScheduler } from "./ready-scheduler.ts";
-import { Proposals } from "./proposals.ts";
+import { Proposals, type Veto } from "./proposals.ts";
 import { createRaftNode } from "./raft-node.ts";
 import { ReadIndex } from "./read-index.ts";
 import { SoleVoter } from "./sole-voter.ts";
@@ -118,10 +118,16 @@ export class Consensus {
    * Proposes what only the leader may decide. The proposal is never forwarded and never appended in a later term: it
    * fails with `notLeader`, and has no effect then.
    */
-  proposeAsLeader(kind: RequestKind, request: Uint8Array, callback: ProposalCallback, caller?: Caller): void {
+  proposeAsLeader(
+    kind: RequestKind,
+    request: Uint8Array,
+    callback: ProposalCallback,
+    caller?: Caller,
+    veto?: Veto,
+  ): void {
     const rejection = this.#rejectionOf(kind) ?? (this.#isEstablishedLeader ? undefined : "notLeader");
     if (rejection !== undefined) return callback(new EtcdError(rejection), undefined);
-    this.#queue(callback, (nowMs) => this.proposals.proposeAsLeader(kind, request, callback, nowMs, caller));
+    this.#queue(callback, (nowMs) => this.proposals.proposeAsLeader(kind, request, callback, nowMs, caller, veto));
   }
 
   /** @param asLeader - see {@link proposeAsLeader}. */

@@ -46,11 +46,14 @@ interface Pending {
   readonly entry: Uint8Array;
 }
 
+/** Called immediately before a decision is appended. @returns the error if the decision no longer holds. */
+export type Veto = () => ReasonName | undefined;
+
 /** A proposal that does not wait for the write buffer: a configuration change, or a decision of the leader. */
 interface Urgent {
   readonly sequence: number;
-  /** Set if this member must still be the leader of this term. */
-  readonly leaderTerm: number | undefined;
+  /** Set for a decision of the leader. */
+  readonly veto: Veto | undefined;
   readonly content: Uint8Array | ConfChange;
 }
 
@@ -140,12 +143,12 @@ export class Proposals {
     callback: ProposalCallback,
     nowMs: number,
     caller?: Caller,
+    veto?: Veto,
   ): void {
-    const { ids, node } = this.#options;
-    const sequence = ids.next();
+    const sequence = this.#options.ids.next();
     const entry = this.#encode(sequence, kind, request, caller);
     this.#add(sequence, { kind, callback, startedMs: nowMs, entry });
-    this.#urgent.push({ sequence, leaderTerm: node.term, content: entry });
+    this.#urgent.push({ sequence, veto: this.#untilDeposed(veto), content: entry });
   }
 
   /**
@@ -165,8 +168,13 @@ export class Proposals {
     const sequence = ids.next();
     const change = { ...fields, id: ids.toBigInt(sequence) };
     this.#add(sequence, { kind: undefined, callback, startedMs: nowMs, entry: encodeConfChange(change) });
-    const leaderTerm = asLeader ? node.term : undefined;
-    this.#urgent.push({ sequence, leaderTerm, content: change });
+    this.#urgent.push({ sequence, veto: asLeader ? this.#untilDeposed() : undefined, content: change });
+  }
+
+  #untilDeposed(veto?: Veto): Veto {
+    const { node } = this.#options;
+    const { term } = node;
+    return () => (node.isLeader && node.term === term ? veto?.() : "notLeader");
   }
 
   #encode(sequence: number, kind: RequestKind, request: Uint8Array, caller: Caller = nobody): Uint8Array {
@@ -188,7 +196,7 @@ export class Proposals {
   flush(): void {
     const { node } = this.#options;
     this.#respondedMs = undefined;
-    if (this.#urgent.length > 0) this.#failDeposed();
+    if (this.#urgent.length > 0) this.#failVetoed();
     if (node.lead === NONE) return;
     try {
       while (this.#urgent.length > 0) this.#flushUrgent();
@@ -231,13 +239,13 @@ export class Proposals {
     this.#isHeldBack = false;
   }
 
-  #failDeposed(): void {
-    const { node } = this.#options;
-    const isDeposed = ({ leaderTerm }: Urgent): boolean =>
-      leaderTerm !== undefined && !(node.isLeader && node.term === leaderTerm);
-    const deposed = this.#urgent.filter(isDeposed);
-    this.#urgent = this.#urgent.filter((urgent) => !isDeposed(urgent));
-    for (const { sequence } of deposed) this.#fail(sequence, "notLeader");
+  #failVetoed(): void {
+    const checked = this.#urgent.map((urgent) => ({ urgent, reason: urgent.veto?.() }));
+    this.#urgent = checked.filter(({ reason }) => reason === undefined).map(({ urgent }) => urgent);
+    const count = this.#urgent.length;
+    for (const { urgent, reason } of checked) if (reason !== undefined) this.#fail(urgent.sequence, reason);
+    // The callbacks may have proposed again.
+    if (this.#urgent.length > count) this.#failVetoed();
   }
 
   /** Passes the first urgent proposal to Raft; if it is a request, in one batch with the requests that follow it. */

@@ -145,6 +145,11 @@ function writeRequest(target: Uint8Array, offset: number, tag: number, request: 
   return at + request.length;
 }
 
+/** Whether an entry holds a lease grant, which is then its first field. */
+export function isLeaseGrant(entry: Uint8Array): boolean {
+  return entry[0] === fields.leaseGrant * 8 + WireType.Bytes;
+}
+
 export type TxnReader = typeof readTxnRequest;
 
 /** @throws {WireError} when the bytes are no such message. */
