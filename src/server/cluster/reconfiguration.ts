@@ -18,7 +18,7 @@ import { EtcdError } from "../../wire/errors.ts";
 import { type ConfChange, ConfChangeType } from "../../wire/raft/types.ts";
 import { deriveMemberId } from "../consensus/ids.ts";
 import type { LeaderRequests } from "./leader-requests.ts";
-import type { MembershipChanges, ProposalCallback } from "../contract/member.ts";
+import type { Authorize, MembershipChanges, ProposalCallback } from "../contract/member.ts";
 import type { Peers } from "./peers.ts";
 
 /** A peer counts as connected once it has been reachable for this long. */
@@ -65,12 +65,12 @@ export class Reconfiguration implements MembershipChanges {
   }
 
   /** @returns the new member. Reasons: `memberBadUrls`, `notEnoughStartedMembers`, `unhealthy`, and those of applying. */
-  async add(urls: readonly string[], isLearner: boolean): Promise<ClusterMember> {
+  async add(urls: readonly string[], isLearner: boolean, authorize?: Authorize): Promise<ClusterMember> {
     const peerUrls = parsePeerUrls(urls);
     if (peerUrls === undefined) throw new EtcdError("memberBadUrls");
     const seconds = Math.floor(this.#parts.clock.now() / 1000);
     const member = { id: deriveMemberId(peerUrls, String(seconds)), peerUrls, isLearner, name: "", clientUrls: [] };
-    if (this.#parts.strict) this.#checkAddition(member);
+    await this.#checkTwice(() => this.#checkAddition(member), authorize);
     const type = isLearner ? ConfChangeType.AddLearnerNode : ConfChangeType.AddNode;
     const maxLearners = isLearner ? this.#parts.membership.maxLearners : undefined;
     await this.#configure(type, member.id, confChangeContextToJson({ member, isPromote: false, maxLearners }));
@@ -78,14 +78,17 @@ export class Reconfiguration implements MembershipChanges {
   }
 
   /** Reasons: `notEnoughStartedMembers`, `unhealthy`, and those of applying. */
-  async remove(id: bigint): Promise<void> {
-    if (this.#parts.strict) this.#checkRemoval(id);
+  async remove(id: bigint, authorize?: Authorize): Promise<void> {
+    await this.#checkTwice(() => this.#checkRemoval(id), authorize);
     await this.#configure(ConfChangeType.RemoveNode, id, "");
   }
 
   /** Replaces the peer URLs. Reasons: those of applying. */
-  async update(id: bigint, peerUrls: readonly string[]): Promise<void> {
-    const member = { id, peerUrls, isLearner: false, name: "", clientUrls: [] };
+  async update(id: bigint, peerUrls: readonly string[], authorize?: Authorize): Promise<void> {
+    await authorize?.();
+    // etcd before 3.5.31 and 3.6.12 stores this flag along with the URLs.
+    const isLearner = this.#parts.membership.member(id)?.isLearner ?? false;
+    const member = { id, peerUrls, isLearner, name: "", clientUrls: [] };
     await this.#configure(ConfChangeType.UpdateNode, id, memberToJson(member));
   }
 
@@ -122,6 +125,13 @@ export class Reconfiguration implements MembershipChanges {
     this.#checkPromotion(id);
     const member = { id, peerUrls: [], isLearner: false, name: "", clientUrls: [] };
     await this.#configure(ConfChangeType.AddNode, id, confChangeContextToJson({ member, isPromote: true }), true);
+  }
+
+  /** The first check needs no quorum. The second sees the membership that `authorize` has caught up with. */
+  async #checkTwice(check: () => void, authorize: Authorize | undefined): Promise<void> {
+    if (this.#parts.strict) check();
+    await authorize?.();
+    if (this.#parts.strict) check();
   }
 
   #checkAddition(member: ClusterMember): void {

@@ -127,12 +127,15 @@ export interface SpaceUse {
 }
 
 /** Changes of the cluster's members. All reject with an EtcdError. */
+/** Awaited after the local checks of a change and before its proposal. It rejects the change by throwing. */
+export type Authorize = () => Promise<void>;
+
 export interface MembershipChanges {
   /** @returns the new member. */
-  add(urls: readonly string[], isLearner: boolean): Promise<ClusterMember>;
-  remove(id: bigint): Promise<void>;
+  add(urls: readonly string[], isLearner: boolean, authorize?: Authorize): Promise<ClusterMember>;
+  remove(id: bigint, authorize?: Authorize): Promise<void>;
   /** Replaces the peer URLs. */
-  update(id: bigint, peerUrls: readonly string[]): Promise<void>;
+  update(id: bigint, peerUrls: readonly string[], authorize?: Authorize): Promise<void>;
   /** Makes a learner a voter. @param token - of the caller, for the leader to check. @returns all members, as the leader knows them. */
   promote(id: bigint, token: string | undefined): Promise<readonly ClusterMember[]>;
 }

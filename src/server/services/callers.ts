@@ -49,6 +49,14 @@ export class Callers {
     return tokenOf(call) !== undefined || this.#ofCertificate(call) !== undefined;
   }
 
+  /** Whether {@link requireAdmin} passes. */
+  isAdmin(call: IdentifiedCall): boolean {
+    const { auth } = this.#member;
+    const token = tokenOf(call);
+    const caller = token === undefined ? this.#ofCertificate(call) : auth.tokens.identify(token, auth.revision);
+    return auth.isAdmin(caller ?? nobody);
+  }
+
   /** Requires any authenticated caller. @throws {EtcdError} `userEmpty`, `invalidAuthToken`. */
   require(call: IdentifiedCall): void {
     if (this.#member.auth.isEnabled && this.of(call) === nobody) throw new EtcdError("userEmpty");

@@ -30,6 +30,7 @@ export class ClusterService {
   register(server: MethodRegistry): void {
     const context = this.#context;
     const { changes } = context.member;
+    const authorize = (call: UnaryCall) => (): Promise<void> => context.proposer.confirmAdmin(call);
     const path = (method: string): string => `/etcdserverpb.Cluster/${method}`;
     server.unary(
       path("MemberList"),
@@ -41,30 +42,31 @@ export class ClusterService {
         // etcd validates the URLs before it checks permissions.
         if (parsePeerUrls(peerURLs) === undefined) throw new EtcdError("memberBadUrls");
         context.callers.requireAdmin(call);
-        const member = toMessage(await changes.add(peerURLs, isLearner));
+        const member = toMessage(await changes.add(peerURLs, isLearner, authorize(call)));
         reply({ header: context.coldHeader(0), member, members: this.#members() });
       }),
     );
     server.unary(
       path("MemberRemove"),
-      context.unary(MemberRemoveRequest, MemberRemoveResponse, async ({ ID }, reply) => {
-        await changes.remove(ID);
+      context.unary(MemberRemoveRequest, MemberRemoveResponse, async ({ ID }, reply, call) => {
+        await changes.remove(ID, authorize(call));
         reply({ header: context.coldHeader(0), members: this.#members() });
       }),
     );
     server.unary(
       path("MemberUpdate"),
-      context.unary(MemberUpdateRequest, MemberUpdateResponse, async ({ ID, peerURLs }, reply) => {
+      context.unary(MemberUpdateRequest, MemberUpdateResponse, async ({ ID, peerURLs }, reply, call) => {
         // etcd accepts invalid URLs here, and its peers then crash on them at every start. Only its clients validate
         // them.
         if (parsePeerUrls(peerURLs) === undefined) throw new EtcdError("memberBadUrls");
-        await changes.update(ID, peerURLs);
+        await changes.update(ID, peerURLs, authorize(call));
         reply({ header: context.coldHeader(0), members: this.#members() });
       }),
     );
     server.unary(
       path("MemberPromote"),
       context.unary(MemberPromoteRequest, MemberPromoteResponse, async ({ ID }, reply, call) => {
+        await context.proposer.confirmAdmin(call);
         const members = await changes.promote(ID, tokenOf(call));
         reply({ header: context.coldHeader(0), members: members.map(toMessage) });
       }),

@@ -35,9 +35,7 @@ export async function downgrade(
     const request = DowngradeInfoSetRequest.encode(info).finish();
     member.propose("downgradeInfoSet", request, context.settle(call, "downgradeInfoSet", answer));
   };
-  await new Promise<void>((resolve, reject) => {
-    member.readIndex((error) => (error === undefined ? resolve() : reject(error)));
-  });
+  await context.proposer.confirmAdmin(call);
   if (target === undefined) {
     // Nothing to cancel: succeed without a proposal.
     if (!membership.downgrade.enabled) return answer();

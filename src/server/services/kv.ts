@@ -274,9 +274,14 @@ export class KvService {
     }
   }
 
-  #compact(request: CompactionRequest, reply: (answer: CompactionResponse) => void, call: UnaryCall): void {
+  async #compact(
+    request: CompactionRequest,
+    reply: (answer: CompactionResponse) => void,
+    call: UnaryCall,
+  ): Promise<void> {
     const { member } = this.#context;
     call.request = request;
+    await this.#context.proposer.confirmAdmin(call);
     const answer = this.#context.settle(call, "compaction", (result) => {
       const done = (): void => reply({ header: this.#context.coldHeader(result.revision) });
       if (request.physical) result.whenPhysicallyDone(done);

@@ -114,14 +114,14 @@ export class MaintenanceService {
     this.#log.info("finished defragment");
   }
 
-  #alarm(request: AlarmRequest, reply: (answer: AlarmResponse) => void, call: UnaryCall): void {
+  async #alarm(request: AlarmRequest, reply: (answer: AlarmResponse) => void, call: UnaryCall): Promise<void> {
     const { member } = this.#context;
     const { action } = request;
     if (action < AlarmRequest_AlarmAction.GET || action > AlarmRequest_AlarmAction.DEACTIVATE) {
       throw new EtcdError("unknownMethod");
     }
     if (action === AlarmRequest_AlarmAction.GET) this.#context.callers.require(call);
-    else this.#context.callers.requireAdmin(call);
+    else await this.#context.proposer.confirmAdmin(call);
     // Every 3.5 member panics when it applies the activation of an unknown type.
     const isUnknownType = action === AlarmRequest_AlarmAction.ACTIVATE && !(request.alarm in alarmNames);
     if (isUnknownType && member.membership.clusterVersion?.minor === 5) throw new EtcdError("unknownMethod");

@@ -182,3 +182,31 @@ test("a put that keeps the value of a key that the transaction has deleted is re
   expect(await outcome({ requestTxn: { success: [keep], failure: [deleteFrom("a")] } })).toBe("ok");
   expect(await outcome(keep, deleteFrom("a"))).toBe("ok");
 });
+
+test.each([
+  ["compaction", methods.compact, { revision: 1n }],
+  ["alarm", methods.alarm, { action: 1, alarm: AlarmType.Corrupt }],
+  ["member update", methods.memberUpdate, { ID: 9n, peerURLs: ["http://10.0.1.1:2380"] }],
+] as const)(
+  "an isolated follower does not propose an anonymous %s once authentication is enabled",
+  async (_, method, fields) => {
+    const served = await startServedCluster();
+    const { cluster, leader, follower, other } = served;
+    for (const { virtual } of [leader, other]) cluster.internet.cut(follower.virtual.host, virtual.host);
+    await enableAuth(served);
+    await cluster.scheduler.runUntil(() => follower.member.raft.leaderId === 0n);
+    const outcome = outcomeOf(follower.send(method as Method<object, unknown>, fields));
+    await cluster.scheduler.runFor(100);
+    cluster.internet.healAll();
+    expect(await cluster.run(outcome)).toBe("user name is empty");
+  },
+);
+
+test("the entry that updates a learner says that it is one", async () => {
+  const { leader, follower } = await startServedCluster();
+  const { member } = await leader.call(methods.memberAdd, { peerURLs: ["http://10.0.1.1:2380"], isLearner: true });
+  let entry = "";
+  leader.member.committedLog.onApplied = ({ data }) => void (entry = Buffer.from(data).toString());
+  await follower.call(methods.memberUpdate, { ID: member?.ID, peerURLs: ["http://10.0.1.2:2380"] });
+  expect(entry).toContain('"peerURLs":["http://10.0.1.2:2380"],"isLearner":true');
+});

@@ -13,6 +13,7 @@ import type { Caller } from "../../auth/caller.ts";
 import { type LeasedKeys, requireTopRanges } from "../../auth/request-permissions.ts";
 import { assert } from "../../base/assert.ts";
 import { copyBytes } from "../../base/bytes.ts";
+import { promised } from "../../base/promised.ts";
 import type { Steps } from "../../base/steps.ts";
 import { type Slicer, slicerOf } from "../../platform/slicer.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -49,6 +50,12 @@ export class Proposer {
     const caller = this.#callers.of(call);
     if (this.#peersMaySkipChecks) this.#checkAndPropose(call, kind, request, callback);
     else this.#member.propose(kind, request, callback, caller);
+  }
+
+  /** For a request whose permission is not checked when it is applied. @throws {EtcdError} by rejection. */
+  async confirmAdmin(call: IdentifiedCall): Promise<void> {
+    await promised((done) => this.#member.readIndex(done));
+    this.#callers.requireAdmin(call);
   }
 
   /** Whether a transaction needs {@link proposeTxn}; if not, {@link propose} is enough. */

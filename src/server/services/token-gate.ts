@@ -3,7 +3,7 @@
  * until this member has applied the entry that the token names. Otherwise a client that has just authenticated would be
  * rejected by any lagging member.
  *
- * For the same reason, a permission that is checked only before the proposal is checked after a ReadIndex.
+ * For the same reason, a request that changes replicated state is denied for its caller's roles only after a ReadIndex.
  */
 import { assert } from "../../base/assert.ts";
 import { copyBytes } from "../../base/bytes.ts";
@@ -46,7 +46,7 @@ function withCurrentUsers(member: Member, callers: Callers, path: string, handle
   return (call, request) => {
     // Without a leader nothing can be proposed, and the method's own error is more useful than a timeout.
     if (!member.auth.isEnabled || member.raft.leaderId === 0n) return handle(call, request);
-    if (acceptsAnyUser && callers.hasCredentials(call)) return handle(call, request);
+    if (acceptsAnyUser ? callers.hasCredentials(call) : callers.isAdmin(call)) return handle(call, request);
     const owned = copyBytes(request);
     member.readIndex((error) => (error === undefined ? handle(call, owned) : call.fail(error.code, error.message)));
   };
