@@ -5,7 +5,7 @@ import { AlarmStore } from "../../alarm/alarm-store.ts";
 import { AuthStore } from "../../auth/auth-store.ts";
 import { noTokens } from "../../auth/tokens.ts";
 import { emptyBytes } from "../../base/bytes.ts";
-import { runAtOnce } from "../../base/steps.ts";
+import { runAtOnce, WorkMeter } from "../../base/steps.ts";
 import { Lessor } from "../../lease/lessor.ts";
 import { parseVersion } from "../../membership/version.ts";
 import { Store } from "../../mvcc/store.ts";
@@ -15,8 +15,11 @@ import { buckets } from "../../storage/backend/bucket.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { TxnRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { decodeRaftRequest, encodeRaftRequest, type RequestKind } from "../../wire/hot/raft-request.ts";
+import { entryTxnDepthMax } from "../../wire/hot/txn-request.ts";
+import { MessageBuilder } from "../../wire/message-builder.ts";
 import { Applier } from "./applier.ts";
 import { applyRulesOf } from "./apply-rules.ts";
+import { decodeLongEntryRequest } from "./entry-request.ts";
 
 const versions = ["3.5", "3.6", "3.7"];
 const bytes = (text: string): Buffer => Buffer.from(text, "latin1");
@@ -141,4 +144,26 @@ test("a user is stored with the bytes of the entry: a name that is not UTF-8, an
   expect(state.apply("authUserGrantRole", bytes("\x0a\x01\xfe\x12\x01\xfd"), "root")).toBe("ok");
   const row = state.backend.get(buckets.authUsers, bytes("\xfe")) ?? emptyBytes;
   expect(Buffer.from(row).toString("latin1")).toBe("\x0a\x01\xfe\x1a\x01\xfd\x22\x04\x08\x01\x10\x07");
+});
+
+test("a transaction that only upstream accepts for its depth is applied, up to a limit with a clear error", () => {
+  const wrap = (field: number, value: Uint8Array): Uint8Array => {
+    const message = new MessageBuilder();
+    message.bytesField(field, value);
+    return message.bytes;
+  };
+  const nestedTo = (depth: number): Uint8Array => {
+    let txn: Uint8Array = TxnRequest.encode(TxnRequest.fromPartial({ success: [put("g")] })).finish();
+    for (let level = 0; level < depth; level++) txn = wrap(2, wrap(4, txn));
+    return txn;
+  };
+  const state = new StateMachine("3.6", false);
+  expect(state.apply("txn", nestedTo(entryTxnDepthMax), "user")).toBe("ok");
+  expect(state.store.currentRevision).toBe(5);
+  const decode = (depth: number): string => {
+    const entry = encodeRaftRequest("txn", nestedTo(depth), { id: 1n, username: "", authRevision: 0n });
+    return runAtOnce(decodeLongEntryRequest(entry, new WorkMeter())).kind;
+  };
+  expect(decode(entryTxnDepthMax)).toBe("txn");
+  expect(() => decode(entryTxnDepthMax + 1)).toThrow("levels of nesting");
 });

@@ -4,9 +4,12 @@
  */
 import { InvariantError } from "../../base/assert.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
+import { EtcdError } from "../../wire/errors.ts";
 import { Request as OldRequest } from "../../wire/gen/etcdserverpb/etcdserver.ts";
 import { decodeRaftRequest, type RaftRequest, type TxnReader } from "../../wire/hot/raft-request.ts";
+import { entryTxnDepthMax } from "../../wire/hot/txn-request.ts";
 import { decodeWideTxn } from "../../wire/hot/wide-txn.ts";
+import { StartError } from "../contract/start-error.ts";
 
 export type EntryRequest = RaftRequest | { readonly id: bigint; readonly kind: "old"; readonly old: OldRequest };
 
@@ -16,6 +19,7 @@ export function decodeEntryRequest(bytes: Uint8Array, readTxn?: TxnReader): Entr
   try {
     request = decodeRaftRequest(bytes, readTxn);
   } catch (cause) {
+    if (cause instanceof EtcdError) throw tooDeep();
     return decodeOld(bytes, cause);
   }
   if (request.kind === "v2") return { id: request.v2.ID, kind: "old", old: request.v2 };
@@ -32,7 +36,19 @@ export function* decodeLongEntryRequest(bytes: Uint8Array, meter: WorkMeter): St
     txnBytes = bytes.subarray(reader.at, reader.end);
     return { compare: [], success: [], failure: [] };
   });
-  return request.kind === "txn" ? { ...request, txn: yield* decodeWideTxn(txnBytes, meter) } : request;
+  try {
+    return request.kind === "txn" ? { ...request, txn: yield* decodeWideTxn(txnBytes, meter) } : request;
+  } catch (error) {
+    throw error instanceof EtcdError ? tooDeep() : error;
+  }
+}
+
+/** Skipping the entry would make this member diverge, so it stops. */
+function tooDeep(): StartError {
+  return new StartError(
+    `an upstream member has committed a transaction with more than ${entryTxnDepthMax} levels of nesting, which quorate cannot ` +
+      "apply; lower --max-txn-ops on the upstream members, then replace this member once they have taken a snapshot",
+  );
 }
 
 function decodeOld(bytes: Uint8Array, cause: unknown): EntryRequest {

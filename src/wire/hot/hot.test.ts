@@ -232,6 +232,14 @@ test("an operation with several requests is proposed as the last one, which is t
   expect(hex(canonicalTxnRequest(request, decodeTxnRequest(request)))).toBe(`1205${range}`);
 });
 
+test("a negative enum in five bytes does not hide five superfluous bytes", () => {
+  const compare = "0a0908ffffffff0f1a016b";
+  const request = Buffer.from(`${compare}120a1a080a016b1200188000`, "hex");
+  const canonical = canonicalTxnRequest(request, decodeTxnRequest(request));
+  expect(canonical).toHaveLength(request.length);
+  expect(hex(canonical)).toBe("0a0e08ffffffffffffffffff011a016b12051a030a016b");
+});
+
 test("a deep transaction with superfluous bytes is made canonical all the same", () => {
   const nested = (innermost: Buffer, depth: number): Buffer => {
     let message = innermost;

@@ -11,7 +11,7 @@ import { assert } from "../../base/assert.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
 import { MessageBuilder } from "../message-builder.ts";
 import type { RequestOp, ResponseOp, TxnRequest, TxnResponse } from "./types.ts";
-import { WireReader, WireType } from "./wire-reader.ts";
+import { WireReader } from "./wire-reader.ts";
 
 const successField = 2;
 const failureField = 3;
@@ -37,12 +37,7 @@ export function* nestRanges(bytes: Uint8Array, request: TxnRequest, meter: WorkM
   const success = { ops: request.success, next: 0, wrapped: [] as number[] };
   const failure = { ops: request.failure, next: 0, wrapped: [] as number[] };
   while (reader.hasMore) {
-    const tag = reader.tag();
-    const field = tag >>> 3;
-    if ((tag & 7) !== WireType.Bytes) {
-      reader.skip(tag);
-      continue;
-    }
+    const field = reader.tag() >>> 3;
     let value = reader.view();
     const branch = field === successField ? success : field === failureField ? failure : undefined;
     if (branch !== undefined && namesRevision(branch.ops[branch.next++])) {

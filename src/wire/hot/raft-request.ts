@@ -8,7 +8,7 @@ import { Request as OldRequest } from "../gen/etcdserverpb/etcdserver.ts";
 import * as rpc from "../gen/etcdserverpb/rpc.ts";
 import * as membership from "../gen/membershippb/membership.ts";
 import { readDeleteRangeRequest, readPutRequest, readRangeRequest } from "./kv-requests.ts";
-import { readTxnRequest } from "./txn-request.ts";
+import { entryTxnDepthMax, readTxnRequest } from "./txn-request.ts";
 import type { DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest } from "./types.ts";
 import { WireReader, WireType } from "./wire-reader.ts";
 import { sizeOfBigField, sizeOfVarint, writeBigField, writeVarint } from "./wire-writer.ts";
@@ -213,7 +213,7 @@ function readBody(reader: WireReader, field: number, readTxn: TxnReader): Body |
     case "deleteRange":
       return { kind, deleteRange: readDeleteRangeRequest(reader) };
     case "txn":
-      return { kind, txn: readTxn(reader, 0) };
+      return { kind, txn: readTxn(reader, entryTxnDepthMax) };
     case "compaction":
       return { kind, compaction: rpc.CompactionRequest.decode(rest(reader)) };
     case "leaseGrant":

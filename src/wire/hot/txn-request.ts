@@ -33,6 +33,8 @@ import {
  * allows, so that etcd refuses it as well, with the same error.
  */
 export const txnDepthMax = 512;
+/** With a larger `--max-txn-ops`, an upstream member can propose a deeper one. The stack suffices for this depth. */
+export const entryTxnDepthMax = 1_536;
 
 export const txnFields = [undefined, "Compare", "Success", "Failure"];
 const opFields = [undefined, "RequestRange", "RequestPut", "RequestDeleteRange", "RequestTxn"];
@@ -53,19 +55,19 @@ const none: RequestOp = { kind: "none" };
 
 /** @throws {WireError}; {EtcdError} `tooManyOps` for absurd nesting. */
 export function decodeTxnRequest(bytes: Uint8Array): TxnRequest {
-  return readTxnRequest(new WireReader(bytes), 0);
+  return readTxnRequest(new WireReader(bytes), txnDepthMax);
 }
 
-export function readTxnRequest(reader: WireReader, depth: number): TxnRequest {
-  if (depth > txnDepthMax) throw new EtcdError("tooManyOps");
+export function readTxnRequest(reader: WireReader, levelsLeft: number): TxnRequest {
+  if (levelsLeft < 0) throw new EtcdError("tooManyOps");
   const request: TxnRequest = { compare: [], success: [], failure: [] };
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 0x0a || tag === 0x12 || tag === 0x1a) {
       const outer = reader.enter();
       if (tag === 0x0a) request.compare = withItem(request.compare, readCompare(reader));
-      else if (tag === 0x12) request.success = withItem(request.success, readRequestOp(reader, depth));
-      else request.failure = withItem(request.failure, readRequestOp(reader, depth));
+      else if (tag === 0x12) request.success = withItem(request.success, readRequestOp(reader, levelsLeft));
+      else request.failure = withItem(request.failure, readRequestOp(reader, levelsLeft));
       reader.leave(outer);
     } else {
       reader.unknown(tag, txnFields);
@@ -74,7 +76,7 @@ export function readTxnRequest(reader: WireReader, depth: number): TxnRequest {
   return request;
 }
 
-export function readRequestOp(reader: WireReader, depth: number): RequestOp {
+export function readRequestOp(reader: WireReader, levelsLeft: number): RequestOp {
   let op = none;
   while (reader.hasMore) {
     const tag = reader.tag();
@@ -86,7 +88,7 @@ export function readRequestOp(reader: WireReader, depth: number): RequestOp {
     if (tag === 0x0a) op = { kind: "range", range: readRangeRequest(reader) };
     else if (tag === 0x12) op = { kind: "put", put: readPutRequest(reader) };
     else if (tag === 0x1a) op = { kind: "deleteRange", deleteRange: readDeleteRangeRequest(reader) };
-    else op = { kind: "txn", txn: readTxnRequest(reader, depth + 1) };
+    else op = { kind: "txn", txn: readTxnRequest(reader, levelsLeft - 1) };
     reader.leave(outer);
   }
   return op;
@@ -184,10 +186,23 @@ export function encodeTxnRequest(request: TxnRequest): Uint8Array {
 
 /** As `canonicalPutRequest`. */
 export function canonicalTxnRequest(bytes: Uint8Array, decoded: TxnRequest): Uint8Array {
-  if (bytes.length === sizeOfTxnRequest(decoded)) return bytes;
+  if (bytes.length === sizeOfTxnRequest(decoded) && !hasNegativeEnum(decoded)) return bytes;
   // The entry must hold what was validated. The generated codec would keep every member of a oneof, not only the last.
   // Numbers beyond 2^53 come out saturated, which compares the same.
   return encodeTxnRequest(decoded);
+}
+
+/** The only value with an encoding that is shorter than the canonical one, which could hide superfluous bytes. */
+function hasNegativeEnum({ compare, success, failure }: TxnRequest): boolean {
+  return compare.some(isNegative) || success.some(nestsNegativeEnum) || failure.some(nestsNegativeEnum);
+}
+
+function isNegative({ result, target }: Compare): boolean {
+  return result < 0 || target < 0;
+}
+
+function nestsNegativeEnum(op: RequestOp): boolean {
+  return op.kind === "txn" && hasNegativeEnum(op.txn);
 }
 
 function sizeOfRequestOp(op: RequestOp): number {

@@ -1,7 +1,7 @@
 /** Decodes a transaction in steps. With nesting, a valid one can hold hundreds of thousands of operations. */
 import type { Steps, WorkMeter } from "../../base/steps.ts";
 import { EtcdError } from "../errors.ts";
-import { readCompare, readRequestOp, txnDepthMax, txnFields } from "./txn-request.ts";
+import { entryTxnDepthMax, readCompare, readRequestOp, txnDepthMax, txnFields } from "./txn-request.ts";
 import type { Compare, RequestOp, TxnRequest } from "./types.ts";
 import { WireReader } from "./wire-reader.ts";
 
@@ -27,8 +27,8 @@ const nestedTxnTag = 0x22;
 export function decodeWideTxn(bytes: Uint8Array, meter: WorkMeter, checks = unchecked): Steps<TxnRequest> {
   const reader = new WireReader(bytes);
 
-  function* transaction(opsMax: number, depth: number): Steps<TxnRequest> {
-    if (depth > txnDepthMax) throw new EtcdError("tooManyOps");
+  function* transaction(opsMax: number, levelsLeft: number): Steps<TxnRequest> {
+    if (levelsLeft < 0) throw new EtcdError("tooManyOps");
     const opsLeft = opsMax - (yield* longestList(opsMax));
     const txn: TxnRequest = { compare: [], success: [], failure: [] };
     while (reader.hasMore) {
@@ -40,7 +40,7 @@ export function decodeWideTxn(bytes: Uint8Array, meter: WorkMeter, checks = unch
       }
       const outer = reader.enter();
       if (tag === compareTag) txn.compare.push(compare());
-      else (tag === successTag ? txn.success : txn.failure).push(yield* operation(opsLeft, depth));
+      else (tag === successTag ? txn.success : txn.failure).push(yield* operation(opsLeft, levelsLeft));
       reader.leave(outer);
     }
     return txn;
@@ -65,16 +65,16 @@ export function decodeWideTxn(bytes: Uint8Array, meter: WorkMeter, checks = unch
     return decoded;
   }
 
-  function* operation(opsMax: number, depth: number): Steps<RequestOp> {
+  function* operation(opsMax: number, levelsLeft: number): Steps<RequestOp> {
     const start = reader.at;
     if (reader.hasMore && reader.tag() === nestedTxnTag && reader.length() === reader.end - reader.at) {
-      return { kind: "txn", txn: yield* transaction(opsMax, depth + 1) };
+      return { kind: "txn", txn: yield* transaction(opsMax, levelsLeft - 1) };
     }
     reader.at = start;
-    const op = readRequestOp(reader, depth);
+    const op = readRequestOp(reader, levelsLeft);
     checks.operation(op);
     return op;
   }
 
-  return transaction(checks.opsMax, 0);
+  return transaction(checks.opsMax, checks === unchecked ? entryTxnDepthMax : txnDepthMax);
 }
