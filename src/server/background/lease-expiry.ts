@@ -8,7 +8,7 @@
  */
 import { promised } from "../../base/promised.ts";
 import type { FailpointSlots } from "../../base/failpoints.ts";
-import type { Lease } from "../../lease/lessor.ts";
+import type { Lease, LeaseCheckpoint } from "../../lease/lessor.ts";
 import type { Timer } from "../../platform/clock.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -49,8 +49,8 @@ export class LeaseExpiry {
   #isScheduling = false;
   #isCheckpointing = false;
   #isStopped = false;
-  /** Leases whose last checkpoint is proposed, and is not known to be applied. */
-  readonly #checkpointsInFlight = new Set<bigint>();
+  /** The last checkpoint of each lease that is proposed and not known to be applied. */
+  readonly #checkpointsInFlight = new Map<bigint, LeaseCheckpoint>();
   /** Renewals of leases that have expired and are not revoked yet. */
   readonly #waitingForRevoke = new Map<bigint, (() => void)[]>();
 
@@ -156,10 +156,14 @@ export class LeaseExpiry {
     if (!this.#hasCheckpoint(known)) return this.#renewInMemory(renewal);
     // A renewal restores only the TTL that remained at the last checkpoint. Clear the checkpoint first, so that the
     // lease gets its full TTL here and under the next leader.
+    const cleared = this.#checkpointsInFlight.get(id);
     this.#proposeCheckpoints([{ ID: id, remainingTTL: 0n }], (error) => {
       if (error?.reason === "notLeader") return elsewhere();
       if (error !== undefined) return callback(error, 0);
       if (!this.#parts.lessor.isPrimary) return elsewhere();
+      const latest = this.#checkpointsInFlight.get(id);
+      if (latest !== undefined && latest !== cleared) return this.#renewKnown(known, renewal);
+      this.#checkpointsInFlight.delete(id);
       this.#renewInMemory(renewal);
     });
   }
@@ -230,7 +234,7 @@ export class LeaseExpiry {
         ID: id,
         remainingTTL: BigInt(remainingTtlSeconds),
       }));
-      for (const { id } of due) this.#checkpointsInFlight.add(id);
+      for (const checkpoint of due) this.#checkpointsInFlight.set(checkpoint.id, checkpoint);
       this.#proposeCheckpoints(checkpoints, (failure) => {
         // An entry that timed out may still be applied.
         if (failure === undefined) for (const { id } of due) this.#checkpointsInFlight.delete(id);

@@ -34,7 +34,7 @@ import {
  */
 export const txnDepthMax = 512;
 /** With a larger `--max-txn-ops`, an upstream member can propose a deeper one. The stack suffices for this depth. */
-export const entryTxnDepthMax = 1_536;
+export const entryTxnDepthMax = 1_024;
 
 export const txnFields = [undefined, "Compare", "Success", "Failure"];
 const opFields = [undefined, "RequestRange", "RequestPut", "RequestDeleteRange", "RequestTxn"];
