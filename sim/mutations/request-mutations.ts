@@ -58,9 +58,13 @@ export const requestMutations = {
     what: "the revocation of an expired lease outlives the leader's term and is forwarded to the next leader",
     hints: { faults: ["fullWriteBuffer"], fills: false, pace: { meanMs: 2_000, longestMs: 3_000 } },
     plant: () =>
-      wrap(Consensus.prototype, "proposeAsLeader", function (this: Consensus, _proposeAsLeader, ...proposal) {
-        this.propose(...proposal);
-      }),
+      wrap(
+        Consensus.prototype,
+        "proposeAsLeader",
+        function (this: Consensus, _proposeAsLeader, kind, request, callback, caller) {
+          this.propose(kind, request, callback, caller);
+        },
+      ),
   },
 } as const satisfies Record<string, Mutation>;
 
