@@ -195,7 +195,7 @@ test.each([
     for (const { virtual } of [leader, other]) cluster.internet.cut(follower.virtual.host, virtual.host);
     await enableAuth(served);
     await cluster.scheduler.runUntil(() => follower.member.raft.leaderId === 0n);
-    const outcome = outcomeOf(follower.send(method as Method<object, unknown>, fields));
+    const outcome = outcomeOf(follower.send<object, unknown>(method, fields));
     await cluster.scheduler.runFor(100);
     cluster.internet.healAll();
     expect(await cluster.run(outcome)).toBe("user name is empty");
