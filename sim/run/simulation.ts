@@ -9,7 +9,6 @@
  */
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
 import { Wal } from "../../src/storage/wal/wal.ts";
-import { QuotaController } from "../../src/server/space/quota-controller.ts";
 import { CrashedError, SeededRandom } from "../../src/platform/virtual/index.ts";
 import { checkHistory } from "../checkers/check-history.ts";
 import { RaftInvariants } from "../checkers/raft-invariants.ts";
@@ -23,6 +22,7 @@ import { runWatcher } from "../workload/watcher.ts";
 import { startWorkloads } from "../workload/workloads.ts";
 import { repeatRequestIds, resetClockAtBoot } from "../world/colliding-ids.ts";
 import { dataDir, type Ending, type Machine } from "../world/machine.ts";
+import { observeCompactions } from "../world/observe-compactions.ts";
 import { observeRaft } from "../world/observe-raft.ts";
 import { observeRevisions } from "../world/observe-revisions.ts";
 import { World } from "../world/world.ts";
@@ -147,24 +147,8 @@ class Simulation {
     this.#report({ checker: "process", message: "an error that nobody handles", story });
   }
 
-  /** Those of the members themselves change what clients see. @returns what ends it. */
   recordCompactions(): Undo {
-    const { operations } = this.#recording;
-    const now = (): number => this.#world.nowMs;
-    return wrap(QuotaController.prototype, "compact", async function (this: QuotaController, compact, revision) {
-      const outcome = { kind: "unknown", message: "no answer to the end" } as const;
-      const operation = {
-        client: 903,
-        request: { kind: "compact", revision },
-        call: now(),
-        endpoint: "a member",
-      } as const;
-      const position = operations.push({ ...operation, return: null, outcome }) - 1;
-      const error = await compact.call(this, revision);
-      const result = { kind: "compact", revision: 0 } as const;
-      if (error === undefined) operations[position] = { ...operation, return: now(), outcome: { kind: "ok", result } };
-      return error;
-    });
+    return observeCompactions(this.#recording.operations, () => this.#world.nowMs);
   }
 
   observeQuota(): Undo {

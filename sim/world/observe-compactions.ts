@@ -1,0 +1,29 @@
+/** Records the compactions that members propose themselves, because they explain the "compacted" errors of clients. */
+import { Proposals } from "../../src/server/consensus/proposals.ts";
+import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
+import type { Operation } from "../history/history.ts";
+import { type Undo, wrap } from "./wrap.ts";
+
+const client = 903;
+
+/** @returns what ends the observation. */
+export function observeCompactions(operations: Operation[], now: () => number): Undo {
+  const undos = (["propose", "proposeAsLeader"] as const).map((method) =>
+    wrap(Proposals.prototype, method, function (this: Proposals, propose, kind, bytes, callback, nowMs, caller?) {
+      // A client's request has a caller, and the client records it.
+      if (kind !== "compaction" || caller !== undefined)
+        return propose.call(this, kind, bytes, callback, nowMs, caller);
+      const request = { kind: "compact", revision: Number(CompactionRequest.decode(bytes).revision) } as const;
+      const operation = { client, request, call: now(), endpoint: "a member" };
+      const position = operations.length;
+      operations.push({ ...operation, return: null, outcome: { kind: "unknown", message: "no response" } });
+      const record: typeof callback = (error, result) => {
+        const outcome = { kind: "ok", result: { kind: "compact", revision: 0 } } as const;
+        if (error === undefined) operations[position] = { ...operation, return: now(), outcome };
+        callback(error, result);
+      };
+      return propose.call(this, kind, bytes, record, nowMs, caller);
+    }),
+  );
+  return () => undos.forEach((undo) => undo());
+}
