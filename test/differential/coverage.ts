@@ -1,6 +1,6 @@
 /**
  * Reports the code of the apply path that no run reached. The members run a bundle with a source map and write V8's
- * block coverage when they exit; a member that is killed contributes nothing.
+ * block coverage when they exit; so they are stopped gracefully where a plan kills them.
  */
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -54,7 +54,8 @@ export class Coverage {
     const command = join(this.#folder, "etcd");
     writeFileSync(command, '#!/usr/bin/env node\nrequire("./etcd.cjs");\n', { mode: 0o755 });
     this.instrumented = { command, env: { NODE_V8_COVERAGE: this.#output } };
-    this.#text = readFileSync(this.#bundle, "utf8");
+    this.#text = withShortSteps(readFileSync(this.#bundle, "utf8"));
+    writeFileSync(this.#bundle, this.#text);
     this.#isReached = new Uint8Array(this.#text.length);
   }
 
@@ -115,6 +116,13 @@ export class Coverage {
     }
     return gaps;
   }
+}
+
+/** Makes small requests pause between steps, as large ones do. The length is unchanged, so the source map stays valid. */
+function withShortSteps(bundle: string): string {
+  const usual = "constructor(unitsPerStep = 512,";
+  if (!bundle.includes(usual)) throw new Error("the default step size of WorkMeter was not found in the bundle");
+  return bundle.replace(usual, "constructor(unitsPerStep =   8,");
 }
 
 function gapAt(file: string, line: number, column: number): Gap {

@@ -11,7 +11,7 @@ import { Connection } from "./connection.ts";
 import type { Program, Setup } from "./plan.ts";
 
 /** The common name of the client certificate, and therefore the user of a request without a token. */
-const certificateUser = "u1";
+export const certificateUser = "u1";
 
 export const maxRequestBytes = 128 << 10;
 const smallQuotaBytes = 400 << 10;
@@ -128,10 +128,13 @@ export class Deployment {
     return this.launch(member, ["--initial-cluster-state=existing"]);
   }
 
-  async close(): Promise<void> {
+  stop(member: Member, signal: "SIGTERM" | "SIGKILL"): Promise<void> {
     // V8 writes coverage only at a normal exit.
-    const signal = this.#instrumented === undefined ? "SIGKILL" : "SIGTERM";
-    await Promise.all(this.members.map((member) => member.stop(member.program === "quorate" ? signal : "SIGKILL")));
+    return member.stop(this.#instrumented !== undefined && member.program === "quorate" ? "SIGTERM" : signal);
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.members.map((member) => this.stop(member, "SIGKILL")));
     this.#learner.close();
     removeFolder(this.folder);
   }

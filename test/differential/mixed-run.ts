@@ -100,7 +100,7 @@ export class MixedRun {
     if (canSwap) await Promise.all(this.#inFlight);
     this.#restarting = member;
     this.#restart = (async () => {
-      await member.stop(restart);
+      await this.#deployment.stop(member, restart);
       if (canSwap) member.program = member.program === "quorate" ? "upstream" : "quorate";
       await this.#deployment.launch(member);
       this.#restarting = undefined;

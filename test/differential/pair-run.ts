@@ -99,7 +99,7 @@ export class PairRun {
   async #restart({ restart }: Restart): Promise<void> {
     await this.#closeStreams();
     await this.#onBoth(async ({ member, session }) => {
-      await member.stop(restart);
+      await this.#deployment.stop(member, restart);
       await this.#deployment.launch(member);
       // Which simple tokens survive depends on how much of the WAL is replayed.
       session.forgetTokens();

@@ -49,6 +49,16 @@ function newUser(dice: Dice): Message {
 
 const auth = (method: string, request: Message = {}): Request => ({ call: `Auth/${method}`, request });
 
+/** Most of these are rejected while authentication is enabled, and otherwise prevent enabling it. */
+const rootRequests = [
+  auth("UserDelete", { name: "root" }),
+  auth("UserRevokeRole", { name: "root", role: "root" }),
+  auth("RoleAdd", { name: "root" }),
+  auth("RoleGet", { role: "root" }),
+  auth("RoleDelete", { role: "root" }),
+  auth("AuthEnable"),
+];
+
 /** Draws requests, and remembers permissions in order to revoke and overwrite them. */
 export class AuthRequests {
   readonly #dice: Dice;
@@ -76,6 +86,16 @@ export class AuthRequests {
     ];
   }
 
+  /** Deletes a user during a login and recreates it. `meanwhile` is sent with that user's token or certificate. */
+  recreation(name: string): { before: Request[]; meanwhile: Request[]; after: Request[] } {
+    const role = this.#dice.pick(roles);
+    return {
+      before: [auth("UserDelete", { name }), auth("Authenticate", { name, password })],
+      meanwhile: [auth("UserList"), auth("RoleGet", { role }), { call: "KV/Put", request: { key: "a" } }],
+      after: [auth("UserAdd", { name, password }), auth("UserGrantRole", { user: name, role })],
+    };
+  }
+
   next(): Request {
     const dice = this.#dice;
     const [user, role] = [name(dice, users), name(dice, roles)];
@@ -96,6 +116,7 @@ export class AuthRequests {
       [0.3, () => auth("RoleGrantPermission", { name: role })],
       [3, () => this.#revoke(role)],
       [1, () => auth("AuthStatus")],
+      [2, () => dice.pick(rootRequests)],
       [2, () => auth("Authenticate", { name: user, password: dice.pick([password, password, "other", ""]) })],
       [0.1, () => auth(dice.pick(["UserAdd", "RoleAdd"]), { name: longName() })],
     ]);

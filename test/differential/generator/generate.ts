@@ -1,5 +1,6 @@
 /** Draws a plan from a seed. Each seed also draws the weights of the services, so plans differ in character. */
 import type { Release } from "../../interop/go-etcd.ts";
+import { certificateUser } from "../deployment.ts";
 import { methodOf } from "../message.ts";
 import { type Call, forger, type Mode, type Plan, type Setup, type Step } from "../plan.ts";
 import { AuthRequests, unusualNames, users } from "./auth.ts";
@@ -60,6 +61,7 @@ class Generator {
       [1000, () => dice.weighted(requests)],
       [usesAuth ? 12 : 1, () => this.#toggleAuth()],
       [usesAuth ? 3 : 0, () => this.#probePermissions()],
+      [usesAuth ? 2 : 0, () => this.#recreateUser()],
       [5, () => this.#duringAlarm(requests)],
       [isPair ? 30 : 0, () => this.#watch()],
       [isPair ? 10 : 3, () => this.#steps.push({ check: true })],
@@ -132,6 +134,14 @@ class Generator {
         dice.list(3, 12, () => dice.weighted(requests));
       }
     }
+  }
+
+  #recreateUser(): void {
+    const user = this.#dice.pick([certificateUser, ...users]);
+    const { before, meanwhile, after } = this.#auth.recreation(user);
+    for (const request of before) this.#add(request, 1);
+    for (const request of meanwhile) this.#steps.push({ ...request, as: user });
+    for (const request of after) this.#add(request, 1);
   }
 
   /** Small transactions, each of which one permission check decides. Half of the ranges are inverted. */
