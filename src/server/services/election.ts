@@ -15,6 +15,7 @@ import {
   type LeaderKey,
 } from "../../wire/gen/v3electionpb/v3election.ts";
 import type { KeyValue } from "../../wire/hot/types.ts";
+import { saturate } from "../../wire/hot/words.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
 import type { IdentifiedCall } from "./callers.ts";
 import { CallerGone, createRevisionIs, LocalClient, put, type RecipeCall } from "./local-client.ts";
@@ -97,7 +98,7 @@ export class ElectionService {
   }
 
   async #proclaimAs(client: LocalClient, { key, rev, lease }: LeaderKey, value: Uint8Array): Promise<number> {
-    const { succeeded, revision } = await client.txn([createRevisionIs(key, Number(rev))], [put(key, value, lease)]);
+    const { succeeded, revision } = await client.txn([createRevisionIs(key, saturate(rev))], [put(key, value, lease)]);
     if (!succeeded) throw new EtcdError("electionNotLeader");
     return revision;
   }
@@ -112,7 +113,7 @@ export class ElectionService {
     if (leader === undefined) throw new EtcdError("electionMissingLeader");
     const { key, rev } = leader;
     const remove = { kind: "deleteRange", deleteRange: { key, rangeEnd: new Uint8Array(0), prevKv: false } } as const;
-    const { revision } = await this.#clientOf(call).txn([createRevisionIs(key, Number(rev))], [remove]);
+    const { revision } = await this.#clientOf(call).txn([createRevisionIs(key, saturate(rev))], [remove]);
     return { header: this.#context.coldHeader(revision) };
   }
 

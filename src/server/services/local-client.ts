@@ -60,6 +60,7 @@ export class LocalClient {
   }
 
   async txn(compare: Compare[], success: RequestOp[], failure: RequestOp[] = []): Promise<TxnOutcome> {
+    if (compare.some(({ key }) => key.length === 0)) throw new EtcdError("recipeEmptyKey");
     const request = { compare, success, failure };
     const { revision, response } = await resultOf<TxnResult>((callback, reject) => {
       const steps = this.#context.proposer.proposeTxn(this.#call, encodeTxnRequest(request), request, callback);

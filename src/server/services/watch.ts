@@ -23,6 +23,7 @@ import {
 import { EtcdError, statusText } from "../../wire/errors.ts";
 import type { WatchResponse } from "../../wire/hot/types.ts";
 import { encodeWatchResponseHead } from "../../wire/hot/watch.ts";
+import { saturate } from "../../wire/hot/words.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
 import type { EndSpan } from "../contract/stream-tracer.ts";
 import type { Label } from "../statistics/label.ts";
@@ -326,10 +327,4 @@ class WatchSession implements WatchSink {
       this.#context.header(revision),
     );
   }
-}
-
-function saturate(value: bigint): number {
-  const limit = BigInt(Number.MAX_SAFE_INTEGER);
-  if (value > limit) return Number.MAX_SAFE_INTEGER;
-  return value < -limit ? -Number.MAX_SAFE_INTEGER : Number(value);
 }

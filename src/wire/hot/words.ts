@@ -33,3 +33,10 @@ export function toUint64(low: number, high: number): bigint {
   words[HIGH] = high;
   return uint64[0];
 }
+
+/** An int64 as the codecs hold it: saturated at ±(2^53 - 1). They cannot encode a larger number. */
+export function saturate(value: bigint): number {
+  const limit = BigInt(Number.MAX_SAFE_INTEGER);
+  if (value > limit) return Number.MAX_SAFE_INTEGER;
+  return value < -limit ? -Number.MAX_SAFE_INTEGER : Number(value);
+}

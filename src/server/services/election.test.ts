@@ -1,0 +1,40 @@
+import { expect, test } from "vitest";
+import { call, ServiceMember } from "../../../test/support/service-member.ts";
+import {
+  ProclaimRequest,
+  ProclaimResponse,
+  ResignRequest,
+  ResignResponse,
+} from "../../wire/gen/v3electionpb/v3election.ts";
+
+const proclaim = {
+  path: "/v3electionpb.Election/Proclaim",
+  request: ProclaimRequest,
+  response: ProclaimResponse,
+  repeatable: false,
+};
+const resign = {
+  path: "/v3electionpb.Election/Resign",
+  request: ResignRequest,
+  response: ResignResponse,
+  repeatable: false,
+};
+
+test.each([2n ** 56n, 2n ** 63n - 1n, -(2n ** 63n)])(
+  "a leader key with the revision %s is not the leader's",
+  async (rev) => {
+    const running = await ServiceMember.start();
+    const { client } = running.connect();
+    const leader = { name: Buffer.from("e"), key: Buffer.from("e/1"), rev, lease: 0n };
+    await expect(running.run(call(client, proclaim, { leader }))).rejects.toThrow("not leader");
+    expect((await running.run(call(client, resign, { leader }))).header?.revision).toBe(1n);
+  },
+);
+
+test("a leader key without a key is rejected, so the empty key is never written", async () => {
+  const running = await ServiceMember.start();
+  const { client } = running.connect();
+  const leader = { name: Buffer.from("e") };
+  await expect(running.run(call(client, proclaim, { leader }))).rejects.toThrow("key is not provided");
+  await expect(running.run(call(client, resign, { leader }))).rejects.toThrow("key is not provided");
+});
