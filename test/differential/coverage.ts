@@ -120,15 +120,14 @@ export class Coverage {
 
 /** Makes small requests pause between steps, as large ones do. The length is unchanged, so the source map stays valid. */
 function withShortSteps(bundle: string): string {
-  const usual = "constructor(unitsPerStep = 512,";
-  if (!bundle.includes(usual)) throw new Error("the default step size of WorkMeter was not found in the bundle");
-  return bundle.replace(usual, "constructor(unitsPerStep =   8,");
+  const usual = /(constructor\(unitsPerStep\d* = )512/;
+  if (!usual.test(bundle)) throw new Error("the default step size of WorkMeter was not found in the bundle");
+  return bundle.replace(usual, "$1  8");
 }
 
 function gapAt(file: string, line: number, column: number): Gap {
   const lines = readFileSync(file, "utf8").split("\n");
-  const declaration =
-    /^(export |function|const )|^ {2}(?!if |for |while |switch |return |const |let )[*#\w ]+\(.*[{(]$/;
+  const declaration = /^(export |function|const )|^ {2}(?! |(if|for|while|switch|return|const|let) )[*#\w ]+\(.*[{(]$/;
   const owner = lines.slice(0, line + 1).findLast((text) => declaration.test(text)) ?? "";
   return {
     file,

@@ -53,6 +53,12 @@ interface Job {
 
 const replayFolder = "test/differential/replays";
 
+/** Between them, these seeds draw JWTs, Raft snapshots, a small quota, a replacement and a downgrade. */
+const ciRuns = [
+  { seed: 5, steps: 600, tls: true },
+  { seed: 6, steps: 1000 },
+];
+
 const targets: readonly { mode: Mode; version: Release }[] = [
   ...releases.filter((version) => version !== "3.5").map((version) => ({ mode: "pair" as const, version })),
   ...releases.map((version) => ({ mode: "mixed" as const, version })),
@@ -84,10 +90,7 @@ function* jobs(): Generator<Job> {
       name.endsWith(".json"),
     );
     yield* files.sort().map((name) => replayJob(join(replayFolder, name)));
-    for (const target of targets) {
-      yield generatedJob({ ...target, seed: 1, steps });
-      yield generatedJob({ ...target, seed: 2, steps, tls: true });
-    }
+    for (const target of targets) yield* ciRuns.map((run) => generatedJob({ ...target, ...run }));
     return;
   }
   const deadline = performance.now() + wholeNumber(options.seconds ?? "0") * 1000;

@@ -52,7 +52,12 @@ export function concurrencyRequest(dice: Dice): Request {
   const lease = 1 + dice.below(3);
   const name = `k${lease}`;
   const key = `${name}/${lease}`;
-  const leader = dice.maybe(0.9, () => ({ name, key, rev: revision(dice), lease }));
+  const leader = dice.maybe(0.9, () => ({
+    name,
+    key: dice.pick([key, key, "a", ""]),
+    rev: dice.chance(0.3) ? 0 : revision(dice),
+    lease,
+  }));
   return dice.pick<Request>([
     { call: "Lock/Lock", request: { name, lease } },
     { call: "Lock/Unlock", request: { key } },
