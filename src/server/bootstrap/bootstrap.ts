@@ -95,6 +95,7 @@ async function startNew(context: Context): Promise<Bootstrapped> {
   const backend = await openBackend(context);
   try {
     if (readConsistentIndex(backend) > 0) refuseWithoutWal(dirs.backendPath, dirs.walDir);
+    await defragmentIfWorthIt(backend, config.bootstrapDefragThresholdMegabytes, log);
     const { memberId, clusterId, hardState, entries } = cluster;
     const metadata = Metadata.encode({ NodeID: memberId, ClusterID: clusterId }).finish();
     const wal = await Wal.create(platform.disk, dirs.walDir, metadata, walOptions(context));
