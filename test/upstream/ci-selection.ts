@@ -8,4 +8,5 @@ export const ciSelection: readonly string[] = [
   "TestV2DeprecationNotYet",
   "TestV2DeprecationWriteOnlyWAL",
   "TestCtlV3Version",
+  "TestBootstrapDefragFlag",
 ];

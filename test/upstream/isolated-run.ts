@@ -46,7 +46,7 @@ export async function runIsolated(suite: Suite, test: string, options: RunOption
     const binDir = await binDirFor(options, temporary);
     const flags = ["-test.v", "-test.run", pattern, `-test.timeout=${timeoutSeconds}s`, "-bin-dir", binDir];
     const child = spawn("unshare", [...unshareArguments, suite.executable, ...flags, ...suite.flags], {
-      cwd: suite.directory,
+      cwd: await workingDirectory(suite, temporary),
       env: { PATH: process.env["PATH"], TMPDIR: temporary, EXPECT_DEBUG: "true", RESULTS_DIR: dirname(logFile) },
       stdio: ["ignore", log.fd, log.fd],
     });
@@ -56,6 +56,14 @@ export async function runIsolated(suite: Suite, test: string, options: RunOption
     await log.close();
     await rm(temporary, { recursive: true, force: true });
   }
+}
+
+/** Some tests create a data directory in the working directory, where it would affect later tests. Certificates are in `../fixtures`. */
+async function workingDirectory(suite: Suite, temporary: string): Promise<string> {
+  const directory = join(temporary, "work");
+  await mkdir(directory);
+  await symlink(join(suite.directory, "../fixtures"), join(temporary, "fixtures"));
+  return directory;
 }
 
 async function binDirFor({ binDir, etcdctl }: RunOptions, temporary: string): Promise<string> {

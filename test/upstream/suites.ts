@@ -17,7 +17,7 @@ const splitTests = new Map([
 export interface Suite {
   readonly executable: string;
   readonly flags: readonly string[];
-  /** The working directory, relative to which the tests find their certificates. */
+  /** The directory of the Go package. */
   readonly directory: string;
   readonly tests: readonly string[];
 }
