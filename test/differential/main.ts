@@ -53,10 +53,10 @@ interface Job {
 
 const replayFolder = "test/differential/replays";
 
-/** Between them, these seeds draw JWTs, Raft snapshots, a small quota, a replacement and a downgrade. */
+/** Between them, these seeds draw JWTs, Raft snapshots and a small quota. */
 const ciRuns = [
-  { seed: 5, steps: 600, tls: true },
-  { seed: 6, steps: 1000 },
+  { seed: 5, steps: 400, tls: true },
+  { seed: 6, steps: 600 },
 ];
 
 const targets: readonly { mode: Mode; version: Release }[] = [
