@@ -8,7 +8,7 @@ import { abridged, describe, firstMismatch } from "./mismatch.ts";
 import type { Call, Difference, Plan, Restart, Step, Watch } from "./plan.ts";
 import { comparable, hasComparableCaller, withoutIdentity } from "./responses.ts";
 import { Session } from "./session.ts";
-import { avoidances } from "./upstream-defects.ts";
+import { avoidances, putsDeletedKey } from "./upstream-defects.ts";
 import { WatchStream } from "./watch-stream.ts";
 
 interface Side {
@@ -28,6 +28,8 @@ export class PairRun {
   readonly #plan: Plan;
   readonly #deployment: Deployment;
   readonly #sides: Side[];
+  /** The revisions of the transactions that may have put a key after deleting it. */
+  readonly #rewrites = new Set<number>();
   /** Once the states differ, later differences mean nothing. */
   #mayHaveDiverged = false;
 
@@ -64,7 +66,9 @@ export class PairRun {
   async #call(step: Call): Promise<void> {
     const { setup, demonstrates } = this.#plan;
     const situation = { ...setup, proposer: "upstream", isAuthEnabled: true, alarms: new Set<number>() } as const;
-    if (avoidances(step, situation, demonstrates).has("skip")) return;
+    const [{ session: first }] = this.#sides;
+    const compactsAtRewrite = this.#rewrites.has(first.compactionRevisionOf(step));
+    if (avoidances(step, { ...situation, compactsAtRewrite }, demonstrates).has("skip")) return;
     // Whether a lagging watcher is canceled, and whether an event has its previous value, depends on timing.
     if (step.call === "KV/Compact") await this.#onBoth(({ streams }) => Promise.all(streams.map(drain)));
     const [left, right] = await this.#onBoth(async ({ member, session }) => {
@@ -77,6 +81,7 @@ export class PairRun {
       }
       return comparable(step, outcome, session, setup.version);
     });
+    if (putsDeletedKey(step)) this.#rewrites.add(first.revision);
     const mismatch = firstMismatch(left, right);
     if (mismatch === undefined) return;
     const [ours, theirs] = [left, right].map((outcome) => textOf(outcome, "message").slice(0, 80) || "OK");
@@ -84,8 +89,7 @@ export class PairRun {
     this.#report(`${step.call}: ${ours === theirs ? field : `${ours} / ${theirs}`}`, left, right, abridged(step));
     const isHarmless =
       (readOnlyMethod.test(step.call) && step.call !== "KV/DeleteRange") || (ours !== "OK" && theirs !== "OK");
-    const [first, second] = this.#sides.map(({ session }) => session.revision);
-    if (!isHarmless || first !== second) this.#mayHaveDiverged = true;
+    if (!isHarmless || first.revision !== this.#sides[1].session.revision) this.#mayHaveDiverged = true;
   }
 
   #watch(step: Watch): Promise<unknown> {

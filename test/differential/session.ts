@@ -40,7 +40,7 @@ export class Session {
     const method = methodOf(step.call);
     const token = await this.tokenOf(member, step.as, timeoutMs);
     const request = encode(method.request, this.#withLearnerPort(step.request), this.resolve);
-    const compactionRevision = step.call === "KV/Compact" ? this.#integer(textOf(step.request, "revision")) : 0;
+    const compactionRevision = this.compactionRevisionOf(step);
     const responses: Message[] = [];
     const stream = member.connection.open(method.path, token, (bytes) =>
       responses.push(decode(method.response, bytes)),
@@ -86,6 +86,11 @@ export class Session {
       if (code === 0) this.#tokens.set(user, textOf(responses[0], "token"));
     }
     return this.#tokens.get(user);
+  }
+
+  /** 0 for any other request. */
+  compactionRevisionOf({ call, request }: Call): number {
+    return call === "KV/Compact" ? this.#integer(textOf(request, "revision")) : 0;
   }
 
   forgetTokens(): void {

@@ -15,6 +15,8 @@ export interface Situation {
   readonly isAuthEnabled: boolean;
   /** The types of the active alarms. */
   readonly alarms: ReadonlySet<number>;
+  /** Pair only: the request compacts at the revision of a transaction that {@link putsDeletedKey}. */
+  readonly compactsAtRewrite?: boolean;
 }
 
 export type Avoidance =
@@ -45,7 +47,20 @@ const defects: readonly Defect[] = [
     // previous value, and every member panics, again at each restart.
     name: "put-after-open-delete",
     avoid: ({ call, request }, situation) =>
-      call === "KV/Txn" && reusesDeletedKey(request, []) && rejectedByQuorate(situation),
+      call === "KV/Txn" && reusesDeletedKey(request, [], needsKey) && rejectedByQuorate(situation),
+  },
+  {
+    // If a revision deletes a key and then puts it, a compaction at exactly that revision keeps only the tombstone. The
+    // member exits when it reads the key. In a concurrent run the revision of a transaction can be unknown.
+    name: "compaction-loses-key",
+    avoid: (step, { mode, compactsAtRewrite }) =>
+      (mode === "pair" ? compactsAtRewrite === true : putsDeletedKey(step)) && "skip",
+  },
+  {
+    // 3.5.30 stores the learner flag of the entry, which upstream never sets. Later releases keep the stored flag.
+    name: "update-promotes-learner",
+    avoid: ({ call }, { version, proposer }) =>
+      version === "3.5" && call === "Cluster/MemberUpdate" && proposer === "upstream" && "through quorate",
   },
   {
     // The applier returns neither a response nor an error, and the proposer dereferences nil.
@@ -126,6 +141,13 @@ export function activatedAlarm({ call, request }: Call): number {
   return isActivation ? numberOf(request, "alarm") : 0;
 }
 
+/** Whether a put may follow a delete of its key, which only a delete to the end of the key space allows. */
+export function putsDeletedKey({ call, request }: Call): boolean {
+  return call === "KV/Txn" && reusesDeletedKey(request, [], (put) => put !== undefined);
+}
+
+const needsKey = (put: Message | undefined): boolean => isSet(put, "ignore_value") || isSet(put, "ignore_lease");
+
 const branchesOf = (txn: Message): Message[][] => [messagesOf(txn, "success"), messagesOf(txn, "failure")];
 
 function hasPut(txn: Message, includesNested: boolean): boolean {
@@ -135,7 +157,7 @@ function hasPut(txn: Message, includesNested: boolean): boolean {
 }
 
 /** @param deletedFrom - the start keys of the open-ended deletes that may run earlier. This function adds to it. */
-function reusesDeletedKey(txn: Message, deletedFrom: string[]): boolean {
+function reusesDeletedKey(txn: Message, deletedFrom: string[], counts: (put: Message | undefined) => boolean): boolean {
   const before = [...deletedFrom];
   return branchesOf(txn).some((ops) => {
     const starts = [...before];
@@ -144,9 +166,8 @@ function reusesDeletedKey(txn: Message, deletedFrom: string[]): boolean {
         messageOf(op, field),
       );
       if (textOf(deletion, "range_end") === "\0") starts.push(textOf(deletion, "key"));
-      const needsKey = isSet(put, "ignore_value") || isSet(put, "ignore_lease");
-      if (needsKey && starts.some((start) => start <= textOf(put, "key"))) return true;
-      return nested !== undefined && reusesDeletedKey(nested, starts);
+      if (counts(put) && starts.some((start) => start <= textOf(put, "key"))) return true;
+      return nested !== undefined && reusesDeletedKey(nested, starts, counts);
     });
     deletedFrom.push(...starts);
     return isReused;
