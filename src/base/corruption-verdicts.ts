@@ -44,7 +44,10 @@ export interface SnapshotVotes {
 
 export type SnapshotVerdict = "confirmed" | "disputed" | "unknown";
 
-/** The copy is its sender's vote, which alone confirms it only if no witness can ever have an opinion. */
+/**
+ * The copy is its sender's vote, which alone confirms it only if no witness can ever have an opinion. The receiver then
+ * checks the copy against its own database.
+ */
 export function snapshotVerdict({ witnesses, agreeing, differing, declining }: SnapshotVotes): SnapshotVerdict {
   if (!isMajority(1 + agreeing, 1 + agreeing + differing)) return "disputed";
   return agreeing > 0 || declining === witnesses ? "confirmed" : "unknown";

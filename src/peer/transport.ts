@@ -389,9 +389,8 @@ export class PeerTransport {
     }
     const peer = this.#peers.get(from);
     if (peer === undefined) {
-      const isKnown = this.#remotes.has(from);
       this.addRemote(from, peerIdentityOf(exchange).peerUrls);
-      if (!isKnown && this.#remotes.has(from)) this.#handlers.connectionChanged?.(from, true);
+      if (this.#remotes.has(from)) this.#handlers.unknownPeerDialed?.(from);
       this.#refuseStream("failed to find remote peer in cluster", {
         ...sender,
         "cluster-id": formatId(this.#local.clusterId),

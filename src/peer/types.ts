@@ -26,6 +26,8 @@ export interface PeerHandlers {
   receive(message: Message): boolean;
   /** A peer has dialed a stream, or has become unreachable. It may have restarted. */
   connectionChanged?(memberId: bigint, isConnected: boolean): void;
+  /** A peer that is not in the membership has requested a stream. It repeats the request until it is accepted. */
+  unknownPeerDialed?(memberId: bigint): void;
   /** True for a member that was removed from the cluster. */
   isRemoved(memberId: bigint): boolean;
   /** A message to this peer was lost; the core probes it from now on. */

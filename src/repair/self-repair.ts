@@ -14,6 +14,7 @@ import { parseUrlsMap } from "../membership/peer-urls.ts";
 import { type ClusterMembers, PeerClient } from "../peer/client.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
+import type { LogHistory } from "../server/cluster/log-history.ts";
 import { peerDial } from "../server/cluster/peer-dial.ts";
 import { peerDialTimeoutMs } from "../server/cluster/peers.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
@@ -50,6 +51,13 @@ const requestMs = 5_000;
 
 class SecondClusterError extends Error {
   override readonly name = "SecondClusterError";
+
+  constructor(evidence: string) {
+    super(
+      `${evidence}, so they may have bootstrapped a second cluster. Nothing was changed. To keep this member's data, ` +
+        "stop all members and run `quorate recover` with only its directory; to discard it, run `quorate member replace`",
+    );
+  }
 }
 
 /** @returns undefined when the error is no reason for a repair, or there can be none; the log says why. */
@@ -96,11 +104,16 @@ function refuseSecondCluster(repair: SelfRepair): Promise<void> {
     );
     const own = lists.flatMap((list) => list?.members.filter((member) => isOwn(repair.config, member)) ?? []);
     if (own.length === 0 || own.some((member) => isPublished(member) || member.name === "")) return;
-    throw new SecondClusterError(
-      "the peers have never seen this member start, so they may have bootstrapped a second cluster. Nothing was " +
-        "changed. To keep this member's data, stop all members and run `quorate recover` with only its directory; to " +
-        "discard it, run `quorate member replace`",
-    );
+    throw new SecondClusterError("the peers have never seen this member start");
+  });
+}
+
+/** The peers may know this member from a start on another directory. The intact WAL then shows the difference. */
+function refuseOtherLog(repair: SelfRepair, own: LogHistory, source: MemberReport): Promise<void> {
+  return withPeerClient(repair, async (client) => {
+    const history = await Promise.any(source.peerUrls.map((url) => client.history(url, own.committed, requestMs)));
+    if (own.compare(history?.entries ?? []) !== "different") return;
+    throw new SecondClusterError("the peers have committed other Raft entries than this member");
   });
 }
 
@@ -118,7 +131,8 @@ async function replaceDatabase(repair: SelfRepair): Promise<Repaired> {
   const access = accessTo(repair, await askOthers(repair, self));
   const aside = join(directory, brokenName("db", clock));
   return withVerifiedCopy(repair, access, async ({ source, path, corrupt }) => {
-    const { index } = await adoptDatabase({ config, platform, log, received: path, aside });
+    const checkLog = (own: LogHistory): Promise<void> => refuseOtherLog(repair, own, source);
+    const { index } = await adoptDatabase({ config, platform, log, received: path, aside, checkLog });
     log.warn("replaced the database with a verified copy; the old file is quarantined and may be removed", {
       endpoint: source.clientUrls[0],
       index,

@@ -182,6 +182,11 @@ function registerRaftMetrics(registry: MetricsRegistry, member: Member): void {
       return heartbeatGapMs === 0 ? [] : [{ value: heartbeatGapMs / 1000 }];
     },
   );
+  registry.gauge(
+    "quorate_server_database_unverified",
+    "1 while the database comes from a snapshot that no second member has confirmed.",
+    () => Number(!member.integrity.isVerified),
+  );
   registry.counter(
     "quorate_server_disk_stalls_total",
     "Total number of WAL stalls longer than an election timeout (noticed), and of the actions that this " +

@@ -22,6 +22,11 @@ export function registerNetworkMetrics(
       .filter(([, { active, disconnects }]) => active + disconnects > 0)
       .map(([id, { active }]) => ({ labels: link(id), value: active })),
   );
+  registry.gauge(
+    "quorate_network_isolated_peers",
+    "1 for each peer that is isolated because its history differs.",
+    () => member.integrity.isolatedMemberIds.map((id) => ({ labels: link(id), value: 1 })),
+  );
   registry.counter("etcd_network_disconnected_peers_total", "The total number of disconnected peers.", () =>
     peers()
       .filter(([, { disconnects }]) => disconnects > 0)

@@ -19,10 +19,11 @@ import type { WalSnapshot } from "../../storage/wal/wal-snapshot.ts";
 import { Wal } from "../../storage/wal/wal.ts";
 import { Metadata } from "../../wire/gen/etcdserverpb/etcdserver.ts";
 import type { Entry } from "../../wire/raft/types.ts";
+import { LogHistory } from "../cluster/log-history.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import { MismatchedDataError } from "../contract/start-error.ts";
 import { WalMetrics } from "../contract/wal-metrics.ts";
-import { newestSnapshot } from "./bootstrap.ts";
+import { memoryStorage, newestSnapshot } from "./bootstrap.ts";
 import { isWalInDataDirRoot } from "./data-dir.ts";
 import { behindDatabase, saveForced } from "./force-new-cluster.ts";
 
@@ -34,13 +35,16 @@ export interface Adoption {
   readonly received: string;
   /** The path to which the old database is moved. */
   readonly aside: string;
+  /** Rejects if the source of the database does not share this log. Nothing is changed then. */
+  readonly checkLog?: (log: LogHistory) => Promise<void>;
 }
 
 /**
  * @throws {CorruptionError} by rejection: the WAL or the received database is corrupt.
  * @throws {MismatchedDataError} by rejection: the database cannot be used for this member. Nothing is changed then.
  */
-export async function adoptDatabase({ config, platform, log, received, aside }: Adoption): Promise<{ index: number }> {
+export async function adoptDatabase(adoption: Adoption): Promise<{ index: number }> {
+  const { config, platform, log, received, aside, checkLog } = adoption;
   const { disk, clock, failpoints = failpointsOff } = platform;
   const snapDir = join(config.dataDir, "member", "snap");
   const walDir = config.walDir ?? join(config.dataDir, "member", "wal");
@@ -56,6 +60,7 @@ export async function adoptDatabase({ config, platform, log, received, aside }: 
   };
   const { wal, metadata, hardState, entries } = await Wal.open(disk, walDir, from, options, read);
   try {
+    await checkLog?.(new LogHistory(memoryStorage(snapshot, hardState, entries), { index: 0, term: 0 }));
     const backend = await Backend.open(disk, clock, log, received, { readOnly: true });
     const found = { snapshot, hardState, entries };
     let history;

@@ -308,7 +308,11 @@ function save(wal: Wal, hardState: HardState, entries: readonly Entry[]): Promis
   return promised((done) => wal.save(hardState, entries, true, done));
 }
 
-function memoryStorage(snapshot: Snapshot | undefined, hardState: HardState, entries: readonly Entry[]): MemoryStorage {
+export function memoryStorage(
+  snapshot: Snapshot | undefined,
+  hardState: HardState,
+  entries: readonly Entry[],
+): MemoryStorage {
   const storage = new MemoryStorage();
   if (snapshot !== undefined) storage.applySnapshot(snapshot);
   storage.setHardState(hardState);

@@ -60,7 +60,11 @@ export class ClusterComponents {
     const dialTimeoutMs = peerDialTimeoutMs(config);
     const client = new PeerClient({ platform, dialTimeoutMs, dial: peerDial(config, platform) });
     this.#client = client;
-    this.#verifier = new SnapshotVerifier({ ...parts, client });
+    this.#verifier = new SnapshotVerifier({
+      ...parts,
+      client,
+      isolate: (id, difference) => this.history.isolate(id, difference),
+    });
     this.snapshots = new SnapshotSource({ backend, clock, log, memberId });
     this.history = new HistoryCheck({
       ...parts,
@@ -129,6 +133,7 @@ export class ClusterComponents {
     this.integrity = new MemberIntegrity({
       ...checkParts,
       backend,
+      isolatedMemberIds: () => this.history.isolatedMemberIds,
       proposeAlarm: (request) => consensus.propose("alarm", request, () => undefined),
     });
     this.changes = new Reconfiguration({

@@ -8,6 +8,7 @@ import { compareWithPeers, type HashComparison, hashKv, type LocalHash, PRESENT 
 
 export interface IntegrityParts extends CorruptionCheckParts {
   readonly backend: { readonly size: number };
+  readonly isolatedMemberIds: () => readonly bigint[];
   readonly proposeAlarm: (request: Uint8Array) => void;
 }
 
@@ -20,6 +21,10 @@ export class MemberIntegrity implements DataIntegrity {
 
   get isVerified(): boolean {
     return this.#parts.isVerified();
+  }
+
+  get isolatedMemberIds(): readonly bigint[] {
+    return this.#parts.isolatedMemberIds();
   }
 
   async compare(hash: KeyValueHash): Promise<"undisputed" | "disputed" | "outvoted"> {

@@ -16,8 +16,9 @@ import { type Message, MessageType, NONE } from "../../wire/raft/types.ts";
 import { requestTimeoutMs } from "../contract/config.ts";
 import { UsedIdError } from "../contract/start-error.ts";
 import { raiseAlarm } from "./corruption-check.ts";
-import { BOOTSTRAP_TERM, LogHistory } from "./log-history.ts";
+import { LogHistory } from "./log-history.ts";
 import { type Admission, type GateCheck, PeerGate, type PeerGateParts } from "./peer-gate.ts";
+import { recallRestore } from "./restored-marker.ts";
 import { type Difference, StateComparison, type StateComparisonParts } from "./state-comparison.ts";
 import { writeUsedIdMarker } from "./used-id-marker.ts";
 
@@ -66,7 +67,7 @@ export class HistoryCheck {
     this.log = new LogHistory(storage, applied);
     this.comparison = new StateComparison(parts);
     this.gate = new PeerGate({ clock: platform.clock, release: parts.release, check: (peer) => this.check(peer) });
-    this.#isRestored = storage.snapshot().metadata.term === BOOTSTRAP_TERM;
+    this.#isRestored = recallRestore(parts.base);
     // Upstream and earlier releases publish a joining member as soon as it knows the leader, before its first entry.
     const isInterruptedJoin = storage.lastIndex() === 0 && hardState.term > 0;
     this.startedNew = !this.log.hasLeaderEntry && !isInterruptedJoin;
@@ -78,6 +79,11 @@ export class HistoryCheck {
         if (this.#parts.urlsOf(peerId).length > 0) this.#logIsolation(peerId, difference);
       }
     });
+  }
+
+  /** The isolated peers that are members of the local cluster. */
+  get isolatedMemberIds(): bigint[] {
+    return [...this.#differences.keys()].filter((id) => this.#parts.state.membership.member(id) !== undefined);
   }
 
   /** Whether an incoming message may be stepped now. Otherwise it belongs to {@link PeerGate.hold}. */
@@ -103,11 +109,11 @@ export class HistoryCheck {
     const report = await this.#fetchReport(peerId);
     if (this.#parts.base.lifecycle.isStopping && report === undefined) return "isolated";
     // With a one-way connection, an established member relies on the check that the peer makes.
-    if (report === undefined) return isRunning && !wasIsolated && !this.#isNew ? "open" : "unreachable";
+    if (report === undefined) return isRunning && !wasIsolated && !this.#isNew ? this.#admit(peerId) : "unreachable";
     const difference = await this.#findDifference(peerId, report, wasIsolated);
     if (difference === undefined) {
       this.#differences.delete(peerId);
-      return "open";
+      return this.#admit(peerId);
     }
     this.isolate(peerId, difference);
     this.#reactToSecondCluster(peerId, report);
@@ -146,9 +152,24 @@ export class HistoryCheck {
     lifecycle.fail(new UsedIdError(formatId(this.#memberId), config));
   }
 
-  /** A member publishes only after its WAL has an entry of a leader, so a new member has never published. */
+  /** The only voter commits every membership change itself, so it never needs a peer that it does not know yet. */
+  #admit(peerId: bigint): Admission {
+    return this.#isOnlyVoter && this.#parts.state.membership.member(peerId) === undefined ? "unreachable" : "open";
+  }
+
+  get #isOnlyVoter(): boolean {
+    const voters = this.#parts.state.membership.voters();
+    return voters.length === 1 && voters[0].id === this.#memberId;
+  }
+
+  /**
+   * No peer can know a publication from this directory. A member publishes only after its WAL has an entry of a leader,
+   * and the only voter is the first to apply its publication.
+   */
   get #isNew(): boolean {
-    return this.startedNew && !this.log.hasLeaderEntry;
+    if (!this.startedNew) return false;
+    if (!this.log.hasLeaderEntry) return true;
+    return this.#isOnlyVoter && !isPublished(this.#parts.state.membership.member(this.#memberId));
   }
 
   async #findDifference(peerId: bigint, report: PeerReport, wasIsolated: boolean): Promise<Difference> {
@@ -225,15 +246,19 @@ export class HistoryCheck {
   /** The peer has a different history. If this member served in it too, the local cluster may be the second one. */
   #reactToSecondCluster(peerId: bigint, report: PeerReport): void {
     if (this.#isRestored || !this.#listsThisMember(report)) return;
-    const peer = this.#parts.state.membership.member(peerId);
+    const { membership } = this.#parts.state;
+    const peer = membership.member(peerId);
+    if (isPublished(peer)) return;
+    // After --force-new-cluster, a member whose addition this member had missed may still run.
+    if (peer === undefined && report.members.some(({ id }) => membership.isRemoved(id))) return;
     if (peer === undefined && this.startedNew) this.refuseUsedId();
-    else if (peer !== undefined && !isPublished(peer)) this.#raiseAlarm(peerId);
+    else this.#raiseAlarm(peerId);
   }
 
   #raiseAlarm(peerId: bigint): void {
     const { consensus, lifecycle, config } = this.#parts.base;
     const retry = (): void => lifecycle.after(config.electionTimeoutMs, () => this.#raiseAlarm(peerId));
-    if (!this.gate.isIsolated(peerId) || this.#parts.state.membership.member(peerId) === undefined) return;
+    if (!this.gate.isIsolated(peerId) || this.#parts.state.membership.isRemoved(peerId)) return;
     if (consensus.node.lead === NONE) return retry();
     const proposeAlarm = (request: Uint8Array): void =>
       consensus.propose("alarm", request, (error) => error === undefined || retry());

@@ -81,6 +81,13 @@ export class PeerGate {
     void this.#check(peerId, link);
   }
 
+  /** Checks a peer that is still unchecked, although it may never send a message. */
+  checkIfDue(peerId: bigint): void {
+    const link = this.#linkOf(peerId);
+    const isDue = this.#parts.clock.monotonic() - link.failedAtMs >= RETRY_MS;
+    if (link.state === "unchecked" && isDue) void this.#check(peerId, link);
+  }
+
   /** Requires another check before the next message passes. */
   close(peerId: bigint): void {
     const link = this.#links.get(peerId);

@@ -70,6 +70,7 @@ export class Peers {
         ...handlers,
         receive: (message) => this.#receive(message),
         connectionChanged: (id, isConnected) => (isConnected ? filter.gate.connected(id) : filter.gate.close(id)),
+        unknownPeerDialed: (id) => filter.gate.checkIfDue(id),
       },
       snapshotDirectory,
       checkDatabase: parts.checkDatabase,

@@ -7,7 +7,12 @@
  *     no witness is available             install it, because quorum may depend on this member, and mark it unverified
  *
  * An unverified member declines hash requests until a witness confirms it, so a copy never counts as a second vote for its source.
+ *
+ * The local database is evidence too, for the revisions that it shares with the copy. If the newest all differ, the copy has
+ * another history and is rejected. If the peers have only one independent copy, the local database votes. If it differs and is replaced
+ * nevertheless, its file is kept.
  */
+import { join } from "node:path";
 import { snapshotVerdict, type SnapshotVerdict as Verdict } from "../../base/corruption-verdicts.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import { type ClusterMember, formatId, isPublished } from "../../membership/member.ts";
@@ -22,7 +27,8 @@ import { EtcdError } from "../../wire/errors.ts";
 import type { MemberState } from "../apply/state.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
 import { requestTimeoutMs } from "../contract/config.ts";
-import { compareWithPeers, type HashComparison, hashKv, type LocalHash, PRESENT } from "./peer-hashes.ts";
+import { compareWithPeers, type HashComparison, hashKv, isDeclined, type LocalHash, PRESENT } from "./peer-hashes.ts";
+import { compareSharedRevisions, REVISIONS_OF_ANOTHER_HISTORY, type SharedRevisions } from "./shared-revisions.ts";
 import { markerPath, readMarkers, type UnverifiedMarker, writeMarker } from "./unverified-marker.ts";
 
 /** The leader resends a rejected snapshot immediately; delaying the response limits that traffic. */
@@ -36,6 +42,7 @@ export interface SnapshotVerifierParts {
   readonly base: MemberContext;
   readonly state: MemberState;
   readonly client: PeerClient;
+  readonly isolate: (peerId: bigint, difference: string) => void;
 }
 
 export class SnapshotVerifier {
@@ -70,8 +77,10 @@ export class SnapshotVerifier {
       const held = readConsistentIndex(copy);
       if (held < index)
         throw new CorruptionError({ path }, `is at index ${held}, but its snapshot is at index ${index}`);
-      this.#refuseOtherHistory(copy, held, senderId);
+      const newest = await this.#compareLocal(copy, "newest");
+      this.#refuseOtherHistory(copy, newest, senderId);
       verdict = await this.#judgeCopy(copy, senderId);
+      if (verdict !== "disputed" && newest.differing.size > 0) this.#keepLocalFile(senderId);
     } finally {
       await copy.close();
     }
@@ -82,14 +91,64 @@ export class SnapshotVerifier {
     throw new Error(`the data of ${formatId(senderId)} differs from that of its peers; ${advice}`);
   }
 
-  /** A newer state of the same history includes this member's publication. No majority of witnesses overrules that. */
-  #refuseOtherHistory(copy: Backend, index: number, senderId: bigint): void {
-    const { base, state } = this.#parts;
+  /** A newer state of the same history includes this member's publication and revisions. No witness overrules that. */
+  #refuseOtherHistory(copy: Backend, newest: SharedRevisions, senderId: bigint): void {
+    const { base, state, isolate } = this.#parts;
     const { memberId } = base.bootstrapped;
-    if (index < state.consistentIndex.index || !isPublished(state.membership.member(memberId))) return;
+    if (!this.#isNewer(copy)) return;
+    const refuse = (reason: string): never => {
+      const difference = `the snapshot of ${formatId(senderId)} ${reason}`;
+      isolate(senderId, difference);
+      throw new Error(difference);
+    };
     const copied = Membership.open(copy, Infinity);
-    if (isPublished(copied.member(memberId)) || copied.isRemoved(memberId)) return;
-    throw new Error(`the snapshot of ${formatId(senderId)} belongs to a cluster that formed without this member`);
+    const isListed = isPublished(copied.member(memberId)) || copied.isRemoved(memberId);
+    if (!isListed && isPublished(state.membership.member(memberId))) {
+      refuse("belongs to a cluster that formed without this member");
+    }
+    if (!newest.hasEqual && newest.differing.size >= REVISIONS_OF_ANOTHER_HISTORY) {
+      refuse("contradicts the newest revisions of this member");
+    }
+  }
+
+  #isNewer(copy: Backend): boolean {
+    return readConsistentIndex(copy) >= this.#parts.state.consistentIndex.index;
+  }
+
+  async #compareLocal(copy: Backend, scope: "newest" | "all"): Promise<SharedRevisions> {
+    const { base, state } = this.#parts;
+    const nothing = { hasEqual: false, differing: new Set<number>() };
+    if (base.lifecycle.isStopping) throw new EtcdError("stopped");
+    if (!this.#isNewer(copy)) return nothing;
+    const slicer = slicerOf(base.platform.clock);
+    const local = state.backend.pin();
+    try {
+      return await slicer.run("snapshot verification", compareSharedRevisions(local, copy, scope, slicer.meter));
+    } catch (error) {
+      // A snapshot must be able to replace a local file that cannot be read.
+      if (!(error instanceof CorruptionError)) throw error;
+      return nothing;
+    } finally {
+      local.release();
+    }
+  }
+
+  /** One differing revision may be corruption on either side, or all that another history has written. */
+  #keepLocalFile(senderId: bigint): void {
+    const { platform, log, bootstrapped } = this.#parts.base;
+    const path = join(bootstrapped.dirs.snapDir, "db");
+    const aside = `${path}.${this.#parts.state.consistentIndex.index}.replaced`;
+    const fields = { "remote-snapshot-sender-id": formatId(senderId), "set-aside": aside };
+    try {
+      // The installation syncs the directory.
+      if (!platform.disk.exists(aside)) platform.disk.link(path, aside);
+      log.error("accepted a snapshot that contradicts the local database; the old file is kept", fields);
+    } catch (error) {
+      log.error("accepted a snapshot that contradicts the local database; failed to keep the old file", {
+        ...fields,
+        error,
+      });
+    }
   }
 
   async #judgeCopy(copy: Backend, senderId: bigint): Promise<Verdict> {
@@ -110,14 +169,37 @@ export class SnapshotVerifier {
     const comparison = await this.#compare(reachable, hash, copy.size);
     const differing = comparison.differing.flat();
     const verdict = verdictOf(comparison, witnesses.length);
-    if (differing.length === 0) return verdict;
     const fields = { ...mismatchFields(senderId, hash, comparison), advice };
+    if (differing.length === 0) {
+      if (!this.isVerified || !(await this.#hasSingleSource(comparison, members, senderId))) return verdict;
+      if ((await this.#compareLocal(copy, "all")).differing.size === 0) return verdict;
+      log.error("rejected a snapshot that differs from the local database and that no witness can confirm", fields);
+      return "disputed";
+    }
     if (verdict === "confirmed" || (await this.#sidesWithSender(members, senderId, differing))) {
       log.error("accepted a snapshot that differs from the data of a minority", fields);
       return "confirmed";
     }
     log.error("rejected a snapshot that differs from the data of other members", fields);
     return verdict;
+  }
+
+  /** Whether only one responding member has data of its own. The local database may then be the last independent copy. */
+  async #hasSingleSource(
+    { agreeing, declining }: HashComparison,
+    members: readonly ClusterMember[],
+    senderId: bigint,
+  ): Promise<boolean> {
+    if (agreeing.length !== 1) return agreeing.length === 0 && declining.length > 0;
+    const { client, base } = this.#parts;
+    // The sender may be an unverified copy of that witness. A request for a future revision shows that without a scan.
+    const isCopy = (url: string): Promise<boolean> =>
+      client.hashKv(url, base.bootstrapped.clusterId, Number.MAX_SAFE_INTEGER, base.config.electionTimeoutMs).then(
+        () => false,
+        (error: unknown) => isDeclined(error, "unverified"),
+      );
+    const urls = members.find(({ id }) => id === senderId)?.peerUrls ?? [];
+    return (await Promise.all(urls.map(isCopy))).includes(true);
   }
 
   /** The local database breaks a tie if, at its older revision, it matches the sender and not the one dissenting witness. */
