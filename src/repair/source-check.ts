@@ -4,11 +4,18 @@ import { messageOf } from "../base/errors.ts";
 import { ClientError } from "../client/client-error.ts";
 import { hashAtRevision } from "../client/hash-kv.ts";
 import { Code } from "../wire/errors.ts";
+import { HealthRequest, HealthResponse } from "../wire/gen/quoratepb/statistics.ts";
 import { type ClusterAccess, lookAtCluster, type MemberReport, pause, withMembers } from "./cluster-health.ts";
 
 /** A concurrent compaction makes hashes incomparable. */
 const attemptsMax = 5;
 const retryMs = 500;
+const health = {
+  path: "/quoratepb.Statistics/Health",
+  request: HealthRequest,
+  response: HealthResponse,
+  repeatable: true,
+};
 
 /** The sources of a repair differ, and none has a majority. */
 export class DisagreementError extends Error {
@@ -50,10 +57,28 @@ async function compareVoters(access: ClusterAccess): Promise<readonly bigint[]> 
   const readable = hashes.filter((response) => response !== undefined);
   if (new Set(readable.map(({ compactRevision }) => compactRevision)).size > 1)
     throw new Error("their compact revisions differ");
-  const majority = sourceVerdict(hashes.map((response) => response?.hash));
+  const isCopy = await Promise.all(voters.map((voter) => isUnverified(access, voter)));
+  // An unverified copy would repeat the vote of its source. It counts only if no independent data is readable.
+  const independent = hashes.filter((response, at) => response !== undefined && !isCopy[at]);
+  const majority = sourceVerdict((independent.length > 0 ? independent : hashes).map((response) => response?.hash));
   if (majority !== undefined) return voters.filter((_, at) => hashes[at]?.hash !== majority).map(({ id }) => id);
-  const list = voters.map(({ name }, at) => `${name} ${hashes[at]?.hash ?? "unreadable"}`).join(", ");
+  const list = voters
+    .map(({ name }, at) => `${name} ${hashes[at]?.hash ?? "unreadable"}${isCopy[at] ? " (unverified copy)" : ""}`)
+    .join(", ");
   throw new DisagreementError(`HashKV at revision ${revision}: ${list}`);
+}
+
+/** Upstream members and older releases do not report it. */
+async function isUnverified(access: ClusterAccess, { clientUrls }: MemberReport): Promise<boolean> {
+  try {
+    const { metrics } = await withMembers(access, clientUrls, (client) =>
+      client.call(health, {}, { timeoutMs: access.timeoutMs, mayBeMissing: true }),
+    );
+    return /^quorate_server_database_unverified 1$/m.test(metrics);
+  } catch (error) {
+    if (error instanceof ClientError && error.code === Code.Unimplemented) return false;
+    throw error;
+  }
 }
 
 /** Undefined when the member reports that its file is corrupt. */
