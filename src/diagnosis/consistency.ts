@@ -4,6 +4,7 @@
  */
 import { methods } from "../client/methods.ts";
 import { type Connections, isDenied } from "./connections.ts";
+import type { MemberList } from "./member-lists.ts";
 import type { SurveyedMember } from "./survey.ts";
 import { printableError } from "./text.ts";
 
@@ -27,6 +28,8 @@ export interface Consistency {
   readonly behind: readonly { readonly name: string; readonly revision: number }[];
   /** Comparable hashes that are not all equal; empty if there are none. */
   readonly differing: readonly MemberHash[];
+  /** Member lists that are not all equal; empty if there are none. */
+  readonly memberLists: readonly MemberList[];
   /** Why some hashes were not compared. */
   readonly limitation: string | undefined;
 }
@@ -42,7 +45,7 @@ interface Voter {
 export async function compareMembers(
   connections: Connections,
   members: readonly SurveyedMember[],
-): Promise<Consistency> {
+): Promise<Omit<Consistency, "memberLists">> {
   const voters = members.flatMap(({ name, endpoint, status }): Voter[] => {
     if (endpoint === undefined || status === undefined || status.isLearner) return [];
     const revision = Number(status.header?.revision ?? 0n);

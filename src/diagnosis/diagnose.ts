@@ -3,13 +3,14 @@ import { type BackupOptions, checkBackups } from "./checks/backups.ts";
 import { type CertificateOptions, checkCertificates } from "./checks/certificates.ts";
 import { checkHeavyClients, checkSlowWatchers } from "./checks/clients.ts";
 import { checkClocks } from "./checks/clocks.ts";
-import { checkConsistency, type ConsistencyOptions } from "./checks/consistency.ts";
+import { checkConsistency, checkHistories, type ConsistencyOptions } from "./checks/consistency.ts";
 import { checkCpu } from "./checks/cpu.ts";
 import { checkDisks } from "./checks/disks.ts";
 import { checkElections } from "./checks/elections.ts";
 import { checkLinks } from "./checks/links.ts";
 import { checkLag, checkLearners, checkVersions } from "./checks/members.ts";
 import { checkQuorum, checkReachability, hasQuorum } from "./checks/quorum.ts";
+import { withoutDataLoss } from "./checks/remedies.ts";
 import { checkAlarms, checkCompaction, checkSpace } from "./checks/space.ts";
 import { clusterIdOf, type Observation, summarize } from "./observation.ts";
 import { accessLimitations } from "./statistics-methods.ts";
@@ -20,6 +21,7 @@ export type CheckOptions = BackupOptions & CertificateOptions & ConsistencyOptio
 
 /** Causes come before their symptoms. */
 const checks: readonly ((observation: Observation, options: CheckOptions) => Finding[])[] = [
+  checkHistories,
   checkConsistency,
   checkQuorum,
   checkAlarms,
@@ -43,7 +45,7 @@ const checks: readonly ((observation: Observation, options: CheckOptions) => Fin
 const ranks: Record<Severity, number> = { critical: 0, warning: 1, info: 2 };
 
 export function diagnose(observation: Observation, options: CheckOptions = {}): Diagnosis {
-  const findings = checks.flatMap((check) => check(observation, options));
+  const findings = withoutDataLoss(checks.flatMap((check) => check(observation, options)));
   const uncompared = options.consistency?.limitation;
   return {
     at: observation.at,

@@ -8,6 +8,7 @@ import { compareMembers, type Consistency } from "./consistency.ts";
 import { type CheckOptions, diagnose } from "./diagnose.ts";
 import { mergeHeat } from "./heat-map.ts";
 import { type LoadSelection, type MemberLoad, mergeLoad } from "./load.ts";
+import { differingMemberLists } from "./member-lists.ts";
 import { Metrics } from "./metrics.ts";
 import { commitIndexOf, type EarlierState, type Observation, type ObservedMember } from "./observation.ts";
 import { Scraper } from "./scraper.ts";
@@ -65,8 +66,12 @@ export class Inspector {
   }
 
   /** Every voter reads its whole database for this, so {@link diagnose} does not include it. */
-  compare({ members }: Observation): Promise<Consistency> {
-    return compareMembers(this.#connections, members);
+  async compare({ members }: Observation): Promise<Consistency> {
+    const [data, memberLists] = await Promise.all([
+      compareMembers(this.#connections, members),
+      this.#surveyor.votersWithLeader().then((voters) => differingMemberLists(this.#connections, voters)),
+    ]);
+    return { ...data, memberLists };
   }
 
   async load(options: WindowOption & Partial<LoadSelection> = {}): Promise<LoadReport> {

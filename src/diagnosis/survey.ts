@@ -33,7 +33,7 @@ export interface Survey {
   readonly isComplete: boolean;
 }
 
-interface Contact {
+export interface Contact {
   readonly endpoint: string;
   readonly status: StatusResponse;
 }
@@ -42,15 +42,27 @@ export class Surveyor {
   readonly #connections: Connections;
   /** The last member list, for when the user's endpoints stop responding. */
   #known: readonly Member[] = [];
+  /** Every endpoint of the last survey, also those that the chosen member list lacks. */
+  #contacts = new Map<string, Promise<Contact>>();
 
   constructor(connections: Connections) {
     this.#connections = connections;
+  }
+
+  /** The endpoints of the last survey at which a voter knew a leader, one for each member. */
+  async votersWithLeader(): Promise<Contact[]> {
+    const contacts = await Promise.all([...this.#contacts.values()].map((contact) => contact.catch(() => undefined)));
+    const voters = contacts
+      .filter((contact) => contact !== undefined)
+      .filter(({ status }) => status.leader !== 0n && !status.isLearner);
+    return [...new Map(voters.map((contact) => [contact.status.header?.memberId, contact])).values()];
   }
 
   async survey(): Promise<Survey> {
     await this.#connections.ready();
     const given = this.#connections.access.endpoints;
     const contacts = new Map<string, Promise<Contact>>();
+    this.#contacts = contacts;
     const contact = (endpoint: string): Promise<Contact> => {
       if (!contacts.has(endpoint)) contacts.set(endpoint, this.#contact(endpoint));
       return contacts.get(endpoint)!;

@@ -8,6 +8,7 @@ export type Severity = "critical" | "warning" | "info";
 export type CheckName =
   | "quorum"
   | "inconsistent-data"
+  | "different-history"
   | "unreachable-member"
   | "lagging-member"
   | "slow-disk"

@@ -5,7 +5,17 @@ import { createStderrLogger } from "../../src/platform/node/index.ts";
 import { VirtualClock } from "../../src/platform/virtual/index.ts";
 import { restoreSnapshot } from "../../src/restore/restore.ts";
 import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
-import { hasAlarm, isolation, launch, memberOf, read, startAll, write } from "../support/lost-volumes.ts";
+import {
+  findingsOf,
+  grownCluster,
+  hasAlarm,
+  isolation,
+  launch,
+  memberOf,
+  read,
+  startAll,
+  write,
+} from "../support/lost-volumes.ts";
 import { propose } from "../support/member.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
 
@@ -58,6 +68,14 @@ async function formTwice(first: History, second: History, flags: readonly string
   fleet.wipe("m2");
   await startAll(fleet, ["m1", "m2"]);
   await make(["m1", "m2"], "second", second);
+}
+
+function backUp(name: string, path = database): Uint8Array {
+  const file = fleet.diskOf(name).open(path, "read");
+  const bytes = new Uint8Array(fleet.diskOf(name).stat(path).size);
+  file.readSync(bytes, 0);
+  file.close();
+  return bytes;
 }
 
 async function expectFirstHistory(name: string, writes: number): Promise<void> {
@@ -166,15 +184,81 @@ test("a survivor keeps its data if its only peer has no quorum and has compacted
   await expectFirstHistory("m3", 2);
 });
 
-describe("members restored under the same IDs", () => {
-  function backUp(name: string): Uint8Array {
-    const file = fleet.diskOf(name).open(database, "read");
-    const bytes = new Uint8Array(fleet.diskOf(name).stat(database).size);
-    file.readSync(bytes, 0);
-    file.close();
-    return bytes;
+describe("a member whose directory returns after it also served in the second cluster", () => {
+  async function formAgainWithAll(writes: number, second: History, flags: readonly string[] = []): Promise<void> {
+    fleet = await VirtualFleet.found(3, flags);
+    await write(fleet, "m3", "first", writes);
+    const original = fleet.machine("m3").drive;
+    for (const name of all) fleet.wipe(name);
+    await startAll(fleet, all);
+    await make(all, "second", second);
+    fleet.kill("m3");
+    fleet.machine("m3").drive = original;
   }
 
+  test("does not repair its database from it", async () => {
+    await formAgainWithAll(3, { writes: 3 });
+    fleet.diskOf("m3").rename(database, "/db");
+    fleet.diskOf("m3").open(database, "create", 0o600).writeSync(new Uint8Array(8192).fill(0xee), 0);
+    await expect(fleet.run(fleet.restart("m3"))).rejects.toThrow(database);
+    expect(fleet.machine("m3").said("have committed other Raft entries")).toBe(true);
+    fleet.diskOf("m3").rename("/db", database);
+    await expectFirstHistory("m3", 3);
+  });
+
+  test.each([false, true])("rejects its snapshot; keys compacted: %s", async (compacts) => {
+    await formAgainWithAll(3, { writes: 130, compacts }, shortLog);
+    // A new leader does not know how far this member had come.
+    await make(["m1", "m2"], "second", { writes: 0, elections: 1 });
+    launch(fleet, "m3");
+    await fleet.pass(8_000);
+    expect(fleet.machine("m3").said("contradicts the newest revisions")).toBe(true);
+    await expectFirstHistory("m3", 3);
+  });
+
+  test("keeps its old database if a single revision differs, which may also be corruption", async () => {
+    await formAgainWithAll(1, { writes: 130 }, shortLog);
+    await make(["m1", "m2"], "second", { writes: 0, elections: 1 });
+    await startAll(fleet, ["m3"]);
+    expect(await read(fleet, "m3")).toBe("second");
+    const disk = fleet.diskOf("m3");
+    const kept = disk.list("/etcd/member/snap").filter((name) => name.endsWith(".replaced"));
+    expect(kept.map((name) => Buffer.from(backUp("m3", `/etcd/member/snap/${name}`)).includes("first"))).toEqual([
+      true,
+    ]);
+  });
+});
+
+test("a first member that bootstrapped alone again and has restarted raises the alarm; doctor reports both clusters", async () => {
+  fleet = await grownCluster();
+  for (const name of ["m2", "m3"]) fleet.internet.cut(fleet.machine(name).host, "10.0.0.1");
+  fleet.wipe("m1");
+  await make(["m1"], "second", { writes: 1, elections: 2 });
+  for (const names of [["m2"], all]) {
+    const [finding] = await findingsOf(fleet, ...names);
+    expect(finding).toMatchObject({ check: "different-history", severity: "critical" });
+  }
+  fleet.internet.healAll();
+  await fleet.pass(10_000);
+  expect([hasAlarm(fleet, "m1"), hasAlarm(fleet, "m2")]).toEqual([true, false]);
+});
+
+test("a forced cluster raises no alarm for a member whose addition it had missed", async () => {
+  fleet = await VirtualFleet.found(3, ["--strict-reconfig-check=false"]);
+  await fleet.pass(300);
+  fleet.kill("m1");
+  await write(fleet, "m2", "first");
+  await fleet.run(memberOf(fleet, "m2").changes.add([fleet.machine("m4").peerUrl], false));
+  await fleet.run(fleet.start("m4", ["--join=http://10.0.0.2:2380"]));
+  for (const name of ["m2", "m3", "m4"]) fleet.kill(name);
+  await startAll(fleet, ["m1"], ["--force-new-cluster"]);
+  await make(["m1"], "second", { writes: 5, elections: 1 });
+  launch(fleet, "m4", [`--initial-cluster=m4=${fleet.machine("m4").peerUrl}`]);
+  await fleet.pass(8_000);
+  expect([fleet.machine("m1").said(isolation), hasAlarm(fleet, "m1")]).toEqual([true, false]);
+});
+
+describe("members restored under the same IDs", () => {
   async function restore(name: string, snapshot: Uint8Array): Promise<void> {
     fleet.wipe(name);
     const disk = fleet.diskOf(name);
@@ -214,6 +298,21 @@ describe("members restored under the same IDs", () => {
       await fleet.pass(5_000);
     }
     for (const name of all) expect([await read(fleet, name), hasAlarm(fleet, name)]).toEqual(["old", false]);
+  });
+
+  test("raise no alarm for a returning old member, also after a Raft snapshot and a restart; doctor reports it", async () => {
+    const { old } = await twoBackups();
+    fleet.kill("m3");
+    for (const name of ["m1", "m2"]) await restore(name, old);
+    await startAll(fleet, ["m1", "m2"], shortLog);
+    await write(fleet, "m1", "restored", 30);
+    launch(fleet, "m3");
+    await make(["m1", "m2"], "restored", { writes: 1, elections: 1 });
+    await fleet.pass(5_000);
+    expect([await read(fleet, "m1"), hasAlarm(fleet, "m1")]).toEqual(["restored", false]);
+    const findings = await findingsOf(fleet, "m1");
+    expect(findings[0]).toMatchObject({ check: "different-history", severity: "critical", members: all });
+    expect(findings.flatMap(({ commands }) => commands).join()).not.toContain("member replace");
   });
 
   test.each([

@@ -2,6 +2,7 @@
 import { afterEach, expect, test } from "vitest";
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
 import { replaceMember } from "../../src/repair/replace-member.ts";
+import { findCorruptVoters } from "../../src/repair/source-check.ts";
 import type { Member } from "../../src/server/contract/member.ts";
 import { hashIgnores } from "../../src/storage/backend/schema.ts";
 import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
@@ -185,6 +186,51 @@ test.each([true, false])(
     expect(get(member("m3"), "pay")).toBe(value);
   },
 );
+
+/** m2 installs the snapshot of m1 while m3 is down. */
+async function copyWithoutWitness(isCorrupt: boolean): Promise<void> {
+  await start(snapshots);
+  fleet.kill("m2");
+  await write("more", "keys", 110);
+  if (isCorrupt) flip("m1");
+  fleet.kill("m3");
+  await fleet.run(fleet.restart("m2"));
+}
+
+test.each([
+  { leader: "m1", isCorrupt: true },
+  { leader: "m2", isCorrupt: true },
+  { leader: "m1", isCorrupt: false },
+])("a follower votes itself if one peer is an unverified copy of the other: %o", async ({ leader, isCorrupt }) => {
+  await copyWithoutWitness(isCorrupt);
+  await write("last", "keys", 120);
+  // Until it restarts, m1 retains its Raft log for the receiver of the snapshot.
+  fleet.kill("m1");
+  await fleet.run(fleet.restart("m1"));
+  const other = member(leader === "m1" ? "m2" : "m1");
+  if (other.raft.isLeader) await fleet.run(other.moveLeader(member(leader).memberId));
+  const follower = fleet.machine("m3");
+  fleet.restart("m3").catch(() => undefined);
+  await until(() => follower.said(isCorrupt ? "that no witness can confirm" : "applied snapshot"));
+  if (!isCorrupt) await until(() => member("m2").integrity.isVerified);
+  expect(follower.said("applied snapshot")).toBe(!isCorrupt);
+});
+
+test("an unverified copy does not outvote the intact member when a member is added", async () => {
+  await copyWithoutWitness(true);
+  await fleet.run(fleet.restart("m3"));
+  await expect(fleet.run(findCorruptVoters(fleet.access("m1")))).rejects.toThrow("(unverified copy)");
+});
+
+test("a snapshot replaces a follower's database whose newest revision is corrupt", async () => {
+  await start(snapshots);
+  await write("newest", "NEWEST-VALUE", 0);
+  fleet.kill("m2");
+  flip("m2", "NEWEST-VALUE");
+  await write("more", "keys", 110);
+  await fleet.run(fleet.restart("m2"));
+  expect(get(member("m2"), "newest")).toBe("NEWEST-VALUE");
+});
 
 test.each(["database", "WAL"])("a member whose flags name no peer repairs its %s", async (file) => {
   await start(["--quorate-repair"]);

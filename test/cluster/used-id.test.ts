@@ -1,8 +1,9 @@
 /** A member whose volume is lost never takes part under its old ID, and every legitimate first start still works. */
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import { replaceMember } from "../../src/repair/replace-member.ts";
+import { FirstPublication } from "../../src/server/cluster/first-publication.ts";
 import { UsedIdError } from "../../src/server/contract/start-error.ts";
-import { isolation, launch, memberOf, read, startAll, write } from "../support/lost-volumes.ts";
+import { grownCluster, isolation, launch, memberOf, read, startAll, write } from "../support/lost-volumes.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
 
 const existing = ["--initial-cluster-state=existing"];
@@ -97,13 +98,7 @@ describe("an empty volume is refused", () => {
   });
 
   test("for the first member of a cluster that has grown, whose flags name no peer; also after a restart", async () => {
-    fleet = await VirtualFleet.found(1);
-    for (const name of ["m2", "m3"]) {
-      await fleet.pass(6_000);
-      await fleet.run(memberOf(fleet, "m1").changes.add([fleet.machine(name).peerUrl], false));
-      await fleet.run(fleet.start(name, ["--join=http://10.0.0.1:2380"]));
-    }
-    await write(fleet, "m1", "acknowledged");
+    fleet = await grownCluster();
     fleet.wipe("m1");
     for (let count = 0; count < 2; count++) {
       launch(fleet, "m1");
@@ -112,6 +107,23 @@ describe("an empty volume is refused", () => {
     }
     await write(fleet, "m2", "later");
     expect(await read(fleet, "m3")).toBe("later");
+  });
+
+  test("for that member if its peers arrive between its election and its publication", async () => {
+    fleet = await grownCluster(["--snapshot-count=10", "--snapshot-catchup-entries=5"]);
+    fleet.wipe("m1");
+    await write(fleet, "m2", "later", 130);
+    const delayed = vi.spyOn(FirstPublication.prototype, "whenAllowed").mockImplementation((publish) => {
+      fleet.machine("m1").platform?.clock.setTimer(publish, 6_000);
+    });
+    for (const host of ["10.0.0.2", "10.0.0.3"]) fleet.internet.cut(host, "10.0.0.1");
+    launch(fleet, "m1");
+    await fleet.pass(1_500);
+    delayed.mockRestore();
+    fleet.internet.healAll();
+    await fleet.pass(12_000);
+    expect(fleet.machine("m1").said("applied snapshot")).toBe(false);
+    expect(fleet.machine("m1").failure).toBeInstanceOf(UsedIdError);
   });
 });
 

@@ -103,6 +103,13 @@ export function checkReachability(observation: Observation): Finding[] {
         },
       ];
     }
+    if (peers.length > 0 && endpoint === undefined) {
+      const summary = `${name} is connected to its peers, but has never served in this cluster`;
+      const advice =
+        "It may be catching up. If its server log reports an isolated peer, it was restored from another snapshot " +
+        "or has another history: copy its data directory before you replace it.";
+      return [{ ...finding, summary, advice, commands: [] }];
+    }
     if (peers.length > 0) {
       const summary = `${name} does not respond on its client URL, but its peers are connected to it`;
       const advice =
