@@ -394,9 +394,11 @@ export class AuthStore {
     return readNames(this.#backend, buckets.authUsers, this.meter);
   }
 
-  /** In byte order. */
-  roleNames(): Steps<string[]> {
-    return readNames(this.#backend, buckets.authRoles, this.meter);
+  /** In byte order. As in etcd, the list ends before the byte 0xff, which no UTF-8 name contains. */
+  *roleNames(): Steps<string[]> {
+    const names = yield* readNames(this.#backend, buckets.authRoles, this.meter);
+    while (encodeName(names.at(-1) ?? "")[0] === 0xff) names.pop();
+    return names;
   }
 
   /** @throws {EtcdError} `userNotFound`. */

@@ -5,15 +5,12 @@ import { decodeWithNames } from "../../wire/exact-names.ts";
 import * as rpc from "../../wire/gen/etcdserverpb/rpc.ts";
 import { InternalAuthenticateRequest } from "../../wire/gen/etcdserverpb/raft_internal.ts";
 import type { RaftRequest } from "../../wire/hot/raft-request.ts";
-import { bytesField } from "../../wire/hot/wire-reader.ts";
+import { encodedOptionsOf } from "../../wire/user-add.ts";
 import type { AuthOutcome } from "../contract/apply-result.ts";
 import { callerOf } from "./request-checks.ts";
 
 /** A request about users and roles. */
 export type AuthRequest = Extract<RaftRequest, { readonly payload: Uint8Array }>;
-
-/** `AuthUserAddRequest.options`. */
-const optionsField = 3;
 
 export class AuthApplier {
   readonly #auth: AuthStore;
@@ -43,7 +40,7 @@ export class AuthApplier {
         return { kind: "authenticate", token };
       }
       case "authUserAdd":
-        auth.addUser(decodeWithNames(rpc.AuthUserAddRequest, payload), bytesField(payload, optionsField));
+        auth.addUser(decodeWithNames(rpc.AuthUserAddRequest, payload), encodedOptionsOf(payload));
         return done;
       case "authUserDelete":
         auth.deleteUser(decodeWithNames(rpc.AuthUserDeleteRequest, payload).name);

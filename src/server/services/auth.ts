@@ -21,6 +21,8 @@ import { InternalAuthenticateRequest } from "../../wire/gen/etcdserverpb/raft_in
 import * as rpc from "../../wire/gen/etcdserverpb/rpc.ts";
 import type { RequestKind } from "../../wire/hot/raft-request.ts";
 import { encodeWithList } from "../../wire/long-list.ts";
+import { encodeUserAdd, unknownOptionsOf } from "../../wire/user-add.ts";
+import { decodeRequest } from "../../wire/wire-error.ts";
 import type { ApplyResult, AuthOutcome, AuthResult } from "../contract/apply-result.ts";
 import type { ProposalCallback } from "../contract/member.ts";
 import type { MessageCodec, ServiceContext } from "./service-context.ts";
@@ -54,10 +56,11 @@ export class AuthService {
     );
     server.unary(
       path("UserAdd"),
-      unary(rpc.AuthUserAddRequest, rpc.AuthUserAddResponse, async (request, reply, call) => {
+      unary(rpc.AuthUserAddRequest, rpc.AuthUserAddResponse, async (request, reply, call, received) => {
+        const unknownOptions = decodeRequest(unknownOptionsOf, received);
         checkNameLength(request.name);
         if (request.options?.noPassword !== true) await this.#hash(request);
-        const bytes = encodeWithNames(rpc.AuthUserAddRequest, request);
+        const bytes = encodeUserAdd(request, unknownOptions);
         reply({ header: await this.#change("authUserAdd", bytes, call) });
       }),
     );
@@ -159,7 +162,7 @@ export class AuthService {
   #unary<Request, Response>(
     request: GeneratedCodec<Request>,
     response: GeneratedCodec<Response>,
-    handle: (request: Request, reply: (answer: Response) => void, call: UnaryCall) => Promise<void>,
+    handle: (request: Request, reply: (answer: Response) => void, call: UnaryCall, bytes: Uint8Array) => Promise<void>,
   ): (call: UnaryCall, bytes: Uint8Array) => void {
     const decodeString = (bytes: Uint8Array): string => {
       if (isUtf8(bytes) || !isNew(this.#context.member.membership.clusterVersion)) return decodeName(bytes);

@@ -222,17 +222,22 @@ export class ServiceContext {
     });
   }
 
-  /** A handler of a unary method off the hot path: decodes, runs, and encodes what `reply` is given. */
+  /** A handler of a unary method off the hot path: decodes, runs, and encodes what `reply` is given. `bytes` are borrowed. */
   unary<Request, Response>(
     request: MessageCodec<Request>,
     response: MessageCodec<Response>,
-    handle: (request: Request, reply: (answer: Response) => void, call: UnaryCall) => void | Promise<void>,
+    handle: (
+      request: Request,
+      reply: (answer: Response) => void,
+      call: UnaryCall,
+      bytes: Uint8Array,
+    ) => void | Promise<void>,
   ): (call: UnaryCall, bytes: Uint8Array) => void {
     return (call, bytes) => {
       if (!this.admit(call, "unary")) return;
       this.attempt(call, () => {
         const decoded = decodeRequest((input: Uint8Array) => request.decode(input), bytes);
-        const pending = handle(decoded, (answer) => call.respond(response.encode(answer).finish()), call);
+        const pending = handle(decoded, (answer) => call.respond(response.encode(answer).finish()), call, bytes);
         if (pending !== undefined) this.attemptLater(call, () => pending);
       });
     };
