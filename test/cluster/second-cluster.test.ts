@@ -241,6 +241,7 @@ test("a first member that bootstrapped alone again and has restarted raises the 
   fleet.internet.healAll();
   await fleet.pass(10_000);
   expect([hasAlarm(fleet, "m1"), hasAlarm(fleet, "m2")]).toEqual([true, false]);
+  expect((await findingsOf(fleet, "m1"))[0].check).toBe("different-history");
 });
 
 test("a forced cluster raises no alarm for a member whose addition it had missed", async () => {

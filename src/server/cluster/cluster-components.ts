@@ -133,7 +133,11 @@ export class ClusterComponents {
     this.integrity = new MemberIntegrity({
       ...checkParts,
       backend,
-      isolatedMemberIds: () => this.history.isolatedMemberIds,
+      // A peer outside the membership matters only while an alarm names it.
+      isolatedMemberIds: () =>
+        this.history.isolatedPeerIds.filter(
+          (id) => membership.member(id) !== undefined || state.alarms.list().some((alarm) => alarm.memberId === id),
+        ),
       proposeAlarm: (request) => consensus.propose("alarm", request, () => undefined),
     });
     this.changes = new Reconfiguration({

@@ -81,9 +81,8 @@ export class HistoryCheck {
     });
   }
 
-  /** The isolated peers that are members of the local cluster. */
-  get isolatedMemberIds(): bigint[] {
-    return [...this.#differences.keys()].filter((id) => this.#parts.state.membership.member(id) !== undefined);
+  get isolatedPeerIds(): bigint[] {
+    return [...this.#differences.keys()];
   }
 
   /** Whether an incoming message may be stepped now. Otherwise it belongs to {@link PeerGate.hold}. */
