@@ -33,6 +33,10 @@ export async function readBuckets(session: Session, member: Member, folder: stri
           return true;
         });
       }
+      // After a restart, 3.7 writes the voters in the order of a Go map.
+      buckets["meta"]["confState"] = buckets["meta"]["confState"]?.replace(/\d[\d,]*\d/g, (ids) =>
+        ids.split(",").sort().join(),
+      );
       return buckets;
     });
   } finally {
@@ -43,4 +47,10 @@ export async function readBuckets(session: Session, member: Member, folder: stri
 /** Whether a compaction still has rows to delete. */
 export function isCompacting({ meta }: Buckets): boolean {
   return meta["scheduledCompactRev"] !== meta["finishedCompactRev"];
+}
+
+/** -1 before the first compaction. */
+export function compactionRevisionOf({ meta }: Buckets): number {
+  const row: string | undefined = meta["finishedCompactRev"];
+  return row === undefined ? -1 : Number(Buffer.from(row, "latin1").readBigInt64BE());
 }

@@ -1,5 +1,5 @@
 /** Reads what must be equal on all members of a cluster: every bucket, and the in-memory state that is derived from them. */
-import { isCompacting, readBuckets } from "./buckets.ts";
+import { compactionRevisionOf, isCompacting, readBuckets } from "./buckets.ts";
 import type { Member } from "./deployment.ts";
 import { type Message, messageOf, messagesOf, numberOf, textOf } from "./message.ts";
 import type { Session } from "./session.ts";
@@ -17,26 +17,28 @@ export async function readReplicas(session: Session, members: Member[], folder: 
   if (new Set(before).size > 1) return false;
   const buckets = await Promise.all(members.map((member) => readBuckets(session, member, folder)));
   if (buckets.some(isCompacting)) return false;
-  const served = await Promise.all(members.map((member) => readServed(session, member)));
+  const served = await Promise.all(
+    members.map((member, at) => readServed(session, member, compactionRevisionOf(buckets[at]))),
+  );
   if (new Set([...before, ...(await indexes())]).size > 1) return false;
   return buckets.map((rows, at) => ({ ...rows, ...served[at] }));
 }
 
-async function readServed(session: Session, member: Member): Promise<Message> {
+async function readServed(session: Session, member: Member, compacted: number): Promise<Message> {
   const range = await session.ask(member, "KV/Range", { ...allKeys, serializable: true });
   const revision = numberOf(messageOf(range, "header"), "revision");
-  const hashKv = await session.ask(member, "Maintenance/HashKV");
-  const compacted = numberOf(hashKv, "compact_revision");
+  // A member caches the hash of each compaction until it restarts. It responds from that cache for the compaction revision,
+  // and after a compaction at 0 for a request without a revision too.
+  const hashKv = revision === compacted ? undefined : await session.ask(member, "Maintenance/HashKV", { revision });
   const leases = messagesOf(await session.ask(member, "Lease/LeaseLeases"), "leases");
   const stream = new WatchStream(member, session, await session.tokenOf(member, "root"));
   await stream.create({ ...allKeys, start_revision: Math.max(compacted, 0) + 1, prev_kv: true });
   const events = messagesOf(messageOf(await stream.close([], revision), "watchers"), "0");
   return {
     revision,
-    compacted,
+    compacted: hashKv?.["compact_revision"],
     range: range["kvs"],
-    // At the compaction revision, upstream's hash depends on whether the member has restarted since.
-    hash: revision === compacted ? undefined : hashKv["hash"],
+    hash: hashKv?.["hash"],
     leaseIds: leases.map((lease) => textOf(lease, "ID")).sort(),
     events: events.filter((event) => event["kv"] !== undefined),
   };
