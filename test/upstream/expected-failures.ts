@@ -76,6 +76,13 @@ export const expectedFailures: readonly ExpectedFailure[] = [
     mayPass: true,
   },
   {
+    tests: ["TestGrpcproxyAndCommonName", "TestGrpcproxyAndListenCipherSuite"],
+    reason:
+      "Passes, but does not wait for the proxy's exit, so the check for leaked goroutines fails if the proxy is slow to end.",
+    evidence: /--- PASS: TestGrpcproxyAnd\w+ [^]*Unexpected goroutines running[^]*\(\*ExpectProcess\)/,
+    mayPass: true,
+  },
+  {
     tests: ["TestEtcdExampleConfig"],
     reason: "Reads a file from the root of etcd's repository, which the tests module does not contain.",
     evidence: /etcd\.conf\.yml\.sample: no such file or directory/,
