@@ -77,6 +77,12 @@ const defects: readonly Defect[] = [
       situation.version === "3.5" && ![0, 1, 2].includes(activatedAlarm(step)) && rejectedByQuorate(situation),
   },
   {
+    // 3.5 does not validate the sort target, and dereferences nil when it sorts.
+    name: "unknown-sort-target",
+    avoid: ({ request }, situation) =>
+      situation.version === "3.5" && hasUnknownSortTarget(request) && rejectedByQuorate(situation),
+  },
+  {
     // bbolt rejects the key, and every member exits, again at each restart.
     name: "long-name",
     avoid: ({ call, request }, situation) =>
@@ -149,6 +155,14 @@ export function putsDeletedKey({ call, request }: Call): boolean {
 const needsKey = (put: Message | undefined): boolean => isSet(put, "ignore_value") || isSet(put, "ignore_lease");
 
 const branchesOf = (txn: Message): Message[][] => [messagesOf(txn, "success"), messagesOf(txn, "failure")];
+
+/** @param request - a range or a transaction. */
+function hasUnknownSortTarget(request: Message): boolean {
+  const inner = branchesOf(request)
+    .flat()
+    .flatMap((op) => [...messagesOf(op, "request_range"), ...messagesOf(op, "request_txn")]);
+  return ![0, 1, 2, 3, 4].includes(numberOf(request, "sort_target")) || inner.some(hasUnknownSortTarget);
+}
 
 function hasPut(txn: Message, includesNested: boolean): boolean {
   const isPut = (op: Message): boolean =>
