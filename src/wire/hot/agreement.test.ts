@@ -111,7 +111,7 @@ test("TxnRequest", () => {
       const decoded = decodeTxnRequest(bytes);
       expect(decoded).toEqual(txnTwin(message));
       expect(bytesOf(encodeTxnRequest(decoded))).toEqual(bytes);
-      expect(canonicalTxnRequest(bytes, decoded)).toBe(bytes);
+      expect(bytesOf(canonicalTxnRequest(bytes, decoded))).toEqual(bytes);
     }),
   );
 });
