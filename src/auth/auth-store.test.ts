@@ -8,6 +8,7 @@ import { Permission_Type as PermissionType } from "../wire/gen/authpb/auth.ts";
 import { AuthStore } from "./auth-store.ts";
 import { requireLeaseWrite } from "./request-permissions.ts";
 import { SimpleTokens } from "./simple-tokens.ts";
+import { noTokens } from "./tokens.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
 const empty = bytes("");
@@ -359,4 +360,17 @@ describe("work that grows with users, permissions or keys", () => {
     keys.push(bytes("other"));
     expect(reasonOf(check)).toBe("permissionDenied");
   });
+});
+
+test("tokens do not survive a snapshot in which users have changed", () => {
+  const shared = new MemoryBackend();
+  const tokens = new SimpleTokens({ ttlMs: 0, now: () => 0, randomBytes: (length) => new Uint8Array(length) });
+  const options = { hashPassword: (text: string) => text, info: () => undefined, unknownUser: () => undefined };
+  const [lagging, current] = [tokens, noTokens].map((each) => AuthStore.open(shared, { ...options, tokens: each }));
+  const token = tokens.assign({ username: "al", revision: 1, prefix: "p", index: 9, isProposer: true });
+  lagging.reload(runAtOnce(lagging.prepare(shared)));
+  expect(lagging.callerOf(token).username).toBe("al");
+  current.addRole("more");
+  lagging.reload(runAtOnce(lagging.prepare(shared)));
+  expect(reasonOf(() => lagging.callerOf(token))).toBe("invalidAuthToken");
 });

@@ -113,9 +113,11 @@ export class AuthStore {
     return loadRoleAccess(reader, this.meter);
   }
 
-  /** Reads the state again: the database was replaced by that of a snapshot. Tokens stay, as in etcd. */
+  /** Reads the state again: the database was replaced by that of a snapshot. */
   reload(roles: Map<string, RoleAccess>): void {
     this.#roles = roles;
+    // The entries that the snapshot covers may have changed a password or deleted a user.
+    if (readRevision(this.#backend) !== this.#revision) this.tokens.forgetAll();
     this.#isEnabled = readEnabled(this.#backend);
     this.#revision = readRevision(this.#backend);
     this.#access.clear();
