@@ -100,18 +100,16 @@ export class LeaseService {
     );
   }
 
-  /**
-   * Any authenticated caller may query a TTL. Listing keys needs read permission for all of them, checked again on the
-   * result.
-   */
+  /** Any authenticated caller may query a TTL. Listing keys needs read permission for all keys in the leader's response. */
   async #timeToLivePermitted(request: LeaseTimeToLiveRequest, call: UnaryCall): Promise<TimeToLive> {
-    const { callers, leases, member } = this.#context;
+    const { callers, member } = this.#context;
     const { auth } = member;
     if (!auth.isEnabled || !request.keys) return this.#timeToLive(request);
     const { revision } = auth;
-    const check = requireLeaseRead(auth, leases, callers.of(call), request.ID);
-    await slicerOf(member.platform.clock).run("permission check", check);
+    const caller = callers.of(call);
     const answer = await this.#timeToLive(request);
+    const check = requireLeaseRead(auth, { keysOf: () => answer.keys }, caller, request.ID);
+    await slicerOf(member.platform.clock).run("permission check", check);
     if (auth.isEnabled && revision !== auth.revision) throw new EtcdError("authOldRevision");
     return answer;
   }

@@ -210,3 +210,23 @@ test("the entry that updates a learner says that it is one", async () => {
   await follower.call(methods.memberUpdate, { ID: member?.ID, peerURLs: ["http://10.0.1.2:2380"] });
   expect(entry).toContain('"peerURLs":["http://10.0.1.2:2380"],"isLearner":true');
 });
+
+test("a lagging follower evaluates compares and lists a lease's keys on the leader's state", async () => {
+  const served = await startServedCluster();
+  const { leader, follower } = served;
+  const { root, user } = await enableAuth(served);
+  const compare = async (): Promise<void> => {
+    const exists = { key: bytes("w"), target: 0, version: 1n };
+    expect((await follower.send(methods.txn, { compare: [exists] }, user)).succeeded).toBe(true);
+  };
+  expect(await onLaggingFollower(served, () => leader.call(methods.put, { key: bytes("w") }, root), compare)).toBe(
+    "ok",
+  );
+  await leader.call(methods.leaseGrant, { ID: 7n, TTL: 600n }, root);
+  const outcome = await onLaggingFollower(
+    served,
+    () => leader.call(methods.put, { key: bytes("secret"), lease: 7n }, root),
+    () => follower.send(methods.leaseTimeToLive, { ID: 7n, keys: true }, user),
+  );
+  expect(outcome).toBe("permission denied");
+});

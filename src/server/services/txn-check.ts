@@ -99,8 +99,9 @@ export function isReadOnly({ success, failure }: TxnRequest): boolean {
   return success.every((op) => op.kind === "range") && failure.every((op) => op.kind === "range");
 }
 
-/** Whether every range is serializable, so that this member can serve it alone. */
-export function isSerializable({ success, failure }: TxnRequest): boolean {
+/** Whether every range is serializable, so that this member can serve it alone. Compares without any range are linearizable. */
+export function isSerializable({ compare, success, failure }: TxnRequest): boolean {
+  if (success.length + failure.length === 0) return compare.length === 0;
   const serializable = (op: RequestOp): boolean => op.kind === "range" && op.range.serializable;
   return success.every(serializable) && failure.every(serializable);
 }
