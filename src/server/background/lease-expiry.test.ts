@@ -27,6 +27,7 @@ let isCaughtUp: boolean;
 let isFast: boolean;
 let catchUps: (() => void)[];
 let asked: number;
+let regranted: Set<bigint>;
 let whileConfirming: () => void;
 let forwarded: bigint[];
 let answerForwarded: (renewHere: () => Promise<number>) => Promise<number>;
@@ -48,6 +49,7 @@ beforeEach(() => {
   isFast = true;
   catchUps = [];
   asked = 0;
+  regranted = new Set();
   whileConfirming = () => undefined;
   forwarded = [];
   answerForwarded = () => Promise.resolve(77);
@@ -67,7 +69,7 @@ beforeEach(() => {
       return answerForwarded(renewHere);
     },
     propose: (kind, request, callback) => void proposed.push({ kind, request, callback }),
-    unappliedGrants: { has: () => false },
+    unappliedGrants: { has: (id) => regranted.has(id) },
     isSureToLead: () => isSure,
     get isFast() {
       return isFast;
@@ -307,4 +309,13 @@ test("long leases are checkpointed, and a renewal takes the checkpoint back firs
   expect(lessor.remainingSeconds(1n, clock.monotonic())).toBe(1_000);
   expect(renew(1n).outcome).toBe(1_000);
   expect(proposed).toHaveLength(2);
+});
+
+test("a lease whose ID has an unapplied grant is not checkpointed", () => {
+  lessor.promote(0, clock.monotonic());
+  for (const id of [1n, 2n]) lessor.grant(id, 1_000, clock.monotonic());
+  regranted.add(1n);
+  clock.advance(300_500);
+  const ids = proposed.flatMap(({ request }) => LeaseCheckpointRequest.decode(request).checkpoints.map(({ ID }) => ID));
+  expect(ids).toEqual([2n]);
 });

@@ -13,6 +13,7 @@ import type { Timer } from "../../platform/clock.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { LeaseCheckpointRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
+import type { Veto } from "../consensus/proposals.ts";
 import type { ProposalCallback, ReadCallback, RenewCallback } from "../contract/member.ts";
 import { LeaseRevoker, type LeaseRevokerParts } from "./lease-revoker.ts";
 
@@ -219,7 +220,7 @@ export class LeaseExpiry {
 
   /** Proposes one entry at a time until no checkpoint is due. */
   #checkpoint(): void {
-    const { lessor, clock, readIndex, log } = this.#parts;
+    const { lessor, clock, readIndex, unappliedGrants, log } = this.#parts;
     if (this.#isStopped || this.#isCheckpointing || !lessor.hasDueCheckpoint(clock.monotonic())) return;
     this.#isCheckpointing = true;
     const ended = (error: EtcdError | undefined): void => {
@@ -228,22 +229,30 @@ export class LeaseExpiry {
       else log.debug("failed to checkpoint leases", { error });
     };
     readIndex((error) => {
-      const due = error === undefined ? lessor.takeCheckpoints(clock.monotonic(), CHECKPOINTS_PER_ENTRY) : [];
+      const taken = error === undefined ? lessor.takeCheckpoints(clock.monotonic(), CHECKPOINTS_PER_ENTRY) : [];
+      // A checkpoint after a new grant of the same ID would shorten the new lease.
+      const isRegranted = ({ id }: LeaseCheckpoint): boolean => unappliedGrants.has(id);
+      const due = taken.filter((checkpoint) => !isRegranted(checkpoint));
       if (due.length === 0) return ended(error);
       const checkpoints = due.map(({ id, remainingTtlSeconds }) => ({
         ID: id,
         remainingTTL: BigInt(remainingTtlSeconds),
       }));
       for (const checkpoint of due) this.#checkpointsInFlight.set(checkpoint.id, checkpoint);
-      this.#proposeCheckpoints(checkpoints, (failure) => {
+      const settled: ProposalCallback = (failure) => {
         // An entry that timed out may still be applied.
         if (failure === undefined) for (const { id } of due) this.#checkpointsInFlight.delete(id);
         ended(failure);
-      });
+      };
+      this.#proposeCheckpoints(checkpoints, settled, () => (due.some(isRegranted) ? "leaseExists" : undefined));
     });
   }
 
-  #proposeCheckpoints(checkpoints: LeaseCheckpointRequest["checkpoints"], callback: ProposalCallback): void {
-    this.#parts.propose("leaseCheckpoint", LeaseCheckpointRequest.encode({ checkpoints }).finish(), callback);
+  #proposeCheckpoints(
+    checkpoints: LeaseCheckpointRequest["checkpoints"],
+    callback: ProposalCallback,
+    veto?: Veto,
+  ): void {
+    this.#parts.propose("leaseCheckpoint", LeaseCheckpointRequest.encode({ checkpoints }).finish(), callback, veto);
   }
 }
