@@ -22,7 +22,7 @@ import { CallerGone, createRevisionIs, LocalClient, put, type RecipeCall } from 
 import { failRecipe, recipe } from "./concurrency-handler.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
-import { enter, firstOf, leave, queuePrefix, waitForTurn } from "./wait-queue.ts";
+import { confirmPresent, enter, firstOf, leave, queuePrefix, waitForTurn } from "./wait-queue.ts";
 
 const sessionTtlSeconds = 60;
 
@@ -88,6 +88,7 @@ export class ElectionService {
       if (error instanceof CallerGone) await leave(client, place.key);
       throw error;
     }
+    if ((await confirmPresent(client, place)) === undefined) throw new EtcdError("electionNotLeader");
     return { header: this.#context.coldHeader(place.revision), leader };
   }
 

@@ -4,11 +4,11 @@ import type { UnaryCall } from "../../grpc/calls.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { LockRequest, LockResponse, UnlockRequest, UnlockResponse } from "../../wire/gen/v3lockpb/v3lock.ts";
-import { CallerGone, LocalClient, rangeOf } from "./local-client.ts";
+import { CallerGone, LocalClient } from "./local-client.ts";
 import { recipe } from "./concurrency-handler.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
-import { enter, leave, queuePrefix, waitForTurn } from "./wait-queue.ts";
+import { confirmPresent, enter, leave, queuePrefix, waitForTurn } from "./wait-queue.ts";
 
 /** TTL of the lease that is granted for a lock request without one. It is never renewed. */
 const sessionTtlSeconds = 60;
@@ -51,9 +51,8 @@ export class LockService {
       if (error instanceof CallerGone) await leave(client, place.key);
       throw error;
     }
-    const { kvs, revision } = await client.range(rangeOf(place.key));
-    // The lease may have expired while waiting.
-    if (kvs.length === 0) throw new EtcdError("mutexSessionExpired");
+    const revision = await confirmPresent(client, place);
+    if (revision === undefined) throw new EtcdError("mutexSessionExpired");
     return { header: this.#context.coldHeader(revision), key: place.key };
   }
 

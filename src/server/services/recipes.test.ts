@@ -83,3 +83,13 @@ test("a candidate that goes away is no candidate, and observers that go away lea
   expect(running.services.hub.watcherCount).toBe(0);
   expect(running.services.hub.streamCount).toBe(0);
 });
+
+test("a candidate whose lease is revoked while it waits is not elected", async () => {
+  const { running, connect } = await withLeases(1n, 2n);
+  const client = connect();
+  await running.run(call(client, campaign, { name, lease: 1n }));
+  const waiting = call(connect(), campaign, { name, lease: 2n }).catch((error: Error) => error.message);
+  await running.scheduler.runFor(10);
+  for (const ID of [2n, 1n]) await running.run(call(client, methods.leaseRevoke, { ID }));
+  expect(await running.run(waiting)).toBe("election: not leader");
+});

@@ -94,3 +94,12 @@ export async function waitForTurn(
 export async function leave(client: LocalClient, key: Uint8Array): Promise<void> {
   await client.delete(key);
 }
+
+/** The revision of a linearizable read that finds the waiter's key; undefined if its lease has ended meanwhile. */
+export async function confirmPresent(
+  client: LocalClient,
+  { key, createRevision }: Waiter,
+): Promise<number | undefined> {
+  const { kvs, revision } = await client.range(rangeOf(key));
+  return kvs[0]?.createRevision === createRevision ? revision : undefined;
+}
