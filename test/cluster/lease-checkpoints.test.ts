@@ -58,6 +58,8 @@ test("a leader that was cut off hands a renewal to the one who leads now, once t
   const old = await cluster.leader();
   const request = LeaseGrantRequest.encode({ ID: id, TTL: 20n }).finish();
   await cluster.run(propose(old.member, "leaseGrant", request));
+  // The leader lease from the ReadIndex at startup lapses.
+  await cluster.scheduler.runFor(1_000);
   const others = cluster.members.filter((each) => each !== old);
   for (const other of others) cluster.internet.cut(old.host, other.host);
   const outcome = new Promise<string>((resolve) => {
