@@ -46,7 +46,7 @@ import { repairOverwrittenWal } from "./repair-overwritten-wal.ts";
 import { logRecoveredMembership } from "./recovered-membership.ts";
 import { LostDatabaseError, MemberLookupError, StartError, UsedIdError } from "../contract/start-error.ts";
 import { WalMetrics } from "../contract/wal-metrics.ts";
-import { hasUsedIdMarker } from "../cluster/used-id-marker.ts";
+import { hasUsedIdMarker, removeUsedIdMarker } from "../cluster/used-id-marker.ts";
 import { checkV2Entries } from "./v2-wal-check.ts";
 
 /** Larger requests make elections and heartbeats late; etcd warns above this. */
@@ -288,7 +288,7 @@ interface ForcedMember {
 
 /** Builds the history of a one-member cluster; nothing is written before `save`. */
 function force(
-  { platform: { disk }, log, dirs: { snapDir } }: Context,
+  { platform: { disk }, log, dirs: { snapDir, memberDir } }: Context,
   wal: Wal,
   found: FoundHistory,
   member: ForcedMember,
@@ -298,6 +298,7 @@ function force(
   const history = new SurvivingLog({ ...historyBehind(found, member), memberId, consistentIndex }).force();
   const save = async (): Promise<void> => {
     await saveForced({ disk, snapDir, wal }, found, history);
+    await removeUsedIdMarker(disk, memberDir);
     const commits = { "wal-commit-index": found.hardState.commit, "commit-index": history.hardState.commit };
     log.info("forcing restart member", { ...idFields(member), ...commits });
   };

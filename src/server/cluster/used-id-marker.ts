@@ -16,3 +16,10 @@ export function writeUsedIdMarker(disk: Disk, memberDir: string): void {
   disk.open(join(memberDir, name), "create", 0o600).close();
   disk.syncDirectorySync(memberDir);
 }
+
+/** A forced new cluster has no peer that could know another directory. */
+export async function removeUsedIdMarker(disk: Disk, memberDir: string): Promise<void> {
+  if (!hasUsedIdMarker(disk, memberDir)) return;
+  disk.remove(join(memberDir, name));
+  await disk.syncDirectory(memberDir);
+}
