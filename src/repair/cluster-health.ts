@@ -1,4 +1,5 @@
 /** Who the members are and how they do, asked with ordinary requests at their client ports. */
+import { quorumSize } from "../base/quorum.ts";
 import type { Client } from "../client/client.ts";
 import { methods } from "../client/methods.ts";
 import type { Clock } from "../platform/clock.ts";
@@ -74,7 +75,10 @@ async function lookOnce(access: ClusterAccess): Promise<ClusterReport> {
   const newest = statuses
     .filter((status) => status !== undefined && status.leader !== 0n)
     .reduce((one, other) => ((other?.raftTerm ?? 0n) > (one?.raftTerm ?? 0n) ? other : one), undefined);
-  const leaderId = newest?.leader;
+  // Terms are not comparable with the term of a member that has bootstrapped a second cluster.
+  const votes = statuses.filter((_, position) => !members[position].isLearner).map((status) => status?.leader ?? 0n);
+  const hasQuorum = (id: bigint): boolean => votes.filter((vote) => vote === id).length >= quorumSize(votes.length);
+  const leaderId = votes.find((id) => id !== 0n && hasQuorum(id)) ?? newest?.leader;
   return {
     leaderId,
     members: members.map(({ ID, name, peerURLs, clientURLs, isLearner }, position) => {
