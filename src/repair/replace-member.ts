@@ -6,7 +6,7 @@ import { messageOf } from "../base/errors.ts";
 import { ClientError } from "../client/client-error.ts";
 import type { Client } from "../client/client.ts";
 import { methods } from "../client/methods.ts";
-import { formatId } from "../membership/member.ts";
+import { formatId, isPublished } from "../membership/member.ts";
 import { Code, reasons } from "../wire/errors.ts";
 import {
   type ClusterAccess,
@@ -17,7 +17,7 @@ import {
   withMembers,
 } from "./cluster-health.ts";
 import { LearnerProgress } from "./learner-progress.ts";
-import { type MemberHealth, nameOf, nextStep, planOf, type Replacement, type Step } from "./replacement.ts";
+import { isCalled, type MemberHealth, nameOf, nextStep, planOf, type Replacement, type Step } from "./replacement.ts";
 import { findCorruptVoters } from "./source-check.ts";
 
 export interface ReplacementJob {
@@ -55,7 +55,8 @@ const progressMs = 10_000;
 
 /** @throws {ReplacementError} by rejection, with the reason. */
 export async function replaceMember(job: ReplacementJob): Promise<void> {
-  const { wish, say } = job;
+  const { say } = job;
+  let { wish } = job;
   let access = job.access;
   let isAnnounced = false;
   let setbacks = 0;
@@ -64,7 +65,11 @@ export async function replaceMember(job: ReplacementJob): Promise<void> {
     const cluster = await (isAnnounced ? lookPatiently(access) : look(access));
     // The member that was asked first may be the one that goes.
     access = { ...access, endpoints: endpointsOf(job.access, cluster) };
-    if (!isAnnounced && !announce(cluster, job)) return;
+    if (!isAnnounced) {
+      // Decided once, so that the new learner is never removed because it misses a request.
+      wish = { ...wish, lostLearnerId: findLostLearner(cluster, wish)?.id };
+      if (!announce(cluster, { ...job, wish })) return;
+    }
     isAnnounced = true;
     corruptIds ??= await checkSources(cluster, { ...job, access });
     const step = transferFromCorrupt(cluster, corruptIds) ?? nextStep(cluster, wish, true);
@@ -85,6 +90,13 @@ export async function replaceMember(job: ReplacementJob): Promise<void> {
       await pause(access.clock, lookMs);
     }
   }
+}
+
+/** A learner that has started cannot start again with an empty directory, so it needs a new ID. */
+function findLostLearner({ members }: ClusterReport, { old, peerUrls }: Replacement): MemberReport | undefined {
+  const member = members.find((each) => each.peerUrls.some((url) => peerUrls.includes(url)));
+  if (member === undefined || old === undefined || !isCalled(member, old)) return undefined;
+  return member.isLearner && isPublished(member) && member.status === undefined ? member : undefined;
 }
 
 /** A new member copies the leader's database. @returns the members that must not be its source. */

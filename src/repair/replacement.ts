@@ -38,6 +38,8 @@ export interface Replacement {
   readonly old: string | undefined;
   readonly name: string;
   readonly peerUrls: readonly string[];
+  /** A learner at `peerUrls` that had started before, and did not respond when the replacement began. */
+  readonly lostLearnerId?: bigint | undefined;
 }
 
 export type Step =
@@ -159,7 +161,8 @@ function rolesOf({ members }: ClusterHealth, wish: Replacement, isUnderWay: bool
     );
   }
   // Who wants a member of the same name back needs no proof that it was there.
-  if (wish.old !== undefined && old === undefined && !isReplacing && wish.old !== wish.name) {
+  const wasMember = isReplacing || wish.lostLearnerId !== undefined;
+  if (wish.old !== undefined && old === undefined && !wasMember && wish.old !== wish.name) {
     return refuse(
       `no member is named ${wish.old}; the members are ${listOf(members)}. If it has already been removed, run ` +
         `\`quorate member add ${wish.name}=${wish.peerUrls.join(",")}\``,
@@ -171,15 +174,16 @@ function rolesOf({ members }: ClusterHealth, wish: Replacement, isUnderWay: bool
 /** A machine was set up anew, under the name and address that it had. */
 function sameAddress(old: MemberHealth, wish: Replacement): Roles | Outcome {
   const isNamedById = old.name !== wish.old && old.name !== "";
-  // By its name alone the new one cannot be told from the old one: a learner is the new one.
-  if (old.isLearner && !isNamedById) return { old: undefined, fresh: old };
+  const isLost = old.id === wish.lostLearnerId && !old.isUp;
+  // The name does not distinguish the new member from the old member: a learner is the new member, unless it is lost.
+  if (old.isLearner && !isNamedById && !isLost) return { old: undefined, fresh: old };
   if (!old.isUp) return { old, fresh: undefined };
   if (old.name === wish.name && !isNamedById) return { kind: "done" };
   const reason = `${nameOf(old)} responds at ${old.peerUrls.join(",")}: stop it first, or give ${wish.name} a different address`;
   return { kind: "refused", reason };
 }
 
-function isCalled({ name, id }: MemberHealth, text: string): boolean {
+export function isCalled({ name, id }: MemberHealth, text: string): boolean {
   return name === text || formatId(id) === text.toLowerCase().replace(/^(0x)?0*/, "");
 }
 
