@@ -13,6 +13,7 @@ import type { PeerClient } from "../../peer/client.ts";
 import type { HistoryReport } from "../../peer/history-handler.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { type Message, MessageType, NONE } from "../../wire/raft/types.ts";
+import { deriveMemberId } from "../consensus/ids.ts";
 import { requestTimeoutMs } from "../contract/config.ts";
 import { UsedIdError } from "../contract/start-error.ts";
 import { raiseAlarm } from "./corruption-check.ts";
@@ -24,6 +25,7 @@ import { writeUsedIdMarker } from "./used-id-marker.ts";
 
 const REMINDER_MS = 30_000;
 const RETRY_MS_MAX = 60_000;
+const UNDECIDED = Symbol("undecided");
 const advice =
   "a cluster was bootstrapped or restored twice under the same IDs. To keep the data of one member, stop all members " +
   "and run `quorate recover --from DATA_DIR` with only its directory; to discard it, run `quorate member replace`";
@@ -41,6 +43,12 @@ interface PeerReport {
   readonly history: HistoryReport | undefined;
 }
 
+/** A comparison that continues after the peer was admitted. */
+interface PendingComparison {
+  mayLackOwnHistory: boolean;
+  resetBackoff: () => void;
+}
+
 export class HistoryCheck {
   readonly gate: PeerGate;
   readonly log: LogHistory;
@@ -53,20 +61,26 @@ export class HistoryCheck {
   readonly #isRestored: boolean;
   /** Why each isolated peer differs. */
   readonly #differences = new Map<bigint, string>();
-  /** Peers whose comparison is pending; true if they may lack this member's history. */
-  readonly #pending = new Map<bigint, boolean>();
+  readonly #pending = new Map<bigint, PendingComparison>();
   /** While this member is new: the highest term for which each peer was checked. */
   readonly #checkedTerms = new Map<bigint, number>();
 
   constructor(parts: HistoryCheckParts) {
-    const { bootstrapped, applied, platform, log } = parts.base;
+    const { bootstrapped, applied, platform, log, lifecycle } = parts.base;
     const { storage, hardState } = bootstrapped;
     this.#parts = parts;
     this.#logger = log.withCaller("server/cluster/history-check.ts");
     this.#memberId = bootstrapped.memberId;
     this.log = new LogHistory(storage, applied);
     this.comparison = new StateComparison(parts);
-    this.gate = new PeerGate({ clock: platform.clock, release: parts.release, check: (peer) => this.check(peer) });
+    this.gate = new PeerGate({
+      clock: platform.clock,
+      after: (ms, action) => {
+        if (!lifecycle.isStopping) lifecycle.after(ms, action);
+      },
+      release: parts.release,
+      check: (peer) => this.check(peer),
+    });
     this.#isRestored = recallRestore(parts.base);
     // Upstream and earlier releases publish a joining member as soon as it knows the leader, before its first entry.
     const isInterruptedJoin = storage.lastIndex() === 0 && hardState.term > 0;
@@ -101,17 +115,25 @@ export class HistoryCheck {
 
   /** No request of this member is served through a peer that may lack its history. */
   withholds({ type, to }: Message): boolean {
-    return (type === MessageType.Prop || type === MessageType.ReadIndex) && this.#pending.get(to) === true;
+    return (
+      (type === MessageType.Prop || type === MessageType.ReadIndex) && this.#pending.get(to)?.mayLackOwnHistory === true
+    );
   }
 
   async check({ peerId, isRunning, wasIsolated }: GateCheck): Promise<Admission> {
     const report = await this.#fetchReport(peerId);
     if (this.#parts.base.lifecycle.isStopping && report === undefined) return "isolated";
+    // A removed peer needs no further check.
+    if (wasIsolated && this.#parts.urlsOf(peerId).length === 0) return "isolated";
     // With a one-way connection, an established member relies on the check that the peer makes.
     if (report === undefined) return isRunning && !wasIsolated && !this.#isNew ? this.#admit(peerId) : "unreachable";
     const difference = await this.#findDifference(peerId, report, wasIsolated);
+    if (difference === UNDECIDED) return "unreachable";
     if (difference === undefined) {
       this.#differences.delete(peerId);
+      const pending = this.#pending.get(peerId);
+      if (pending !== undefined && this.#listsThisMember(report)) pending.mayLackOwnHistory = false;
+      pending?.resetBackoff();
       return this.#admit(peerId);
     }
     this.isolate(peerId, difference);
@@ -171,7 +193,11 @@ export class HistoryCheck {
     return this.#isOnlyVoter && !isPublished(this.#parts.state.membership.member(this.#memberId));
   }
 
-  async #findDifference(peerId: bigint, report: PeerReport, wasIsolated: boolean): Promise<Difference> {
+  async #findDifference(
+    peerId: bigint,
+    report: PeerReport,
+    wasIsolated: boolean,
+  ): Promise<Difference | typeof UNDECIDED> {
     const { membership } = this.#parts.state;
     const { url, members, history } = report;
     const peer = members.find(({ id }) => id === peerId);
@@ -198,7 +224,7 @@ export class HistoryCheck {
     const publication = mayLackOwnHistory ? comparison.ownPublication(url) : comparison.peerPublication(peer);
     const found = await this.#decide(publication, () => comparison.commonRevision(url));
     if (found !== undefined) return found.difference;
-    if (wasIsolated) return this.#differences.get(peerId);
+    if (wasIsolated) return UNDECIDED;
     void this.#compareLater(peerId, url, mayLackOwnHistory);
     return undefined;
   }
@@ -220,16 +246,33 @@ export class HistoryCheck {
   /** Repeats the comparison while the peer stays connected, until both members are up to date and it succeeds. */
   async #compareLater(peerId: bigint, url: string, mayLackOwnHistory: boolean): Promise<void> {
     const { config, lifecycle } = this.#parts.base;
-    const isRunning = this.#pending.has(peerId);
-    this.#pending.set(peerId, mayLackOwnHistory);
-    if (isRunning) return;
-    for (let delayMs = config.heartbeatIntervalMs; ; delayMs = Math.min(2 * delayMs, RETRY_MS_MAX)) {
-      await this.#pause(delayMs);
+    const running = this.#pending.get(peerId);
+    if (running !== undefined) {
+      running.mayLackOwnHistory = mayLackOwnHistory;
+      return;
+    }
+    let delayMs = config.heartbeatIntervalMs;
+    let wake: (() => void) | undefined;
+    const resetBackoff = (): void => {
+      delayMs = config.heartbeatIntervalMs;
+      if (wake !== undefined) lifecycle.after(delayMs, wake);
+    };
+    const pause = (): Promise<void> =>
+      new Promise((resolve) => {
+        wake = resolve;
+        lifecycle.after(delayMs, resolve);
+      });
+    const pending = { mayLackOwnHistory, resetBackoff };
+    this.#pending.set(peerId, pending);
+    for (;;) {
+      await pause();
+      // While requests are withheld, an attempt needs no hash, and a long delay would be an outage.
+      delayMs = Math.min(2 * delayMs, pending.mayLackOwnHistory ? config.electionTimeoutMs : RETRY_MS_MAX);
       if (lifecycle.isStopping || this.gate.isIsolated(peerId) || this.#parts.urlsOf(peerId).length === 0) break;
       if (!this.gate.isOpen(peerId)) continue;
       try {
         let difference = await this.comparison.ownPublication(url);
-        if (difference === undefined) this.#pending.set(peerId, false);
+        if (difference === undefined) pending.mayLackOwnHistory = false;
         difference ??= await this.comparison.caughtUp(url);
         if (difference === undefined) break;
         this.isolate(peerId, difference);
@@ -244,7 +287,7 @@ export class HistoryCheck {
 
   /** The peer has a different history. If this member served in it too, the local cluster may be the second one. */
   #reactToSecondCluster(peerId: bigint, report: PeerReport): void {
-    if (this.#isRestored || !this.#listsThisMember(report)) return;
+    if (this.#isRestored || !(this.#listsThisMember(report) || this.#listsReplacement(report))) return;
     const { membership } = this.#parts.state;
     const peer = membership.member(peerId);
     if (isPublished(peer)) return;
@@ -266,6 +309,16 @@ export class HistoryCheck {
 
   #listsThisMember({ members }: PeerReport): boolean {
     return isPublished(members.find(({ id }) => id === this.#memberId));
+  }
+
+  /**
+   * Whether this member is an initial member, and the peer lists its URL under another ID. An added member is exempt: it
+   * may have taken over that URL in a restored or forced cluster.
+   */
+  #listsReplacement({ members }: PeerReport): boolean {
+    const { initialAdvertisePeerUrls: urls, initialClusterToken } = this.#parts.base.config;
+    if (deriveMemberId(urls, initialClusterToken) !== this.#memberId) return false;
+    return members.some(({ id, peerUrls }) => id !== this.#memberId && peerUrls.some((url) => urls.includes(url)));
   }
 
   /** Undefined if no URL of the peer responds for this cluster. */

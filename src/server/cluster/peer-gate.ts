@@ -14,8 +14,10 @@ const QUEUED_MESSAGES_MAX = 256;
 const QUEUED_BYTES_MAX = 4 << 20;
 /** Minimum interval between checks of a peer that shows no sign of running. */
 const RETRY_MS = 500;
+/** Maximum interval between checks of an isolated peer that give no verdict. */
+const RECHECK_MS_MAX = 30_000;
 
-/** `unreachable` leaves the peer unchecked, or isolated if it was. */
+/** `unreachable` is no verdict. It leaves the peer unchecked, or isolated if it was; that check is then repeated. */
 export type Admission = "open" | "isolated" | "unreachable";
 
 export interface GateCheck {
@@ -27,6 +29,8 @@ export interface GateCheck {
 
 export interface PeerGateParts {
   readonly clock: Clock;
+  /** Runs `action` later, unless the member stops first. */
+  readonly after: (ms: number, action: () => void) => void;
   /** Never rejects. */
   readonly check: (request: GateCheck) => Promise<Admission>;
   /** Takes a queued message, incoming or outgoing, and tells whether it was admitted. */
@@ -39,6 +43,8 @@ interface Link {
   /** The peer has shown that it runs since the current check began. */
   isRunning: boolean;
   failedAtMs: number;
+  /** Number of checks begun. A scheduled check is skipped if another has begun since. */
+  checks: number;
   queue: { readonly message: Message; readonly isIncoming: boolean }[];
   queuedBytes: number;
 }
@@ -107,6 +113,7 @@ export class PeerGate {
         isChecking: false,
         isRunning: false,
         failedAtMs: -Infinity,
+        checks: 0,
         queue: [],
         queuedBytes: 0,
       };
@@ -115,11 +122,12 @@ export class PeerGate {
     return link;
   }
 
-  async #check(peerId: bigint, link: Link): Promise<void> {
+  async #check(peerId: bigint, link: Link, retryMs = RETRY_MS): Promise<void> {
     if (link.isChecking) return;
-    const { clock, check, release } = this.#parts;
+    const { clock, after, check, release } = this.#parts;
     let admission: Admission;
     link.isChecking = true;
+    const checks = ++link.checks;
     // A peer may start while a check that began earlier is failing.
     do {
       const { isRunning, state } = link;
@@ -131,6 +139,12 @@ export class PeerGate {
     link.isRunning = false;
     if (admission === "unreachable") link.failedAtMs = clock.monotonic();
     else link.state = admission;
+    // No message triggers the check of an isolated peer, and its streams may stay open forever.
+    if (admission === "unreachable" && link.state === "isolated") {
+      after(retryMs, () => {
+        if (link.checks === checks) void this.#check(peerId, link, Math.min(2 * retryMs, RECHECK_MS_MAX));
+      });
+    }
     link.queuedBytes = 0;
     for (const { message, isIncoming } of link.queue.splice(0)) release(message, isIncoming, admission === "open");
   }
