@@ -1,8 +1,10 @@
 /** Members with the same IDs and different histories never serve different reads, and no history is overwritten. */
 import { afterEach, describe, expect, test, vi } from "vitest";
+import { methods } from "../../src/client/methods.ts";
 import { PeerClient } from "../../src/peer/client.ts";
 import { createStderrLogger } from "../../src/platform/node/index.ts";
 import { VirtualClock } from "../../src/platform/virtual/index.ts";
+import { lookAtCluster, withMembers } from "../../src/repair/cluster-health.ts";
 import { restoreSnapshot } from "../../src/restore/restore.ts";
 import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import {
@@ -244,6 +246,17 @@ test("a first member that bootstrapped alone again and has restarted raises the 
   expect((await findingsOf(fleet, "m1"))[0].check).toBe("different-history");
 });
 
+test("the leader that a quorum reports outranks a second cluster with a higher term", async () => {
+  fleet = await grownCluster();
+  for (const name of ["m2", "m3"]) fleet.internet.cut(fleet.machine(name).host, "10.0.0.1");
+  fleet.wipe("m1");
+  await make(["m1"], "second", { writes: 1, elections: 6 });
+  await fleet.pass(4_000);
+  expect(memberOf(fleet, "m1").raft.term).toBeGreaterThan(memberOf(fleet, "m2").raft.term);
+  const { members } = await fleet.run(lookAtCluster(fleet.access("m2")));
+  expect(members.flatMap(({ name, isUp }) => (isUp ? [name] : [])).sort()).toEqual(["m2", "m3"]);
+});
+
 test("a forced cluster raises no alarm for a member whose addition it had missed", async () => {
   fleet = await VirtualFleet.found(3, ["--strict-reconfig-check=false"]);
   await fleet.pass(300);
@@ -301,6 +314,22 @@ describe("members restored under the same IDs", () => {
     for (const name of all) expect([await read(fleet, name), hasAlarm(fleet, name)]).toEqual(["old", false]);
   });
 
+  test("admit an isolated peer that was restored too, although the first checks fail", async () => {
+    const { old } = await twoBackups();
+    fleet.kill("m3");
+    await restore("m1", old);
+    launch(fleet, "m1");
+    await fleet.pass(5_000);
+    expect(fleet.machine("m1").said(isolation)).toBe(true);
+    await restore("m2", old);
+    const failing = vi.spyOn(PeerClient.prototype, "history").mockRejectedValue(new Error("connection refused"));
+    launch(fleet, "m2");
+    await fleet.pass(3_000);
+    failing.mockRestore();
+    await fleet.pass(10_000);
+    expect(await read(fleet, "m1")).toBe("old");
+  });
+
   test("raise no alarm for a returning old member, also after a Raft snapshot and a restart; doctor reports it", async () => {
     const { old } = await twoBackups();
     fleet.kill("m3");
@@ -356,6 +385,28 @@ test.each(endpoints)("lag, compaction, snapshots and restarts isolate no member:
     const state = [await read(fleet, name), hasAlarm(fleet, name), fleet.machine(name).said(isolation)];
     expect(state).toEqual(["second", false, false]);
   }
+});
+
+test("requests reach a leader that lagged when it was first checked, once it reconnects with the publication", async () => {
+  withoutHistoryEndpoint();
+  fleet = VirtualFleet.plan(3);
+  await startAll(fleet, ["m1", "m2"]);
+  fleet.kill("m2");
+  await startAll(fleet, ["m3"]);
+  await write(fleet, "m3", "first");
+  // Without a linearizable read, the comparison with m2 stays undecided.
+  vi.spyOn(PeerClient.prototype, "downgradeEnabled").mockRejectedValue(new Error("no leader"));
+  for (let count = 0; count < 2; count++) {
+    fleet.kill("m2");
+    await startAll(fleet, ["m2"]);
+    await fleet.pass(3_000);
+  }
+  const leaderId = memberOf(fleet, "m2").memberId;
+  const urls = ["m1", "m3"].map((name) => fleet.machine(name).clientUrl);
+  const move = (url: string) =>
+    withMembers(fleet.access(), [url], (client) => client.call(methods.moveLeader, { targetID: leaderId }));
+  await fleet.run(Promise.any(urls.map(move)));
+  expect(await read(fleet, "m3")).toBe("first");
 });
 
 test("a member that restarts causes no hash and misses no election", async () => {

@@ -24,6 +24,12 @@ async function expectRefused(name: string, flags: readonly string[], meanwhile?:
   expect(machine.lines.filter((line) => /cast Msg(Pre)?Vote|elected leader/.test(line))).toEqual([]);
 }
 
+/** Runs `quorate member replace` up to the start of the new member. */
+function replaceInPlace(name: string, via: string): Promise<void> {
+  const wish = { old: name, name, peerUrls: [fleet.machine(name).peerUrl] };
+  return fleet.run(replaceMember({ access: fleet.access(via), wish, say: () => undefined, isStartedByCaller: true }));
+}
+
 describe("an empty volume is refused", () => {
   test.each([{ flags: [] }, { flags: existing }])("by a peer that lacks the last write: $flags", async ({ flags }) => {
     fleet = await VirtualFleet.found(3);
@@ -109,7 +115,47 @@ describe("an empty volume is refused", () => {
     expect(await read(fleet, "m3")).toBe("later");
   });
 
-  test("for that member if its peers arrive between its election and its publication", async () => {
+  test("for that member after it was replaced in place", async () => {
+    fleet = await grownCluster();
+    fleet.wipe("m1");
+    await fleet.pass(6_000);
+    await replaceInPlace("m1", "m2");
+    launch(fleet, "m1");
+    await fleet.pass(6_000);
+    expect(fleet.machine("m1").failure).toBeInstanceOf(UsedIdError);
+    expect(await read(fleet, "m2")).toBe("acknowledged");
+  });
+
+  test("for a learner, which `member replace` removes and adds again", async () => {
+    fleet = await VirtualFleet.found(3);
+    await write(fleet, "m1", "acknowledged");
+    await fleet.pass(6_000);
+    const join = ["--join=http://10.0.0.1:2380"];
+    await fleet.run(memberOf(fleet, "m1").changes.add([fleet.machine("m4").peerUrl], true));
+    await fleet.run(fleet.start("m4", join));
+    fleet.wipe("m4");
+    await expect(fleet.run(fleet.start("m4", join))).rejects.toThrow("quorate member replace m4");
+    await replaceInPlace("m4", "m1");
+    await fleet.run(fleet.start("m4", join));
+    await fleet.pass(20_000);
+    expect(await read(fleet, "m4")).toBe("acknowledged");
+  });
+
+  test("until --force-new-cluster adopts the directory", async () => {
+    fleet = await grownCluster();
+    fleet.wipe("m1");
+    launch(fleet, "m1");
+    await fleet.pass(4_000);
+    expect(fleet.diskOf("m1").exists("/etcd/member/used-id")).toBe(true);
+    for (const name of ["m1", "m2", "m3"]) fleet.kill(name);
+    await startAll(fleet, ["m1"], ["--force-new-cluster"]);
+    await write(fleet, "m1", "forced");
+    fleet.kill("m1", "powerFailed");
+    await startAll(fleet, ["m1"]);
+    expect(await read(fleet, "m1")).toBe("forced");
+  });
+
+  test("for the first member if its peers arrive between its election and its publication", async () => {
     fleet = await grownCluster(["--snapshot-count=10", "--snapshot-catchup-entries=5"]);
     fleet.wipe("m1");
     await write(fleet, "m2", "later", 130);
