@@ -147,9 +147,9 @@ export function activatedAlarm({ call, request }: Call): number {
   return isActivation ? numberOf(request, "alarm") : 0;
 }
 
-/** Whether a put may follow a delete of its key, which only a delete to the end of the key space allows. */
+/** Whether a plain put may follow a delete of its key, which only a delete to the end of the key space allows. */
 export function putsDeletedKey({ call, request }: Call): boolean {
-  return call === "KV/Txn" && reusesDeletedKey(request, [], (put) => put !== undefined);
+  return call === "KV/Txn" && reusesDeletedKey(request, [], (put) => put !== undefined && !needsKey(put));
 }
 
 const needsKey = (put: Message | undefined): boolean => isSet(put, "ignore_value") || isSet(put, "ignore_lease");
