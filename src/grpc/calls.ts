@@ -93,6 +93,11 @@ export interface StreamCall extends CallContext {
    * ending the call before it resets the stream.
    */
   beginPieces(size: number): void;
+  /**
+   * How often each message in pieces must be sent, from {@link beginPieces} on; default 1. The JSON gateway uses a first pass to
+   * measure the message's HTTP chunk.
+   */
+  readonly piecePasses?: number;
   /** Ownership and result as for {@link send}. */
   sendPiece(piece: Uint8Array): boolean;
   /** Sends a message that many calls get. */

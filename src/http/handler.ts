@@ -33,6 +33,10 @@ export interface HandlerResponse {
   end(body?: string | Uint8Array): unknown;
   /** Aborts the response. */
   destroy(error?: Error): unknown;
+  /** True for HTTP/1.1, where a body without a Content-Length is sent in chunks. */
+  readonly useChunkedEncodingByDefault?: boolean;
+  /** Whether `write` adds the framing of a chunk. */
+  chunkedEncoding?: boolean;
   /** Bytes that wait for the client. */
   readonly writableLength: number;
   /** @param event - `close`: complete, or the client is gone. Once. */

@@ -59,6 +59,8 @@ export interface GatewayOutput {
   open(status: number, headers: Readonly<Record<string, string>>): void;
   /** @returns false when the client takes no more for now: `GatewayExchange.drained` is called when it does again. */
   write(text: string): boolean;
+  /** Makes the next writes, of this many bytes in total, one chunk. Only for an output that otherwise sends a chunk per write. */
+  readonly beginChunk?: ((bytes: number) => void) | undefined;
   close(): void;
   /** Ends the response so that the client sees that it is incomplete. */
   abort(): void;
@@ -109,7 +111,11 @@ export class GatewayExchange {
     this.#clock = clock;
     this.#meter = slicer.meter;
     this.#decoding = new JobQueue(slicer, "JSON decoding", request.body);
-    this.#writer = new ResponseWriter(slicer, { write: (text) => output.write(text), ready: () => this.#produce() });
+    this.#writer = new ResponseWriter(slicer, {
+      write: (text) => output.write(text),
+      measured: (bytes) => output.beginChunk?.(bytes),
+      ready: () => this.#produce(),
+    });
     this.#messageBytesMax = grpc.maxReceiveBytes;
     this.#splitter = new JsonSplitter({
       valueBytesMax: grpc.maxReceiveBytes * jsonPerMessageByte,
@@ -276,7 +282,8 @@ export class GatewayExchange {
     const output = this.#output;
     const writer = this.#writer;
     const call = new LocalStreamCall(context, {
-      begin: (size) => this.#beginMessage(size, streamEnvelope),
+      needsLength: output.beginChunk !== undefined,
+      begin: (size, isMeasuring) => this.#beginMessage(size, streamEnvelope, isMeasuring),
       piece: (piece) => writer.push(piece),
       ended: (status) => this.#streamEnded(status),
       get bufferedBytes() {
@@ -287,11 +294,11 @@ export class GatewayExchange {
     return call;
   }
 
-  #beginMessage(size: number, envelope: Envelope): void {
+  #beginMessage(size: number, envelope: Envelope, isMeasuring = false): void {
     assert(this.#responseType !== undefined, "a response has a type");
     if (!this.#isOpen) this.#output.open(200, successHeaders);
     this.#isOpen = true;
-    this.#writer.begin(this.#responseType, size, envelope);
+    this.#writer.begin(this.#responseType, size, envelope, isMeasuring);
   }
 
   #streamEnded(status: Status): void {

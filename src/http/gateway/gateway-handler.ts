@@ -1,4 +1,5 @@
 /** The JSON gateway over HTTP: everything below `/v3/`. */
+import { assert } from "../../base/assert.ts";
 import type { Address } from "../../platform/address.ts";
 import type { Handler, HandlerRequest, HandlerResponse } from "../handler.ts";
 import { GatewayExchange, type GatewayContext, type GatewayOutput } from "./exchange.ts";
@@ -33,9 +34,18 @@ export function remoteOf({ socket }: Pick<HandlerRequest, "socket">): Address {
 
 class HttpOutput implements GatewayOutput {
   readonly #response: HandlerResponse;
+  /** What remains of a chunk that takes several writes. */
+  #chunkBytesLeft = 0;
+  #chunkHead = "";
+  readonly beginChunk: ((bytes: number) => void) | undefined;
 
   constructor(response: HandlerResponse) {
     this.#response = response;
+    if (response.useChunkedEncodingByDefault !== true) return;
+    this.beginChunk = (bytes) => {
+      this.#chunkBytesLeft = bytes;
+      this.#chunkHead = `${bytes.toString(16)}\r\n`;
+    };
   }
 
   whole(status: number, headers: Readonly<Record<string, string>>, text: string): void {
@@ -48,8 +58,20 @@ class HttpOutput implements GatewayOutput {
   }
 
   write(text: string): boolean {
-    const hasRoom = this.#response.write(text);
+    const hasRoom = this.#chunkBytesLeft > 0 ? this.#writeInChunk(text) : this.#response.write(text);
     return hasRoom || this.#response.writableLength < waitingBytesMax;
+  }
+
+  /** node:http frames each write as a chunk, so its framing is suspended for this one. */
+  #writeInChunk(text: string): boolean {
+    const response = this.#response;
+    this.#chunkBytesLeft -= Buffer.byteLength(text);
+    assert(this.#chunkBytesLeft >= 0, "a message has the measured length");
+    response.chunkedEncoding = false;
+    const hasRoom = response.write(this.#chunkHead + text + (this.#chunkBytesLeft === 0 ? "\r\n" : ""));
+    response.chunkedEncoding = true;
+    this.#chunkHead = "";
+    return hasRoom;
   }
 
   close(): void {

@@ -23,7 +23,7 @@ interface OpenMessage {
   lastField: Field | undefined;
 }
 
-/** Converts one message that arrives in arbitrary pieces. It buffers at most one scalar field. */
+/** Converts one message that arrives in arbitrary pieces. It buffers at most one string; keys and values are converted as they arrive. */
 export class JsonEncoder {
   readonly #size: number;
   readonly #open: OpenMessage[];
@@ -33,6 +33,8 @@ export class JsonEncoder {
   #buffered: Uint8Array[] = [];
   #bufferedBytes = 0;
   #neededBytes = 0;
+  /** The rest of a bytes field whose opening quote has been written. */
+  #valueBytesLeft = 0;
 
   constructor(type: MessageType, size: number) {
     this.#size = size;
@@ -67,13 +69,26 @@ export class JsonEncoder {
       if (this.#offset === message.end) {
         this.#text += message.lastField?.isRepeated === true ? "]}" : "}";
         this.#open.pop();
-      } else if (this.#field(reader, message)) {
+      } else if (this.#valueBytesLeft > 0 ? this.#valuePart(reader) : this.#field(reader, message)) {
         this.#offset += reader.at - start;
       } else {
         return start;
       }
     }
     return reader.at;
+  }
+
+  /** Continues a bytes field, in base64's groups of three bytes. @returns false if more input is needed. */
+  #valuePart(reader: WireReader): boolean {
+    const available = reader.end - reader.at;
+    const size = available >= this.#valueBytesLeft ? this.#valueBytesLeft : available - (available % 3);
+    this.#neededBytes = Math.min(3, this.#valueBytesLeft);
+    if (size === 0) return false;
+    this.#text += asBuffer(reader.bytes).toString("base64", reader.at, reader.at + size);
+    reader.at += size;
+    this.#valueBytesLeft -= size;
+    if (this.#valueBytesLeft === 0) this.#text += '"';
+    return true;
   }
 
   /** Converts a scalar field or opens an embedded message. @returns false if more input is needed. */
@@ -92,7 +107,12 @@ export class JsonEncoder {
       this.#open.push({ type: field.type, end: this.#offset + this.#neededBytes, lastField: undefined });
       return true;
     }
-    if (reader.end - start < this.#neededBytes) return false;
+    if (reader.end - start < this.#neededBytes) {
+      if (field?.kind !== "bytes") return false;
+      this.#text += `${separator(message, field)}"`;
+      this.#valueBytesLeft = reader.low;
+      return true;
+    }
     reader.at = valueStart;
     if (field === undefined || (isZero && !field.isRepeated && field.oneof === undefined)) reader.skip(tag);
     else this.#text += separator(message, field) + scalarText(field, reader);

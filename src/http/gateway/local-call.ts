@@ -11,6 +11,7 @@ import type { Clock, Timer } from "../../platform/clock.ts";
 import type { Address } from "../../platform/address.ts";
 import { Code } from "../../wire/errors.ts";
 import type { Metadata } from "./metadata.ts";
+import { jsonSliceBytes } from "./response-writer.ts";
 import type { Status } from "./status.ts";
 
 export interface LocalCallContext {
@@ -175,8 +176,10 @@ export class LocalUnaryCall extends LocalCall implements UnaryCall {
 
 /** Where the messages of a streaming call go. */
 export interface StreamOutput {
-  /** Starts a message of `size` bytes. */
-  begin(size: number): void;
+  /** A message that takes several writes must be measured first. */
+  readonly needsLength: boolean;
+  /** Starts a message of `size` bytes. @param isMeasuring - the same message follows again. */
+  begin(size: number, isMeasuring: boolean): void;
   /** @param piece - owned by the output until written. @returns false when the producer must wait for `drained`. */
   piece(piece: Uint8Array): boolean;
   /** After the last message; also after cancellation and at the deadline. */
@@ -192,6 +195,7 @@ export class LocalStreamCall extends LocalCall implements StreamCall {
   readonly #onClose: (() => void)[] = [];
   #onDrain: (() => void) | undefined;
   #isHalfClosed = false;
+  #isMeasuring = false;
 
   constructor(context: LocalCallContext, output: StreamOutput) {
     super(context);
@@ -247,14 +251,27 @@ export class LocalStreamCall extends LocalCall implements StreamCall {
   }
 
   send(message: Uint8Array): boolean {
-    this.beginPieces(message.length);
+    if (this.#output.needsLength && message.length > jsonSliceBytes) {
+      this.#begin(message.length, true);
+      this.sendPiece(message);
+    }
+    this.#begin(message.length, false);
     return this.sendPiece(message);
   }
 
+  get piecePasses(): number {
+    return this.#output.needsLength ? 2 : 1;
+  }
+
   beginPieces(size: number): void {
+    this.#begin(size, this.#output.needsLength && !this.#isMeasuring);
+  }
+
+  #begin(size: number, isMeasuring: boolean): void {
     if (this.isOver) return;
-    this.countSent(size);
-    this.#output.begin(size);
+    this.#isMeasuring = isMeasuring;
+    if (!isMeasuring) this.countSent(size);
+    this.#output.begin(size, isMeasuring);
   }
 
   sendPiece(piece: Uint8Array): boolean {

@@ -1,4 +1,9 @@
-/** Writes the response messages of one exchange as JSON: in order, in slices, and no faster than the client reads. */
+/**
+ * Writes the response messages of one exchange as JSON: in order, in slices, and no faster than the client reads.
+ *
+ * Some clients parse each HTTP chunk of a stream as one message, and a chunk starts with its length. So that the text of a large
+ * message is never held whole, the message is converted twice: the first pass only measures it.
+ */
 import type { Steps } from "../../base/steps.ts";
 import type { Slicer } from "../../platform/slicer.ts";
 import type { MessageType } from "../../wire/message-type.ts";
@@ -11,6 +16,8 @@ const bytesPerUnit = 32;
 export interface ResponseSink {
   /** @returns false to stop the writer until {@link ResponseWriter.drained}. */
   write(text: string): boolean;
+  /** The next writes, of this many bytes in total, are one message. */
+  measured(bytes: number): void;
   /** Everything is written and the client accepts more, after {@link ResponseWriter.push} returned false. */
   ready(): void;
 }
@@ -28,6 +35,10 @@ export class ResponseWriter {
   #encoder: JsonEncoder | undefined;
   #before = "";
   #after = "";
+  /** The length of the text so far, during a measuring pass. */
+  #measuredBytes: number | undefined;
+  /** The pieces that are pushed now belong to a measuring pass, and so do not count as queued. */
+  #queuesMeasuring = false;
   #isBlocked = false;
   #isRunning = false;
   #isClosed = false;
@@ -43,12 +54,19 @@ export class ResponseWriter {
 
   /** Whether the text written so far ends inside a message. */
   get isInMessage(): boolean {
-    return this.#encoder?.isComplete === false;
+    return this.#measuredBytes === undefined && this.#encoder?.isComplete === false;
   }
 
-  /** Starts a message whose `size` bytes follow through {@link push}. */
-  begin(type: MessageType, size: number, envelope: Envelope): void {
+  /**
+   * Starts a message whose `size` bytes follow through {@link push}.
+   *
+   * @param isMeasuring - nothing is written, and the same message follows again.
+   */
+  begin(type: MessageType, size: number, envelope: Envelope, isMeasuring: boolean): void {
+    this.#queuesMeasuring = isMeasuring;
     this.afterWrites(() => {
+      if (this.#measuredBytes !== undefined) this.#sink.measured(this.#measuredBytes);
+      this.#measuredBytes = isMeasuring ? 0 : undefined;
       this.#encoder = new JsonEncoder(type, size);
       [this.#before, this.#after] = envelope;
     });
@@ -63,7 +81,7 @@ export class ResponseWriter {
       return !this.#isBlocked;
     }
     this.#queue.push(piece);
-    this.#queuedBytes += piece.length;
+    if (!this.#queuesMeasuring) this.#queuedBytes += piece.length;
     this.#schedule();
     return false;
   }
@@ -112,13 +130,15 @@ export class ResponseWriter {
       this.#queue = this.#queue.slice(this.#head);
       this.#head = 0;
     }
-    if (typeof next !== "function") this.#queuedBytes -= next.length;
+    if (typeof next !== "function" && this.#measuredBytes === undefined) this.#queuedBytes -= next.length;
     return next;
   }
 
   #write(piece: Uint8Array): void {
-    const text = this.#before + this.#encoder!.push(piece) + (this.isInMessage ? "" : this.#after);
+    const encoder = this.#encoder!;
+    const text = this.#before + encoder.push(piece) + (encoder.isComplete ? this.#after : "");
     this.#before = "";
-    if (text !== "") this.#isBlocked = !this.#sink.write(text);
+    if (this.#measuredBytes !== undefined) this.#measuredBytes += Buffer.byteLength(text);
+    else if (text !== "") this.#isBlocked = !this.#sink.write(text);
   }
 }

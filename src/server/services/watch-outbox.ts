@@ -127,15 +127,17 @@ export class WatchOutbox {
   }
 
   *#sendPieces({ events, sizes, head }: LargeResponse): Sender {
-    const encoded = events.encode();
+    const passes = Array.from({ length: this.#call.piecePasses ?? 1 }, () => events.encode());
     for (const [index, size] of sizes.entries()) {
       const first = head(index === sizes.length - 1);
-      this.#call.beginPieces(first.length + size);
-      yield this.#call.sendPiece(first);
-      for (let left = size; left > 0;) {
-        const piece = this.#nextPiece(encoded, Math.min(left, pieceBytes));
-        left -= piece.length;
-        yield this.#call.sendPiece(piece);
+      for (const encoded of passes) {
+        this.#call.beginPieces(first.length + size);
+        yield this.#call.sendPiece(first);
+        for (let left = size; left > 0;) {
+          const piece = this.#nextPiece(encoded, Math.min(left, pieceBytes));
+          left -= piece.length;
+          yield this.#call.sendPiece(piece);
+        }
       }
     }
   }
