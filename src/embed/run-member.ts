@@ -4,6 +4,7 @@
  */
 import { asError } from "../base/errors.ts";
 import type { HandledListener } from "../grpc/calls.ts";
+import { evictionLog } from "../grpc/eviction-log.ts";
 import { GrpcServer, type GrpcServerOptions } from "../grpc/server.ts";
 import { HealthService, ServingStatus } from "../grpc/health.ts";
 import { pprofHandler, pprofPrefix } from "../http/pprof/pprof-handlers.ts";
@@ -186,7 +187,7 @@ function requestLogOf({ member }: Settings, { log, clock }: Platform): RequestLo
 
 function grpcServerOf(
   { values, member }: Settings,
-  { clock }: Platform,
+  { clock, log }: Platform,
   listeners: Pick<GrpcServerOptions, "onHandled" | "onSent">,
 ): GrpcServer {
   return new GrpcServer({
@@ -198,6 +199,7 @@ function grpcServerOf(
     keepaliveIntervalMs: values["grpc-keepalive-interval"],
     keepaliveTimeoutMs: values["grpc-keepalive-timeout"],
     measuresHandling: values.metrics === "extensive",
+    onEvicted: evictionLog(log.withCaller("grpc/eviction-log.ts"), clock),
     ...listeners,
   });
 }

@@ -4,6 +4,7 @@
  * connection; everything a handler does afterwards is ignored, so handlers need no checks of their own.
  */
 import type { Histogram } from "../base/histogram.ts";
+import type { Holder } from "../http2/client-budget.ts";
 import type { Address } from "../platform/address.ts";
 import type { TlsIdentity } from "../platform/network.ts";
 import type { MessageType } from "../wire/message-type.ts";
@@ -47,6 +48,10 @@ interface CallContext extends MeteredCall {
   metadataBytes(name: string): Uint8Array | undefined;
   /** Answers with an error status instead of a message; `message` is any text (percent-encoded on the wire). */
   fail(code: number, message: string): void;
+  /** What the server's `ClientBudget` charges for the call, and evicts to end it. */
+  readonly holder: Holder;
+  /** Charges a change of the memory that the handler keeps for the client. The charge ends with the call. */
+  hold(change: number): void;
 }
 
 /** One request, one response. */
@@ -111,7 +116,7 @@ export interface StreamCall extends CallContext {
   onDrain(callback: () => void): void;
   /** Message bytes accepted and not yet handed to the socket (they wait for the peer's flow control). */
   readonly bufferedBytes: number;
-  /** So much waits on the call's connection, or in all of the server, that what can be made later should be made later. */
+  /** So much waits for the call's connection that what can be made later should be made later. */
   readonly isCrowded: boolean;
   /** Ends with status OK after everything sent so far. */
   end(): void;

@@ -19,8 +19,6 @@ export interface HttpStreamStart {
   /** Valid until `open` returns. */
   readonly list: HeaderList;
   readonly clock: Clock;
-  /** Reports a change, in bytes, of the memory held for this stream outside its send queue. */
-  held(change: number): void;
   /** Sends the response headers. @param fields - names in lower case. */
   sendHeaders(status: number, fields: readonly HeaderPair[]): void;
 }

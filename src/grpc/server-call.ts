@@ -4,13 +4,13 @@
  */
 import { copyBytes, partOf } from "../base/bytes.ts";
 import type { Steps } from "../base/steps.ts";
+import type { Holder } from "../http2/client-budget.ts";
 import { ErrorCode } from "../http2/error-code.ts";
 import type { HeaderField } from "../http2/header-field.ts";
 import { frameHeaderSize } from "../http2/frame.ts";
 import { Http2Stream, type StreamEnd } from "../http2/stream.ts";
 import type { Address } from "../platform/address.ts";
 import { gunzip, gzip } from "../platform/gzip.ts";
-import type { TlsIdentity } from "../platform/network.ts";
 import { slicerOf } from "../platform/slicer.ts";
 import { Code, EtcdError } from "../wire/errors.ts";
 import { normalizeRequest, widthOf } from "../wire/wide-request.ts";
@@ -18,7 +18,7 @@ import type { HandledCall, MethodStats } from "./calls.ts";
 import type { Deadline } from "./deadline-queue.ts";
 import { MessageReader, type MessageSink, prefixSize, writePrefix } from "./message-reader.ts";
 import type { ServerConnection } from "./server-connection.ts";
-import { encodeMessage } from "./status.ts";
+import { encodeMessage, evictedMessage } from "./status.ts";
 
 /** Room for the header frames of an answer beside its message, so that one check covers all of it. */
 const headerRoom = 256;
@@ -62,7 +62,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   readonly #isGzip: boolean;
   /** The reader of messages that do not lie whole in one frame; made when the first such comes. */
   #reader: MessageReader | undefined = undefined;
-  #heldBytes = 0;
+  #partialBytes = 0;
   #headersSent = false;
   /** Settled: answered, failed or cancelled. */
   protected over = false;
@@ -92,20 +92,20 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
 
   // ---- What the handler sees -------------------------------------------------------------------------------------
 
-  get path(): string {
+  override get path(): string {
     return this.method.path;
-  }
-
-  get remote(): Address {
-    return this.session.connection.remote;
   }
 
   get local(): Address {
     return this.session.connection.local;
   }
 
-  get tls(): TlsIdentity | undefined {
-    return this.session.connection.tls;
+  get holder(): Holder {
+    return this;
+  }
+
+  hold(change: number): void {
+    this.session.hold(this, change);
   }
 
   get connectionNotes(): { client: unknown } {
@@ -177,16 +177,17 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   }
 
   #afterCollecting(reader: MessageReader): void {
-    this.#hold(this.over ? 0 : reader.heldBytes);
+    this.#holdPartial(this.over ? 0 : reader.heldBytes);
     // A request that does not arrive in time is over too, not only one that is not answered.
     if (!this.over && this.deadlineMs !== 0 && this.deadlineSlot < 0) this.connection.watchDeadline(this);
   }
 
   /** Accounts for the memory of an incomplete message. */
-  #hold(size: number): void {
-    const change = size - this.#heldBytes;
-    this.#heldBytes = size;
-    if (change !== 0) this.connection.partialBytesChanged(change);
+  #holdPartial(size: number): void {
+    const change = size - this.#partialBytes;
+    this.#partialBytes = size;
+    if (this.over) this.#reader = undefined;
+    this.hold(change);
   }
 
   onHeaders(): void {
@@ -427,6 +428,17 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     }
   }
 
+  /** Trailers need no window, so they can follow an incomplete message. grpc-go then reports `Internal`. */
+  override terminate(): void {
+    if (this.#left) return;
+    const cut = !this.over;
+    this.cancelled = true;
+    if (cut) this.#becomeOver(Code.Unavailable, evictedMessage);
+    this.session.scheduler.drop(this);
+    // Not REFUSED_STREAM, after which clients would repeat a write that has been applied.
+    this.#finish(Code.Unavailable, evictedMessage, cut);
+  }
+
   onAborted(_end: StreamEnd, _code: ErrorCode): void {
     const cut = !this.over;
     this.cancelled = true;
@@ -440,7 +452,6 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     this.#left = true;
     this.connection.deadlines.remove(this);
     this.#reader = undefined;
-    this.#hold(0);
     this.method.handled[code] = (this.method.handled[code] ?? 0) + 1;
     if (this.isSending) this.connection.onSent?.(this, this.connection.clock.monotonic() - this.#startedMs);
     if (cut) this.cutOff();

@@ -5,7 +5,7 @@ import type { HeaderList } from "../http2/hpack-decoder.ts";
 import type { InputBudget } from "../http2/input.ts";
 import type { Http2Limits } from "../http2/limits.ts";
 import type { BufferPool, FlushQueue } from "../http2/output.ts";
-import type { SharedQueue } from "../http2/send-scheduler.ts";
+import type { SharedSending } from "../http2/send-scheduler.ts";
 import { Http2Session } from "../http2/session.ts";
 import type { SessionOwner } from "../http2/session-owner.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
@@ -51,13 +51,12 @@ export interface ServerShared {
   readonly inputBudget: InputBudget;
   readonly pool: BufferPool;
   readonly flushQueue: FlushQueue;
-  readonly queue: SharedQueue;
+  readonly sending: SharedSending;
   readonly deadlines: DeadlineQueue;
   readonly routes: ReadonlyMap<string, Route>;
   readonly services: ReadonlySet<string>;
   readonly maxReceiveBytes: number;
   readonly maxSendBytes: number;
-  readonly maxPartialBytes: number;
   readonly keepaliveMinTimeMs: number;
   readonly keepaliveIntervalMs: number;
   readonly keepaliveTimeoutMs: number;
@@ -68,8 +67,8 @@ export interface ServerShared {
   connectionClosed(connection: ServerConnection): void;
 }
 
-/** An open stream with its call, on this side's account. */
-const streamBytes = 2048;
+/** Request headers up to this size are part of the fixed cost of a stream. */
+const freeMetadataBytes = 4096;
 /** First words of our pings, to tell the answers apart. */
 const keepalivePing = 0x6b656570;
 const drainPing = 0x01060108;
@@ -92,10 +91,6 @@ export class ServerConnection implements SessionOwner {
   readonly #pings: PingPolicy;
   readonly #head = new RequestHead();
   readonly #service: ConnectionService | undefined;
-  /** Memory held for requests that have begun to arrive. */
-  #partialBytes = 0;
-  /** Memory held for pages: heads, bodies that are not complete, answers that are not sent. */
-  #pageBytes = 0;
   /** Monotonic time of the keepalive ping that waits for its answer; 0 = none. */
   #pingSentMs = 0;
   #drain: "no" | "announced" | "last" = "no";
@@ -118,7 +113,7 @@ export class ServerConnection implements SessionOwner {
       limits: shared.limits,
       pool: shared.pool,
       flushQueue: shared.flushQueue,
-      sharedQueue: shared.queue,
+      sharedSending: shared.sending,
       inputBudget: shared.inputBudget,
     });
   }
@@ -131,25 +126,6 @@ export class ServerConnection implements SessionOwner {
 
   countSent(size: number): void {
     this.#shared.sentBytes += size;
-  }
-
-  partialBytesChanged(change: number): void {
-    this.#partialBytes += change;
-    if (change > 0 && this.#partialBytes > this.#shared.maxPartialBytes) {
-      this.session.fail(ErrorCode.enhanceYourCalm, "too many incomplete requests");
-    }
-  }
-
-  /** Memory that this client makes us hold: requests that are not complete, answers it does not take, open streams. */
-  get heldBytes(): number {
-    const { session } = this;
-    return (
-      this.#partialBytes +
-      this.#pageBytes +
-      session.queuedBytes +
-      session.output.waitingBytes +
-      session.streamCount * streamBytes
-    );
   }
 
   watchDeadline(call: ServerCall): void {
@@ -208,7 +184,7 @@ export class ServerConnection implements SessionOwner {
       this.#answer(id, end, 200, subtype, Code.Unimplemented, text);
       return;
     }
-    this.#shared.queue.askedMs = session.now;
+    this.#shared.sending.askedMs = session.now;
     const { stats: method } = route;
     const { metadata } = head;
     const start = { connection: this, id, receivedEnd: end, method, metadata, subtype, isGzip, deadlineMs };
@@ -237,15 +213,14 @@ export class ServerConnection implements SessionOwner {
         break;
       }
     }
+    let metadataBytes = 0;
+    for (const field of start.metadata) metadataBytes += field.size;
+    if (metadataBytes > freeMetadataBytes) call.hold(metadataBytes);
     if (end) call.onHeaders();
   }
 
   #openPage(pages: HttpStreams, id: number, list: HeaderList, receivedEnd: boolean): void {
     const { session, clock } = this;
-    if (this.#pageBytes > this.#shared.limits.refuseAboveQueuedBytes) {
-      session.rejectStream(id, ErrorCode.refusedStream);
-      return;
-    }
     const { method, path } = this.#head;
     pages.open({
       session,
@@ -255,19 +230,11 @@ export class ServerConnection implements SessionOwner {
       path,
       list,
       clock,
-      held: (change) => this.#pageBytesChanged(change),
       sendHeaders: (status, fields) => {
         const block = this.blocks.pageHeaders(status, fields);
         session.sendHeaders(id, block, 0, block.length, false);
       },
     });
-  }
-
-  #pageBytesChanged(change: number): void {
-    this.#pageBytes += change;
-    if (change > 0 && this.#pageBytes > this.#shared.limits.maxQueuedBytes) {
-      this.session.fail(ErrorCode.enhanceYourCalm, "HTTP responses hold too much memory");
-    }
   }
 
   #unknownText(path: string): string {

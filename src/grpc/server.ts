@@ -4,11 +4,11 @@
  */
 import { assert } from "../base/assert.ts";
 import { Histogram } from "../base/histogram.ts";
-import { ErrorCode } from "../http2/error-code.ts";
+import { ClientBudget, type EvictionListener } from "../http2/client-budget.ts";
 import { InputBudget } from "../http2/input.ts";
 import { type Http2Limits, defaultLimits } from "../http2/limits.ts";
 import { BufferPool, FlushQueue } from "../http2/output.ts";
-import { SharedQueue } from "../http2/send-scheduler.ts";
+import type { Http2Stream } from "../http2/stream.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { Connection } from "../platform/network.ts";
 import { methodTypes } from "../wire/gen/schema.ts";
@@ -23,6 +23,7 @@ import type {
   UnaryHandler,
 } from "./calls.ts";
 import { DeadlineQueue } from "./deadline-queue.ts";
+import { ServerCall } from "./server-call.ts";
 import { type ConnectionService, type Route, ServerConnection, type ServerShared } from "./server-connection.ts";
 
 /** Limits and times of a server; every one has etcd's or a stated default. */
@@ -34,10 +35,9 @@ export interface GrpcServerOptions {
   readonly maxSendBytes?: number;
   /** `--max-concurrent-streams`, per connection; default 4294967295. */
   readonly maxConcurrentStreams?: number;
-  /** Memory for requests of one connection that are not complete; default 256 MiB, above it the connection is closed. */
-  readonly maxPartialBytes?: number;
-  /** Memory that all clients together make us hold; above it those that hold most are closed. Default 512 MiB. */
+  /** The limit of {@link GrpcServer.budget}. It also bounds the number of open streams. Default 512 MiB. */
   readonly maxHeldBytes?: number;
+  readonly onEvicted?: EvictionListener;
   /** `--grpc-keepalive-min-time`: pings closer than this are strikes; default 5000, 0 = grpc's own default of 5 minutes. */
   readonly keepaliveMinTimeMs?: number;
   /** `--grpc-keepalive-interval`: we ping a connection idle this long; default 2 h, which 0 means too (as in etcd). */
@@ -56,7 +56,8 @@ export interface GrpcServerOptions {
 
 const defaultMaxReceiveBytes = 2 * 1024 * 1024;
 const defaultMaxSendBytes = 0x7fff_ffff;
-const defaultMaxPartialBytes = 256 * 1024 * 1024;
+/** An open stream with its call. */
+const streamBytes = 2048;
 const defaultMaxHeldBytes = 512 * 1024 * 1024;
 const defaultKeepaliveMinTimeMs = 5000;
 const unsetKeepaliveMinTimeMs = 300_000;
@@ -70,9 +71,10 @@ const handlingBoundsSeconds = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5,
 const checkPeriodMs = 1000;
 
 export class GrpcServer {
+  /** The memory held for all clients, those of the JSON gateway included. */
+  readonly budget: ClientBudget;
   readonly #shared: ServerShared;
   readonly #measuresHandling: boolean;
-  readonly #maxHeldBytes: number;
   readonly #routes = new Map<string, Route>();
   readonly #services = new Set<string>();
   readonly #methods: MethodStats[] = [];
@@ -85,7 +87,8 @@ export class GrpcServer {
 
   constructor(options: GrpcServerOptions) {
     const limits: Http2Limits = { ...defaultLimits, ...options.limits };
-    this.#maxHeldBytes = options.maxHeldBytes ?? defaultMaxHeldBytes;
+    this.budget = new ClientBudget(options.clock, options.maxHeldBytes ?? defaultMaxHeldBytes);
+    this.budget.onEvicted = options.onEvicted;
     this.#measuresHandling = options.measuresHandling ?? false;
     const intervalMs = options.keepaliveIntervalMs ?? 0;
     const timeoutMs = options.keepaliveTimeoutMs ?? 0;
@@ -101,13 +104,12 @@ export class GrpcServer {
       inputBudget: new InputBudget(options.clock),
       pool: new BufferPool(),
       flushQueue: new FlushQueue(),
-      queue: new SharedQueue(this.#maxHeldBytes, () => this.#checkMemory()),
+      sending: { budget: this.budget, askedMs: -Infinity },
       deadlines: new DeadlineQueue(options.clock),
       routes: this.#routes,
       services: this.#services,
       maxReceiveBytes: options.maxReceiveBytes ?? defaultMaxReceiveBytes,
       maxSendBytes: options.maxSendBytes ?? defaultMaxSendBytes,
-      maxPartialBytes: options.maxPartialBytes ?? defaultMaxPartialBytes,
       keepaliveMinTimeMs: minTimeMs > 0 ? minTimeMs : unsetKeepaliveMinTimeMs,
       keepaliveIntervalMs: keepalive ? Math.max(intervalMs, minKeepaliveIntervalMs) : defaultKeepaliveIntervalMs,
       keepaliveTimeoutMs: keepalive ? timeoutMs : defaultKeepaliveTimeoutMs,
@@ -241,19 +243,21 @@ export class GrpcServer {
   #check(): void {
     const nowMs = this.#shared.clock.monotonic();
     for (const connection of this.#connections) connection.check(nowMs);
-    this.#checkMemory();
+    this.#limitStreams();
   }
 
-  /** Closes those that hold most when all clients together hold too much, though none is above its own limit. */
-  #checkMemory(): void {
-    let heldBytes = 0;
-    for (const connection of this.#connections) heldBytes += connection.heldBytes;
-    if (heldBytes <= this.#maxHeldBytes) return;
-    const greediestFirst = [...this.#connections].sort((a, b) => b.heldBytes - a.heldBytes);
-    for (const connection of greediestFirst) {
-      if (heldBytes <= this.#maxHeldBytes) return;
-      heldBytes -= connection.heldBytes;
-      connection.session.fail(ErrorCode.enhanceYourCalm, "clients hold too much memory");
+  /** Evicts from the connections with the most streams: first those that have sent no request, then the newest. */
+  #limitStreams(): void {
+    const sessions = [...this.#connections].map(({ session }) => session).filter(({ closing }) => !closing);
+    let excess = sessions.reduce((sum, { streamCount }) => sum + streamCount, 0) - this.budget.limitBytes / streamBytes;
+    if (excess <= 0) return;
+    for (const session of sessions.sort((a, b) => b.streamCount - a.streamCount)) {
+      const streams = session.streams.open.all();
+      streams.sort((a, b) => Number(hasRequest(a)) - Number(hasRequest(b)) || b.id - a.id);
+      for (const stream of streams) {
+        if (excess-- <= 0) return;
+        if (!stream.closed) this.budget.evict(stream, "streams");
+      }
     }
   }
 
@@ -264,4 +268,8 @@ export class GrpcServer {
     this.#checking = undefined;
     this.#drained?.();
   }
+}
+
+function hasRequest(stream: Http2Stream): boolean {
+  return stream instanceof ServerCall ? stream.receivedMessages > 0 : stream.receivedEnd;
 }

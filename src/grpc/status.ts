@@ -1,6 +1,9 @@
 /** gRPC statuses as they travel: the error a client sees, and the percent-encoding of `grpc-message`. */
 import { Code, codeName } from "../wire/errors.ts";
 
+/** The message of an evicted call, whose code is `Unavailable`. */
+export const evictedMessage = "etcdserver: the stream was evicted because other clients need the resources it holds";
+
 /** A call that ended with a status other than OK. `message` is the peer's text, nothing added. */
 export class GrpcError extends Error {
   override readonly name = "GrpcError";

@@ -41,6 +41,4 @@ export interface HandlerResponse {
   readonly writableLength: number;
   /** @param event - `close`: complete, or the client is gone. Once. */
   on(event: "drain" | "close", listener: () => void): unknown;
-  /** On a multiplexed connection, reports the bytes that the handler holds for this request and its response. */
-  holds?(bytes: number): void;
 }

@@ -2,8 +2,8 @@
  * HTTP handlers over HTTP/2: adapts a non-gRPC stream to a handler's request and response. This applies only with TLS,
  * where ALPN also selects HTTP/2 for browsers, probes and load balancers. As in etcd, cleartext HTTP/2 is always gRPC.
  *
- * A connection carries many concurrent requests, so the memory of each is charged to the connection
- * (`HttpStreamStart.held`), with the same limits as gRPC calls.
+ * A connection carries many concurrent requests, so the memory of each is charged to its stream
+ * (`Http2Session.hold`), with the same limits as gRPC calls.
  */
 import type { IncomingHttpHeaders } from "node:http";
 import { Buffer } from "node:buffer";
@@ -30,7 +30,8 @@ export function http2Handlers(server: HttpServer): HttpStreams {
     open(start: HttpStreamStart): void {
       const stream = new HttpStream(start);
       start.session.register(stream);
-      stream.holds(0);
+      stream.updateHeldBytes();
+      if (stream.closed) return;
       const expects = stream.request.headers.expect?.toLowerCase() === "100-continue";
       if (expects && !start.receivedEnd) start.sendHeaders(100, []);
       server.serve(stream.request, stream, start.session.connection.tls);
@@ -111,8 +112,6 @@ class HttpStream extends Http2Stream implements HandlerResponse {
   #needsDrain = false;
   #lingering: Timer | undefined;
   readonly #headBytes: number;
-  #heldBytes = 0;
-  #handlerBytes = 0;
   #onDrain: (() => void) | undefined;
   readonly #onClose: (() => void)[] = [];
 
@@ -122,6 +121,10 @@ class HttpStream extends Http2Stream implements HandlerResponse {
     this.#isHead = start.method === "HEAD";
     this.request = new Http2Request(start, this);
     this.#headBytes = sizeOf(start.list);
+  }
+
+  override get path(): string {
+    return this.request.url.split("?")[0];
   }
 
   // ---- Called by the handler-------------------------------------------------------------------------------------
@@ -172,16 +175,9 @@ class HttpStream extends Http2Stream implements HandlerResponse {
     else this.#onClose.push(listener);
   }
 
-  holds(bytes: number): void {
-    this.#handlerBytes = bytes;
-    this.updateHeldBytes();
-  }
-
   updateHeldBytes(): void {
-    const heldBytes = this.#isOver ? 0 : this.#headBytes + this.#handlerBytes + this.request.withheldBytes;
-    const change = heldBytes - this.#heldBytes;
-    this.#heldBytes += change;
-    if (change !== 0) this.#start.held(change);
+    const heldBytes = this.#isOver ? 0 : this.#headBytes + this.request.withheldBytes;
+    this.session.hold(this, heldBytes - this.heldBytes);
   }
 
   // ---- Called by the session ------------------------------------------------------------------------------------
@@ -225,7 +221,7 @@ class HttpStream extends Http2Stream implements HandlerResponse {
   #leave(): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    this.holds(0);
+    this.updateHeldBytes();
     for (const listener of this.#onClose.splice(0)) listener();
   }
 }

@@ -7,7 +7,6 @@ import type { Connection, NetworkError } from "../platform/network.ts";
 import { HpackEncoder, type HeaderPair } from "./hpack-encoder.ts";
 import { type Http2Limits, defaultLimits } from "./limits.ts";
 import { BufferPool, FlushQueue } from "./output.ts";
-import { SharedQueue } from "./send-scheduler.ts";
 import { Http2Session } from "./session.ts";
 import type { SessionOwner } from "./session-owner.ts";
 import type { Http2Stream } from "./stream.ts";
@@ -51,7 +50,6 @@ export class Http2Client implements SessionOwner {
       limits: { ...defaultLimits, ...options.limits },
       pool: new BufferPool(),
       flushQueue: new FlushQueue(),
-      sharedQueue: new SharedQueue(Number.MAX_SAFE_INTEGER, () => undefined),
     });
     this.session.start();
   }

@@ -138,6 +138,7 @@ export class FrameReceiver implements FrameSink {
       return;
     }
     stream.receivedBytes += size;
+    stream.progressBytes += size;
     if (stream.receivedBytes > this.#limits.streamWindow) {
       session.streamError(id, ErrorCode.flowControlError);
       return;
@@ -155,6 +156,10 @@ export class FrameReceiver implements FrameSink {
   set holdsWindow(holds: boolean) {
     this.#holdsWindow = holds;
     if (!holds) this.#giveBack();
+  }
+
+  get holdsWindow(): boolean {
+    return this.#holdsWindow;
   }
 
   /** The connection window is given back as data arrives: a slow handler holds up its own stream only. */
@@ -175,7 +180,8 @@ export class FrameReceiver implements FrameSink {
   /** For a stream that is not open: the end of the connection when it never was. */
   #lateData(id: number): void {
     if (this.#streams.isIdle(id)) throw protocolError("DATA on an idle stream");
-    if (!this.#streams.closed.wasResetByUs(id)) this.#session.streamError(id, ErrorCode.streamClosed);
+    // After many resets at once, data is also in flight for streams that are no longer remembered.
+    if (this.#streams.closed.wasClosed(id)) this.#session.streamError(id, ErrorCode.streamClosed);
   }
 
   #headers(bytes: Uint8Array, start: number, end: number, flags: number, id: number): void {
@@ -249,11 +255,12 @@ export class FrameReceiver implements FrameSink {
       throw new ConnectionError(code, "HEADERS on a closed stream");
     }
     streams.lastOfPeer = id;
+    streams.openedCount++;
     if (id > streams.acceptUpTo) return;
     const { maxConcurrentStreams, refuseAboveQueuedBytes } = this.#limits;
     if (selfDependent) session.streamError(id, ErrorCode.protocolError);
     else if (list.truncated) session.streamError(id, ErrorCode.frameSizeError);
-    else if (streams.open.count >= maxConcurrentStreams || session.queuedBytes > refuseAboveQueuedBytes) {
+    else if (streams.open.count >= maxConcurrentStreams || session.scheduler.sendableBytes > refuseAboveQueuedBytes) {
       session.streamError(id, ErrorCode.refusedStream);
     } else {
       this.#owner.accept(session, id, list, endStream);
@@ -271,7 +278,7 @@ export class FrameReceiver implements FrameSink {
   #resetStream(bytes: Uint8Array, start: number, end: number, id: number): void {
     if (end - start !== 4) throw sizeError("RST_STREAM of a wrong size");
     if (id === 0 || this.#streams.isIdle(id)) throw protocolError("RST_STREAM on an idle stream");
-    this.meters.reset(this.#session.now, "too many RST_STREAM frames");
+    this.meters.resetReceived(this.#session.now, this.#streams.openedCount);
     const stream = this.#streams.open.get(id);
     if (stream === undefined) return;
     const code = readUint32(bytes, start) as ErrorCode;

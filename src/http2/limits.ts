@@ -22,7 +22,7 @@ export interface Http2Limits {
   readonly streamWindow: number;
   /** Connection window we announce; refilled as data arrives, never waiting for a handler (as grpc-go does). */
   readonly connectionWindow: number;
-  /** RST_STREAM of the peer and resets it provokes (CVE-2023-44487 and its sequels). */
+  /** Resets that the peer provokes with stream errors, and its RST_STREAM frames beyond one per stream. */
   readonly resets: Rate;
   readonly settings: Rate;
   /** PING without any answer of ours in between; gRPC's stricter policy stands above this one. */
@@ -31,9 +31,9 @@ export interface Http2Limits {
   readonly emptyData: Rate;
   /** PRIORITY, unknown and other frames that have no effect; WINDOW_UPDATE beyond what our DATA explains. */
   readonly idleFrames: Rate;
-  /** Bytes of answers that wait for the peer's windows or socket; above it new streams are refused. */
+  /** Bytes of responses that wait for the connection, not for their stream's window; above it new streams are refused. */
   readonly refuseAboveQueuedBytes: number;
-  /** ... and above this the connection is closed. */
+  /** A client closes a connection on which more than this waits. A server has a `ClientBudget` instead. */
   readonly maxQueuedBytes: number;
   /** Bytes not subject to flow control (headers, acknowledgements) that wait for the socket; above it the connection is closed. */
   readonly maxUnsentBytes: number;
@@ -55,7 +55,6 @@ export const defaultLimits: Http2Limits = {
   maxContinuations: 64,
   streamWindow: 4 * MiB,
   connectionWindow: 16 * MiB,
-  // A client whose thousand calls time out together resets a thousand streams: no attack.
   resets: { burst: 5000, perSecond: 1000 },
   settings: { burst: 100, perSecond: 20 },
   // grpc-go measures bandwidth with a ping per round trip, on loopback thousands a second.

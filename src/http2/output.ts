@@ -71,6 +71,7 @@ export class Output {
   readonly #connection: Connection;
   readonly #pool: BufferPool;
   readonly #queue: FlushQueue;
+  readonly #onBlocked: (() => void) | undefined;
   /** `bytes[#start, position)` is not flushed. */
   #start = 0;
   #queued = false;
@@ -84,7 +85,8 @@ export class Output {
   #isBusy = false;
   #written = 0;
 
-  constructor(connection: Connection, pool: BufferPool, queue: FlushQueue) {
+  constructor(connection: Connection, pool: BufferPool, queue: FlushQueue, onBlocked?: () => void) {
+    this.#onBlocked = onBlocked;
     this.#connection = connection;
     this.#pool = pool;
     this.#queue = queue;
@@ -131,8 +133,10 @@ export class Output {
       this.#isBusy = this.position - this.#start > smallBufferSize / 2;
       taken = this.#writeTail();
     }
-    if (connection.waitingBytes === 0) this.#release();
-    else if (!taken) this.blocked = true;
+    if (connection.waitingBytes === 0) return this.#release();
+    if (taken) return;
+    this.blocked = true;
+    this.#onBlocked?.();
   }
 
   /** Bytes that the system has taken since the start; standing still while bytes wait means a stalled peer. */

@@ -19,6 +19,7 @@ export class FrameRateLimits {
   /** The remaining WINDOW_UPDATE allowance, and the number of sent frames already credited to it. */
   #windowUpdatesDue = 0;
   #framesSentSeen = 0;
+  #freeResets = 0;
 
   constructor(limits: Http2Limits) {
     this.#resets = new RateMeter(limits.resets);
@@ -28,7 +29,16 @@ export class FrameRateLimits {
     this.#idleFrames = new RateMeter(limits.idleFrames);
   }
 
-  /** Counts an RST_STREAM, or a frame that causes one to be sent. */
+  /**
+   * Counts an RST_STREAM. One per stream is free: a cancelled request costs no more than a completed one, because its work
+   * is dropped with it and `input.ts` bounds the requests per event loop iteration.
+   */
+  resetReceived(nowMs: number, openedStreams: number): void {
+    if (this.#freeResets < openedStreams) this.#freeResets++;
+    else this.reset(nowMs, "too many RST_STREAM frames");
+  }
+
+  /** Counts a frame that causes an RST_STREAM to be sent. */
   reset(nowMs: number, message: string): void {
     count(this.#resets, nowMs, message);
   }

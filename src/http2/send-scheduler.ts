@@ -7,6 +7,7 @@ import type { Steps } from "../base/steps.ts";
 import type { Clock } from "../platform/clock.ts";
 import { emptyBytes } from "../base/bytes.ts";
 import { type Slicer, slicerOf } from "../platform/slicer.ts";
+import type { ClientBudget } from "./client-budget.ts";
 import { sliceBytes } from "./limits.ts";
 import type { Http2Session } from "./session.ts";
 import type { Http2Stream } from "./stream.ts";
@@ -19,28 +20,22 @@ const runMsMax = 2;
 /** Served entries at the head of a list are cut off when there are this many. */
 const compactAt = 1024;
 
-/** What is queued in all sessions of a server together. */
-export class SharedQueue {
-  bytes = 0;
+/** What the sessions of one server share. */
+export interface SharedSending {
+  readonly budget: ClientBudget;
   /** When a request came last, on the monotonic clock. */
-  askedMs = -Infinity;
-  readonly bytesMax: number;
-  /** Called while `bytes` is above `bytesMax`; it closes sessions. */
-  readonly onFull: () => void;
-
-  constructor(bytesMax: number, onFull: () => void) {
-    this.bytesMax = bytesMax;
-    this.onFull = onFull;
-  }
+  askedMs: number;
 }
 
 export class SendScheduler {
   /** Bytes queued in all streams of the session. */
   queuedBytes = 0;
+  /** The part of it in streams whose own window is open. A stream that the peer does not read adds nothing. */
+  sendableBytes = 0;
   readonly #session: Http2Session;
   readonly #clock: Clock;
   readonly #slicer: Slicer;
-  readonly #shared: SharedQueue;
+  readonly #shared: SharedSending | undefined;
   /** The line; served from `#head` on. */
   #line: Http2Stream[] = [];
   #head = 0;
@@ -52,7 +47,7 @@ export class SendScheduler {
   /** In this turn of the loop. */
   #sentBytes = 0;
 
-  constructor(session: Http2Session, clock: Clock, shared: SharedQueue) {
+  constructor(session: Http2Session, clock: Clock, shared: SharedSending | undefined) {
     this.#session = session;
     this.#clock = clock;
     this.#slicer = slicerOf(clock);
@@ -65,12 +60,13 @@ export class SendScheduler {
     else stream.queue.push(piece);
     stream.queuedBytes += piece.length;
     this.queuedBytes += piece.length;
-    this.#shared.bytes += piece.length;
+    this.#shared?.budget.retain(piece);
   }
 
   /** Lets a stream stand in line if it has something to send and may. */
   line(stream: Http2Stream): void {
-    if (stream.listed || stream.queuedBytes === 0 || stream.sendWindow <= 0) return;
+    this.#countSendable(stream, stream.sendWindow > 0 ? stream.queuedBytes : 0);
+    if (stream.listed || stream.listedBytes === 0) return;
     stream.listed = true;
     this.#line.push(stream);
   }
@@ -78,9 +74,17 @@ export class SendScheduler {
   /** Drops what a stream that closes has queued. */
   drop(stream: Http2Stream): void {
     this.queuedBytes -= stream.queuedBytes;
-    this.#shared.bytes -= stream.queuedBytes;
-    stream.queuedBytes = 0;
+    const { queue } = stream;
+    if (queue === undefined) return;
+    for (let index = stream.queueHead; index < queue.length; index++) this.#shared?.budget.release(queue[index]);
+    stream.queuedBytes = stream.queueHead = stream.queueOffset = 0;
     stream.queue = undefined;
+    this.#countSendable(stream, 0);
+  }
+
+  #countSendable(stream: Http2Stream, bytes: number): void {
+    this.sendableBytes += bytes - stream.listedBytes;
+    stream.listedBytes = bytes;
   }
 
   clear(): void {
@@ -95,7 +99,7 @@ export class SendScheduler {
     this.#running = true;
     // Each window that the client opens leads here.
     const startMs = this.#clock.monotonic();
-    const isShared = startMs - this.#shared.askedMs < latelyMs;
+    const isShared = this.#shared !== undefined && startMs - this.#shared.askedMs < latelyMs;
     const bytesMax = Math.min(turnBytes, this.#slicer.meter.bytesPerStep);
     const share = isShared ? bytesMax - this.#sentBytes : bytesMax;
     let budget = share;
@@ -175,13 +179,14 @@ export class SendScheduler {
       stream.queueOffset += take;
       left -= take;
       if (stream.queueOffset === piece.length) {
+        this.#shared?.budget.release(piece);
         queue[stream.queueHead++] = emptyBytes;
         stream.queueOffset = 0;
       }
     }
     stream.queuedBytes -= size;
     this.queuedBytes -= size;
-    this.#shared.bytes -= size;
+    stream.progressBytes += size;
     if (stream.queueHead === queue.length) {
       stream.queue = undefined;
       stream.queueHead = 0;

@@ -5,7 +5,7 @@ import type { HeaderList } from "./hpack-decoder.ts";
 import type { InputBudget } from "./input.ts";
 import type { Http2Limits } from "./limits.ts";
 import type { BufferPool, FlushQueue } from "./output.ts";
-import type { SharedQueue } from "./send-scheduler.ts";
+import type { SharedSending } from "./send-scheduler.ts";
 import type { Http2Session } from "./session.ts";
 
 /** What a session tells its server or client. */
@@ -39,7 +39,8 @@ export interface SessionOptions {
   readonly limits: Http2Limits;
   readonly pool: BufferPool;
   readonly flushQueue: FlushQueue;
-  readonly sharedQueue: SharedQueue;
+  /** Absent in a client. */
+  readonly sharedSending?: SharedSending;
   /** Absent: all received frames are handled immediately. */
   readonly inputBudget?: InputBudget;
 }

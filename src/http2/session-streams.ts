@@ -12,6 +12,8 @@ export class SessionStreams {
   readonly closed = new ClosedStreams();
   /** The highest stream the peer opened. */
   lastOfPeer = 0;
+  /** The streams that either side has opened so far. */
+  openedCount = 0;
   /** Streams above this were told to go elsewhere by our GOAWAY. */
   acceptUpTo = maxStreamId;
   readonly #isServer: boolean;
@@ -30,6 +32,7 @@ export class SessionStreams {
   takeId(): number {
     const id = this.#nextId;
     this.#nextId += 2;
+    this.openedCount++;
     return id;
   }
 

@@ -258,10 +258,7 @@ const many = (count: number, make: (index: number) => Uint8Array): Uint8Array[] 
   Array.from({ length: count }, (_, index) => make(index));
 
 test.each<[string, (peer: RawPeer) => Uint8Array[]]>([
-  [
-    "rapid reset",
-    (p) => many(60, (n) => Buffer.concat([p.headers(2 * n + 1), frame(resetStream, 0, 2 * n + 1, uint32(8))])),
-  ],
+  ["repeated resets of one stream", (p) => [p.headers(1), ...many(60, () => frame(resetStream, 0, 1, uint32(8)))]],
   [
     "stream errors of the peer",
     (p) => many(60, (n) => Buffer.concat([p.headers(2 * n + 1), frame(windowUpdate, 0, 2 * n + 1, uint32(0))])),
@@ -291,15 +288,20 @@ test.each<[string, (peer: RawPeer) => Uint8Array[]]>([
   expect(peer.server.connectionCount).toBe(0);
 });
 
-test("the same frames at the allowed rate are no attack", async () => {
+test("any number of requests may be cancelled at once", async () => {
   const peer = new RawPeer({ limits: { resets: rate } });
-  await peer.open();
-  for (let n = 0; n < 200; n++) {
-    const id = 2 * n + 1;
-    const said = await peer.say(peer.headers(id), frame(resetStream, 0, id, uint32(8)));
-    expect(goAwayCode(said)).toBeUndefined();
-    await peer.clock.advance(101);
-  }
+  await peer.open(...many(200, (n) => peer.headers(2 * n + 1)));
+  const said = await peer.say(...many(200, (n) => frame(resetStream, 0, 2 * n + 1, uint32(8))));
+  expect(goAwayCode(said)).toBeUndefined();
+});
+
+test("refused streams and their data in flight do not count against the client", async () => {
+  const peer = new RawPeer({ maxConcurrentStreams: 1, limits: { resets: rate } });
+  const ids = Array.from({ length: 300 }, (_, n) => 2 * n + 1);
+  await peer.open(...ids.map((id) => peer.headers(id)));
+  const said = await peer.say(...ids.slice(1).map((id) => frame(data, 1, id, message(new Uint8Array(1)))));
+  expect(said).toEqual([]);
+  expect(peer.far.destroyed).toBe(false);
 });
 
 test("updates of windows that answers explain are no flood", async () => {
@@ -329,7 +331,7 @@ test("settings that change the windows of all streams again and again count once
   expect(sent.reduce((sum, { payload }) => sum + payload.length, 0)).toBeLessThanOrEqual(70_000);
 });
 
-test("clients that together hold too much memory: those that hold most are closed", async () => {
+test("above the limit on open streams, the connection with the most loses its newest", async () => {
   const peer = new RawPeer({ maxHeldBytes: 300_000 });
   await peer.open(peer.headers(1));
   const [near, far] = connectionPair(peer.clock);
@@ -339,8 +341,11 @@ test("clients that together hold too much memory: those that hold most are close
   await peer.clock.settle();
   expect(peer.server.connectionCount).toBe(2);
   await peer.clock.advance(3000);
-  expect(goAwayCode(parseFrames(far.takeWritten()))).toBe(calm);
-  expect(peer.server.connectionCount).toBe(1);
+  const ended = parseFrames(far.takeWritten()).filter(({ type }) => type === headers);
+  // 300,000 bytes are enough for 146 of the 201 streams.
+  expect(ended.map(({ id }) => id)).toEqual(Array.from({ length: 55 }, (_, n) => 399 - 2 * n));
+  expect(peer.server.budget.evictions.streams).toBe(55);
+  expect(peer.server.connectionCount).toBe(2);
   const alive = await peer.say(peer.headers(3, "/t.S/Echo"), frame(data, 1, 3, message(new Uint8Array(1))));
   expect(alive.some(({ type, id }) => type === data && id === 3)).toBe(true);
 });
@@ -388,7 +393,7 @@ test("a client that sends no preface, or stops inside a frame or header block, i
 
 test("a client that does not read costs bounded memory: new streams are refused, then it is closed", async () => {
   const peer = new RawPeer({
-    limits: { refuseAboveQueuedBytes: 4_000_000, maxQueuedBytes: 8_000_000, stallTimeoutMs: 30_000 },
+    limits: { refuseAboveQueuedBytes: 4_000_000, stallTimeoutMs: 30_000 },
   });
   await peer.say(preface, settings([4, 0x7fff_ffff]), frame(windowUpdate, 0, 0, uint32(0x7000_0000)));
   peer.far.stalled = true;
@@ -428,13 +433,17 @@ test("a request that begins and does not arrive in time is answered DeadlineExce
   expect(resetCodes(said, 1)).toEqual([ErrorCode.noError]);
 });
 
-test("incomplete requests are bounded per connection", async () => {
-  const peer = new RawPeer({ maxPartialBytes: 100_000 });
+test("incomplete requests are bounded: their streams are evicted, not their connection", async () => {
+  const peer = new RawPeer({ maxHeldBytes: 200_000 });
   const prefix = [0, 0, 0x10, 0, 0];
   const said = await peer.open(
     ...many(50, (n) => Buffer.concat([peer.headers(2 * n + 1), frame(data, 0, 2 * n + 1, [...prefix, 1, 2, 3])])),
   );
-  expect(goAwayCode(said)).toBe(calm);
+  expect(peer.server.budget.bytes).toBeLessThanOrEqual(300_000);
+  await peer.clock.advance(1100);
+  expect(peer.server.budget.bytes).toBeLessThanOrEqual(150_000);
+  expect(peer.server.budget.evictions.memory).toBeLessThan(50);
+  expect(goAwayCode([...said, ...peer.heard()])).toBeUndefined();
 });
 
 test("pings that come too soon end with too_many_pings; answers in between forgive them", async () => {

@@ -15,6 +15,8 @@ import type { Connection, NetworkError } from "../platform/network.ts";
 import { assert } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";
 import { slicerOf } from "../platform/slicer.ts";
+import type { ClientBudget } from "./client-budget.ts";
+import { ConnectionHolder } from "./connection-holder.ts";
 import { ControlFrames } from "./control-frames.ts";
 import { ConnectionError, ErrorCode } from "./error-code.ts";
 import {
@@ -32,14 +34,14 @@ import { Input } from "./input.ts";
 import type { Http2Limits } from "./limits.ts";
 import { Output } from "./output.ts";
 import { PeerSettings } from "./peer-settings.ts";
-import { SendScheduler, type SharedQueue } from "./send-scheduler.ts";
+import { SendScheduler } from "./send-scheduler.ts";
 import type { SessionOptions, SessionOwner } from "./session-owner.ts";
 import { SessionStreams } from "./session-streams.ts";
 import type { Http2Stream } from "./stream.ts";
 
 /** After GOAWAY and our FIN the peer has this long to close before we do. */
 const lingerMs = 1000;
-/** Of a connection's queues. */
+/** Of {@link SendScheduler.sendableBytes}. */
 const crowdedBytes = 16 * 1024 * 1024;
 /** A lost connection with more streams aborts them in slices. */
 const abortedImmediatelyMax = 16;
@@ -72,7 +74,8 @@ export class Http2Session {
   readonly #isServer: boolean;
   readonly #receiver: FrameReceiver;
   readonly #reader: FrameReader;
-  readonly #sharedQueue: SharedQueue;
+  readonly #budget: ClientBudget | undefined;
+  readonly #holder: ConnectionHolder;
   readonly #openedMs: number;
   #closed = false;
   #lingerTimer: Timer | undefined;
@@ -85,11 +88,12 @@ export class Http2Session {
     const isServer = options.role === "server";
     this.connection = connection;
     this.input = new Input(connection, clock, options.inputBudget, (chunk) => this.#read(chunk));
-    this.output = new Output(connection, options.pool, options.flushQueue);
+    this.output = new Output(connection, options.pool, options.flushQueue, () => this.#chargeOutput());
     this.#owner = owner;
     this.#clock = clock;
     this.#limits = limits;
-    this.#sharedQueue = options.sharedQueue;
+    this.#budget = options.sharedSending?.budget;
+    this.#holder = new ConnectionHolder(connection, this.output, () => this.destroy());
     this.#isServer = isServer;
     this.now = clock.monotonic();
     this.lastReceivedMs = this.now;
@@ -97,7 +101,7 @@ export class Http2Session {
     this.#takenAtMs = this.now;
     this.streams = new SessionStreams({ isServer });
     this.control = new ControlFrames(this.output, limits, () => this.destroy());
-    this.scheduler = new SendScheduler(this, clock, options.sharedQueue);
+    this.scheduler = new SendScheduler(this, clock, options.sharedSending);
     this.#receiver = new FrameReceiver(this, owner, limits, isServer);
     this.#reader = new FrameReader(this.#receiver, { expectsPreface: isServer });
     this.control.start({ isServer });
@@ -120,6 +124,10 @@ export class Http2Session {
     this.#receiver.holdsWindow = holds;
   }
 
+  get holdsWindow(): boolean {
+    return this.#receiver.holdsWindow;
+  }
+
   get streamCount(): number {
     return this.streams.open.count;
   }
@@ -133,10 +141,9 @@ export class Http2Session {
     return this.scheduler.queuedBytes;
   }
 
-  /** This connection's queues, or those of all, are far from empty, and far from the limit at which connections are closed. */
+  /** The connection is the bottleneck for its streams. */
   get isCrowded(): boolean {
-    const { bytes, bytesMax } = this.#sharedQueue;
-    return this.scheduler.queuedBytes > crowdedBytes || bytes > bytesMax / 2;
+    return this.scheduler.sendableBytes > crowdedBytes;
   }
 
   /** The highest stream the peer opened. */
@@ -263,13 +270,24 @@ export class Http2Session {
 
   /** Sends of a stream's queue what may go at once; the rest follows as windows and socket allow. */
   pumpStream(stream: Http2Stream): void {
-    if (this.scheduler.queuedBytes > this.#limits.maxQueuedBytes) {
+    if (this.#budget === undefined && this.scheduler.queuedBytes > this.#limits.maxQueuedBytes) {
       this.fail(ErrorCode.enhanceYourCalm, "too much data waits for a slow reader");
       return;
     }
-    if (this.#sharedQueue.bytes > this.#sharedQueue.bytesMax) this.#sharedQueue.onFull(); // which may close this session
     this.scheduler.line(stream);
     this.scheduler.run();
+    if (stream.queuedBytes > 0) this.#budget?.update(stream);
+  }
+
+  /** Charges a change of the memory held for a stream outside its queue. The stream may be evicted before this returns. */
+  hold(stream: Http2Stream, change: number): void {
+    if (stream.closed || change === 0) return;
+    stream.heldBytes += change;
+    this.#budget?.update(stream);
+  }
+
+  #chargeOutput(): void {
+    if (!this.closing) this.#budget?.update(this.#holder);
   }
 
   /** Ends our side with an empty DATA frame. */
@@ -372,6 +390,7 @@ export class Http2Session {
       this.fail(ErrorCode.enhanceYourCalm, "frame not completed in time");
       return;
     }
+    this.#chargeOutput();
     const taken = this.output.takenBytes;
     if (this.output.waitingBytes === 0 || taken !== this.#takenBytes) {
       this.#takenBytes = taken;
@@ -385,7 +404,8 @@ export class Http2Session {
 
   /** Resets a stream for an error of the peer, be it open or not. */
   streamError(id: number, code: ErrorCode): void {
-    this.#receiver.meters.reset(this.now, "too many stream errors");
+    // A refusal is this side's decision.
+    if (code !== ErrorCode.refusedStream) this.#receiver.meters.reset(this.now, "too many stream errors");
     this.control.resetStream(id, code);
     const stream = this.streams.open.get(id);
     if (stream === undefined) {
@@ -402,6 +422,7 @@ export class Http2Session {
 
   /** The stream is over, and what it has queued is dropped. @param reset - by us. */
   remove(stream: Http2Stream, reset: boolean): void {
+    this.#budget?.remove(stream);
     this.scheduler.drop(stream);
     this.streams.close(stream, reset);
     if (this.streams.open.count === 0) this.#owner.streamsGone(this);
@@ -409,6 +430,7 @@ export class Http2Session {
 
   #abortStreams(): void {
     this.input.close();
+    this.#budget?.remove(this.#holder);
     const streams = this.streams.open.all();
     // Streams that are aborted in a later slice must not send meanwhile.
     this.sendWindow = 0;
@@ -436,6 +458,7 @@ export class Http2Session {
 
   #drained(): void {
     this.output.drained();
+    this.#chargeOutput();
     this.scheduler.run();
   }
 

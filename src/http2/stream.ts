@@ -2,9 +2,12 @@
  * One HTTP/2 stream: the state that {@link Http2Session} keeps, and what it tells the layer above, which extends this
  * class, so that a request costs one object. The public fields belong to the session; the layer above reads them.
  */
+import type { Address } from "../platform/address.ts";
+import type { TlsIdentity } from "../platform/network.ts";
+import type { Holder } from "./client-budget.ts";
 import type { HeaderList } from "./hpack-decoder.ts";
 import type { Http2Session } from "./session.ts";
-import type { ErrorCode } from "./error-code.ts";
+import { ErrorCode } from "./error-code.ts";
 
 /** Why a stream ended without both sides having finished. */
 export type StreamEnd =
@@ -17,7 +20,10 @@ export type StreamEnd =
   /** GOAWAY said the peer never looked at it: safe to retry elsewhere. */
   | "refused";
 
-export abstract class Http2Stream {
+/** A peer that grants less than this at a time counts as granting nothing. */
+const usefulWindowBytes = 1024;
+
+export abstract class Http2Stream implements Holder {
   readonly session: Http2Session;
   readonly id: number;
   /** What the peer lets us send; may be negative after it lowered its initial window. */
@@ -39,12 +45,48 @@ export abstract class Http2Stream {
   queuedBytes = 0;
   /** In the session's list of streams to serve. */
   listed = false;
+  /** What it adds to {@link SendScheduler.sendableBytes}. */
+  listedBytes = 0;
+  /** Memory outside the queue: see {@link Http2Session.hold}. */
+  heldBytes = 0;
+  /** Sent from the queue and received, since {@link takeProgress}. */
+  progressBytes = 0;
+  #takenBytesSeen = 0;
 
   constructor(session: Http2Session, id: number, receivedEnd: boolean) {
     this.session = session;
     this.id = id;
     this.sendWindow = session.peer.initialWindow;
     this.receivedEnd = receivedEnd;
+  }
+
+  get path(): string {
+    return "";
+  }
+
+  get remote(): Address {
+    return this.session.connection.remote;
+  }
+
+  get tls(): TlsIdentity | undefined {
+    return this.session.connection.tls;
+  }
+
+  takeProgress(): number {
+    const { session, progressBytes } = this;
+    const connectionBytes = session.output.takenBytes - this.#takenBytesSeen;
+    this.#takenBytesSeen += connectionBytes;
+    this.progressBytes = 0;
+    if (this.queuedBytes === 0) return !this.receivedEnd && session.holdsWindow ? Infinity : progressBytes;
+    if (this.sendWindow < usefulWindowBytes) return progressBytes;
+    // It waits for its turn on the connection, so the connection's progress counts.
+    return session.output.blocked || session.sendWindow < usefulWindowBytes ? connectionBytes : Infinity;
+  }
+
+  terminate(): void {
+    if (this.closed) return;
+    this.session.resetStream(this, ErrorCode.internalError);
+    this.onAborted("aborted", ErrorCode.internalError);
   }
 
   /** A further header block: the response (client), or trailers. `list` is valid until this returns. */

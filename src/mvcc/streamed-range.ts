@@ -104,6 +104,15 @@ export class StreamedRange implements SlowReader {
     this.left -= count;
   }
 
+  get isPinned(): boolean {
+    return this.#view !== undefined;
+  }
+
+  /** The memory of the revisions that were recorded ahead of a compaction. */
+  get pinnedBytes(): number {
+    return this.#found.length * 16;
+  }
+
   pin(): void {
     this.#view ??= this.#core.rows.pin();
   }

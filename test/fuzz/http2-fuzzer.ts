@@ -68,7 +68,7 @@ export interface FuzzOutcome {
 /** One connection's life from a seed. Throws when one of the rules above is broken. */
 export async function fuzzConnection(seed: number): Promise<FuzzOutcome> {
   const random = generator(seed);
-  const peer = new RawPeer({ maxReceiveBytes: 5000, limits: { maxQueuedBytes: 4_000_000 } });
+  const peer = new RawPeer({ maxReceiveBytes: 5000, maxHeldBytes: 4_000_000 });
   peer.near.pieceBytes = 1 + random(random(2) === 0 ? 20 : 5000);
   const next = { id: 1 };
   await peer.say(random(30) === 0 ? randomBytes(random, 60) : preface, settings());

@@ -42,15 +42,15 @@ class PagePeer extends RawPeer {
   }
 }
 
-test("rapid reset of HTTP requests ends the connection, as for gRPC calls (CVE-2023-44487)", async () => {
+test("HTTP requests that are reset at once leave nothing behind and keep their connection (CVE-2023-44487)", async () => {
   const peer = new PagePeer();
   await peer.open();
-  let code: number | undefined;
-  for (let id = 1; id < 14_000 && code === undefined; id += 2) {
+  for (let id = 1; id < 14_000; id += 2) {
     const cancel = frame(FrameType.resetStream, 0, id, uint32(ErrorCode.cancel));
-    code = goAwayCode(await peer.say(peer.request(id, "/silent"), cancel));
+    const half = frame(FrameType.data, 0, id, Buffer.from('{"key":"'));
+    expect(goAwayCode(await peer.say(peer.request(id, "/v3/kv/range"), half, cancel))).toBeUndefined();
   }
-  expect(code).toBe(ErrorCode.enhanceYourCalm);
+  expect(peer.server.budget.bytes).toBe(0);
 });
 
 test("HTTP requests count among the streams that a client may have open", async () => {
@@ -66,8 +66,8 @@ test("a head above the limit resets its stream, and no handler sees it", async (
   expect(resetCodes(heard, 1)).toEqual([ErrorCode.frameSizeError]);
 });
 
-test("bodies that are never complete: no new streams above the limit, and what a reset frees is free", async () => {
-  const peer = new PagePeer({ maxReceiveBytes: 2 << 20, limits: { refuseAboveQueuedBytes: 8 << 20 } });
+test("bodies that are never complete: the stalled ones are evicted, and new requests are served", async () => {
+  const peer = new PagePeer({ maxReceiveBytes: 2 << 20, maxHeldBytes: 8 << 20 });
   await peer.open();
   const chunk = frame(FrameType.data, 0, 0, Buffer.alloc(16_384, '"'.charCodeAt(0)));
   const opening = Buffer.from('{"key":"');
@@ -80,27 +80,21 @@ test("bodies that are never complete: no new streams above the limit, and what a
     part.writeUInt32BE(id, 5);
     return resetCodes(await peer.say(frame(FrameType.data, 0, id, opening), ...Array<Uint8Array>(192).fill(part)), id);
   };
-  let id = 1;
-  let codes = await send(id);
-  while (codes.length === 0 && id < 100) codes = await send((id += 2));
-  expect(codes).toEqual([ErrorCode.refusedStream]);
-  expect(id).toBe(2 * 3 + 1); // three times three megabytes are more than eight
-  await peer.say(frame(FrameType.resetStream, 0, 1, uint32(ErrorCode.cancel)));
-  expect(await send(id + 2)).toEqual([]);
+  for (const id of [1, 3, 5]) expect(await send(id)).toEqual([]);
+  await peer.clock.advance(1200);
+  const heard = peer.heard();
+  expect([1, 3, 5].flatMap((id) => resetCodes(heard, id))).toEqual([ErrorCode.internalError, ErrorCode.internalError]);
+  expect(await send(7)).toEqual([]);
 });
 
-test("heads that are kept count: requests with large ones and no end are refused above 64 MiB", async () => {
-  const peer = new PagePeer();
+test("heads that are kept count: requests with large ones and no end are evicted", async () => {
+  const peer = new PagePeer({ maxHeldBytes: 8 << 20 });
   await peer.open();
   // In the client's table once, named again for a byte each: 240 KiB of fields in a request of some 60 bytes.
   const more = Array.from({ length: 60 }, (): HeaderPair => ["n", "x".repeat(1900)]);
-  let refused: number[] = [];
-  let id = -1;
-  while (refused.length === 0 && id < 2000) {
-    id += 2;
-    refused = resetCodes(await peer.say(peer.request(id, "/silent", END_HEADERS, more)), id);
-  }
-  expect(refused).toEqual([ErrorCode.refusedStream]);
+  for (let id = 1; id < 400; id += 2) await peer.say(peer.request(id, "/silent", END_HEADERS, more));
+  expect(peer.server.budget.bytes).toBeLessThanOrEqual(12 << 20);
+  expect(peer.server.budget.evictions.memory).toBeGreaterThan(80);
 });
 
 test("a body longer than a request may be is refused before it is complete", async () => {

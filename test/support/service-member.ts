@@ -26,14 +26,20 @@ export class ServiceMember {
   readonly platform: VirtualPlatform;
   readonly member: Member;
   readonly services: Services;
-  readonly #server: GrpcServer;
+  readonly server: GrpcServer;
 
-  private constructor(scheduler: Scheduler, platform: VirtualPlatform, member: Member, options: ServiceOptions) {
+  private constructor(
+    scheduler: Scheduler,
+    platform: VirtualPlatform,
+    member: Member,
+    options: ServiceOptions,
+    maxHeldBytes: number,
+  ) {
     this.scheduler = scheduler;
     this.platform = platform;
     this.member = member;
-    this.#server = new GrpcServer({ clock: platform.clock, maxReceiveBytes: 64 << 20 });
-    this.services = registerServices(this.#server, member, options);
+    this.server = new GrpcServer({ clock: platform.clock, maxReceiveBytes: 64 << 20, maxHeldBytes });
+    this.services = registerServices(this.server, member, options);
   }
 
   static async start(changes: Partial<MemberConfig> = {}, options: ServiceOptions = {}): Promise<ServiceMember> {
@@ -46,9 +52,10 @@ export class ServiceMember {
       seed: 1,
       log: createStderrLogger("fatal"),
     });
-    const started = startMember(memberConfig({ dataDir: "/data", ...changes }), platform);
+    const config = memberConfig({ dataDir: "/data", ...changes });
+    const started = startMember(config, platform);
     const member = await scheduler.run(started);
-    const running = new ServiceMember(scheduler, platform, member, options);
+    const running = new ServiceMember(scheduler, platform, member, options, config.memory.clientBytes);
     await running.run(member.whenReady());
     return running;
   }
@@ -61,7 +68,7 @@ export class ServiceMember {
   /** A client on a connection of its own; `far` is the server's end of it. */
   connect(): { client: GrpcClient; far: MemoryConnection } {
     const [near, far] = connectionPair(this.platform.clock);
-    this.#server.handleConnection(far);
+    this.server.handleConnection(far);
     return {
       client: new GrpcClient(near, { clock: this.platform.clock, authority: "test", maxSendBytes: 64 << 20 }),
       far,

@@ -178,7 +178,7 @@ test("a large stream message is encoded in slices, before later messages and the
 });
 
 test.each(["resumes", "stalls"])("a chunked response is not produced ahead of a client that %s", (client) => {
-  const { clock, seen, send, output, exchange } = start("/v3/kv/range");
+  const { clock, grpc, seen, send, output, exchange } = start("/v3/kv/range");
   const pair = RangeResponse.encode(RangeResponse.create({ kvs: [{ value: new Uint8Array(1000) }] })).finish();
   let [produced, released] = [0, 0];
   send("{}");
@@ -192,7 +192,9 @@ test.each(["resumes", "stalls"])("a chunked response is not produced ahead of a 
   expect([produced, released]).toEqual([1, 0]);
   output.hasRoom = true;
   if (client === "resumes") exchange.drained();
-  clock.advance(120_000);
+  else output.bufferedBytes = grpc.budget.limitBytes;
+  seen.unary?.hold(1);
+  clock.advance(1100);
   expect([released, output.isClosed, output.isAborted]).toEqual([1, client === "resumes", client === "stalls"]);
   if (client === "resumes") expect(JSON.parse(output.text)).toHaveProperty("kvs.length", 500);
 });

@@ -6,8 +6,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
-import { defaultLimits } from "../../http2/limits.ts";
-import type { Clock, Timer } from "../../platform/clock.ts";
+import type { Clock } from "../../platform/clock.ts";
 import type { Address } from "../../platform/address.ts";
 import { JobQueue, type Pausable } from "../../platform/job-queue.ts";
 import { slicerOf } from "../../platform/slicer.ts";
@@ -15,6 +14,7 @@ import { Code, EtcdError } from "../../wire/errors.ts";
 import { methodTypes } from "../../wire/gen/schema.ts";
 import { messageType, type MessageType } from "../../wire/message-type.ts";
 import { normalizeRequest, widthOf } from "../../wire/wide-request.ts";
+import { ExchangeHolder } from "./exchange-holder.ts";
 import { jsonToMessage } from "./json-decode.ts";
 import { messageToJsonText } from "./json-encode.ts";
 import { JsonValueError } from "./json-reader.ts";
@@ -64,11 +64,6 @@ export interface GatewayOutput {
   close(): void;
   /** Ends the response so that the client sees that it is incomplete. */
   abort(): void;
-  /**
-   * What is held now of a request that is not complete, or of an answer that the client has yet to take. Only for an
-   * output that shares its connection with others.
-   */
-  holds?(bytes: number): void;
   readonly bufferedBytes: number;
 }
 
@@ -94,7 +89,7 @@ export class GatewayExchange {
   #running: LocalUnaryCall | LocalStreamCall | undefined;
   #isOpen = false;
   #isDone = false;
-  readonly #clock: Clock;
+  readonly #holder: ExchangeHolder;
   readonly #meter: WorkMeter;
   readonly #decoding: JobQueue;
   /** Complete JSON values that wait for decoding. */
@@ -103,16 +98,22 @@ export class GatewayExchange {
   #bodyError: Status | undefined;
   readonly #writer: ResponseWriter;
   #source: ResponseSource | undefined;
-  #stallTimer: Timer | undefined;
 
   constructor({ grpc, clock }: GatewayContext, request: GatewayRequest, output: GatewayOutput) {
     const slicer = slicerOf(clock);
     this.#output = output;
-    this.#clock = clock;
+    const holder = (this.#holder = new ExchangeHolder(grpc.budget, {
+      remote: request.remote,
+      path: request.path,
+      requestBytes: () => this.#splitter.heldBytes,
+      unencodedBytes: () => this.#writer.queuedBytes,
+      unsentBytes: () => output.bufferedBytes,
+      abort: () => this.#abort(),
+    }));
     this.#meter = slicer.meter;
     this.#decoding = new JobQueue(slicer, "JSON decoding", request.body);
     this.#writer = new ResponseWriter(slicer, {
-      write: (text) => output.write(text),
+      write: (text) => this.#write(text),
       measured: (bytes) => output.beginChunk?.(bytes),
       ready: () => this.#produce(),
     });
@@ -142,7 +143,7 @@ export class GatewayExchange {
     const [requestName, responseName] = methodTypes[path];
     this.#requestType = messageType(requestName);
     this.#responseType = messageType(responseName);
-    const context: LocalCallContext = { server: grpc, clock, stats: route.stats, metadata, remote, timeoutMs };
+    const context: LocalCallContext = { server: grpc, clock, stats: route.stats, metadata, remote, timeoutMs, holder };
     switch (route.type) {
       case "unary":
         this.#call = {
@@ -192,7 +193,7 @@ export class GatewayExchange {
       yield* this.#scan(() => this.#splitter.push(part));
       if (this.#meter.spend(part.length / scanBytesPerUnit)) yield;
     }
-    if (!this.#isDone) this.#output.holds?.(this.#splitter.heldBytes);
+    this.#holder.transferred(bytes.length);
   }
 
   /** The body is complete. */
@@ -202,6 +203,7 @@ export class GatewayExchange {
 
   /** The client went away. */
   gone(): void {
+    this.#holder.close();
     this.#isDone = true;
     this.#stopReading();
     this.#writer.close();
@@ -259,7 +261,6 @@ export class GatewayExchange {
   #start(message: Uint8Array): void {
     assert(this.#call !== undefined && this.#call.kind !== "bidi", "a request starts a call with one request");
     this.#stopReading();
-    this.#output.holds?.(0);
     this.#running = this.#call.start(message);
   }
 
@@ -284,7 +285,7 @@ export class GatewayExchange {
     const call = new LocalStreamCall(context, {
       needsLength: output.beginChunk !== undefined,
       begin: (size, isMeasuring) => this.#beginMessage(size, streamEnvelope, isMeasuring),
-      piece: (piece) => writer.push(piece),
+      piece: (piece) => this.#push(piece),
       ended: (status) => this.#streamEnded(status),
       get bufferedBytes() {
         return output.bufferedBytes + writer.queuedBytes;
@@ -292,6 +293,18 @@ export class GatewayExchange {
     });
     this.#running = call;
     return call;
+  }
+
+  #push(piece: Uint8Array): boolean {
+    const acceptsMore = this.#writer.push(piece);
+    this.#holder.update();
+    return acceptsMore;
+  }
+
+  #write(text: string): boolean {
+    const acceptsMore = this.#output.write(text);
+    this.#holder.transferred(text.length);
+    return acceptsMore;
   }
 
   #beginMessage(size: number, envelope: Envelope, isMeasuring = false): void {
@@ -322,10 +335,12 @@ export class GatewayExchange {
   #answer(message: Uint8Array): void {
     if (this.#isDone) return;
     this.#isDone = true;
-    if (message.length <= jsonSliceBytes) return this.#output.whole(200, successHeaders, this.#textOf(message));
-    this.#output.holds?.(message.length);
+    if (message.length <= jsonSliceBytes) {
+      this.#output.whole(200, successHeaders, this.#textOf(message));
+      return this.#holder.update();
+    }
     this.#beginMessage(message.length, unaryEnvelope);
-    this.#writer.push(message);
+    this.#push(message);
     this.#writer.afterWrites(() => this.#output.close());
   }
 
@@ -348,14 +363,10 @@ export class GatewayExchange {
     const piece = source.next(Math.min(pieceBytes, source.left));
     if (piece === undefined) return this.#abort();
     source.left -= piece.length;
-    this.#writer.push(piece);
-    // The source pins database pages, so a client must not hold it without reading.
-    this.#stallTimer?.cancel();
-    this.#stallTimer = this.#clock.setTimer(() => this.#abort(), defaultLimits.stallTimeoutMs);
+    this.#push(piece);
   }
 
   #releaseSource(): void {
-    this.#stallTimer?.cancel();
     this.#source?.done();
     this.#source = undefined;
   }

@@ -82,10 +82,6 @@ class HttpOutput implements GatewayOutput {
     this.#response.destroy();
   }
 
-  holds(bytes: number): void {
-    this.#response.holds?.(bytes);
-  }
-
   get bufferedBytes(): number {
     return this.#response.writableLength;
   }

@@ -10,6 +10,7 @@ import type { SharedMessage } from "../../grpc/shared-message.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
 import type { Address } from "../../platform/address.ts";
 import { Code } from "../../wire/errors.ts";
+import type { ExchangeHolder } from "./exchange-holder.ts";
 import type { Metadata } from "./metadata.ts";
 import { jsonSliceBytes } from "./response-writer.ts";
 import type { Status } from "./status.ts";
@@ -20,6 +21,7 @@ export interface LocalCallContext {
   readonly stats: MethodStats;
   readonly metadata: Metadata;
   readonly remote: Address;
+  readonly holder: ExchangeHolder;
   /** Milliseconds the call may take; 0 = any time. */
   readonly timeoutMs: number;
 }
@@ -58,6 +60,14 @@ abstract class LocalCall implements HandledCall {
     this.deadline = timeoutMs === 0 ? undefined : this.#startedMs + timeoutMs;
     if (timeoutMs > 0) this.#timer = clock.setTimer(() => this.#expire(), timeoutMs);
     stats.started++;
+  }
+
+  get holder(): ExchangeHolder {
+    return this.context.holder;
+  }
+
+  hold(change: number): void {
+    this.holder.hold(change);
   }
 
   metadata(name: string): string | undefined {

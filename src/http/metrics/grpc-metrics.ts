@@ -1,5 +1,6 @@
 /** Metrics of the gRPC server, with the names of Go's grpc-prometheus. */
 import type { MethodStats } from "../../grpc/calls.ts";
+import type { ClientBudget } from "../../http2/client-budget.ts";
 import { Code } from "../../wire/errors.ts";
 import type { MetricsRegistry, Sample } from "./registry.ts";
 
@@ -9,6 +10,7 @@ export interface GrpcCounters {
   readonly methods: readonly MethodStats[];
   readonly receivedBytes: number;
   readonly sentBytes: number;
+  readonly budget: Pick<ClientBudget, "bytes" | "evictions">;
 }
 
 /**
@@ -78,6 +80,16 @@ export function registerGrpcMetrics(
     "etcd_network_client_grpc_sent_bytes_total",
     "The total number of bytes sent to grpc clients.",
     () => server.sentBytes,
+  );
+  registry.gauge(
+    "quorate_client_held_bytes",
+    "Memory held for incomplete requests and unread responses.",
+    () => server.budget.bytes,
+  );
+  registry.counter(
+    "quorate_client_evictions_total",
+    "Streams and connections that were ended because other clients needed their memory, database pages or stream slots.",
+    () => Object.entries(server.budget.evictions).map(([reason, value]) => ({ labels: { reason }, value })),
   );
 }
 

@@ -10,7 +10,7 @@ import { LargeRevision } from "./large-revision.ts";
 import { StoredEvents } from "./stored-events.ts";
 import type { WatchGroup } from "./watch-group.ts";
 import { matchedGroupsMax, WatchIndex } from "./watch-index.ts";
-import type { WatchEvents } from "./watch-stream.ts";
+import { sizeOfEvents, type WatchEvents } from "./watch-stream.ts";
 import type { WatchContext } from "./watched-store.ts";
 import type { Watcher } from "./watcher.ts";
 
@@ -160,7 +160,8 @@ export class FanOut {
   #send(watcher: Watcher, revision: number, events: WatchEvents, end: number): number {
     const { stream } = watcher;
     if (stream.isClosed) return 0;
-    if (!stream.sink.hasRoom) {
+    const bytes = events instanceof StoredEvents ? events.encodedBytes : sizeOfEvents(events);
+    if (!(stream.sink.accepts?.(bytes) ?? stream.sink.hasRoom)) {
       this.index.remove(watcher);
       this.#options.blocked(watcher);
       return 1;
@@ -168,8 +169,6 @@ export class FanOut {
     stream.deliver(watcher, revision, events);
     stream.advance(watcher, end);
     if (events instanceof StoredEvents) return 1;
-    let bytes = 0;
-    for (const event of events) bytes += event.length;
     return (events.length >>> 3) + copyUnits(bytes);
   }
 }

@@ -8,6 +8,12 @@ import { Watcher, type WatchOptions } from "./watcher.ts";
 /** Encoded events, or the events of one large revision. */
 export type WatchEvents = readonly Uint8Array[] | StoredEvents;
 
+export function sizeOfEvents(events: readonly Uint8Array[]): number {
+  let bytes = 0;
+  for (const event of events) bytes += event.length;
+  return bytes;
+}
+
 /** What a stream needs of the hub. */
 export interface WatchRegistry {
   eventsDelivered: number;
@@ -38,6 +44,8 @@ export interface WatchSink {
   compacted(watcher: Watcher, compactRevision: number): void;
   /** False under backpressure; the watchers then become unsynced and later catch up from history. */
   readonly hasRoom: boolean;
+  /** As {@link hasRoom} for a response of this size. After a refusal, `hasRoom` is false until that size is accepted. */
+  accepts?(bytes: number): boolean;
 }
 
 /** Why a watch was not created; the text is what the client gets as `cancel_reason`. */

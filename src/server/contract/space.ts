@@ -81,6 +81,8 @@ export interface SpaceShortage {
 
 /** Consulted before proposing any request that stores data; undefined admits it. */
 export interface SpaceGate {
+  /** The size in use up to which ordinary writes are admitted; Infinity without a limit. */
+  readonly openLimit: number;
   refusalOfPut(request: PutRequest): SpaceRefusal | undefined;
   /** A transaction that stores nothing always passes. */
   refusalOfTxn(request: TxnRequest): SpaceRefusal | undefined;

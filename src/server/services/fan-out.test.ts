@@ -135,7 +135,7 @@ test("a large revision is not read ahead of its client, who cannot pin compacted
   await pass(running, 30_000);
   expect(running.services.hub.streamCount).toBe(0);
   slow.far.flow();
-  await expect(running.run(stream.next())).rejects.toMatchObject({ code: 13 });
+  await expect(running.run(stream.next())).rejects.toMatchObject({ code: 14 });
 });
 
 test("leases and the keys of a lease are listed in slices", async () => {

@@ -16,6 +16,7 @@ import {
 import { ResponseParts } from "../../wire/hot/response-parts.ts";
 import { sizeOfTxnResponse, writeTxnResponse } from "../../wire/hot/txn-response.ts";
 import type { DeleteRangeResponse, RangeResponse, TxnResponse } from "../../wire/hot/types.ts";
+import { alwaysPinned } from "./pinned-views.ts";
 import type { ServiceContext } from "./service-context.ts";
 
 /** Upstream's limit for a message that the server sends. */
@@ -32,7 +33,7 @@ export function respondRange(context: ServiceContext, call: UnaryCall, answer: A
   const parts = new ResponseParts();
   parts.addRange(response, header);
   pin.retain();
-  send(call, parts, pin);
+  send(context, call, parts, pin);
 }
 
 export function respondDeleteRange(
@@ -50,7 +51,7 @@ export function respondDeleteRange(
   const parts = new ResponseParts();
   parts.addDeleteRange(response, header);
   pin.retain();
-  send(call, parts, pin);
+  send(context, call, parts, pin);
 }
 
 export function respondTxn(context: ServiceContext, call: UnaryCall, answer: Answer<TxnResponse>): void {
@@ -64,23 +65,40 @@ export function respondTxn(context: ServiceContext, call: UnaryCall, answer: Ans
   const slicer = slicerOf(context.member.platform.clock);
   const parts = new ResponseParts();
   pin.retain();
-  slicer.defer("txn response", parts.addTxn(response, copyBytes(header), slicer.meter), () => send(call, parts, pin));
+  slicer.defer("txn response", parts.addTxn(response, copyBytes(header), slicer.meter), () =>
+    send(context, call, parts, pin),
+  );
 }
 
 /** Releases `pin` when the call is over. */
-function send(call: UnaryCall, parts: ResponseParts, pin: RowPin): void {
+function send(context: ServiceContext, call: UnaryCall, parts: ResponseParts, pin: RowPin): void {
   const { size } = parts;
-  if (size <= responseBytesMax) return call.respondChunked(size, pieceReader(parts), () => pin.release());
-  pin.release();
-  call.fail(Code.ResourceExhausted, `grpc: trying to send message larger than max (${size} vs. ${responseBytesMax})`);
+  if (size > responseBytesMax) {
+    pin.release();
+    return call.fail(
+      Code.ResourceExhausted,
+      `grpc: trying to send message larger than max (${size} vs. ${responseBytesMax})`,
+    );
+  }
+  const ended = context.pinnedViews.add(call, alwaysPinned);
+  call.hold(parts.heldBytes);
+  call.respondChunked(size, pieceReader(call, parts), () => {
+    ended();
+    pin.release();
+  });
 }
 
 /** Splits chunks to the sizes that flow control allows. */
-function pieceReader(parts: ResponseParts): (maxBytes: number) => Uint8Array | undefined {
+function pieceReader(call: UnaryCall, parts: ResponseParts): (maxBytes: number) => Uint8Array | undefined {
   const chunks = parts.chunks();
   let rest: Uint8Array = emptyBytes;
+  let chunkBytes = 0;
   return (maxBytes) => {
     if (rest.length === 0) rest = chunks.next().value ?? emptyBytes;
+    if (rest.length > chunkBytes) {
+      call.hold(rest.length - chunkBytes);
+      chunkBytes = rest.length;
+    }
     const piece = rest.subarray(0, maxBytes);
     rest = rest.subarray(piece.length);
     return piece.length === 0 ? undefined : piece;

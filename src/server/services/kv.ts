@@ -163,6 +163,7 @@ export class KvService {
     const { member } = this.#context;
     const request = decodeRequest(decodePutRequest, bytes);
     this.#statistics.noteKey(call, request.key);
+    this.#context.pinnedViews.beforeWrite();
     const refusal = member.spaceGate.refusalOfPut(request);
     if (refusal !== undefined) {
       return this.#context.refuseForSpace(call, refusal, bytes, (copy) => this.#put(call, copy));
@@ -199,6 +200,7 @@ export class KvService {
     const own = bytes.length <= ownBytesMax ? copyBriefly(bytes) : undefined;
     const request = decodeRequest(decodeTxnRequest, own ?? bytes);
     this.#statistics.noteTxn(call, request);
+    this.#context.pinnedViews.beforeWrite();
     const refusal = member.spaceGate.refusalOfTxn(request);
     if (refusal !== undefined) {
       return this.#context.refuseForSpace(call, refusal, bytes, (copy) => this.#txn(call, copy));

@@ -28,8 +28,9 @@ import {
   StatusResponse,
 } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { downgrade } from "./downgrade.ts";
+import { alwaysPinned } from "./pinned-views.ts";
 import type { ServiceContext } from "./service-context.ts";
-import { sendSnapshot } from "./snapshot-stream.ts";
+import { sendSnapshot, snapshotBufferBytes } from "./snapshot-stream.ts";
 import type { MethodRegistry } from "./token-gate.ts";
 
 const alarmNames: Readonly<Record<number, string>> = { 0: "NONE", 1: "NOSPACE", 2: "CORRUPT" };
@@ -195,6 +196,8 @@ export class MaintenanceService {
       wake?.();
     });
     call.onDrain(() => wake?.());
+    call.hold(snapshotBufferBytes);
+    const ended = this.#context.pinnedViews.add(call, alwaysPinned);
     try {
       await sendSnapshot(image, member.storageVersion ?? "", {
         async send(parts) {
@@ -213,6 +216,7 @@ export class MaintenanceService {
       log.info("sending database sha256 checksum to client", { ...size, "checksum-size": 32 });
       log.info("successfully sent database snapshot to client", { ...size, took: formatDuration(tookMs), ...version });
     } finally {
+      ended();
       image.close();
     }
   }

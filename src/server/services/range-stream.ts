@@ -77,6 +77,7 @@ class Sender {
     this.#call = call;
     this.#caller = caller;
     this.#range = range;
+    call.onClose(context.pinnedViews.add(call, range));
     call.onClose(() => this.#range.close());
   }
 

@@ -49,7 +49,7 @@ export interface ServiceOptions {
 export function registerServices(server: GrpcServer, member: Member, options: ServiceOptions = {}): Services {
   const hub = createWatchHub(member);
   const statistics = new MemberStatistics(member, () => hub.watcherCount, options.process);
-  const context = new ServiceContext(member, statistics, options.streamTracer);
+  const context = new ServiceContext(member, statistics, server.budget, options.streamTracer);
   member.lifecycle.onCongested = (isCongested) => server.holdWindows(isCongested);
   const guard = new LeaderGuard(member);
   const methods = tokenGate(server, member, context.callers);

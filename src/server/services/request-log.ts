@@ -9,7 +9,7 @@ import { formatDuration } from "../../base/duration.ts";
 import type { HandledCall } from "../../grpc/calls.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
-import type { Address } from "../../platform/address.ts";
+import { addressText } from "../../platform/address.ts";
 import { decodeTxnRequest, encodeTxnRequest } from "../../wire/hot/txn-request.ts";
 import type { DeleteRangeRequest, RangeRequest, RequestOp } from "../../wire/hot/types.ts";
 import { deleteRangeText, putText, rangeText, txnText, type PutSummary } from "../../wire/hot/request-text.ts";
@@ -164,9 +164,4 @@ function opBytes(op: RequestOp): number {
 
 function startText(epochMs: number): string {
   return new Date(epochMs).toISOString().replace("Z", "000Z");
-}
-
-function addressText(address: Address): string {
-  if ("path" in address) return address.path;
-  return address.host.includes(":") ? `[${address.host}]:${address.port}` : `${address.host}:${address.port}`;
 }

@@ -6,8 +6,10 @@ import type { Steps, WorkMeter } from "../../base/steps.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import type { Caller } from "../../auth/caller.ts";
 import { type LeasedKeys, requireRange, requireTxn } from "../../auth/request-permissions.ts";
+import { copyBytes } from "../../base/bytes.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
+import type { ClientBudget } from "../../http2/client-budget.ts";
 import { DiskError } from "../../platform/disk.ts";
 import { Code, EtcdError } from "../../wire/errors.ts";
 import type { ResponseHeader } from "../../wire/gen/etcdserverpb/rpc.ts";
@@ -22,6 +24,7 @@ import type { StreamTracer } from "../contract/stream-tracer.ts";
 import type { MemberStatistics } from "../statistics/member-statistics.ts";
 import { Callers } from "./callers.ts";
 import { permissionFor } from "./method-permissions.ts";
+import { PinnedViews } from "./pinned-views.ts";
 import { Proposer } from "./proposer.ts";
 import { ServiceMetrics } from "./service-metrics.ts";
 
@@ -64,12 +67,21 @@ export class ServiceContext {
   /** For the permissions of who touches a lease. */
   readonly leases: LeasedKeys;
   readonly proposer: Proposer;
+  readonly budget: ClientBudget;
+  readonly pinnedViews: PinnedViews;
   readonly #headers: HeaderEncoder;
   /** Version of the last call, which is nearly always that of the next, and its keys in `clientRequests`. */
   #version = "";
   #versionKeys = { unary: "unary ", stream: "stream " };
 
-  constructor(member: Member, statistics: MemberStatistics, streamTracer: StreamTracer | undefined) {
+  constructor(
+    member: Member,
+    statistics: MemberStatistics,
+    budget: ClientBudget,
+    streamTracer: StreamTracer | undefined,
+  ) {
+    this.budget = budget;
+    this.pinnedViews = new PinnedViews(member, budget);
     this.statistics = statistics;
     this.member = member;
     this.meter = slicerOf(member.platform.clock).meter;
@@ -162,6 +174,9 @@ export class ServiceContext {
 
   /** For what would not fit into the database; see {@link SpaceGate}. */
   refuseForSpace(call: AnyCall, refusal: SpaceRefusal, request: Uint8Array, retry: RefusedWrite["retry"]): void {
+    if (refusal.kind !== "deferred" && this.pinnedViews.evictFor(refusal.demand.costBytes)) {
+      return this.attempt(call, () => retry(copyBytes(request)));
+    }
     this.member.spaceGate.refuse(refusal, {
       request,
       retry: (copy) => this.attempt(call, () => retry(copy)),

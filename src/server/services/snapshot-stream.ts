@@ -20,6 +20,7 @@ const pieceBytes = 512 * 1024;
  * more than {@link sendHighWaterBytes} wait there when the next piece is begun.
  */
 const buffersCount = 3;
+export const snapshotBufferBytes = buffersCount * pieceBytes;
 /** etcd's are 32 KiB; a client sees the same bytes. */
 const blobBytes = 128 * 1024;
 /** Key of `SnapshotResponse.blob`. */

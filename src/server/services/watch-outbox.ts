@@ -8,17 +8,12 @@ import type { StreamCall } from "../../grpc/calls.ts";
 import type { RetainedRevision } from "../../mvcc/history-hold.ts";
 import type { StoredEvents } from "../../mvcc/watch/stored-events.ts";
 import type { WatchContext, WatchJob } from "../../mvcc/watch/watched-store.ts";
-import type { Clock, Timer } from "../../platform/clock.ts";
-import { Code } from "../../wire/errors.ts";
+import type { PacedReader, PinnedViews } from "./pinned-views.ts";
 
 const pieceBytes = 32 * 1024;
 /** What {@link WatchOutbox.waitingBytes} counts for a retained revision, and for each watcher that waits for one. */
 const revisionBytes = 8 * 1024;
 const largeResponseBytes = 4;
-/** Events stop long before this; only a client that sends requests without reading reaches it. */
-const waitingBytesMax = 16 * 1024 * 1024;
-/** How long a client that reads nothing may keep compacted pages from being reused. */
-const stallTimeoutMs = 30_000;
 
 export interface LargeResponse {
   /** The outbox takes over one reference to `events.revision`. */
@@ -31,24 +26,26 @@ export interface LargeResponse {
 /** Sends one response. After each piece it yields whether the call accepts more. */
 type Sender = Generator<boolean, void, undefined>;
 
-export class WatchOutbox {
+export class WatchOutbox implements PacedReader {
   waitingBytes = 0;
   readonly #call: StreamCall;
   readonly #context: WatchContext;
-  readonly #clock: Clock;
+  readonly #pinnedViews: PinnedViews;
   readonly #onIdle: () => void;
   #waiting: (LargeResponse | readonly Uint8Array[])[] = [];
   /** The number of unsent responses for each revision. The outbox holds one reference to each. */
   readonly #revisions = new Map<RetainedRevision, number>();
   #sender: Sender | undefined;
   #job: WatchJob | undefined;
-  #stallTimer: Timer | undefined;
+  /** Set while it is busy. */
+  #endReading: (() => void) | undefined;
+  #chargedBytes = 0;
   #isClosed = false;
 
-  constructor(call: StreamCall, context: WatchContext, clock: Clock, onIdle: () => void) {
+  constructor(call: StreamCall, context: WatchContext, pinnedViews: PinnedViews, onIdle: () => void) {
     this.#call = call;
     this.#context = context;
-    this.#clock = clock;
+    this.#pinnedViews = pinnedViews;
     this.#onIdle = onIdle;
   }
 
@@ -57,11 +54,16 @@ export class WatchOutbox {
     return this.#sender !== undefined;
   }
 
+  get isPinned(): boolean {
+    for (const revision of this.#revisions.keys()) if (revision.isPinned) return true;
+    return false;
+  }
+
   /** Requires {@link isBusy}. @param parts - of one message. */
   enqueue(parts: readonly Uint8Array[]): void {
     this.#waiting.push(parts);
     this.waitingBytes += sizeOf(parts);
-    if (this.waitingBytes > waitingBytesMax) this.#failSlowClient();
+    this.#charge();
   }
 
   sendLarge(response: LargeResponse): void {
@@ -74,19 +76,19 @@ export class WatchOutbox {
     this.#waiting.push(response);
     if (this.isBusy) return;
     this.#sender = this.#sendWaiting();
+    this.#endReading = this.#pinnedViews.add(this.#call, this);
     this.resume();
   }
 
   /** The call accepts more. */
   resume(): void {
-    this.#stallTimer?.cancel();
     if (this.isBusy) this.#job ??= this.#context.defer("watch response", this.#run());
   }
 
   close(): void {
     this.#isClosed = true;
     this.#job?.cancel();
-    this.#stallTimer?.cancel();
+    this.#endReading?.();
     this.#sender = undefined;
     this.#waiting = [];
     for (const revision of this.#revisions.keys()) revision.release();
@@ -96,14 +98,15 @@ export class WatchOutbox {
   *#run(): Steps<void> {
     for (;;) {
       const { done, value: acceptsMore } = this.#sender!.next();
+      this.#charge();
       if (this.#isClosed) return;
       if (done === true) {
         this.#sender = this.#job = undefined;
+        this.#endReading?.();
         return this.#onIdle();
       }
       if (!acceptsMore) {
         this.#job = undefined;
-        this.#stallTimer = this.#clock.setTicker(() => this.#checkStall(), stallTimeoutMs);
         return;
       }
       if (this.#context.meter.spend()) yield;
@@ -165,13 +168,10 @@ export class WatchOutbox {
     revision.release();
   }
 
-  #checkStall(): void {
-    if ([...this.#revisions.keys()].some((revision) => revision.isPinned)) this.#failSlowClient();
-  }
-
-  #failSlowClient(): void {
-    this.close();
-    this.#call.fail(Code.Unavailable, "etcdserver: the client does not read its watch responses");
+  #charge(): void {
+    const change = this.waitingBytes - this.#chargedBytes;
+    this.#chargedBytes += change;
+    this.#call.hold(change);
   }
 }
 

@@ -7,6 +7,8 @@
  */
 import type { StreamCall } from "../../grpc/calls.ts";
 import { SharedMessage, sharedMessageMax } from "../../grpc/shared-message.ts";
+import { sharedPieceBytesMin } from "../../http2/client-budget.ts";
+import { sizeOfEvents } from "../../mvcc/watch/watch-stream.ts";
 import { encodeWatchResponseHead } from "../../wire/hot/watch.ts";
 import type { ServiceContext } from "./service-context.ts";
 
@@ -20,6 +22,8 @@ export class WatchResponses {
   #parts = noEvents;
   #size = 0;
   #shared: SharedMessage | undefined;
+  /** Long lists of small events: undefined after the first watcher, then joined. */
+  readonly #joined = new WeakMap<readonly Uint8Array[], Uint8Array | undefined>();
 
   constructor(context: ServiceContext) {
     this.#context = context;
@@ -34,7 +38,16 @@ export class WatchResponses {
       call.sendShared(this.#shared);
       return;
     }
-    call.sendParts(this.#parts, this.#size);
+    const isOfSmallEvents = this.#size > sharedMessageMax && this.#size < events.length * sharedPieceBytesMin;
+    const joined = isOfSmallEvents ? this.#join(events) : undefined;
+    call.sendParts(joined === undefined ? this.#parts : [this.#parts[0], joined], this.#size);
+  }
+
+  /** The client budget charges one large piece once for all its watchers, but small pieces to each of them. */
+  #join(events: readonly Uint8Array[]): Uint8Array | undefined {
+    const joined = this.#joined.has(events) ? (this.#joined.get(events) ?? Buffer.concat(events)) : undefined;
+    this.#joined.set(events, joined);
+    return joined;
   }
 
   #make(watchId: bigint, revision: number, events: readonly Uint8Array[]): void {
@@ -46,7 +59,6 @@ export class WatchResponses {
     this.#watchId = watchId;
     this.#parts = [head, ...events];
     this.#shared = undefined;
-    this.#size = head.length;
-    for (const event of events) this.#size += event.length;
+    this.#size = head.length + sizeOfEvents(events);
   }
 }

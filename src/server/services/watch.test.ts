@@ -60,9 +60,8 @@ test("many watchers on one connection that nobody reads cost bounded memory toge
   const count = 100;
   for (let round = 0; round < count; round++) await running.run(put(client, "k", value(valueBytes)));
   const { hub } = running.services;
-  // Beyond what their windows let through: 16 MiB for the connection, not 1 MiB for each.
-  const heldBytes = hub.eventsDelivered * valueBytes - watches.length * clientWindowBytes;
-  expect(heldBytes).toBeLessThanOrEqual((16 << 20) + valueBytes);
+  // Their backlogs of 1 MiB consist of the same events.
+  expect(running.server.budget.bytes).toBeLessThan(2 << 20);
   expect(hub.slowWatcherCount).toBe(watches.length);
 
   const all = Array.from({ length: count }, (_, index) => index + 2);

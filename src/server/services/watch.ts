@@ -9,9 +9,16 @@ import { FailpointPath } from "../../base/failpoint-path.ts";
 import { ShardedMap } from "../../base/sharded-map.ts";
 import type { Steps } from "../../base/steps.ts";
 import type { StreamCall } from "../../grpc/calls.ts";
+import { isReserved } from "../../http2/client-budget.ts";
 import { StoredEvents } from "../../mvcc/watch/stored-events.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
-import { WatchRefused, type WatchEvents, type WatchSink, type WatchStream } from "../../mvcc/watch/watch-stream.ts";
+import {
+  sizeOfEvents,
+  WatchRefused,
+  type WatchEvents,
+  type WatchSink,
+  type WatchStream,
+} from "../../mvcc/watch/watch-stream.ts";
 import type { WatchContext, WatchJob } from "../../mvcc/watch/watched-store.ts";
 import type { Watcher } from "../../mvcc/watch/watcher.ts";
 import type { Timer } from "../../platform/clock.ts";
@@ -35,8 +42,8 @@ import { WatchResponses } from "./watch-response.ts";
 import { watchContext } from "./watch-jobs.ts";
 import { WatchOutbox } from "./watch-outbox.ts";
 
-/** Bytes that may wait for a client before its watches fall back to history. */
-const waitingBytesMax = 1024 * 1024;
+/** For this long after a backlog, a stream yields memory to the streams without one. */
+const bulkMs = 5000;
 /** Shortest pause between progress notifications. */
 const progressIntervalMinMs = 100;
 
@@ -102,6 +109,9 @@ class WatchSession implements WatchSink {
   #lastSettings: WatchSettings | undefined;
   /** The statistics count the stream's traffic under this prefix. */
   #prefix: Label | undefined;
+  /** The size of the last response if it was not accepted; otherwise 0. */
+  #refusedBytes = 0;
+  #drainedMs = -Infinity;
 
   constructor(context: ServiceContext, hub: WatchHub, answers: WatchResponses, jobs: WatchContext, call: StreamCall) {
     this.#context = context;
@@ -118,8 +128,21 @@ class WatchSession implements WatchSink {
   }
 
   get hasRoom(): boolean {
-    const waitingBytes = this.#call.bufferedBytes + (this.#outbox?.waitingBytes ?? 0);
-    return waitingBytes < waitingBytesMax && !this.#call.isCrowded && this.#path?.isHeld !== true;
+    return this.accepts(this.#refusedBytes);
+  }
+
+  accepts(bytes: number): boolean {
+    const call = this.#call;
+    const backlogBytes = call.bufferedBytes + (this.#outbox?.waitingBytes ?? 0);
+    const isAccepted = isReserved(backlogBytes + bytes) || this.#admits(bytes, backlogBytes);
+    this.#refusedBytes = isAccepted ? 0 : bytes;
+    return isAccepted && this.#path?.isHeld !== true;
+  }
+
+  #admits(bytes: number, backlogBytes: number): boolean {
+    const { budget, member } = this.#context;
+    const isBulk = member.platform.clock.monotonic() - this.#drainedMs < bulkMs;
+    return !this.#call.isCrowded && budget.admits(bytes, backlogBytes, isBulk);
   }
 
   request(bytes: Uint8Array): void {
@@ -133,6 +156,7 @@ class WatchSession implements WatchSink {
   }
 
   resume(): void {
+    this.#drainedMs = this.#context.member.platform.clock.monotonic();
     this.#outbox?.resume();
     this.#stream.resume();
   }
@@ -161,8 +185,8 @@ class WatchSession implements WatchSink {
   }
 
   #deliverLarge(watchId: bigint, { fragment }: WatchSettings, revision: number, events: StoredEvents): void {
-    const { clock } = this.#context.member.platform;
-    const outbox = (this.#outbox ??= new WatchOutbox(this.#call, this.#jobs, clock, () => this.#stream.resume()));
+    const { pinnedViews } = this.#context;
+    const outbox = (this.#outbox ??= new WatchOutbox(this.#call, this.#jobs, pinnedViews, () => this.#stream.resume()));
     const sizes = fragment ? events.fragmentSizes : [events.encodedBytes];
     const head = (isLast: boolean): Uint8Array => this.#head({ watchId, fragment: !isLast }, revision);
     events.revision.retain();
@@ -173,7 +197,7 @@ class WatchSession implements WatchSink {
   #sendEvents(id: bigint, { fragment }: WatchSettings, revision: number, events: readonly Uint8Array[]): void {
     const { metrics, member } = this.#context;
     const startedMs = metrics.watchSends.begin(member.platform.clock);
-    if (fragment) this.#sendFragments(id, revision, events);
+    if (fragment && sizeOfEvents(events) >= this.#jobs.fragmentBytesMax) this.#sendFragments(id, revision, events);
     else if (this.#outbox?.isBusy === true) this.#write({ watchId: id, events }, revision);
     else this.#answers.send(this.#call, id, revision, events);
     metrics.eventsSent(member.platform.clock, startedMs, events.length);

@@ -46,6 +46,10 @@ export class QuotaAdmission implements SpaceGate {
     this.#deferred = new DeferredWrites(parts.clock, parts.timeoutMs, mustWait);
   }
 
+  get openLimit(): number {
+    return this.#parts.room.openLimit;
+  }
+
   refusalOfPut(request: PutRequest): SpaceRefusal | undefined {
     const costBytes = putCost(request);
     if (this.#parts.room.holds(costBytes)) return undefined;

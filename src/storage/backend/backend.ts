@@ -209,6 +209,11 @@ export class Backend implements BackendReader {
     return this.sizeInUse - this.#file.db.pendingPages * this.#file.db.meta.pageSize;
   }
 
+  /** Identifies the open file. It changes with a defragmentation and with a snapshot from the leader. */
+  get file(): object {
+    return this.#file.db;
+  }
+
   get isDefragmenting(): boolean {
     return this.#commits.activity.kind === "defragmentation";
   }

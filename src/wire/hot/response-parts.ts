@@ -17,11 +17,14 @@ import { sizeOfBoolField, sizeOfLength, writeBoolField, writeVarint } from "./wi
 
 /** Small parts are joined into one chunk. */
 const joinedPartsMax = 1024;
+const deferredPairBytes = 20;
 const slab = new Slab();
 
 /** The `header` arguments are complete header fields, and are copied immediately. */
 export class ResponseParts {
   size = 0;
+  /** The memory that the parts take until they are sent. */
+  heldBytes = 0;
   readonly #parts: (Uint8Array | Iterable<Uint8Array>)[] = [];
 
   addRange({ kvs, deferred, more, count }: RangeResponse, header: Uint8Array): void {
@@ -78,6 +81,7 @@ export class ResponseParts {
     const part = slab.allocate(size);
     this.#parts.push(part);
     this.size += size;
+    this.heldBytes += size;
     return part;
   }
 
@@ -85,6 +89,7 @@ export class ResponseParts {
     if (pairs === undefined) return;
     this.#parts.push(pairs.encode(tag));
     this.size += pairs.bytes;
+    this.heldBytes += pairs.length * deferredPairBytes;
   }
 }
 

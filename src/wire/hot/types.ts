@@ -112,6 +112,8 @@ export interface RangeResponse {
 export interface DeferredPairs {
   /** Encoded size, including tags and lengths. */
   readonly bytes: number;
+  /** The number of pairs. */
+  readonly length: number;
   /** The pairs as fields with `tag`. Each chunk is valid until the next is requested. */
   encode(tag: number): Iterable<Uint8Array>;
   /** Reads all pairs into memory. */

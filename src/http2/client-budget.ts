@@ -1,0 +1,229 @@
+/**
+ * The memory that a server holds for its clients, and the eviction of those that do not release it. Streams, connections
+ * and gateway requests are all {@link Holder}s. See docs/internals/isolation.md.
+ *
+ *     0 ──────────── 1/2 ──────────── 3/4 ───────────────── 7/8 ───────────────────── 3/2 of the limit
+ *                     short backlogs   stalled holders       only small responses;     any holder is evicted
+ *                     only             are evicted           after 3 s, any holder     immediately
+ *
+ * Responses start to wait at the level at which eviction starts, so a client never waits while nothing is evicted.
+ */
+import type { Address } from "../platform/address.ts";
+import type { Clock, Timer } from "../platform/clock.ts";
+import type { TlsIdentity } from "../platform/network.ts";
+
+/** What the holder kept from other clients: memory, database pages, or a place among the open streams. */
+export type EvictionReason = "memory" | "database" | "streams";
+
+export interface Holder {
+  readonly remote: Address;
+  readonly tls: TlsIdentity | undefined;
+  /** The method or URL path. Undefined for a connection, which is evicted only after streams. */
+  readonly path: string | undefined;
+  /** The memory that {@link ClientBudget.update} charges. */
+  readonly heldBytes: number;
+  /** The size of the pieces that it has charged with {@link ClientBudget.retain}. */
+  readonly queuedBytes: number;
+  /** @returns the bytes that the client has read or sent since the last call; Infinity if it is waiting for the server. */
+  takeProgress(): number;
+  /** Drops what it holds and ends with an error after which clients retry. */
+  terminate(): void;
+}
+
+export type EvictionListener = (holder: Holder, reason: EvictionReason, heldBytes: number, stalledMs: number) => void;
+
+interface Account {
+  chargedBytes: number;
+  /** Since `idleChecks` was last reset. */
+  progressBytes: number;
+  /** Counted instead of time, so that a pause of this process is not attributed to clients. */
+  idleChecks: number;
+}
+
+const checkPeriodMs = 100;
+/** A holder is stalled after this long with less than {@link progressBytesMin}. */
+export const stallMs = 1000;
+const progressBytesMin = 64 * 1024;
+
+// Shares of the limit.
+const crowdedShare = 1 / 2;
+const evictedToShare = 5 / 8;
+const pressureShare = 3 / 4;
+const fullShare = 7 / 8;
+const ceilingShare = 3 / 2;
+/** Evicting the last stalled holders would not help anyone. */
+const harmlessShare = 1 / 16;
+const fullChecksMax = 30;
+
+/** A response up to this size never waits for memory, and a holder of no more is evicted last. */
+const reserveBytes = 16 * 1024;
+/** A stream with a larger backlog gets no further response; the second limit applies above {@link crowdedShare}. */
+const backlogBytesMax = 1024 * 1024;
+const crowdedBacklogBytesMax = 64 * 1024;
+/** A piece of at least this size is charged once, however many queues contain it. */
+export const sharedPieceBytesMin = 4096;
+/** The heap size of an empty piece. */
+const pieceBytesMin = 128;
+
+export class ClientBudget {
+  readonly limitBytes: number;
+  bytes = 0;
+  readonly evictions: Record<EvictionReason, number> = { memory: 0, database: 0, streams: 0 };
+  onEvicted: EvictionListener | undefined;
+  readonly #clock: Clock;
+  readonly #accounts = new Map<Holder, Account>();
+  readonly #references = new Map<Uint8Array, number>();
+  /** The part of `bytes` in socket buffers. Each connection has its own limit, so the ceiling excludes it. */
+  #connectionBytes = 0;
+  #fullChecks = 0;
+  #ticker: Timer | undefined;
+  #isEvicting = false;
+
+  constructor(clock: Clock, limitBytes: number) {
+    this.#clock = clock;
+    this.limitBytes = limitBytes;
+  }
+
+  /**
+   * Whether a response that can also be produced later should be queued now.
+   *
+   * @param backlogBytes - already waiting in its stream.
+   * @param isBulk - the stream has recently had a backlog. It leaves some memory to the streams that have not.
+   */
+  admits(bytes: number, backlogBytes: number, isBulk: boolean): boolean {
+    if (backlogBytes > crowdedBacklogBytesMax) return backlogBytes < backlogBytesMax && !this.#exceeds(crowdedShare);
+    return isReserved(backlogBytes + bytes) || !this.#exceeds(isBulk ? pressureShare : fullShare);
+  }
+
+  /** Charges a queued piece until {@link release}. Its holder must then be passed to {@link update}. */
+  retain(piece: Uint8Array): void {
+    if (piece.length >= sharedPieceBytesMin) {
+      const references = this.#references.get(piece) ?? 0;
+      this.#references.set(piece, references + 1);
+      if (references > 0) return;
+    }
+    this.bytes += Math.max(piece.length, pieceBytesMin);
+  }
+
+  release(piece: Uint8Array): void {
+    if (piece.length >= sharedPieceBytesMin) {
+      const references = this.#references.get(piece)!;
+      if (references > 1) return void this.#references.set(piece, references - 1);
+      this.#references.delete(piece);
+    }
+    this.bytes -= Math.max(piece.length, pieceBytesMin);
+  }
+
+  /**
+   * Call when a holder has grown; a decrease is also noticed without a call. Unless the holder is a connection, any
+   * stream, this one included, may be terminated before this returns.
+   */
+  update(holder: Holder): void {
+    let account = this.#accounts.get(holder);
+    if (account === undefined) {
+      if (sizeOf(holder) === 0) return;
+      this.#accounts.set(holder, (account = { chargedBytes: 0, progressBytes: 0, idleChecks: 0 }));
+      this.#ticker ??= this.#clock.setTicker(() => this.#check(), checkPeriodMs);
+    }
+    this.#charge(holder, account, holder.heldBytes);
+    const streamBytes = holder.path === undefined ? 0 : this.bytes - this.#connectionBytes;
+    if (streamBytes > this.limitBytes * ceilingShare) this.#enforceCeiling();
+  }
+
+  /** The holder has ended. */
+  remove(holder: Holder): void {
+    const account = this.#accounts.get(holder);
+    if (account === undefined) return;
+    this.#charge(holder, account, 0);
+    this.#accounts.delete(holder);
+  }
+
+  /** For how long the holder has held memory without enough progress. */
+  stalledMs(holder: Holder): number {
+    return (this.#accounts.get(holder)?.idleChecks ?? 0) * checkPeriodMs;
+  }
+
+  evict(holder: Holder, reason: EvictionReason): void {
+    this.evictions[reason]++;
+    this.onEvicted?.(holder, reason, sizeOf(holder), this.stalledMs(holder));
+    holder.terminate();
+    this.remove(holder);
+  }
+
+  #exceeds(share: number): boolean {
+    return this.bytes > this.limitBytes * share;
+  }
+
+  #charge(holder: Holder, account: Account, bytes: number): void {
+    const change = bytes - account.chargedBytes;
+    account.chargedBytes = bytes;
+    this.bytes += change;
+    if (holder.path === undefined) this.#connectionBytes += change;
+  }
+
+  #check(): void {
+    for (const [holder, account] of this.#accounts) {
+      this.#charge(holder, account, holder.heldBytes);
+      if (sizeOf(holder) === 0) this.#accounts.delete(holder);
+      account.progressBytes += holder.takeProgress();
+      if (account.progressBytes < progressBytesMin) account.idleChecks++;
+      else account.progressBytes = account.idleChecks = 0;
+    }
+    if (this.#exceeds(pressureShare)) this.#evictStalled();
+    this.#fullChecks = this.#exceeds(fullShare) ? this.#fullChecks + 1 : 0;
+    if (this.#fullChecks >= fullChecksMax) {
+      this.#evictWhile([...this.#accounts.keys()], () => this.#exceeds(pressureShare));
+    }
+    if (this.#accounts.size > 0) return;
+    this.#ticker?.cancel();
+    this.#ticker = undefined;
+  }
+
+  #evictStalled(): void {
+    const stalled = [...this.#accounts.keys()].filter((holder) => this.stalledMs(holder) >= stallMs);
+    let stalledBytes = stalled.reduce((sum, holder) => sum + sizeOf(holder), 0);
+    this.#evictWhile(stalled, (next) => {
+      const helps = stalledBytes > this.limitBytes * harmlessShare;
+      stalledBytes -= sizeOf(next);
+      return helps && this.#exceeds(evictedToShare);
+    });
+  }
+
+  #enforceCeiling(): void {
+    if (this.#isEvicting) return;
+    for (const [holder, account] of this.#accounts) this.#charge(holder, account, holder.heldBytes);
+    const streams = [...this.#accounts.keys()].filter((holder) => holder.path !== undefined);
+    this.#evictWhile(streams, () => this.bytes - this.#connectionBytes > this.limitBytes);
+  }
+
+  /** The order: stalled holders first, streams before connections, small holders last; then the idlest, then the largest. */
+  #evictWhile(holders: readonly Holder[], isNeeded: (next: Holder) => boolean): void {
+    const ranked = holders.map((holder) => {
+      const bytes = sizeOf(holder);
+      const idleMs = Math.min(this.stalledMs(holder), stallMs);
+      const group = (idleMs < stallMs ? 3 : 0) + (isReserved(bytes) ? 2 : holder.path === undefined ? 1 : 0);
+      return { holder, group, idleMs, bytes };
+    });
+    ranked.sort((a, b) => a.group - b.group || b.idleMs - a.idleMs || b.bytes - a.bytes);
+    this.#isEvicting = true;
+    try {
+      for (const { holder } of ranked) {
+        // It may have ended with its connection.
+        if (!this.#accounts.has(holder)) continue;
+        if (!isNeeded(holder)) return;
+        this.evict(holder, "memory");
+      }
+    } finally {
+      this.#isEvicting = false;
+    }
+  }
+}
+
+/** Whether this much memory is available to every stream at any time. */
+export function isReserved(bytes: number): boolean {
+  return bytes <= reserveBytes;
+}
+
+function sizeOf(holder: Holder): number {
+  return holder.heldBytes + holder.queuedBytes;
+}

@@ -1,0 +1,38 @@
+/** Charges a connection for the frames that its socket has not taken. They belong to no stream any more. */
+import type { Address } from "../platform/address.ts";
+import type { Connection, TlsIdentity } from "../platform/network.ts";
+import type { Holder } from "./client-budget.ts";
+import type { Output } from "./output.ts";
+
+export class ConnectionHolder implements Holder {
+  readonly path = undefined;
+  readonly queuedBytes = 0;
+  readonly terminate: () => void;
+  readonly #connection: Connection;
+  readonly #output: Output;
+  #takenBytesSeen = 0;
+
+  constructor(connection: Connection, output: Output, terminate: () => void) {
+    this.#connection = connection;
+    this.#output = output;
+    this.terminate = terminate;
+  }
+
+  get remote(): Address {
+    return this.#connection.remote;
+  }
+
+  get tls(): TlsIdentity | undefined {
+    return this.#connection.tls;
+  }
+
+  get heldBytes(): number {
+    return this.#connection.waitingBytes;
+  }
+
+  takeProgress(): number {
+    const bytes = this.#output.takenBytes - this.#takenBytesSeen;
+    this.#takenBytesSeen += bytes;
+    return bytes;
+  }
+}

@@ -1,0 +1,231 @@
+/** Clients that stop reading or sending, beside a healthy client. */
+import { expect, test } from "vitest";
+import { call, put, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
+import { StalledClient } from "../../../test/support/stalled-client.ts";
+import { methods } from "../../client/methods.ts";
+import type { GrpcClient } from "../../grpc/client.ts";
+import { Code } from "../../wire/errors.ts";
+import { memberConfig } from "../contract/config.ts";
+import { memoryBudget } from "../contract/memory-budget.ts";
+
+const MiB = 1 << 20;
+const start = (clientBytes: number, quotaBackendBytes = 0): Promise<ServiceMember> =>
+  ServiceMember.start({ quotaBackendBytes, memory: { ...memoryBudget(undefined), clientBytes } });
+const pass = (running: ServiceMember, ms: number): Promise<void> =>
+  running.run(new Promise((resolve) => running.platform.clock.setTimer(resolve, ms)));
+const watchOf = (key: string, startRevision = 0n): object => ({
+  createRequest: { key: Buffer.from(key), startRevision },
+});
+
+/** @returns a function that writes a watched key and returns how long its event took. */
+async function healthyWatcher(running: ServiceMember): Promise<(bytes: number) => Promise<number>> {
+  const { client } = running.connect();
+  const stream = new TypedStream(client, methods.watch);
+  stream.send(watchOf("healthy"));
+  await running.run(stream.next());
+  return async (bytes) => {
+    await running.run(put(client, "healthy", Buffer.alloc(bytes)));
+    const writtenMs = running.platform.clock.monotonic();
+    expect((await running.run(stream.next())).events[0].kv?.value.length).toBe(bytes);
+    return running.platform.clock.monotonic() - writtenMs;
+  };
+}
+
+test.each([
+  ["large events", 1, 50_000],
+  ["many small events", 100, 500],
+])("frozen watchers of %s are charged once, and neither delay others nor are evicted", async (_name, keys, size) => {
+  const running = await start(4 * MiB);
+  const eventDelay = await healthyWatcher(running);
+  const range = { createRequest: { key: Buffer.from("k"), rangeEnd: Buffer.from("l") } };
+  for (let n = 0; n < 100; n++) new StalledClient(running, 100).open(methods.watch, range);
+  const { client } = running.connect();
+  const success = Array.from({ length: keys }, (_, n) => ({
+    requestPut: { key: Buffer.from(`k${n}`), value: Buffer.alloc(size) },
+  }));
+  for (let n = 0; n < 25; n++) await running.run(call(client, methods.txn, { success }));
+  expect(await eventDelay(10)).toBeLessThan(10);
+  expect(await eventDelay(200_000)).toBeLessThan(10);
+  await pass(running, 10_000);
+  expect(running.server.budget.evictions.memory).toBe(0);
+});
+
+test.each([
+  ["never read", 0],
+  ["read one byte at a time", 1],
+])("watchers that %s are evicted when others need their memory", async (_name, granted) => {
+  const running = await start(2 * MiB);
+  const { budget } = running.server;
+  const eventDelay = await healthyWatcher(running);
+  const { client } = running.connect();
+  for (let n = 0; n < 20; n++) await running.run(put(client, `k${n}`, Buffer.alloc(100_000)));
+  const stalled = new StalledClient(running, 100);
+  const ids = Array.from({ length: 20 }, (_, n) => stalled.open(methods.watch, watchOf(`k${n}`, 1n)));
+  if (granted > 0) running.platform.clock.setTicker(() => ids.forEach((id) => stalled.grant(id, granted)), 250);
+  await pass(running, 50);
+  expect(budget.bytes).toBeGreaterThan(1.75 * MiB);
+  expect(await eventDelay(10)).toBeLessThan(10);
+  const delayMs = await eventDelay(100_000);
+  expect(delayMs).toBeGreaterThan(500);
+  expect(delayMs).toBeLessThan(1500);
+  await pass(running, 5000);
+  const statuses = ids.map((id) => stalled.status(id));
+  expect(new Set(statuses)).toEqual(new Set([Code.Unavailable, undefined]));
+  expect(budget.evictions.memory).toBe(statuses.filter((status) => status !== undefined).length);
+  expect(stalled.far.destroyed).toBe(false);
+  stalled.far.destroy();
+  await pass(running, 200);
+  expect(budget.bytes).toBe(0);
+});
+
+test("a connection that takes nothing is closed when its socket buffer is needed, after its streams", async () => {
+  const running = await start(2 * MiB);
+  const { client } = running.connect();
+  await running.run(put(client, "k", Buffer.alloc(400_000)));
+  const evicted: (string | undefined)[] = [];
+  running.server.budget.onEvicted = ({ path }) => evicted.push(path);
+  const clients = Array.from({ length: 8 }, () => new StalledClient(running, 1 << 30));
+  for (const stalled of clients) {
+    stalled.far.stalled = true;
+    stalled.open(methods.watch, watchOf("k"));
+  }
+  await pass(running, 10);
+  await running.run(put(client, "k", Buffer.alloc(400_000)));
+  await pass(running, 1500);
+  expect(evicted[0]).toBe(methods.watch.path);
+  expect(evicted.at(-1)).toBeUndefined();
+  expect(new Set(clients.map(({ far }) => far.destroyed))).toEqual(new Set([true, false]));
+  expect(running.server.budget.bytes).toBeLessThan(1.5 * MiB);
+});
+
+test("unread watches do not stop the other watches of their connection", async () => {
+  const running = await start(512 * MiB);
+  const { client } = running.connect();
+  const unread = Array.from({ length: 20 }, () => new TypedStream(client, methods.watch));
+  for (const stream of unread) stream.send(watchOf("large"));
+  const live = new TypedStream(client, methods.watch);
+  live.send(watchOf("small"));
+  await running.run(live.next());
+  // A window of 4 MiB and a backlog of 1 MiB each.
+  for (let n = 0; n < 6; n++) await running.run(put(client, "large", Buffer.alloc(MiB)));
+  await pass(running, 100);
+  await running.run(put(client, "small", Buffer.alloc(100_000)));
+  expect((await running.run(live.next())).events).toHaveLength(1);
+  expect(running.server.budget.evictions.memory).toBe(0);
+});
+
+test("half-sent requests are evicted for a watcher that needs their memory", async () => {
+  const running = await start(2 * MiB);
+  const eventDelay = await healthyWatcher(running);
+  const stalled = new StalledClient(running);
+  const request = { key: Buffer.from("k"), value: Buffer.alloc(250_000) };
+  const ids = Array.from({ length: 10 }, () => stalled.open(methods.put, request, 0.9));
+  await pass(running, 50);
+  expect(await eventDelay(100_000)).toBeLessThan(1500);
+  expect(new Set(ids.map((id) => stalled.status(id)))).toEqual(new Set([Code.Unavailable, undefined]));
+});
+
+const keyCount = 50;
+const value = Buffer.alloc(97_000);
+const all = { key: Buffer.from("k"), rangeEnd: Buffer.from("l") };
+const deleteAll = { ...all, prevKv: true };
+
+/** Replaces every key and compacts the history. */
+async function overwrite(running: ServiceMember, client: GrpcClient, pauseMs = 0): Promise<void> {
+  for (let n = 0; n < keyCount; n++) {
+    const { header } = await running.run(call(client, methods.put, { key: Buffer.from(`k${n}`), value }));
+    if (n % 5 < 4) continue;
+    await running.run(call(client, methods.compact, { revision: header?.revision, physical: true }));
+    await pass(running, pauseMs);
+  }
+}
+
+const pinningRequests: [string, (stalled: StalledClient) => number][] = [
+  ["Range", (stalled) => stalled.open(methods.range, all)],
+  ["Txn", (stalled) => stalled.open(methods.txn, { success: [{ requestRange: all }] })],
+  ["DeleteRange with prev_kv", (stalled) => stalled.open(methods.deleteRange, deleteAll)],
+  ["RangeStream", (stalled) => stalled.open(methods.rangeStream, all)],
+  ["Snapshot", (stalled) => stalled.open(methods.snapshot, {})],
+  [
+    "watch of a large revision",
+    (stalled) => {
+      const id = stalled.open(methods.watch, { createRequest: deleteAll });
+      stalled.open(methods.deleteRange, all);
+      return id;
+    },
+  ],
+];
+
+test.each(pinningRequests)("an unread %s is evicted before its view fills the quota", async (_name, open) => {
+  const running = await start(512 * MiB, 9_000_000);
+  const { client } = running.connect();
+  await overwrite(running, client);
+  const stalled = new StalledClient(running);
+  const id = open(stalled);
+  await pass(running, 60_000);
+  expect(stalled.status(id)).toBeUndefined();
+  await overwrite(running, client, 150);
+  expect(stalled.status(id)).toBe(Code.Unavailable);
+  expect(running.server.budget.evictions).toEqual({ memory: 0, database: 1, streams: 0 });
+  expect(running.member.backend.openReaders).toBe(0);
+  expect(running.member.backend.size).toBeLessThan(8_000_000);
+});
+
+test("fast writes evict a view even before its client counts as stalled", async () => {
+  const running = await start(512 * MiB, 9_000_000);
+  const { client } = running.connect();
+  await overwrite(running, client);
+  const stalled = new StalledClient(running);
+  const id = stalled.open(methods.range, all);
+  await overwrite(running, client);
+  expect(stalled.status(id)).toBe(Code.Unavailable);
+});
+
+test("a view is evicted for a write that only its pages keep out", async () => {
+  const space = { ...memberConfig({ dataDir: "/data" }).space, reserveBytes: 2 * MiB };
+  const running = await ServiceMember.start({ quotaBackendBytes: 9_000_000, space });
+  const { client } = running.connect();
+  const add = (n: number): Promise<boolean> =>
+    running.run(
+      put(client, `k${n}`, value).then(
+        () => true,
+        () => false,
+      ),
+    );
+  for (let n = 0; await add(n); n++) await pass(running, 100);
+  const stalled = new StalledClient(running);
+  const id = stalled.open(methods.range, all);
+  running.platform.clock.setTicker(() => stalled.grant(id, 10_000), 100);
+  const { header } = await running.run(call(client, methods.deleteRange, all));
+  await running.run(call(client, methods.compact, { revision: header?.revision, physical: true }));
+  await pass(running, 2000);
+  expect(stalled.status(id)).toBeUndefined();
+  expect(await add(0)).toBe(true);
+  expect(stalled.status(id)).toBe(Code.Unavailable);
+});
+
+test("far from the quota, a slow reader keeps its view and a stalled one keeps it for 30 s", async () => {
+  const running = await start(512 * MiB);
+  const { client } = running.connect();
+  await overwrite(running, client);
+  const stalled = new StalledClient(running);
+  const [slow, unread] = [stalled.open(methods.range, all), stalled.open(methods.range, all)];
+  running.platform.clock.setTicker(() => stalled.grant(slow, 50_000), 500);
+  await overwrite(running, client);
+  await pass(running, 25_000);
+  expect(stalled.status(unread)).toBeUndefined();
+  await pass(running, 30_000);
+  expect([stalled.status(slow), stalled.status(unread)]).toEqual([Code.OK, Code.Unavailable]);
+});
+
+test("a stalled reader does not keep the file that a defragmentation has replaced", async () => {
+  const running = await start(512 * MiB);
+  const { client } = running.connect();
+  await overwrite(running, client);
+  const stalled = new StalledClient(running);
+  const id = stalled.open(methods.snapshot, {});
+  await pass(running, 200);
+  await running.run(call(client, methods.defragment, {}));
+  await pass(running, 31_000);
+  expect(stalled.status(id)).toBe(Code.Unavailable);
+});

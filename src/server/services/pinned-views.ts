@@ -1,0 +1,153 @@
+/**
+ * Evicts the clients whose unfinished responses keep the database from reusing its free pages.
+ *
+ * A view is charged for the pages that have been freed since it was pinned. It is evicted only when that harms writers:
+ *
+ * - its client has stalled, and it holds more than a quarter of the space that is left;
+ * - its client has stalled for 30 s, and it holds much or keeps a replaced file open;
+ * - the database has grown on its account by twice the space that is left;
+ * - a write is about to be rejected that would fit without the pinned pages.
+ */
+import type { UnaryCall } from "../../grpc/calls.ts";
+import { type ClientBudget, stallMs } from "../../http2/client-budget.ts";
+import type { Timer } from "../../platform/clock.ts";
+import type { Member } from "../contract/member.ts";
+
+/** The interval of backend commits. */
+const checkPeriodMs = 100;
+const longStallMs = 30_000;
+/** Every commit frees a few pages, so a view that holds less is not the cause of a shortage. */
+const harmlessBytesMax = 1 << 20;
+const toleratedBytesMax = 64 << 20;
+
+/** A response that reads the database as its client accepts it. */
+export interface PacedReader {
+  /** Whether it has pinned a view. Most readers do so only when a compaction overtakes them. */
+  readonly isPinned: boolean;
+  /** The memory that it needs while it is pinned, if that is not yet charged. */
+  readonly pinnedBytes?: number;
+}
+
+export const alwaysPinned: PacedReader = { isPinned: true };
+
+type Call = Pick<UnaryCall, "holder" | "hold">;
+
+/** The state of the database when a view was pinned. */
+interface Baseline {
+  readonly file: object;
+  readonly size: number;
+  readonly sizeInUse: number;
+  /** The view keeps these write buffers in memory after they are committed. */
+  readonly bufferedBytes: number;
+  /** Lowered when pages that were pending for another reason are released. */
+  pendingBytes: number;
+}
+
+interface Entry {
+  readonly call: Call;
+  readonly reader: PacedReader;
+  baseline: Baseline;
+  chargedBytes: number;
+}
+
+export class PinnedViews {
+  readonly #member: Member;
+  readonly #budget: ClientBudget;
+  readonly #entries = new Set<Entry>();
+  #ticker: Timer | undefined;
+  #checkedCommits = 0;
+
+  constructor(member: Member, budget: ClientBudget) {
+    this.#member = member;
+    this.#budget = budget;
+  }
+
+  /** @returns the function to call when the reader has ended. */
+  add(call: Call, reader: PacedReader): () => void {
+    const entry = { call, reader, baseline: this.#baseline(), chargedBytes: 0 };
+    this.#entries.add(entry);
+    this.#ticker ??= this.#member.platform.clock.setTicker(() => this.#check(), checkPeriodMs);
+    return () => {
+      if (this.#entries.delete(entry)) call.hold(-entry.chargedBytes);
+    };
+  }
+
+  /** Call before admitting a write, because frequent commits can fill a small quota between two periodic checks. */
+  beforeWrite(): void {
+    if (this.#entries.size > 0 && this.#checkedCommits !== this.#member.backend.commits) this.#check();
+  }
+
+  /** Call before rejecting a write for lack of space. @returns whether a view was evicted, so that it may fit now. */
+  evictFor(costBytes: number): boolean {
+    const { backend, spaceGate } = this.#member;
+    if (backend.sizeNeeded + costBytes >= spaceGate.openLimit || this.#pendingBytes === 0) return false;
+    const count = this.#entries.size;
+    for (const entry of this.#entries) {
+      const isCause = this.#heldBytes(entry) > harmlessBytesMax || this.#stalledMs(entry) >= stallMs;
+      if (entry.reader.isPinned && isCause) this.#evict(entry);
+    }
+    return this.#entries.size < count;
+  }
+
+  get #pendingBytes(): number {
+    const { sizeInUse, sizeNeeded } = this.#member.backend;
+    return sizeInUse - sizeNeeded;
+  }
+
+  #baseline(): Baseline {
+    const { file, size, sizeInUse, bufferedBytes } = this.#member.backend;
+    return { file, size, sizeInUse, bufferedBytes, pendingBytes: this.#pendingBytes };
+  }
+
+  #heldBytes({ baseline }: Entry): number {
+    if (baseline.file !== this.#member.backend.file) return 0;
+    baseline.pendingBytes = Math.min(baseline.pendingBytes, this.#pendingBytes);
+    return this.#pendingBytes - baseline.pendingBytes;
+  }
+
+  #stalledMs({ call }: Entry): number {
+    return this.#budget.stalledMs(call.holder);
+  }
+
+  #check(): void {
+    if (this.#entries.size === 0 || this.#member.lifecycle.isStopping) {
+      this.#ticker?.cancel();
+      this.#ticker = undefined;
+      return;
+    }
+    this.#checkedCommits = this.#member.backend.commits;
+    for (const entry of this.#entries) {
+      if (!entry.reader.isPinned) entry.baseline = this.#baseline();
+      else if (this.#isHarmful(entry)) this.#evict(entry);
+      else this.#chargeMemory(entry);
+    }
+  }
+
+  #isHarmful(entry: Entry): boolean {
+    const { backend, spaceGate } = this.#member;
+    const stalledMs = this.#stalledMs(entry);
+    if (entry.baseline.file !== backend.file) return stalledMs >= longStallMs;
+    const heldBytes = this.#heldBytes(entry);
+    if (heldBytes <= harmlessBytesMax) return false;
+    // A file that grows has no free pages that fit the writes.
+    const measure = backend.size > entry.baseline.size ? "size" : "sizeInUse";
+    const leftBytes = Math.max(0, spaceGate.openLimit - backend[measure]);
+    if (stalledMs >= stallMs && heldBytes > leftBytes / 4) return true;
+    if (stalledMs >= longStallMs && heldBytes > Math.min(toleratedBytesMax, backend.size / 4)) return true;
+    const grownBytes = Math.min(heldBytes, backend[measure] - entry.baseline[measure]);
+    return grownBytes > Math.max(2 * leftBytes, harmlessBytesMax);
+  }
+
+  /** Concurrent views share their write buffers, so only a view that has stalled is charged for them. */
+  #chargeMemory(entry: Entry): void {
+    const bufferedBytes = this.#stalledMs(entry) >= stallMs ? entry.baseline.bufferedBytes : 0;
+    const change = bufferedBytes + (entry.reader.pinnedBytes ?? 0) - entry.chargedBytes;
+    entry.chargedBytes += change;
+    entry.call.hold(change);
+  }
+
+  #evict(entry: Entry): void {
+    this.#entries.delete(entry);
+    this.#budget.evict(entry.call.holder, "database");
+  }
+}
