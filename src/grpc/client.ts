@@ -53,6 +53,8 @@ export interface ClientStream extends AsyncIterable<Uint8Array> {
   halfClose(): void;
   /** Ends the call from our side (RST_STREAM CANCEL); the iteration throws `GrpcError` Canceled. */
   cancel(): void;
+  /** Receives each change of the bytes that have arrived and wait for the iteration. */
+  onBacklog?: (change: number) => void;
 }
 
 const defaultMaxBytes = 0x7fff_ffff;
@@ -291,6 +293,7 @@ interface Waiter<T> {
 
 /** The caller's end of a streaming call. */
 class CallStream implements ClientStream, ClientCallEvents {
+  onBacklog?: (change: number) => void;
   readonly #check: (size: number) => GrpcError | undefined;
   #call: ClientCall | undefined = undefined;
   /** Sent before the call was opened (it waits for the server's stream limit). */
@@ -358,6 +361,7 @@ class CallStream implements ClientStream, ClientCallEvents {
     const message = this.#received.shift();
     if (message !== undefined) {
       this.#call?.release(message.length);
+      this.onBacklog?.(-message.length);
       return Promise.resolve({ done: false, value: message });
     }
     if (this.#error !== undefined) return Promise.reject(this.#error);
@@ -372,6 +376,7 @@ class CallStream implements ClientStream, ClientCallEvents {
     const reader = this.#reader;
     if (reader === undefined) {
       this.#received.push(message);
+      this.onBacklog?.(message.length);
       return;
     }
     this.#reader = undefined;

@@ -56,6 +56,7 @@ async function relay(upstream: Upstream, path: string, { call, request, caller, 
   call.onClose(hasRoom);
   try {
     const stream = await upstream.stream(path, caller);
+    stream.onBacklog = (change) => call.hold(change);
     await stream.send(rewrite === undefined ? request : rewrite.request(request));
     stream.halfClose();
     for await (const message of stream) {

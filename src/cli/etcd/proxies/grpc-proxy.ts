@@ -12,6 +12,7 @@ import { methods } from "../../../client/methods.ts";
 import { codeName } from "../../../wire/errors.ts";
 import { WatchCreateRequest } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import type { HandledListener } from "../../../grpc/calls.ts";
+import { evictionLog } from "../../../grpc/eviction-log.ts";
 import { GrpcServer } from "../../../grpc/server.ts";
 import { openFileLimit } from "../../../http/metrics/runtime-metrics.ts";
 import { pprofHandler, pprofPrefix } from "../../../http/pprof/pprof-handlers.ts";
@@ -24,6 +25,7 @@ import { discoverEndpoints } from "../../../proxy/discover-endpoints.ts";
 import { GrpcProxy } from "../../../proxy/grpc/grpc-proxy.ts";
 import { proxyHandlers } from "../../../proxy/grpc/http-handlers.ts";
 import { httpGet } from "../../../proxy/http-get.ts";
+import { memoryBudget } from "../../../server/contract/memory-budget.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { CommandFailure } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
@@ -34,7 +36,7 @@ import { serviceManager } from "../service-manager/notify.ts";
 import { grpcProxyFlags } from "./grpc-proxy-flags.ts";
 import { checkTlsFlags, listenTls, memberSecurity, ownSecurity, pageTls } from "./grpc-proxy-tls.ts";
 import { listenAddress } from "./host-port.ts";
-import { failedWith, proxyPlatform } from "./start.ts";
+import { failedWith, proxyMemoryLimit, proxyPlatform } from "./start.ts";
 
 /** Until an endpoint has said something. */
 const dialTimeoutMs = 5000;
@@ -104,6 +106,8 @@ async function serve(given: FlagSet, platform: Platform): Promise<void> {
   const grpc = new GrpcServer({
     clock: platform.clock,
     maxReceiveBytes,
+    maxHeldBytes: memoryBudget(proxyMemoryLimit().bytes).clientBytes,
+    onEvicted: evictionLog(log.withCaller("grpc/eviction-log.ts"), platform.clock),
     maxConcurrentStreams: Math.min(Number(given.integer("max-concurrent-streams")), 0xffff_ffff),
     keepaliveMinTimeMs: given.duration("grpc-keepalive-min-time"),
     keepaliveIntervalMs: given.duration("grpc-keepalive-interval"),

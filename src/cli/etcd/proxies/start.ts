@@ -6,7 +6,7 @@ import type { Terminal } from "../../shared/terminal.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { createLogger } from "../../../embed/logging/logging.ts";
 import { applyMemoryLimit, createStallMonitor } from "../../../embed/process-runtime.ts";
-import { chooseMemoryLimit } from "../../../embed/settings/memory-limit.ts";
+import { chooseMemoryLimit, type MemoryLimit } from "../../../embed/settings/memory-limit.ts";
 import { cgroupMemoryLimit } from "../../../platform/node/cgroup.ts";
 import { exitOnBugs } from "../process-exit.ts";
 
@@ -16,12 +16,16 @@ export function proxyPlatform(level: "info" | "debug", caller: string): Platform
   const { clock } = createNodePlatform({ log: early });
   const log = createLogger({ level, format: "json", outputs: ["default"] }, clock).withCaller(caller);
   exitOnBugs(log);
-  const memoryLimit = chooseMemoryLimit("", process.env["GOMEMLIMIT"], cgroupMemoryLimit());
+  const memoryLimit = proxyMemoryLimit();
   applyMemoryLimit(memoryLimit, log);
   const platform = createNodePlatform({ log });
   const stalls = createStallMonitor(platform, memoryLimit);
   platform.clock.nextTurn(() => stalls.start());
   return platform;
+}
+
+export function proxyMemoryLimit(): MemoryLimit {
+  return chooseMemoryLimit("", process.env["GOMEMLIMIT"], cgroupMemoryLimit());
 }
 
 /** The command line as the log shows it. */
