@@ -9,10 +9,10 @@ const client = 903;
 /** @returns what ends the observation. */
 export function observeCompactions(operations: Operation[], now: () => number): Undo {
   const undos = (["propose", "proposeAsLeader"] as const).map((method) =>
-    wrap(Proposals.prototype, method, function (this: Proposals, propose, kind, bytes, callback, nowMs, caller?) {
+    wrap(Proposals.prototype, method, function (this: Proposals, propose, ...args) {
+      const [kind, bytes, callback, , caller] = args;
       // A client's request has a caller, and the client records it.
-      if (kind !== "compaction" || caller !== undefined)
-        return propose.call(this, kind, bytes, callback, nowMs, caller);
+      if (kind !== "compaction" || caller !== undefined) return propose.apply(this, args);
       const request = { kind: "compact", revision: Number(CompactionRequest.decode(bytes).revision) } as const;
       const operation = { client, request, call: now(), endpoint: "a member" };
       const position = operations.length;
@@ -22,7 +22,8 @@ export function observeCompactions(operations: Operation[], now: () => number): 
         if (error === undefined) operations[position] = { ...operation, return: now(), outcome };
         callback(error, result);
       };
-      return propose.call(this, kind, bytes, record, nowMs, caller);
+      args[2] = record;
+      return propose.apply(this, args);
     }),
   );
   return () => undos.forEach((undo) => undo());

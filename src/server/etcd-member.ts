@@ -56,6 +56,7 @@ import type {
   RenewCallback,
   SpaceQuota,
   SpaceUse,
+  RequestOwner,
 } from "./contract/member.ts";
 import type { WalMetrics } from "./contract/wal-metrics.ts";
 import { Background } from "./background/background.ts";
@@ -320,12 +321,18 @@ export class EtcdMember implements Member {
     return this.lifecycle.whenReady();
   }
 
-  propose(kind: RequestKind, request: Uint8Array, callback: ProposalCallback, caller?: Caller): void {
-    this.#consensus.propose(kind, request, callback, caller);
+  propose(
+    kind: RequestKind,
+    request: Uint8Array,
+    callback: ProposalCallback,
+    caller?: Caller,
+    owner?: RequestOwner,
+  ): void {
+    this.#consensus.propose(kind, request, callback, caller, owner);
   }
 
-  readIndex(callback: ReadCallback): void {
-    this.#consensus.readIndex(callback);
+  readIndex(callback: ReadCallback, owner?: RequestOwner): void {
+    this.#consensus.readIndex(callback, owner);
   }
 
   whenApplied(index: number, proceed: () => void): void {

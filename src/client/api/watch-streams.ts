@@ -1,6 +1,7 @@
 /**
- * Counts a client's watches and paces the cancellation of their streams. Only a reset ends a watch stream, and quorate closes a
- * connection that resets more than 5,000 streams in a burst or 1,000 per second, which would fail the writes in flight.
+ * Counts a client's watches and paces the cancellation of their streams. Only a reset ends a watch stream, and older versions of
+ * quorate close a connection that resets more than 5,000 streams in a burst or 1,000 per second, which would fail the
+ * writes in flight.
  */
 import type { ClientStream } from "../../grpc/client.ts";
 import { RateMeter } from "../../http2/limits.ts";

@@ -27,7 +27,7 @@ import {
 } from "../../wire/raft/types.ts";
 import { type MemberConfig, requestTimeoutMs } from "../contract/config.ts";
 import type { MemberLifecycle } from "../contract/lifecycle.ts";
-import type { ProposalCallback, ReadCallback } from "../contract/member.ts";
+import type { ProposalCallback, ReadCallback, RequestOwner } from "../contract/member.ts";
 import type { Applied } from "./applied.ts";
 import { HeldProposals } from "./held-proposals.ts";
 import { RequestIds } from "./ids.ts";
@@ -103,15 +103,27 @@ export class Consensus {
   }
 
   /** @see Member.propose */
-  propose(kind: RequestKind, request: Uint8Array, callback: ProposalCallback, caller?: Caller): void {
+  propose(
+    kind: RequestKind,
+    request: Uint8Array,
+    callback: ProposalCallback,
+    caller?: Caller,
+    owner?: RequestOwner,
+  ): void {
     const rejection = this.#rejectionOf(kind);
-    if (rejection === undefined) this.submit(kind, request, callback, caller);
+    if (rejection === undefined) this.submit(kind, request, callback, caller, owner);
     else callback(new EtcdError(rejection), undefined);
   }
 
   /** Like {@link propose}, but without the checks for shutdown and apply lag. */
-  submit(kind: RequestKind, request: Uint8Array, callback: ProposalCallback, caller?: Caller): void {
-    this.#queue(callback, (nowMs) => this.proposals.propose(kind, request, callback, nowMs, caller));
+  submit(
+    kind: RequestKind,
+    request: Uint8Array,
+    callback: ProposalCallback,
+    caller?: Caller,
+    owner?: RequestOwner,
+  ): void {
+    this.#queue(callback, (nowMs) => this.proposals.propose(kind, request, callback, nowMs, caller, owner));
   }
 
   /**
@@ -159,9 +171,9 @@ export class Consensus {
   }
 
   /** @see Member.readIndex */
-  readIndex(callback: ReadCallback): void {
+  readIndex(callback: ReadCallback, owner?: RequestOwner): void {
     if (this.#parts.lifecycle.isStopping) return callback(new EtcdError("stopped"));
-    this.reads.add(callback);
+    this.reads.add(callback, owner);
     this.turns.ask();
   }
 

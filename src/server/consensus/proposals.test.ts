@@ -136,3 +136,26 @@ test.each([
   proposals.flush();
   expect([answers, handed, proposals.count]).toEqual([["notLeader", "notLeader"], [], 0]);
 });
+
+test("the proposal of a cancelled call leaves the queue, unless Raft has it", () => {
+  const { proposals, handed, state, answers, propose } = fixture(1);
+  const owner = { cancelled: false };
+  for (let index = 0; index < 2; index++) {
+    proposals.propose(
+      "put",
+      new Uint8Array(kibibyte),
+      (error) => void answers.push(error?.reason),
+      0,
+      undefined,
+      owner,
+    );
+  }
+  propose(3 * kibibyte);
+  proposals.flush();
+  owner.cancelled = true;
+  proposals.expire(1, () => "timeout");
+  expect([answers, proposals.count]).toEqual([["contextCanceled"], 2]);
+  state.room = 100 * kibibyte;
+  proposals.flush();
+  expect([handed.length, proposals.queuedBytes]).toEqual([2, 0]);
+});

@@ -26,7 +26,7 @@ import { encodeRaftRequest, type RequestKind } from "../../wire/hot/raft-request
 import { encodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
 import type { RequestIds } from "./ids.ts";
-import type { ProposalCallback } from "../contract/member.ts";
+import type { ProposalCallback, RequestOwner } from "../contract/member.ts";
 import { RequestDurations } from "../contract/request-durations.ts";
 import { WriteTimeline } from "../contract/write-timeline.ts";
 import { SequenceTable } from "./sequence-table.ts";
@@ -44,6 +44,7 @@ interface Pending {
   readonly startedMs: number;
   /** The data of its entry. */
   readonly entry: Uint8Array;
+  readonly owner?: RequestOwner | undefined;
 }
 
 /** Called immediately before a decision is appended. @returns the error if the decision no longer holds. */
@@ -121,13 +122,20 @@ export class Proposals {
    * @param request - borrowed until the call returns.
    * @throws {EtcdError} `requestTooLarge`, `noLeader`, `tooManyRequests`: not queued, the callback is not called.
    */
-  propose(kind: RequestKind, request: Uint8Array, callback: ProposalCallback, nowMs: number, caller?: Caller): void {
+  propose(
+    kind: RequestKind,
+    request: Uint8Array,
+    callback: ProposalCallback,
+    nowMs: number,
+    caller?: Caller,
+    owner?: RequestOwner,
+  ): void {
     const { ids, node } = this.#options;
     if (node.lead === NONE && this.#queued.length >= QUEUED_WITHOUT_LEADER_MAX) throw new EtcdError("noLeader");
     const sequence = ids.next();
     const entry = this.#encode(sequence, kind, request, caller);
     if (this.#queuedBytes + entry.length > this.#options.queuedBytesMax) throw new EtcdError("tooManyRequests");
-    this.#add(sequence, { kind, callback, startedMs: nowMs, entry });
+    this.#add(sequence, { kind, callback, startedMs: nowMs, entry, owner });
     this.#queued.push(entry);
     this.#queuedSequences.push(sequence);
     this.#queuedBytes += entry.length;
@@ -300,11 +308,12 @@ export class Proposals {
   }
 
   /**
-   * Fails the proposals that have timed out.
+   * Fails the proposals that have timed out, and the queued proposals of cancelled calls.
    *
    * @param reasonFor - the likely cause of the timeout of a proposal that started at the given time.
    */
   expire(nowMs: number, reasonFor: (startedMs: number) => ReasonName): void {
+    this.#dropCancelled();
     for (let sequence = this.#pending.oldest(); sequence >= 0; sequence = this.#pending.oldest()) {
       const startedMs = this.#pending.get(sequence)?.startedMs ?? nowMs;
       if (nowMs - startedMs < this.#options.timeoutMs) return;
@@ -313,6 +322,19 @@ export class Proposals {
       const waitedForLeader = wasQueued && this.#options.node.lead === NONE;
       this.#fail(sequence, waitedForLeader ? "contextDeadlineExceeded" : reasonFor(startedMs));
     }
+  }
+
+  #dropCancelled(): void {
+    const cancelled = new Set(
+      this.#queuedSequences.filter((sequence) => this.#pending.get(sequence)?.owner?.cancelled),
+    );
+    if (cancelled.size === 0) return;
+    this.#queued = this.#queued.filter((_, place) => !cancelled.has(this.#queuedSequences[place]));
+    this.#queuedSequences = this.#queuedSequences.filter((sequence) => !cancelled.has(sequence));
+    this.#queuedBytes = this.#queued.reduce((bytes, entry) => bytes + entry.length, 0);
+    const error = new EtcdError("contextCanceled");
+    this.failed += cancelled.size;
+    for (const sequence of cancelled) this.#settle(sequence, error, undefined, false);
   }
 
   /** Fails all pending proposals at shutdown. */

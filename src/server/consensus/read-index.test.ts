@@ -139,3 +139,24 @@ test("an unknown answer serves nobody", () => {
   reads.release(100);
   expect(state.outcome).toBeUndefined();
 });
+
+test("a tick drops the reads of cancelled calls, wherever they wait", () => {
+  const { reads, asked, read } = setup();
+  const owner = { cancelled: false };
+  const outcomes: (string | undefined)[] = [];
+  const add = (): void => reads.add((error) => outcomes.push(error?.reason), owner);
+  add();
+  const other = read();
+  reads.start(0);
+  reads.confirm(asked[0], 5);
+  add();
+  reads.start(0);
+  add();
+  reads.tick(1);
+  expect(outcomes).toEqual([]);
+  owner.cancelled = true;
+  reads.tick(2);
+  reads.release(5);
+  reads.failAll("stopped");
+  expect([...outcomes, other.outcome]).toEqual(["contextCanceled", "contextCanceled", "contextCanceled", "served"]);
+});

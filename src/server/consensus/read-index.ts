@@ -13,12 +13,17 @@ import type { Logger } from "../../platform/logger.ts";
 import { EtcdError, type ReasonName } from "../../wire/errors.ts";
 import type { RequestIds } from "./ids.ts";
 import type { LeadershipRound } from "./leader-lease.ts";
-import type { ReadCallback } from "../contract/member.ts";
+import type { ReadCallback, RequestOwner } from "../contract/member.ts";
 
 const RETRY_MS = 500;
 
+interface Read {
+  readonly callback: ReadCallback;
+  readonly owner: RequestOwner | undefined;
+}
+
 interface Attempt {
-  readonly callbacks: ReadCallback[];
+  reads: Read[];
   /** Callers that need only confirmation of the leader. */
   checks: ReadCallback[];
   /** Sequences of all requests sent for this attempt. A response to any of them completes it. */
@@ -30,7 +35,7 @@ interface Attempt {
 
 interface Confirmed {
   readonly index: number;
-  readonly callbacks: ReadCallback[];
+  reads: Read[];
 }
 
 export interface ReadIndexOptions {
@@ -46,7 +51,7 @@ export interface ReadIndexOptions {
 
 export class ReadIndex {
   readonly #options: ReadIndexOptions;
-  #waiting: ReadCallback[] = [];
+  #waiting: Read[] = [];
   #waitingChecks: ReadCallback[] = [];
   #attempt: Attempt | undefined;
   /** Ascending by index. */
@@ -61,8 +66,8 @@ export class ReadIndex {
   }
 
   /** Queues a read. The caller must ensure that {@link start} runs in this turn. */
-  add(callback: ReadCallback): void {
-    this.#waiting.push(callback);
+  add(callback: ReadCallback, owner?: RequestOwner): void {
+    this.#waiting.push({ callback, owner });
   }
 
   /** Like {@link add}, but calls back as soon as Raft confirms the leader, regardless of the applied index. */
@@ -72,10 +77,10 @@ export class ReadIndex {
 
   /** Starts an attempt for all waiting reads, unless one is in flight. */
   start(nowMs: number): void {
-    const [callbacks, checks] = [this.#waiting, this.#waitingChecks];
-    if (this.#attempt !== undefined || callbacks.length + checks.length === 0) return;
+    const [reads, checks] = [this.#waiting, this.#waitingChecks];
+    if (this.#attempt !== undefined || reads.length + checks.length === 0) return;
     const round = this.#options.beginRound();
-    this.#attempt = { callbacks, checks, sequences: new Set(), startedMs: nowMs, round, askedMs: nowMs };
+    this.#attempt = { reads, checks, sequences: new Set(), startedMs: nowMs, round, askedMs: nowMs };
     this.#waiting = [];
     this.#waitingChecks = [];
     this.#ask(this.#attempt, nowMs);
@@ -96,15 +101,15 @@ export class ReadIndex {
     }
     this.#attempt = undefined;
     this.#options.roundConfirmed(attempt.round);
-    this.#confirmed.push({ index, callbacks: attempt.callbacks });
+    this.#confirmed.push({ index, reads: attempt.reads });
     for (const callback of attempt.checks) callback(undefined);
   }
 
   /** Completes the reads whose read index has been applied. */
   release(appliedIndex: number): void {
     while (this.#confirmed.length > 0 && this.#confirmed[0].index <= appliedIndex) {
-      const { callbacks } = this.#confirmed.shift()!;
-      for (const callback of callbacks) callback(undefined);
+      const { reads } = this.#confirmed.shift()!;
+      for (const { callback } of reads) callback(undefined);
     }
   }
 
@@ -130,6 +135,7 @@ export class ReadIndex {
   }
 
   tick(nowMs: number): void {
+    this.#dropCancelled();
     const attempt = this.#attempt;
     if (attempt === undefined) return;
     if (nowMs - attempt.startedMs >= this.#options.timeoutMs) {
@@ -149,12 +155,29 @@ export class ReadIndex {
   /** Fails all pending reads at shutdown. */
   failAll(reason: ReasonName): void {
     this.#failAttempt(reason);
-    const confirmed = this.#confirmed.flatMap((one) => one.callbacks);
-    const callbacks = [...confirmed, ...this.#waiting, ...this.#waitingChecks];
+    const confirmed = this.#confirmed.flatMap((one) => one.reads);
+    const callbacks = [...callbacksOf(confirmed), ...callbacksOf(this.#waiting), ...this.#waitingChecks];
     this.#confirmed = [];
     this.#waiting = [];
     this.#waitingChecks = [];
     for (const callback of callbacks) callback(new EtcdError(reason));
+  }
+
+  #dropCancelled(): void {
+    const cancelled: Read[] = [];
+    const remaining = (reads: Read[]): Read[] =>
+      reads.filter((read) => {
+        if (read.owner?.cancelled !== true) return true;
+        cancelled.push(read);
+        return false;
+      });
+    this.#waiting = remaining(this.#waiting);
+    if (this.#attempt !== undefined) this.#attempt.reads = remaining(this.#attempt.reads);
+    for (const confirmed of this.#confirmed) confirmed.reads = remaining(confirmed.reads);
+    if (cancelled.length === 0) return;
+    this.#confirmed = this.#confirmed.filter(({ reads }) => reads.length > 0);
+    const error = new EtcdError("contextCanceled");
+    for (const { callback } of cancelled) callback(error);
   }
 
   #failAttempt(reason: ReasonName): void {
@@ -162,7 +185,7 @@ export class ReadIndex {
     if (attempt === undefined) return;
     this.#attempt = undefined;
     this.failed++;
-    for (const callback of [...attempt.callbacks, ...attempt.checks]) callback(new EtcdError(reason));
+    for (const callback of [...callbacksOf(attempt.reads), ...attempt.checks]) callback(new EtcdError(reason));
   }
 
   #ask(attempt: Attempt, nowMs: number): void {
@@ -176,4 +199,8 @@ export class ReadIndex {
     view.setUint32(4, ids.low(sequence));
     this.#options.ask(context);
   }
+}
+
+function callbacksOf(reads: readonly Read[]): ReadCallback[] {
+  return reads.map(({ callback }) => callback);
 }

@@ -45,6 +45,14 @@ export type ProposalCallback = (error: EtcdError | undefined, result: ApplyResul
 /** Called exactly once, possibly before `readIndex` has returned: the store then shows everything committed before the call. */
 export type ReadCallback = (error: EtcdError | undefined) => void;
 
+/**
+ * The call that waits for a read or a proposal. Once it is cancelled, the next tick fails the request with
+ * `contextCanceled`, unless it is a proposal that Raft already has.
+ */
+export interface RequestOwner {
+  readonly cancelled: boolean;
+}
+
 /** What raft knows on this member right now. */
 export interface RaftState {
   readonly term: number;
@@ -196,7 +204,13 @@ export interface Member {
    * @param callback - see {@link ProposalCallback}. Etcd's reasons: `requestTooLarge`, `tooManyRequests`, `timeout`,
    *   `noLeader`, `stopped`, and whatever applying the request gives.
    */
-  propose(kind: RequestKind, request: Uint8Array, callback: ProposalCallback, caller?: Caller): void;
+  propose(
+    kind: RequestKind,
+    request: Uint8Array,
+    callback: ProposalCallback,
+    caller?: Caller,
+    owner?: RequestOwner,
+  ): void;
 
   /**
    * Calls `proceed` once the entry at `index` is applied. It is also called after a second, or if there are too many
@@ -209,7 +223,7 @@ export interface Member {
    * served from it). Calls made in one turn of the loop share one confirmation; no call waits for the disk.
    * Reasons: `timeout`, `stopped`.
    */
-  readIndex(callback: ReadCallback): void;
+  readIndex(callback: ReadCallback, owner?: RequestOwner): void;
 
   /** A positive ID for a new lease. Another member may choose the same ID, which makes the later grant fail. */
   nextLeaseId(): bigint;

@@ -76,7 +76,7 @@ export class ClusterService {
   #list({ linearizable }: MemberListRequest, reply: (answer: MemberListResponse) => void, call: UnaryCall): void {
     const answer = (): void => reply({ header: this.#context.coldHeader(0), members: this.#members() });
     if (!linearizable) return answer();
-    this.#context.member.readIndex((error) => (error === undefined ? answer() : this.#context.fail(call, error)));
+    this.#context.member.readIndex((error) => (error === undefined ? answer() : this.#context.fail(call, error)), call);
   }
 
   #members(): MemberMessage[] {

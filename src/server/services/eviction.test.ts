@@ -229,3 +229,14 @@ test("a stalled reader does not keep the file that a defragmentation has replace
   await pass(running, 31_000);
   expect(stalled.status(id)).toBe(Code.Unavailable);
 });
+
+test("cancelling many reads leaves the connection and its other requests alone", async () => {
+  const running = await start(512 * MiB);
+  const { client } = running.connect();
+  const request = methods.range.request.encode(methods.range.request.fromPartial(all)).finish();
+  const ignore = (): void => undefined;
+  const reads = Array.from({ length: 6000 }, () => client.startUnary(methods.range.path, request, {}, ignore, ignore));
+  for (const read of reads) read.cancel();
+  await running.run(put(client, "k", "v"));
+  expect(client.usable).toBe(true);
+});

@@ -96,7 +96,7 @@ export class KvService {
       if (error === undefined) return this.#context.attempt(call, () => this.#answerRange(call, request, startedMs));
       this.#rangeEnded(startedMs, false);
       this.#context.fail(call, error);
-    });
+    }, call);
     if (isConfirmed) return;
     // The socket's bytes are gone when this returns.
     request.key = copyBytes(request.key);
@@ -178,7 +178,7 @@ export class KvService {
         writePutResponse(response, header, target, offset),
       );
     };
-    this.#context.proposer.propose(call, "put", canonicalPutRequest(bytes, request), answer);
+    this.#context.proposer.propose(call, "put", canonicalPutRequest(bytes, request), answer, call);
   }
 
   #deleteRange(call: UnaryCall, bytes: Uint8Array): void {
@@ -191,7 +191,7 @@ export class KvService {
       respondDeleteRange(this.#context, call, result as DeleteRangeResult);
     };
     const canonical = canonicalDeleteRangeRequest(bytes, request);
-    this.#context.proposer.propose(call, "deleteRange", canonical, answer);
+    this.#context.proposer.propose(call, "deleteRange", canonical, answer, call);
   }
 
   #txn(call: UnaryCall, bytes: Uint8Array): void {
@@ -211,10 +211,16 @@ export class KvService {
       return this.#readTxn(call, own === undefined ? decodeTxnRequest(copyBytes(bytes)) : request);
     const { proposer } = this.#context;
     const canonical = canonicalTxnRequest(bytes, request);
-    if (!proposer.mustPrepare(request)) return proposer.propose(call, "txn", canonical, this.#txnResponder(call));
+    if (!proposer.mustPrepare(request)) return proposer.propose(call, "txn", canonical, this.#txnResponder(call), call);
     const isOwn = own !== undefined && canonical === bytes;
     const kept = isOwn ? own : copyBytes(canonical);
-    const steps = proposer.proposeTxn(call, kept, isOwn ? request : decodeTxnRequest(kept), this.#txnResponder(call));
+    const steps = proposer.proposeTxn(
+      call,
+      kept,
+      isOwn ? request : decodeTxnRequest(kept),
+      this.#txnResponder(call),
+      call,
+    );
     this.#context.attemptInSlices(call, "txn", steps);
   }
 
@@ -225,7 +231,7 @@ export class KvService {
       return this.#context.refuseForSpace(call, refusal, canonical, (copy) => this.#txn(call, copy));
     }
     if (isReadOnly(request)) return this.#readTxn(call, request);
-    yield* this.#context.proposer.proposeTxn(call, canonical, request, this.#txnResponder(call));
+    yield* this.#context.proposer.proposeTxn(call, canonical, request, this.#txnResponder(call), call);
   }
 
   #txnResponder(call: UnaryCall): ProposalCallback {
@@ -254,7 +260,7 @@ export class KvService {
       if (error === undefined) return answer();
       ended(false);
       this.#context.fail(call, error);
-    });
+    }, call);
   }
 
   *#answerReadTxn(call: UnaryCall, request: TxnRequest, ended: (isOk: boolean) => void): Steps<void> {

@@ -24,7 +24,7 @@ import type { TxnRequest } from "../../wire/hot/types.ts";
 import { applyRulesOf } from "../apply/apply-rules.ts";
 import { decodeLongEntryRequest } from "../apply/entry-request.ts";
 import { checkAlarms, checkPermissions } from "../apply/request-checks.ts";
-import type { Member, ProposalCallback } from "../contract/member.ts";
+import type { Member, ProposalCallback, RequestOwner } from "../contract/member.ts";
 import type { Callers, IdentifiedCall } from "./callers.ts";
 import { hasRange } from "./txn-check.ts";
 
@@ -46,10 +46,16 @@ export class Proposer {
   }
 
   /** @see Member.propose. @throws {EtcdError} if the caller's token is invalid; the callback is not called then. */
-  propose(call: IdentifiedCall, kind: RequestKind, request: Uint8Array, callback: ProposalCallback): void {
+  propose(
+    call: IdentifiedCall,
+    kind: RequestKind,
+    request: Uint8Array,
+    callback: ProposalCallback,
+    owner?: RequestOwner,
+  ): void {
     const caller = this.#callers.of(call);
     if (this.#peersMaySkipChecks) this.#checkAndPropose(call, kind, request, callback);
-    else this.#member.propose(kind, request, callback, caller);
+    else this.#member.propose(kind, request, callback, caller, owner);
   }
 
   /** For a request whose permission is not checked when it is applied. @throws {EtcdError} by rejection. */
@@ -64,7 +70,13 @@ export class Proposer {
   }
 
   /** @param bytes - the canonical encoding of `txn`. Both must stay unchanged until the last step. */
-  *proposeTxn(call: IdentifiedCall, bytes: Uint8Array, txn: TxnRequest, callback: ProposalCallback): Steps<void> {
+  *proposeTxn(
+    call: IdentifiedCall,
+    bytes: Uint8Array,
+    txn: TxnRequest,
+    callback: ProposalCallback,
+    owner?: RequestOwner,
+  ): Steps<void> {
     const nested = hasRevisionRange(txn) ? yield* nestRanges(bytes, txn, this.#slicer.meter) : undefined;
     const request = nested?.bytes ?? bytes;
     const respond: ProposalCallback = (error, result) => {
@@ -73,7 +85,7 @@ export class Proposer {
     };
     const caller = this.#callers.of(call);
     if (!this.#peersMaySkipChecks && (yield* this.#permitsTopRanges(caller, txn))) {
-      this.#member.propose("txn", request, respond, caller);
+      this.#member.propose("txn", request, respond, caller, owner);
     } else {
       this.#checkAndPropose(call, "txn", request, respond);
     }

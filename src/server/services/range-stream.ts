@@ -40,7 +40,7 @@ export function streamRange(context: ServiceContext, call: StreamCall, bytes: Ui
     if (error !== undefined) return context.fail(call, error);
     context.statistics.requests.noteReadIndex(call);
     answer();
-  });
+  }, call);
 }
 
 /** @throws {EtcdError} */

@@ -48,7 +48,10 @@ function withCurrentUsers(member: Member, callers: Callers, path: string, handle
     if (!member.auth.isEnabled || member.raft.leaderId === 0n) return handle(call, request);
     if (acceptsAnyUser ? callers.hasCredentials(call) : callers.isAdmin(call)) return handle(call, request);
     const owned = copyBytes(request);
-    member.readIndex((error) => (error === undefined ? handle(call, owned) : call.fail(error.code, error.message)));
+    member.readIndex(
+      (error) => (error === undefined ? handle(call, owned) : call.fail(error.code, error.message)),
+      call,
+    );
   };
 }
 

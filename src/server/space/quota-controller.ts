@@ -20,6 +20,8 @@ import {
   AlarmRequest_AlarmAction as AlarmAction,
   CompactionRequest,
 } from "../../wire/gen/etcdserverpb/rpc.ts";
+import type { RequestKind } from "../../wire/hot/raft-request.ts";
+import type { ProposalCallback } from "../contract/member.ts";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import type { SpaceUse } from "../contract/member.ts";
@@ -37,7 +39,7 @@ const CALM_ROUND_MS = 10_000;
 /** Interval between log messages about an alarm that cannot be disarmed. */
 const EXPLAIN_MS = 300_000;
 
-type Propose = Consensus["propose"];
+type Propose = (kind: RequestKind, request: Uint8Array, callback: ProposalCallback) => void;
 
 export interface QuotaControllerParts {
   readonly memberId: bigint;
