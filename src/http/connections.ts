@@ -10,6 +10,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 import type { Clock, Timer } from "../platform/clock.ts";
+import type { ConnectionSlot } from "../platform/connection-limiter.ts";
 
 /** How often the waiting ones are looked at; a head is given up at most this much late. */
 const checksPerTimeout = 20;
@@ -27,6 +28,10 @@ interface Place {
   underWay: number;
   /** What had been read when the connection became idle. */
   idleAtBytes: number;
+  /** What had been read at the last check. */
+  checkedBytes: number;
+  /** The bytes of an incomplete head do not count as activity. */
+  readonly slot: ConnectionSlot | undefined;
 }
 
 export class HttpConnections {
@@ -47,10 +52,11 @@ export class HttpConnections {
   }
 
   /** A socket that has just said something, or says its request once more. */
-  add(socket: CountingSocket): void {
-    const isNew = !this.#places.has(socket);
-    this.#places.set(socket, { awaitingSinceMs: this.#clock.monotonic(), underWay: 0, idleAtBytes: 0 });
-    if (!isNew) return;
+  add(socket: CountingSocket, slot: ConnectionSlot | undefined): void {
+    const known = this.#places.get(socket);
+    const counts = { underWay: 0, idleAtBytes: 0, checkedBytes: 0 };
+    this.#places.set(socket, { ...counts, awaitingSinceMs: this.#clock.monotonic(), slot: known?.slot ?? slot });
+    if (known !== undefined) return;
     socket.once("close", () => this.#remove(socket));
     const periodMs = Math.min(checkPeriodMaxMs, this.#headTimeoutMs / checksPerTimeout);
     this.#checking ??= this.#clock.setTicker(() => this.#check(), periodMs);
@@ -62,6 +68,7 @@ export class HttpConnections {
     if (place === undefined) return;
     place.awaitingSinceMs = undefined;
     place.underWay++;
+    place.slot?.touch();
     response.once("close", () => {
       if (--place.underWay > 0) return;
       place.idleAtBytes = bytesRead(socket);
@@ -97,6 +104,8 @@ export class HttpConnections {
   #check(): void {
     const nowMs = this.#clock.monotonic();
     for (const [socket, place] of this.#places) {
+      if (place.underWay > 0 && bytesRead(socket) > place.checkedBytes) place.slot?.touch();
+      place.checkedBytes = bytesRead(socket);
       if (place.underWay > 0) continue;
       if (place.awaitingSinceMs === undefined) {
         if (bytesRead(socket) > place.idleAtBytes) place.awaitingSinceMs = nowMs;

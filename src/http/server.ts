@@ -6,7 +6,7 @@ import { createServer, ServerResponse, type IncomingMessage, type Server } from 
 import type { Duplex } from "node:stream";
 import { normalizeUrlPath } from "../base/url-path.ts";
 import type { Clock } from "../platform/clock.ts";
-import type { TlsIdentity } from "../platform/network.ts";
+import type { Connection, TlsIdentity } from "../platform/network.ts";
 import { answeredByRules, type AccessRules } from "./access.ts";
 import { HttpConnections } from "./connections.ts";
 import { completeHead } from "./bare-lf.ts";
@@ -102,11 +102,12 @@ export class HttpServer {
    * Serves a socket.
    *
    * @param firstBytes - what was read of it already, the socket being paused since; the bytes are kept.
-   * @param tls - what the client proved, under TLS.
+   * @param accepted - the connection from which the socket was detached.
    */
-  handleSocket(socket: Duplex, firstBytes?: Uint8Array, tls?: TlsIdentity): void {
+  handleSocket(socket: Duplex, firstBytes?: Uint8Array, accepted?: Pick<Connection, "tls" | "slot">): void {
+    const { tls, slot } = accepted ?? {};
     if (tls !== undefined) this.#identities.set(socket, tls);
-    this.#connections.add(socket);
+    this.#connections.add(socket, slot);
     if (firstBytes === undefined) {
       this.#server.emit("connection", socket);
       return;

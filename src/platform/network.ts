@@ -1,12 +1,12 @@
 /** Stream sockets: TCP and Unix, plain or under TLS. */
 import type { Duplex } from "node:stream";
 import type { Address } from "./address.ts";
-import type { ConnectionLimiter } from "./connection-limiter.ts";
+import type { ConnectionLimiter, ConnectionSlot } from "./connection-limiter.ts";
 import type { ClientTls, ServerTls, TlsMaterial } from "./tls.ts";
 
 export interface Network {
   /**
-   * @param options.places - the connection limit; connections beyond it are closed immediately; undefined = no limit.
+   * @param options.places - the connection limit; undefined = no limit.
    * @param options.tls - `onConnection` gets connections whose handshake is done and whose certificate is accepted.
    * @throws {NetworkError} `EADDRINUSE`, `EACCES`, ...; `ETLS` for certificate files that cannot be used. By rejection.
    */
@@ -62,6 +62,8 @@ export interface Connection {
   readonly local: Address;
   /** Set when the stream is a TLS session; what the peer proved. */
   readonly tls: TlsIdentity | undefined;
+  /** Set for a connection that a listener with a limit accepted. Received bytes count as activity until {@link detach}. */
+  readonly slot?: ConnectionSlot | undefined;
   /** Set when the other end is a forwarding HTTP proxy: requests need an absolute URL and these header fields. */
   readonly proxyFields?: readonly (readonly [string, string])[] | undefined;
   /** @param handlers.data - the chunk is borrowed until the call returns: copy what is kept. */

@@ -3,7 +3,7 @@ import { truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { parseConfigFile } from "../../src/embed/settings/config-file.ts";
-import { readAuthorities } from "../../src/platform/node/certificate-files.ts";
+import { loadFile } from "../../src/platform/node/certificate-files.ts";
 import { pemBlocks, toPem } from "../../src/x509/pem.ts";
 import { program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
 
@@ -23,8 +23,8 @@ test.each([
   await expect.poll(() => server.lines.join()).toContain(`${huge}: the file is larger than the limit of ${limit} MiB`);
 });
 
-test("a certificate file is limited to 4 MiB", () => {
-  expect(() => readAuthorities(huge)).toThrow(`${huge}: the file is larger than the limit of 4 MiB`);
+test("a certificate file is limited to 4 MiB", async () => {
+  await expect(loadFile(huge)).rejects.toThrow(`${huge}: the file is larger than the limit of 4 MiB`);
 });
 
 test("a PEM block of the size of a large revocation list is read", () => {

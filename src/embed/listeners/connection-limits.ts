@@ -1,6 +1,6 @@
-/** Divides the process's file descriptors among its own files, clients and peers. */
+/** Divides the process's file descriptors among its own files, clients, probes and peers. */
 import { ConnectionLimiter } from "../../platform/connection-limiter.ts";
-import type { Logger } from "../../platform/logger.ts";
+import type { Platform } from "../../platform/platform.ts";
 import { ListenError } from "./listeners.ts";
 
 /** For the WAL, the database, snapshots, connections to peers. etcd: `reservedInternalFDNum`. */
@@ -9,18 +9,27 @@ const reservedFiles = 150;
 const peersMax = 4096;
 /** Peers also get at most this fraction of all descriptors. */
 const peersShare = 1 / 8;
+/** Connections to the metrics listeners, and their largest fraction of what clients would get. */
+const probesMax = 1024;
+const probesShare = 1 / 16;
 
-export interface ListenerLimits {
-  /** Shared by all listeners except the peer listeners. */
+type Reporting = Pick<Platform, "clock" | "log">;
+
+export interface ClientLimits {
   readonly clients: ConnectionLimiter;
-  readonly peers: ConnectionLimiter;
+  /** For the metrics listeners. */
+  readonly probes: ConnectionLimiter;
 }
 
 /**
  * @param fileLimit - `RLIMIT_NOFILE`; not positive when there is none, or it is unknown.
  * @throws {ListenError} when the limit leaves no descriptors for clients; etcd also refuses to start then.
  */
-export function listenerLimits(fileLimit: number, log: Logger): ListenerLimits {
+export function listenerLimits(
+  fileLimit: number,
+  hasMetricsListener: boolean,
+  reporting: Reporting,
+): ClientLimits & { readonly peers: ConnectionLimiter } {
   const limit = fileLimit > 0 ? fileLimit : Number.MAX_SAFE_INTEGER;
   const peers = Math.min(peersMax, Math.floor(limit * peersShare));
   const clients = limit - reservedFiles - peers;
@@ -30,11 +39,21 @@ export function listenerLimits(fileLimit: number, log: Logger): ListenerLimits {
         `${Math.ceil(reservedFiles / (1 - peersShare))}`,
     );
   }
-  const told = (who: string, max: number) => (): void => {
-    log.warn(`too many connections of ${who}; closing further ones`, { "connections-limit": max });
-  };
+  return { ...clientLimits(clients, hasMetricsListener, reporting), peers: limiterOf("peers", peers, reporting) };
+}
+
+/** Reserves some of `descriptors` for probes, so that clients cannot make a working process fail its liveness check. */
+export function clientLimits(descriptors: number, hasMetricsListener: boolean, reporting: Reporting): ClientLimits {
+  const probes = hasMetricsListener ? Math.min(probesMax, Math.ceil(descriptors * probesShare)) : 0;
   return {
-    clients: new ConnectionLimiter(clients, told("clients", clients)),
-    peers: new ConnectionLimiter(peers, told("peers", peers)),
+    clients: limiterOf("clients", descriptors - probes, reporting),
+    probes: limiterOf("probes", probes, reporting),
   };
+}
+
+function limiterOf(who: string, share: number, { clock, log }: Reporting): ConnectionLimiter {
+  const max = Math.max(1, share);
+  return new ConnectionLimiter(max, clock, () => {
+    log.warn(`too many connections of ${who}; closing further ones`, { "connections-limit": max });
+  });
 }

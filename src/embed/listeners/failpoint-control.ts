@@ -11,7 +11,7 @@ const connectionsMax = 64;
 
 /** Serves until the process ends. @throws {ListenError} by rejection. */
 export async function serveFailpoints(failpoints: Failpoints, address: string, platform: Platform): Promise<void> {
-  const limiter = new ConnectionLimiter(connectionsMax, () => undefined);
+  const limiter = new ConnectionLimiter(connectionsMax, platform.clock, () => undefined);
   const listeners = new Listeners(platform, limiter);
   await listeners.bind(`http://${address}`);
   const { clock } = platform;

@@ -155,7 +155,7 @@ export class Listeners {
           accepted.destroy();
           return;
         }
-        http.handleSocket(accepted.detach(), firstBytes, accepted.tls);
+        http.handleSocket(accepted.detach(), firstBytes, accepted);
       },
     });
   }

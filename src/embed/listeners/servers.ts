@@ -28,11 +28,13 @@ export class Servers {
   readonly #hasSeparateHttp: boolean;
 
   constructor(platform: Platform, values: FlagValues, log: Logger) {
-    const { clients, peers } = listenerLimits(openFileLimit(platform.disk), log);
+    const hasMetricsListener = values["listen-metrics-urls"].length > 0;
+    const reporting = { clock: platform.clock, log };
+    const { clients, probes, peers } = listenerLimits(openFileLimit(platform.disk), hasMetricsListener, reporting);
     const options = socketOptions(values, log);
     this.#client = new Listeners(platform, clients, options);
     this.#clientHttp = new Listeners(platform, clients, options);
-    this.#metrics = new Listeners(platform, clients, options);
+    this.#metrics = new Listeners(platform, probes, options);
     this.#peer = new Listeners(platform, peers, options);
     this.#peerServer = new PeerServer(platform);
     this.#descriptors = monitorFileDescriptors(platform);

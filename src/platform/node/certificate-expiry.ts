@@ -7,6 +7,7 @@ import { type Certificate, parseCertificate } from "../../x509/certificate.ts";
 import { pemBlocks } from "../../x509/pem.ts";
 import type { Address } from "../address.ts";
 import type { ClientTls } from "../tls.ts";
+import { certificateLane } from "./file-lane.ts";
 
 /** A system's whole trust store has about 220 kB. */
 const fileBytesMax = 512 * 1024;
@@ -21,12 +22,15 @@ export interface Expiry {
 /**
  * @param kind - a `chain` fails with its first expiry. A bundle of `authorities` often keeps an old CA during a rotation, so the
  *   last expiry counts.
- * @returns undefined if the file is unreadable or has no certificate, which the TLS code reports.
+ * @returns undefined if the file is unreadable, on a stalled volume, or has no certificate, which the TLS code reports.
  */
 export async function readExpiry(path: string, kind: "chain" | "authorities"): Promise<Expiry | undefined> {
   try {
     const certificates: Certificate[] = [];
-    for (const { type, bytes } of pemBlocks(await readHead(path))) {
+    if (certificateLane.isStalled) return undefined;
+    const file = await certificateLane.unlessStalled(certificateLane.run(() => readHead(path)));
+    if (file === undefined) return undefined;
+    for (const { type, bytes } of pemBlocks(file)) {
       if (type === "CERTIFICATE") certificates.push(parseCertificate(bytes));
       // A bundle may have hundreds.
       if (certificates.length % certificatesPerIteration === 0) await setImmediate();

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { isAuthority, type KeyKind, keyPair, makeCertificate } from "../../../test/support/made-certificates.ts";
-import { readAuthorities, readKeyPair } from "./certificate-files.ts";
+import { parseAuthorities, readKeyPair } from "./certificate-files.ts";
 
 let folder: string;
 
@@ -74,10 +74,10 @@ test("the own certificate is found wherever it stands in its file", () => {
 test("who is trusted: all of a file, whatever else is in it, and none when one cannot be read", () => {
   const [one, other] = [1, 2].map((keyNumber) => makeCertificate({ name: "twin", keyNumber }));
   const key = one.key.export({ type: "pkcs8", format: "pem" }) as string;
-  expect(readAuthorities(write("ca.crt", `old:\n${one.pem}${key}new:\r\n${other.pem}`))).toHaveLength(2);
+  expect(parseAuthorities(Buffer.from(`old:\n${one.pem}${key}new:\r\n${other.pem}`), "ca.crt")).toHaveLength(2);
   const broken = one.pem.replace(/\n.{20}/, `\n${"A".repeat(20)}`);
-  expect(() => readAuthorities(write("ca.crt", broken + other.pem))).toThrow("x509: malformed certificate");
-  expect(() => readAuthorities(write("ca.crt", "nothing"))).toThrow("no certificate in this file");
+  expect(() => parseAuthorities(Buffer.from(broken + other.pem), "ca.crt")).toThrow("x509: malformed certificate");
+  expect(() => parseAuthorities(Buffer.from("nothing"), "ca.crt")).toThrow("no certificate in this file");
 });
 
 test("what cannot be used is refused in Go's words", () => {

@@ -3,7 +3,7 @@
  * block is called. The result is re-encoded, so that OpenSSL sees exactly what was parsed.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
-import { readdirSync, readlinkSync } from "node:fs";
+import { readdir, readlink } from "node:fs/promises";
 import { join } from "node:path";
 import { rootCertificates } from "node:tls";
 import { messageOf } from "../../base/errors.ts";
@@ -12,7 +12,8 @@ import { type Certificate, parseCertificate } from "../../x509/certificate.ts";
 import { CertificateError } from "../../x509/certificate-error.ts";
 import { type PemBlock, pemBlocks, toPem } from "../../x509/pem.ts";
 import { NetworkError } from "../network.ts";
-import { readUserBytes } from "./user-file.ts";
+import { certificateLane } from "./file-lane.ts";
+import { loadUserBytes, readUserBytes } from "./user-file.ts";
 
 /** Where Go looks for the system's roots on Linux, in this order. */
 const systemRootFiles = [
@@ -38,10 +39,15 @@ export interface KeyPair {
   readonly chain: readonly Uint8Array[];
 }
 
-/** @throws {NetworkError} `ETLS`, with Go's text. */
+/** Blocks the event loop. @throws {NetworkError} `ETLS`, with Go's text. */
 export function readKeyPair(certFile: string, keyFile: string): KeyPair {
-  const written = certificatesOf(readFile(certFile));
-  const key = privateKey(keyBlock(readFile(keyFile)));
+  return parseKeyPair(readFile(certFile), readFile(keyFile));
+}
+
+/** @throws {NetworkError} `ETLS`, with Go's text. */
+export function parseKeyPair(certFile: Buffer, keyFile: Buffer): KeyPair {
+  const written = certificatesOf(certFile);
+  const key = privateKey(keyBlock(keyFile));
   // Go requires the leaf certificate first, followed by its issuers. In hand-assembled files it may be anywhere.
   const own = written.find((bytes) => belongsTo(bytes, key));
   const certificate = attempt(() => parseCertificate(own ?? written[0]));
@@ -64,51 +70,51 @@ function belongsTo(certificate: Uint8Array, key: KeyObject): boolean {
 }
 
 /** The certificates in a file without a key to them. @throws {NetworkError} `ETLS` when there is none to be read. */
-export function checkCertificateFile(path: string): void {
-  const [first] = certificatesOf(readFile(path));
+export function checkCertificateFile(file: Buffer): void {
+  const [first] = certificatesOf(file);
   attempt(() => parseCertificate(first));
 }
 
 /** The CA certificates in a file. @throws {NetworkError} `ETLS` if there is none, or one cannot be parsed. */
-export function readAuthorities(path: string): Certificate[] {
-  const blocks = pemBlocks(readFile(path)).filter(({ type }) => type.endsWith("CERTIFICATE"));
+export function parseAuthorities(file: Buffer, path: string): Certificate[] {
+  const blocks = pemBlocks(file).filter(({ type }) => type.endsWith("CERTIFICATE"));
   if (blocks.length === 0) throw unusable(`${path}: no certificate in this file`);
   return blocks.map(({ bytes }) => attempt(() => parseCertificate(bytes)));
 }
 
 /** Whom the system trusts, as Go finds it; the runtime's own roots where the system has none. */
-export function readSystemRoots(): Certificate[] {
+export async function readSystemRoots(): Promise<Certificate[]> {
   const { SSL_CERT_FILE: file = "", SSL_CERT_DIR: folders = "" } = process.env;
-  const bundle = firstOf(file === "" ? systemRootFiles : [file]);
-  const others = (folders === "" ? systemRootFolders : folders.split(":")).flatMap(filesIn);
-  const roots = rootsIn([...bundle, ...others]);
+  const bundle = await firstOf(file === "" ? systemRootFiles : [file]);
+  const others = await Promise.all((folders === "" ? systemRootFolders : folders.split(":")).map(filesIn));
+  const roots = rootsIn([...bundle, ...others.flat()]);
   return roots.length > 0 ? roots : rootsIn([Buffer.from(rootCertificates.join("\n"))]);
 }
 
-function firstOf(paths: readonly string[]): Buffer[] {
+async function firstOf(paths: readonly string[]): Promise<Buffer[]> {
   for (const path of paths) {
-    const file = attemptToRead(path);
+    const file = await attemptToRead(path);
     if (file !== undefined) return [file];
   }
   return [];
 }
 
 /** Without links within the folder, which give a certificate a second name. */
-function filesIn(folder: string): Buffer[] {
-  let names: string[];
-  try {
-    names = readdirSync(folder, { withFileTypes: true })
-      .filter((entry) => !(entry.isSymbolicLink() && !readlinkSync(join(folder, entry.name)).includes("/")))
-      .map(({ name }) => name);
-  } catch {
-    return []; // most systems have one of the folders
+async function filesIn(folder: string): Promise<Buffer[]> {
+  const files: Buffer[] = [];
+  // Most systems have only one of the folders.
+  for (const entry of await certificateLane.run(() => readdir(folder, { withFileTypes: true })).catch(() => [])) {
+    const path = join(folder, entry.name);
+    const target = entry.isSymbolicLink() ? await certificateLane.run(() => readlink(path)).catch(() => "") : path;
+    const file = target === path || target.includes("/") ? await attemptToRead(path) : undefined;
+    if (file !== undefined) files.push(file);
   }
-  return names.flatMap((name) => attemptToRead(join(folder, name)) ?? []);
+  return files;
 }
 
-function attemptToRead(path: string): Buffer | undefined {
+async function attemptToRead(path: string): Promise<Buffer | undefined> {
   try {
-    return readUserBytes(path, fileBytesMax.pem);
+    return await certificateLane.run(() => loadUserBytes(path, fileBytesMax.pem));
   } catch (error) {
     const isNamed = path === process.env["SSL_CERT_FILE"];
     if (isNamed && error instanceof FileTooLargeError) throw unusable(error.message, error);
@@ -130,10 +136,19 @@ function rootsIn(files: readonly Buffer[]): Certificate[] {
   });
 }
 
-/** @throws {NetworkError} `ETLS`. */
-export function readFile(path: string, bytesMax: number = fileBytesMax.pem): Buffer {
+/** @throws {NetworkError} `ETLS`, by rejection. */
+export async function loadFile(path: string, bytesMax: number = fileBytesMax.pem): Promise<Buffer> {
   try {
-    return readUserBytes(path, bytesMax);
+    return await certificateLane.run(() => loadUserBytes(path, bytesMax));
+  } catch (cause) {
+    throw unusable(messageOf(cause), cause);
+  }
+}
+
+/** @throws {NetworkError} `ETLS`. */
+function readFile(path: string): Buffer {
+  try {
+    return readUserBytes(path, fileBytesMax.pem);
   } catch (cause) {
     throw unusable(messageOf(cause), cause);
   }

@@ -14,7 +14,7 @@
 import * as net from "node:net";
 import { assert } from "../../base/assert.ts";
 import type { Address } from "../address.ts";
-import type { ConnectionLimiter } from "../connection-limiter.ts";
+import type { ConnectionSlot } from "../connection-limiter.ts";
 import type { Connection, ConnectionHandlers, NetworkError, TlsIdentity } from "../network.ts";
 import { networkError } from "./network-errors.ts";
 
@@ -32,6 +32,7 @@ const readBuffer = new Uint8Array(64 << 10);
 
 export class NodeConnection implements Connection {
   readonly tls: TlsIdentity | undefined;
+  readonly slot: ConnectionSlot | undefined;
   proxyFields: Connection["proxyFields"];
   #socket: net.Socket;
   #handlers: ConnectionHandlers | undefined;
@@ -43,24 +44,26 @@ export class NodeConnection implements Connection {
   #receivedBytes = 0;
   /** The remote end closed before sending anything. */
   #isSilent = false;
-  readonly #places: ConnectionLimiter | undefined;
   readonly #explainSilence: (() => NetworkError) | undefined;
 
   /**
-   * @param places - the limiter in which this connection holds a slot; it is released when the socket closes.
+   * @param slot - released when the socket closes.
    * @param explainSilence - the error to report if the remote end closes before sending anything.
    */
   constructor(
     socket: net.Socket,
     isOrdinary: boolean,
     tls: TlsIdentity | undefined,
-    places: ConnectionLimiter | undefined,
+    slot: ConnectionSlot | undefined,
     explainSilence?: () => NetworkError,
   ) {
     this.tls = tls;
     this.#explainSilence = explainSilence;
-    this.#places = places;
-    if (places !== undefined) socket.once("close", this.#freePlace);
+    this.slot = slot;
+    if (slot !== undefined) {
+      slot.close = () => this.destroy();
+      socket.once("close", slot.release);
+    }
     this.#socket = socket;
     this.#isOrdinary = isOrdinary;
     socket.on("error", this.#onError);
@@ -141,11 +144,12 @@ export class NodeConnection implements Connection {
 
   /** Bytes from the system, in a buffer that is used again. */
   receive(chunk: Uint8Array): void {
+    this.slot?.touch();
     this.#handlers?.data(chunk);
   }
 
   readonly #onData = (chunk: Uint8Array): void => {
-    this.#handlers?.data(chunk);
+    this.receive(chunk);
     this.#receivedBytes += chunk.length;
     if (this.#receivedBytes >= DETACHABLE_BYTES && this.tls === undefined) nextTick(this.#useReadBuffer);
   };
@@ -178,10 +182,7 @@ export class NodeConnection implements Connection {
     };
     const socket = new net.Socket(settings);
     this.#socket = socket;
-    if (this.#places !== undefined) {
-      old.off("close", this.#freePlace);
-      socket.once("close", this.#freePlace);
-    }
+    if (this.slot !== undefined) socket.once("close", this.slot.release);
     socket.on("error", this.#onError);
     this.#listen(socket);
     socket.resume();
@@ -224,8 +225,6 @@ export class NodeConnection implements Connection {
   readonly #onWritten = (error?: Error | null): void => {
     if ((error === undefined || error === null) && this.#socket.writableLength === 0) this.#handlers?.emptied?.();
   };
-
-  readonly #freePlace = (): void => this.#places?.free();
 
   readonly #onClose = (): void => {
     if (this.#isSilent) this.#error ??= this.#explainSilence?.();

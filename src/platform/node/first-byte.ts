@@ -12,18 +12,13 @@ export interface FirstByteHandlers {
   /** The socket still holds all bytes that came. */
   tls(): void;
   clear(): void;
-  /** The client closed before sending anything. */
-  gone(): void;
 }
 
 /** Waits for the first byte of a socket that was just accepted. */
 export function tellByFirstByte(socket: Socket, handlers: FirstByteHandlers): void {
   const timer = setTimeout(() => socket.destroy(), silenceMsMax).unref();
   const onError = (): void => undefined; // `close` follows
-  const onClose = (): void => {
-    clearTimeout(timer);
-    handlers.gone();
-  };
+  const onClose = (): void => clearTimeout(timer);
   const onReadable = (): void => {
     const first = socket.read() as Buffer | null;
     if (first === null) return; // the end

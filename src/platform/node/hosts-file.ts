@@ -7,7 +7,8 @@
  * @see Go net/hosts.go
  */
 import { formatIp, isMappedV4, parseIp } from "../../base/ip.ts";
-import { ParsedFile } from "./parsed-file.ts";
+import { parsedFile } from "./parsed-file.ts";
+import type { ReloadedFiles } from "./reloaded-files.ts";
 
 interface Hosts {
   /** By name in small letters, without the dot at the end. */
@@ -17,22 +18,22 @@ interface Hosts {
 }
 
 export class HostsFile {
-  readonly #file: ParsedFile<Hosts>;
+  readonly #file: ReloadedFiles<Hosts>;
 
   constructor(path = "/etc/hosts") {
-    this.#file = new ParsedFile(path, parseHosts);
+    this.#file = parsedFile(path, parseHosts);
   }
 
   /** In the order of the file; none for a name that is not there. Capitals and a dot at the end make no difference. */
-  addressesOf(name: string): readonly string[] {
-    return this.#file.value.addresses.get(keyOf(name)) ?? [];
+  async addressesOf(name: string): Promise<readonly string[]> {
+    return (await this.#file.current()).addresses.get(keyOf(name)) ?? [];
   }
 
   /** As they are written, in the order of the file. @param address - also as IPv4 in the clothes of IPv6. */
-  namesOf(address: string): readonly string[] {
+  async namesOf(address: string): Promise<readonly string[]> {
     const ip = parseIp(address);
     if (ip === undefined) return [];
-    const { names } = this.#file.value;
+    const { names } = await this.#file.current();
     const plain = isMappedV4(ip.bytes) ? { bytes: ip.bytes.slice(12), zone: "" } : ip;
     return names.get(formatIp(ip)) ?? names.get(formatIp(plain)) ?? [];
   }

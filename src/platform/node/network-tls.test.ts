@@ -309,17 +309,19 @@ describe.skipIf(certificatesMissing !== undefined)(
       expect(rejections).toEqual(["tls: client requested unsupported application protocols"]);
     });
 
-    test("clients that never begin a handshake are limited in number, and others are told so by a closed connection", async () => {
+    test("clients that never begin a handshake are limited in number, and one is evicted for another client", async () => {
       const { listener } = await listen();
       const { port } = listener.address as { port: number };
       const idle = Array.from({ length: 1024 }, () => connectPlainly(port, "127.0.0.1").on("error", () => undefined));
       await Promise.all(idle.map((socket) => new Promise((resolve) => socket.once("connect", resolve))));
-      await expect(ping(listener, client)).rejects.toMatchObject({ name: "NetworkError" });
-      for (const socket of idle) socket.destroy();
       await eventually(
         "another client is served",
         async () => (await ping(listener, client).catch(() => "")) === "ping",
       );
+      await eventually("an idle client is closed", () => idle.some((socket) => socket.destroyed));
+      // The handshake timeout would close them all.
+      expect(idle.filter((socket) => socket.destroyed).length).toBeLessThan(512);
+      for (const socket of idle) socket.destroy();
     });
 
     test("a client that speaks plain HTTP is closed", async () => {

@@ -45,11 +45,13 @@ export class NodeNetwork implements Network {
     options?: ListenOptions,
   ): Promise<Listener> {
     const places = options?.places;
-    const acceptor = await acceptorFor(options?.tls, this.#resolver, onConnection);
+    const acceptor = await acceptorFor(options?.tls, this.#resolver);
     const server = net.createServer(
       {
         // Under TLS a client that leaves during the handshake must not hold its place until that times out.
         allowHalfOpen: acceptor === undefined,
+        // The handshake starts after the certificate files have been checked.
+        pauseOnConnect: acceptor !== undefined && options?.takesClearText !== true,
         noDelay: true,
         keepAlive: true,
         keepAliveInitialDelay: KEEP_ALIVE_MS,
@@ -57,13 +59,15 @@ export class NodeNetwork implements Network {
       },
       (socket) => {
         if (this.#isBackground) socket.unref();
-        const clear = (): void => onConnection(new NodeConnection(socket, true, undefined, places));
-        const secure = (by: TlsAcceptor): void => {
-          if (places !== undefined) socket.once("close", () => places.free());
-          by.accept(socket);
-        };
-        if (places?.take() === false) socket.destroy();
-        else if (acceptor === undefined) clear();
+        const slot = places?.take(socket.remoteAddress ?? "", () => socket.destroy());
+        if (places !== undefined && slot === undefined) return void socket.destroy();
+        if (slot !== undefined) socket.once("close", slot.release);
+        const clear = (): void => onConnection(new NodeConnection(socket, true, undefined, slot));
+        const secure = (by: TlsAcceptor): void =>
+          void by.accept(socket, (secured, identity) =>
+            onConnection(new NodeConnection(secured, true, identity, slot)),
+          );
+        if (acceptor === undefined) clear();
         else if (options?.takesClearText !== true) secure(acceptor);
         else {
           tellByFirstByte(socket, {
@@ -72,7 +76,6 @@ export class NodeNetwork implements Network {
               socket.allowHalfOpen = true;
               clear();
             },
-            gone: () => places?.free(),
           });
         }
       },
@@ -203,7 +206,7 @@ export class NodeNetwork implements Network {
 
   async checkFiles(material: TlsMaterial): Promise<void> {
     const { TlsContextSource } = await import("./tls-files.ts");
-    new TlsContextSource(material).current();
+    await TlsContextSource.open(material);
   }
 }
 
@@ -223,14 +226,8 @@ function plainConnection(dialed: Dialed | ProxiedSocket): Connection {
   return connection;
 }
 
-async function acceptorFor(
-  tls: ServerTls | undefined,
-  resolver: NodeResolver,
-  onConnection: (connection: Connection) => void,
-): Promise<TlsAcceptor | undefined> {
+async function acceptorFor(tls: ServerTls | undefined, resolver: NodeResolver): Promise<TlsAcceptor | undefined> {
   if (tls === undefined) return undefined;
   const acceptor = await import("./tls-acceptor.ts");
-  return new acceptor.TlsAcceptor(tls, resolver, (socket, identity) =>
-    onConnection(new NodeConnection(socket, true, identity, undefined)),
-  );
+  return acceptor.TlsAcceptor.open(tls, resolver);
 }

@@ -1,40 +1,15 @@
 /** The parsed contents of a small system file, reread when it changes. */
-import { readFileSync, statSync } from "node:fs";
+import { readFile } from "node:fs/promises";
+import { FileLane } from "./file-lane.ts";
+import { ReloadedFiles } from "./reloaded-files.ts";
 
-export class ParsedFile<T> {
-  readonly #path: string;
-  readonly #parse: (text: string) => T;
-  #version: string | undefined;
-  #value: T;
+const lane = new FileLane();
 
-  /** @param parse - given the empty text when there is no such file. */
-  constructor(path: string, parse: (text: string) => T) {
-    this.#path = path;
-    this.#parse = parse;
-    this.#value = parse("");
-  }
-
-  /** Never throws: an unreadable file counts as empty. Takes microseconds when nothing has changed, and no thread. */
-  get value(): T {
-    const version = versionOf(this.#path);
-    if (version !== this.#version) {
-      this.#value = this.#parse(version === undefined ? "" : textOf(this.#path));
-      this.#version = version;
-    }
-    return this.#value;
-  }
-}
-
-function versionOf(path: string): string | undefined {
-  const found = statSync(path, { bigint: true, throwIfNoEntry: false });
-  // A pipe or a device would never end.
-  return found?.isFile() === true ? `${found.ino} ${found.size} ${found.mtimeNs}` : undefined;
-}
-
-function textOf(path: string): string {
-  try {
-    return readFileSync(path, "utf8");
-  } catch {
-    return "";
-  }
+/** @param parse - given the empty text when the file is missing or unreadable. */
+export function parsedFile<T>(path: string, parse: (text: string) => T): ReloadedFiles<T> {
+  return new ReloadedFiles(lane, [path], async (stats) => {
+    // A pipe or a device would never end.
+    const isFile = stats.get(path)?.isFile() === true;
+    return parse(isFile ? await lane.run(() => readFile(path, "utf8")).catch(() => "") : "");
+  });
 }

@@ -72,19 +72,12 @@ async function connectToProxy({ proxy, options, openSocket }: ProxyDial): Promis
   return (await dialTls({ socket }, proxyTls(proxy, options.tls), options.timeoutMs || handshakeMsDefault)).socket;
 }
 
-/** `dialTls` parses the certificate files once per settings object. */
-const proxyTlsCache = new WeakMap<ClientTls, ClientTls>();
 let systemTrust: ClientTls | undefined;
 
 /** As in Go, an https proxy is verified with the TLS settings of the target. */
 function proxyTls({ hostname }: Url, given: ClientTls | undefined): ClientTls {
   systemTrust ??= { serverName: "", verifiesServer: true, alpn: [], log: createStderrLogger("fatal") };
-  const target = given ?? systemTrust;
-  const cached = proxyTlsCache.get(target);
-  if (cached?.serverName === hostname) return cached;
-  const tls = { ...target, serverName: hostname, alpn: [] };
-  proxyTlsCache.set(target, tls);
-  return tls;
+  return { ...(given ?? systemTrust), serverName: hostname, alpn: [] };
 }
 
 export interface Routes<T> {

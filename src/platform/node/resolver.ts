@@ -15,7 +15,8 @@ import { NetworkError } from "../network.ts";
 import type { Resolver, ServiceRecord } from "../resolver.ts";
 import { HostsFile } from "./hosts-file.ts";
 import { NameServers, unknownName } from "./name-servers.ts";
-import { ParsedFile } from "./parsed-file.ts";
+import { parsedFile } from "./parsed-file.ts";
+import type { ReloadedFiles } from "./reloaded-files.ts";
 import { namesToAsk, parseResolvConf, type ResolvConf } from "./resolv-conf.ts";
 import { SystemLookup } from "./system-lookup.ts";
 
@@ -59,7 +60,7 @@ interface Pending {
 
 export class NodeResolver implements Resolver {
   readonly hostsFile: HostsFile;
-  readonly #conf: ParsedFile<ResolvConf>;
+  readonly #conf: ReloadedFiles<ResolvConf>;
   readonly #servers: readonly string[] | undefined;
   readonly #system: SystemLookup;
   /** Windows has no resolv.conf, and on macOS it omits VPN and mDNS domains. Go also calls getaddrinfo there. */
@@ -72,7 +73,7 @@ export class NodeResolver implements Resolver {
 
   constructor({ servers, resolvConf = "/etc/resolv.conf", hosts, nsswitch }: NodeResolverOptions = {}) {
     this.hostsFile = new HostsFile(hosts);
-    this.#conf = new ParsedFile(resolvConf, (text) => parseResolvConf(text));
+    this.#conf = parsedFile(resolvConf, (text) => parseResolvConf(text));
     this.#usesSystemSettings = process.platform !== "linux" && servers === undefined;
     const known = this.#usesSystemSettings ? dns.getServers() : [];
     this.#servers = known.length > 0 ? known : servers;
@@ -81,7 +82,7 @@ export class NodeResolver implements Resolver {
 
   async lookupAddresses(host: string): Promise<readonly string[]> {
     if (ipVersion(host) !== 0) return [host];
-    const known = this.#knownHere(host);
+    const known = await this.#knownHere(host);
     if (known.length > 0) return known;
     const name = asciiName(host);
     if (name === undefined) throw failure("ENOTFOUND", host);
@@ -128,7 +129,7 @@ export class NodeResolver implements Resolver {
 
   /** Names of an IP address: all that the hosts file has for it, else all that name servers have. Never empty. */
   async lookupNames(address: string): Promise<readonly string[]> {
-    const known = this.hostsFile.namesOf(address);
+    const known = await this.hostsFile.namesOf(address);
     if (known.length > 0) return known;
     const names = await this.#askInTurn(reverseName(address), (resolver, each) => resolver.resolvePtr(each));
     return names.map((name) => name.replace(/\.$/, ""));
@@ -137,8 +138,8 @@ export class NodeResolver implements Resolver {
   /**
    * `localhost` is this machine, whatever the hosts file contains, and has both address families if the file omits it.
    */
-  #knownHere(host: string): readonly string[] {
-    const found = ipv4First(this.hostsFile.addressesOf(host));
+  async #knownHere(host: string): Promise<readonly string[]> {
+    const found = ipv4First(await this.hostsFile.addressesOf(host));
     return /^localhost\.?$/i.test(host) ? [...new Set([...found, "127.0.0.1", "::1"])] : found;
   }
 
@@ -157,7 +158,7 @@ export class NodeResolver implements Resolver {
 
   /** Queries each candidate for `name` until one resolves. @throws {NetworkError} by rejection. */
   async #askInTurn<T>(name: string, ask: (resolver: dns.Resolver, name: string) => Promise<T>): Promise<T> {
-    const conf = this.#conf.value;
+    const conf = await this.#conf.current();
     const servers = this.#serversInTurn(conf);
     const asked = new NameServers({ servers, timeoutMs: conf.timeoutMs * conf.attempts });
     let code: string | undefined;

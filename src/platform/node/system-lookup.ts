@@ -5,7 +5,8 @@
  * empty result.
  */
 import { lookup } from "node:dns/promises";
-import { ParsedFile } from "./parsed-file.ts";
+import { parsedFile } from "./parsed-file.ts";
+import type { ReloadedFiles } from "./reloaded-files.ts";
 
 /** How long a negative result is cached, because members that are down are dialled ten times a second. */
 const unknownMs = 10_000;
@@ -17,18 +18,19 @@ const patienceMs = 10_000;
 const ownSources = new Set(["files", "dns"]);
 
 export class SystemLookup {
-  readonly #hasOthers: ParsedFile<boolean>;
+  readonly #hasOthers: ReloadedFiles<boolean>;
   /** Name → when it may be asked for again. */
   readonly #unknown = new Map<string, number>();
   #isBusy = false;
 
   constructor(nsswitch = "/etc/nsswitch.conf") {
-    this.#hasOthers = new ParsedFile(nsswitch, hasOtherSources);
+    this.#hasOthers = parsedFile(nsswitch, hasOtherSources);
   }
 
   /** Empty if the name is unknown or no lookup is possible now. Never rejects. */
   async lookup(name: string): Promise<readonly string[]> {
-    if (this.#isBusy || !this.#hasOthers.value || (this.#unknown.get(name) ?? 0) > performance.now()) return [];
+    if (!(await this.#hasOthers.current())) return [];
+    if (this.#isBusy || (this.#unknown.get(name) ?? 0) > performance.now()) return [];
     this.#isBusy = true;
     const asked = lookup(name, { all: true })
       .then((found) => found.map(({ address }) => address))

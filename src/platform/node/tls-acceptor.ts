@@ -10,28 +10,36 @@ import { TLSSocket, type TlsOptions, type TLSSocketOptions } from "node:tls";
 import type { Certificate } from "../../x509/certificate.ts";
 import { timeText } from "../../x509/verify.ts";
 import type { Address } from "../address.ts";
+import { ConnectionLimiter } from "../connection-limiter.ts";
 import type { TlsIdentity } from "../network.ts";
 import { RefusedCertificate, type ServerTls } from "../tls.ts";
 import { slicerOf } from "../slicer.ts";
 import { checkAllowed, checkClientAddress, checkRevoked } from "./certificate-checks.ts";
 import { NodeClock } from "./clock.ts";
 import type { NodeResolver } from "./resolver.ts";
-import { RevocationList, TlsContextSource } from "./tls-files.ts";
+import { type Prepared, RevocationList, TlsContextSource } from "./tls-files.ts";
 import { handshakeText } from "./tls-errors.ts";
 import { presentedCertificates, type Trust } from "./trust.ts";
 
 /** etcd's: all of a handshake, from the first byte on. */
 const handshakeTimeoutMs = 10_000;
-/** Maximum concurrent handshakes per listener; further clients are closed immediately. Each holds some 50 KiB. */
+/** Maximum concurrent handshakes per listener. Each holds some 50 KiB. */
 const handshakesMax = 1024;
 
 const clock = new NodeClock();
 
-/** One handshake. */
-interface Attempt {
-  readonly socket: TLSSocket;
-  readonly below: Socket;
+type Accepted = (socket: TLSSocket, identity: TlsIdentity) => void;
+
+interface Client {
   readonly remote: Address;
+  /** Returns the handshake slot. */
+  readonly release: () => void;
+  readonly accepted: Accepted;
+}
+
+/** One handshake. */
+interface Attempt extends Client {
+  readonly socket: TLSSocket;
   readonly trust: Trust;
   /** Our certificate. */
   readonly own: Certificate | undefined;
@@ -44,25 +52,40 @@ export class TlsAcceptor {
   readonly #resolver: NodeResolver;
   readonly #files: TlsContextSource;
   readonly #revoked: RevocationList | undefined;
-  readonly #accepted: (socket: TLSSocket, identity: TlsIdentity) => void;
-  readonly #underWay = new Set<Attempt>();
+  readonly #slots = new ConnectionLimiter(handshakesMax, clock, () => undefined);
+  readonly #underWay = new Set<Socket>();
 
-  /** @throws {NetworkError} `ETLS` for files that cannot be used. */
-  constructor(tls: ServerTls, resolver: NodeResolver, accepted: (socket: TLSSocket, identity: TlsIdentity) => void) {
+  private constructor(tls: ServerTls, resolver: NodeResolver, files: TlsContextSource, revoked?: RevocationList) {
     this.#tls = tls;
     this.#resolver = resolver;
-    this.#accepted = accepted;
-    this.#files = new TlsContextSource(tls);
-    this.#revoked = tls.crlFile === undefined ? undefined : new RevocationList(tls.crlFile);
+    this.#files = files;
+    this.#revoked = revoked;
   }
 
-  /** Begins the handshake on a socket that was just accepted. */
-  accept(below: Socket): void {
-    if (this.#underWay.size >= handshakesMax) {
-      below.destroy();
-      return;
-    }
-    const { context, trust, pair } = this.#files.current();
+  /** @throws {NetworkError} `ETLS` for files that cannot be used, by rejection. */
+  static async open(tls: ServerTls, resolver: NodeResolver): Promise<TlsAcceptor> {
+    const files = await TlsContextSource.open(tls);
+    if (tls.requiresClientCertificate) await files.loadRoots();
+    const revoked = tls.crlFile === undefined ? undefined : await RevocationList.open(tls.crlFile);
+    return new TlsAcceptor(tls, resolver, files, revoked);
+  }
+
+  /** Runs the handshake on a socket that was just accepted. Never rejects. */
+  async accept(below: Socket, accepted: Accepted): Promise<void> {
+    const remote = remoteOf(below);
+    const slot = this.#slots.take(hostOf(remote), () => below.destroy());
+    if (slot === undefined) return void below.destroy();
+    const release = (): void => {
+      slot.release();
+      this.#underWay.delete(below);
+    };
+    this.#underWay.add(below);
+    below.on("error", () => undefined).once("close", release);
+    const [prepared] = await Promise.all([this.#files.current(), this.#revoked?.refresh()]);
+    if (!below.destroyed) this.#handshake(below, prepared, { remote, release, accepted });
+  }
+
+  #handshake(below: Socket, { context, trust, pair }: Prepared, client: Client): void {
     const options: TLSSocketOptions & Pick<TlsOptions, "ALPNCallback"> = {
       isServer: true,
       secureContext: context,
@@ -71,12 +94,10 @@ export class TlsAcceptor {
       rejectUnauthorized: this.#tls.requiresClientCertificate,
       ALPNCallback: ({ protocols }) => this.#protocolFor(protocols),
     };
-    const remote = remoteOf(below);
     const socket = new TLSSocket(below, options);
     const timer = setTimeout(() => this.#fail(attempt, new Error("i/o timeout")), handshakeTimeoutMs);
     const own = pair?.certificate;
-    const attempt: Attempt = { socket, below, remote, trust, own, timer, isOver: false };
-    this.#underWay.add(attempt);
+    const attempt: Attempt = { ...client, socket, trust, own, timer, isOver: false };
     socket.on("error", (error) => this.#fail(attempt, error));
     // Errors of a session that is up come by this event alone; without an end the socket would stay open.
     socket.on("_tlsError", (error: Error) => socket.destroy(error));
@@ -86,7 +107,7 @@ export class TlsAcceptor {
 
   /** Aborts the handshakes in progress. */
   close(): void {
-    for (const { below } of this.#underWay) below.destroy();
+    for (const below of this.#underWay) below.destroy();
   }
 
   /** Prefers HTTP/2, which serves both gRPC and the HTTP handlers. */
@@ -115,7 +136,7 @@ export class TlsAcceptor {
     const alpn =
       typeof socket.alpnProtocol === "string" && socket.alpnProtocol !== "" ? socket.alpnProtocol : undefined;
     const commonName = certificates[0]?.subject.commonName || undefined;
-    this.#accepted(socket, { verified: certificates.length > 0, commonName, alpn });
+    attempt.accepted(socket, { verified: certificates.length > 0, commonName, alpn });
   }
 
   /** The client's certificates; none when none was asked for. @throws {Error} when they are not to be trusted, by rejection. */
@@ -137,7 +158,7 @@ export class TlsAcceptor {
   #end(attempt: Attempt): void {
     attempt.isOver = true;
     clearTimeout(attempt.timer);
-    this.#underWay.delete(attempt);
+    attempt.release();
   }
 }
 

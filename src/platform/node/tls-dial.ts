@@ -10,14 +10,11 @@ import { slicerOf } from "../slicer.ts";
 import { checkAllowed } from "./certificate-checks.ts";
 import { NodeClock } from "./clock.ts";
 import { networkError, timedOut } from "./network-errors.ts";
-import { TlsContextSource } from "./tls-files.ts";
+import { type Prepared, TlsContextSource } from "./tls-files.ts";
 import { alertText } from "./tls-errors.ts";
 import { presentedCertificates, readWithoutTrust, type Trust } from "./trust.ts";
 
 const clock = new NodeClock();
-
-/** One set of files per set of options: who dials often passes the same object. */
-const sources = new WeakMap<ClientTls, TlsContextSource>();
 
 export interface SecureSocket {
   /** Not read from yet: reading begins with the first listener of its data. */
@@ -33,11 +30,41 @@ interface Target {
 }
 
 /** @throws {NetworkError} by rejection. */
-export function dialTls(target: Target, tls: ClientTls, timeoutMs: number): Promise<SecureSocket> {
+export async function dialTls(target: Target, tls: ClientTls, timeoutMs: number): Promise<SecureSocket> {
+  const begunMs = performance.now();
+  const prepared = await filesFor(target.socket, tls, timeoutMs);
+  const leftMs = timeoutMs === 0 ? 0 : Math.max(1, timeoutMs - (performance.now() - begunMs));
+  return handshake(target, tls, prepared, leftMs, timeoutMs);
+}
+
+/** Only the first dial with these files waits for a stalled volume. The socket is closed on failure. */
+function filesFor(socket: Socket, tls: ClientTls, timeoutMs: number): Promise<Prepared> {
   return new Promise((resolve, reject) => {
-    let source = sources.get(tls);
-    if (source === undefined) sources.set(tls, (source = new TlsContextSource(tls)));
-    const { context, trust, pair } = source.current();
+    const fail = (error: Error): void => {
+      clearTimeout(timer);
+      socket.destroy();
+      reject(error);
+    };
+    const closed = (): void => fail(handshakeError(endedText, undefined));
+    const timer = timeoutMs > 0 ? setTimeout(() => fail(timedOut(timeoutMs)), timeoutMs) : undefined;
+    socket.on("error", () => undefined).once("close", closed);
+    TlsContextSource.forDial(tls).then((prepared) => {
+      if (socket.destroyed) return closed();
+      clearTimeout(timer);
+      socket.off("close", closed);
+      resolve(prepared);
+    }, fail);
+  });
+}
+
+function handshake(
+  target: Target,
+  tls: ClientTls,
+  { context, trust, pair }: Prepared,
+  leftMs: number,
+  timeoutMs: number,
+): Promise<SecureSocket> {
+  return new Promise((resolve, reject) => {
     const chain = pair?.chain ?? [];
     const socket = connect({
       ...target,
@@ -48,7 +75,7 @@ export function dialTls(target: Target, tls: ClientTls, timeoutMs: number): Prom
       checkServerIdentity: () => undefined,
       ...(isIP(tls.serverName) === 0 && tls.serverName !== "" ? { servername: tls.serverName.replace(/\.$/, "") } : {}),
     });
-    const timer = timeoutMs > 0 ? setTimeout(() => socket.destroy(timedOut(timeoutMs)), timeoutMs) : undefined;
+    const timer = timeoutMs > 0 ? setTimeout(() => socket.destroy(timedOut(timeoutMs)), leftMs) : undefined;
     const fail = (error: Error): void => {
       clearTimeout(timer);
       socket.destroy();

@@ -1,25 +1,26 @@
 /**
- * Loads certificate files for OpenSSL and reloads them on change. The files are checked before each handshake, which
- * costs microseconds compared with the handshake's millisecond. If they are unusable, for example half written, the
- * previous contents stay in use and loading is retried at the next handshake.
+ * Loads certificate files for OpenSSL and reloads them on change. The files are checked before each handshake. If they are
+ * unusable, for example half written, or their volume is stalled, the previous contents stay in use.
  */
 import { constants } from "node:crypto";
-import { statSync } from "node:fs";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
 import { fileBytesMax } from "../../base/file-limits.ts";
+import type { Certificate } from "../../x509/certificate.ts";
 import { toPem } from "../../x509/pem.ts";
 import { revokedSerials } from "../../x509/revocation-list.ts";
-import { NetworkError } from "../network.ts";
-import type { TlsMaterial } from "../tls.ts";
+import type { Logger } from "../logger.ts";
+import type { ClientTls, TlsMaterial } from "../tls.ts";
 import {
   checkCertificateFile,
   type KeyPair,
-  readAuthorities,
-  readFile,
-  readKeyPair,
+  loadFile,
+  parseAuthorities,
+  parseKeyPair,
   readSystemRoots,
   unusable,
 } from "./certificate-files.ts";
+import { certificateLane } from "./file-lane.ts";
+import { type FileStats, ReloadedFiles } from "./reloaded-files.ts";
 import { Trust } from "./trust.ts";
 
 /** Always on in TLS 1.3. */
@@ -36,48 +37,12 @@ const defaultSuitesOf12 = ["AES128-GCM-SHA256", "AES256-GCM-SHA384", "CHACHA20-P
 /** Keys that were warned of, each once: several listeners share a key. */
 const openKeys = new Set<string>();
 
-/** Something made of files, and made again when they change. */
-class FromFiles<Value> {
-  readonly #paths: readonly string[];
-  readonly #make: () => Value;
-  #stamp: string;
-  #value: Value;
-
-  /** @throws {NetworkError} `ETLS` when the files cannot be used now. */
-  constructor(paths: readonly string[], make: () => Value) {
-    this.#paths = paths;
-    this.#make = make;
-    this.#stamp = stampOf(paths);
-    this.#value = make();
-  }
-
-  /** @throws {NetworkError} when the files changed and cannot be used; `latest` is still there. */
-  current(): Value {
-    const stamp = stampOf(this.#paths); // before reading: what changes meanwhile is seen the next time
-    if (stamp !== this.#stamp) {
-      this.#value = this.#make();
-      this.#stamp = stamp;
-    }
-    return this.#value;
-  }
-
-  get latest(): Value {
-    return this.#value;
-  }
-}
-
-/** Changes with the content of the files. */
-function stampOf(paths: readonly string[]): string {
-  return paths
-    .map((path) => {
-      const stat = statSync(path, { bigint: true, throwIfNoEntry: false });
-      return stat === undefined ? "none" : `${stat.ino} ${stat.size} ${stat.mtimeNs}`;
-    })
-    .join(",");
-}
+/** The sources of outgoing connections, by their settings. The logger stands for their owner, and limits their lifetime. */
+const dialSources = new WeakMap<Logger, Map<string, TlsContextSource>>();
+const dialSourcesMax = 64;
 
 /** What the files of one end make. */
-interface Prepared {
+export interface Prepared {
   readonly context: SecureContext;
   readonly trust: Trust;
   /** What we show; undefined without certificate. */
@@ -87,65 +52,106 @@ interface Prepared {
 /** Certificate, key and trusted roots of one end. */
 export class TlsContextSource {
   readonly #material: TlsMaterial;
-  readonly #files: FromFiles<Prepared>;
+  readonly #files: ReloadedFiles<Prepared>;
+  #systemRoots: readonly Certificate[] = [];
+  #loadingRoots: Promise<void> | undefined;
   #warned = "";
 
-  /** @throws {NetworkError} `ETLS`, with Go's text. */
-  constructor(material: TlsMaterial) {
+  private constructor(material: TlsMaterial) {
     this.#material = material;
     const paths = [material.certFile, material.keyFile, material.caFile].filter((path) => path !== undefined);
-    this.#files = new FromFiles(paths, () => {
-      const prepared = prepare(material);
-      this.#warnOfOpenKey();
+    this.#files = new ReloadedFiles(certificateLane, paths, async (stats) => {
+      const prepared = await prepare(material, () => this.#systemRoots);
+      this.#warnOfOpenKey(stats);
       return prepared;
     });
   }
 
-  /** The same object as long as nothing changed. */
-  current(): Prepared {
-    try {
-      const current = this.#files.current();
-      this.#warned = "";
-      return current;
-    } catch (error) {
-      if (!(error instanceof NetworkError)) throw error;
-      const { certFile, keyFile, log } = this.#material;
-      if (this.#warned !== error.message) {
-        const fields = { "cert-file": certFile, "key-file": keyFile, error };
-        log.warn("changed certificate files cannot be used; those read before stay in use", fields);
-      }
-      this.#warned = error.message;
-      return this.#files.latest;
-    }
+  /** Reads the files now. Later dials with the same settings start from them. @throws {NetworkError} `ETLS`, by rejection. */
+  static async open(material: TlsMaterial): Promise<TlsContextSource> {
+    const source = new TlsContextSource(material);
+    await source.current();
+    sourcesOf(material.log).set(settingsKey(material), source);
+    return source;
   }
 
-  #warnOfOpenKey(): void {
+  /** @throws {NetworkError} `ETLS` if the files have never been usable, by rejection. */
+  static async forDial(tls: ClientTls): Promise<Prepared> {
+    const [sources, key] = [sourcesOf(tls.log), settingsKey(tls)];
+    const source = sources.get(key) ?? new TlsContextSource(tls);
+    sources.set(key, source);
+    if (tls.verifiesServer) await source.loadRoots();
+    return source.current();
+  }
+
+  /** Must precede a verification. Without a CA file, reads the system's roots, once. */
+  async loadRoots(): Promise<void> {
+    if (this.#material.caFile !== undefined) return;
+    await (this.#loadingRoots ??= readSystemRoots().then((roots) => void (this.#systemRoots = roots)));
+  }
+
+  /** The same object as long as nothing changed. Rejects only if the files have never been usable. */
+  async current(): Promise<Prepared> {
+    const prepared = await this.#files.current();
+    const { error } = this.#files;
+    if (error !== undefined && this.#warned !== error.message) {
+      const { certFile, keyFile, log } = this.#material;
+      const fields = { "cert-file": certFile, "key-file": keyFile, error };
+      log.warn("changed certificate files cannot be used; those read before stay in use", fields);
+    }
+    this.#warned = error?.message ?? "";
+    return prepared;
+  }
+
+  #warnOfOpenKey(stats: FileStats): void {
     // Windows uses ACLs, and libuv reports every file there as readable by all.
     if (process.platform === "win32") return;
     const { keyFile, log } = this.#material;
-    if (keyFile === undefined || openKeys.has(keyFile) || (statSync(keyFile).mode & 0o004) === 0) return;
+    if (keyFile === undefined || openKeys.has(keyFile) || ((stats.get(keyFile)?.mode ?? 0n) & 0o004n) === 0n) return;
     openKeys.add(keyFile);
     log.warn("the private key can be read by every user of this machine", { "key-file": keyFile });
   }
 }
 
+function sourcesOf(log: Logger): Map<string, TlsContextSource> {
+  let sources = dialSources.get(log);
+  if (sources === undefined || sources.size >= dialSourcesMax) dialSources.set(log, (sources = new Map()));
+  return sources;
+}
+
+function settingsKey({ certFile, keyFile, caFile, minVersion, maxVersion, ciphers }: TlsMaterial): string {
+  return JSON.stringify([certFile, keyFile, caFile, minVersion, maxVersion, ciphers]);
+}
+
 /** The revocation list; when it cannot be read, no certificate is good. */
 export class RevocationList {
-  readonly #files: FromFiles<ReadonlySet<string>>;
+  readonly #files: ReloadedFiles<ReadonlySet<string>>;
+  #serials: ReadonlySet<string> = new Set();
 
-  /** @throws {NetworkError} `ETLS`. */
-  constructor(path: string) {
-    this.#files = new FromFiles([path], () => readRevoked(path));
+  private constructor(path: string) {
+    this.#files = new ReloadedFiles(certificateLane, [path], () => readRevoked(path));
+  }
+
+  /** @throws {NetworkError} `ETLS`, by rejection. */
+  static async open(path: string): Promise<RevocationList> {
+    const list = new RevocationList(path);
+    await list.refresh();
+    return list;
+  }
+
+  async refresh(): Promise<void> {
+    this.#serials = await this.#files.current();
   }
 
   /** @param serial - as a certificate has it. @throws {NetworkError} when the list cannot be used. */
   has(serial: string): boolean {
-    return this.#files.current().has(serial);
+    if (this.#files.error !== undefined) throw this.#files.error;
+    return this.#serials.has(serial);
   }
 }
 
-function readRevoked(path: string): ReadonlySet<string> {
-  const bytes = readFile(path, fileBytesMax.revocationList);
+async function readRevoked(path: string): Promise<ReadonlySet<string>> {
+  const bytes = await loadFile(path, fileBytesMax.revocationList);
   try {
     return revokedSerials(bytes);
   } catch (cause) {
@@ -153,11 +159,15 @@ function readRevoked(path: string): ReadonlySet<string> {
   }
 }
 
-function prepare(material: TlsMaterial): Prepared {
+async function prepare(material: TlsMaterial, systemRoots: () => readonly Certificate[]): Promise<Prepared> {
   const { certFile, keyFile, caFile, minVersion, maxVersion, ciphers } = material;
-  const pair = certFile === undefined || keyFile === undefined ? undefined : readKeyPair(certFile, keyFile);
-  if (certFile !== undefined && pair === undefined) checkCertificateFile(certFile);
-  const authorities = caFile === undefined ? undefined : readAuthorities(caFile);
+  let pair: KeyPair | undefined;
+  if (certFile !== undefined) {
+    const cert = await loadFile(certFile);
+    if (keyFile === undefined) checkCertificateFile(cert);
+    else pair = parseKeyPair(cert, await loadFile(keyFile));
+  }
+  const authorities = caFile === undefined ? undefined : parseAuthorities(await loadFile(caFile), caFile);
   const context = secureContext({
     ...(pair === undefined ? {} : { cert: pair.cert, key: pair.key }),
     // The CA names sent to clients. OpenSSL's own verification result is ignored.
@@ -168,7 +178,7 @@ function prepare(material: TlsMaterial): Prepared {
     // A resumed session would carry an old verdict past a new CA or revocation list.
     secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
   });
-  const trust = new Trust(() => authorities ?? readSystemRoots());
+  const trust = new Trust(() => authorities ?? systemRoots());
   return { context, trust, pair };
 }
 

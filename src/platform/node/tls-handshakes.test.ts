@@ -1,5 +1,7 @@
 /** Handshakes on real sockets: what no way around may change, and what both ends are told. */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { closeSync, mkdtempSync, openSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect as connectTls, type ConnectionOptions, type TLSSocket } from "node:tls";
@@ -197,4 +199,27 @@ test("a new list of authorities counts for the next client, also for one that wa
   expect(await ping(port, own)).not.toBe("ping");
   expect(rejections.at(-1)).toBe("tls: failed to verify certificate: x509: certificate signed by unknown authority");
   expect(await ping(port, leaf({ issuer: stranger }))).toBe("ping");
+});
+
+test("a stalled certificate volume takes one thread, and both ends keep the previous files until it recovers", async () => {
+  const caFile = write(root.pem);
+  const [port, otherPort] = [await listen({ caFile }), await listen({ caFile })];
+  const own = { ...pairOf(leaf()), caFile };
+  expect(await ping(port, undefined, own)).toBe("ping");
+  // Opening a named pipe blocks until it has a writer.
+  const pipe = join(folder, "pipe");
+  execFileSync("mkfifo", [pipe]);
+  renameSync(pipe, caFile);
+  try {
+    for (let round = 0; round < 3; round++) {
+      const pings = [port, otherPort, port, otherPort].map((each) => ping(each, undefined, own));
+      expect(new Set(await Promise.all(pings))).toEqual(new Set(["ping"]));
+    }
+    expect((await stat(folder)).isDirectory()).toBe(true);
+  } finally {
+    const writer = openSync(caFile, "r+");
+    renameSync(write(stranger.pem), caFile);
+    closeSync(writer);
+  }
+  await expect.poll(() => ping(port, leaf({ issuer: stranger })), { timeout: 30_000 }).toBe("ping");
 });

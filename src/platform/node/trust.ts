@@ -45,7 +45,7 @@ export class Trust {
   readonly #verdicts = new Map<string, Verdict>();
   #pool: CertificatePool | undefined;
 
-  /** @param roots - called once, when the first certificate comes. */
+  /** @param roots - returns the same certificates each time, or none until they are loaded. */
   constructor(roots: () => readonly Certificate[]) {
     this.#roots = roots;
   }
@@ -61,10 +61,11 @@ export class Trust {
     if (known !== undefined && known.notBeforeMs <= nowMs && nowMs <= known.notAfterMs) return known.certificates;
     const certificates = yield* parseAll(presented, role);
     const [certificate, ...others] = certificates;
-    this.#pool ??= new CertificatePool(this.#roots());
+    const roots = this.#pool ?? new CertificatePool(this.#roots());
+    if (this.#roots().length > 0) this.#pool = roots;
     const wanted = role.name === "client" ? usage.client : usage.server;
     const options = {
-      roots: this.#pool,
+      roots,
       intermediates: new CertificatePool(others),
       nowMs,
       usage: wanted,

@@ -1,5 +1,6 @@
 /** Reads a file that a user named, up to a size limit. It may be a pipe or a device, whose size is not known in advance. */
 import { closeSync, fstatSync, openSync, readSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { fileBytesMax, FileTooLargeError } from "../../base/file-limits.ts";
 import { decodeUserText, TextEncodingError } from "../../base/user-text.ts";
 
@@ -17,11 +18,42 @@ export function readUserBytes(path: string, bytesMax: number): Buffer {
   try {
     bytes = readUpTo(path, bytesMax);
   } catch (cause) {
-    const { code = "", message } = cause as NodeJS.ErrnoException;
-    throw new Error(`open ${path}: ${reasons[code] ?? message}`, { cause });
+    throw openError(path, cause);
   }
   if (bytes === undefined) throw new FileTooLargeError(path, bytesMax);
   return bytes;
+}
+
+/** As {@link readUserBytes}, in the thread pool. */
+export async function loadUserBytes(path: string, bytesMax: number): Promise<Buffer> {
+  const bytes = await loadUpTo(path, bytesMax).catch((cause: unknown) => Promise.reject(openError(path, cause)));
+  if (bytes === undefined) throw new FileTooLargeError(path, bytesMax);
+  return bytes;
+}
+
+function openError(path: string, cause: unknown): Error {
+  const { code = "", message } = cause as NodeJS.ErrnoException;
+  return new Error(`open ${path}: ${reasons[code] ?? message}`, { cause });
+}
+
+/** @returns undefined when the file is longer. */
+async function loadUpTo(path: string, bytesMax: number): Promise<Buffer | undefined> {
+  const file = await open(path, "r");
+  try {
+    const expected = (await file.stat()).size;
+    if (expected > bytesMax) return undefined;
+    const chunk = Buffer.alloc(Math.max(expected, chunkBytes));
+    const parts: Buffer[] = [];
+    for (let size = 0; size <= bytesMax;) {
+      const { bytesRead } = await file.read(chunk, 0, chunk.length, null);
+      if (bytesRead === 0) return Buffer.concat(parts);
+      parts.push(Buffer.from(chunk.subarray(0, bytesRead)));
+      size += bytesRead;
+    }
+    return undefined;
+  } finally {
+    await file.close();
+  }
 }
 
 /** @returns undefined when the file is longer. */

@@ -1,7 +1,6 @@
 /** How members are reached: plain at http URLs, under TLS at https URLs. */
 import type { Dial } from "../../http1/client.ts";
 import type { Platform } from "../../platform/platform.ts";
-import type { ClientTls } from "../../platform/tls.ts";
 import type { MemberConfig } from "../contract/config.ts";
 
 /** Upstream's timeout. On a busy machine a handshake takes longer than detecting that a host is down. */
@@ -12,15 +11,11 @@ export function peerDial(
   { peerTls, peerServerName, peerLocalAddress: localAddress }: MemberConfig,
   { network }: Platform,
 ): Dial {
-  // One object per name: the network keeps the files of each, read.
-  const byName = new Map<string, ClientTls>();
   return (url, address, timeoutMs) => {
     const isSecure = url.scheme === "https" || url.scheme === "unixs";
     if (!isSecure) return network.connect(address, { timeoutMs, localAddress, proxy: "http" });
     if (peerTls === undefined) return Promise.reject(new Error(`no TLS is set up to reach ${url.origin}`));
-    const serverName = peerServerName ?? url.hostname;
-    let tls = byName.get(serverName);
-    if (tls === undefined) byName.set(serverName, (tls = { ...peerTls, serverName }));
+    const tls = { ...peerTls, serverName: peerServerName ?? url.hostname };
     return network.connect(address, { timeoutMs, handshakeTimeoutMs, tls, localAddress, proxy: "http" });
   };
 }

@@ -176,11 +176,11 @@ async function refuseItself(
   }
 }
 
-function places({ disk, log }: Platform): ConnectionLimiter {
+function places({ clock, disk, log }: Platform): ConnectionLimiter {
   const limit = openFileLimit(disk);
   const files = limit > 0 ? limit : Number.MAX_SAFE_INTEGER;
   const max = Math.max(1, Math.floor((files - reservedFiles) / 2));
-  return new ConnectionLimiter(max, () => {
+  return new ConnectionLimiter(max, clock, () => {
     log.warn("too many connections of clients; closing further ones", { "connections-limit": max });
   });
 }

@@ -18,7 +18,7 @@ import { openFileLimit } from "../../../http/metrics/runtime-metrics.ts";
 import { pprofHandler, pprofPrefix } from "../../../http/pprof/pprof-handlers.ts";
 import type { Handler } from "../../../http/handler.ts";
 import { HttpServer } from "../../../http/server.ts";
-import { ConnectionLimiter } from "../../../platform/connection-limiter.ts";
+import { clientLimits } from "../../../embed/listeners/connection-limits.ts";
 import type { Platform } from "../../../platform/platform.ts";
 import type { ServerTls } from "../../../platform/tls.ts";
 import { discoverEndpoints } from "../../../proxy/discover-endpoints.ts";
@@ -205,12 +205,10 @@ class Servers {
     this.#log = platform.log;
     this.#tls = tls;
     const limit = openFileLimit(platform.disk);
-    const max = Math.max(1, (limit > 0 ? limit : Number.MAX_SAFE_INTEGER) - reservedFiles);
-    const places = new ConnectionLimiter(max, () => {
-      this.#log.warn("too many connections of clients; closing further ones", { "connections-limit": max });
-    });
-    this.#clients = new Listeners(platform, places);
-    this.#metrics = new Listeners(platform, places);
+    const descriptors = (limit > 0 ? limit : Number.MAX_SAFE_INTEGER) - reservedFiles;
+    const { clients, probes } = clientLimits(descriptors, given.text("metrics-addr") !== "", platform);
+    this.#clients = new Listeners(platform, clients);
+    this.#metrics = new Listeners(platform, probes);
   }
 
   /** @throws {Error} with Go's text, by rejection. */
