@@ -11,6 +11,9 @@ export const reusedAnswerMs = 1000;
 export const headBytesMax = 64 << 10;
 /** From the first byte of a request to the end of its head, which a member sends at once. etcd: five minutes for all of it. */
 export const headTimeoutMs = 20_000;
+/** An incomplete body or stream message must advance by this many bytes in this time. etcd has no minimum rate. */
+export const dripBytesMin = 4096;
+export const dripTimeoutMs = 20_000;
 /** A connection that we ended and the other side keeps open is destroyed after this long. */
 export const lingerMs = 1000;
 /** So much of what it sends meanwhile is read and dropped; the rest waits in the system, and holds it back. */

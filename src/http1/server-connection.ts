@@ -3,7 +3,7 @@
  * which responds immediately, later, or with a stream that takes the connection over.
  *
  * A connection that is silent for five seconds while we wait for it is dropped, as etcd's peer listener does; so is one
- * whose head comes byte by byte without end.
+ * whose head or body comes byte by byte without end.
  */
 import { emptyBytes } from "../base/bytes.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
@@ -11,6 +11,7 @@ import type { Address } from "../platform/address.ts";
 import type { Connection } from "../platform/network.ts";
 import { connectionTimeoutMs, headBytesMax, headTimeoutMs, lingerBytesMax, lingerMs } from "./limits.ts";
 import { BodyReader, requestFraming } from "./body.ts";
+import { DripDetector } from "./drip-detector.ts";
 import { encodeHead, HeadReader, HttpSyntaxError, statusText, type RequestHead } from "./head.ts";
 
 /** Where the body of a request goes. */
@@ -32,6 +33,7 @@ export class Http1Connection {
   readonly #handler: ExchangeHandler;
   readonly #closed: (self: Http1Connection) => void;
   readonly #head = new HeadReader();
+  readonly #body = new DripDetector();
   #exchange: Exchange | undefined;
   /** Received after the current request. */
   #ahead: Uint8Array = emptyBytes;
@@ -65,6 +67,7 @@ export class Http1Connection {
   /** Takes bytes of the connection; borrowed. */
   receive(chunk: Uint8Array): void {
     this.#lastMovedMs = this.#clock.monotonic();
+    this.#body.received(chunk.length, this.#lastMovedMs);
     if (this.#isEnding) return this.#drop(chunk.length);
     try {
       if (this.#ahead.length > 0) this.#putAside(chunk);
@@ -111,6 +114,7 @@ export class Http1Connection {
       taken: () => this.#handOver(),
     });
     this.#exchange = exchange;
+    this.#body.reset(this.#lastMovedMs);
     this.#handler(exchange);
   }
 
@@ -183,7 +187,8 @@ export class Http1Connection {
     if (isOurTurn && this.#connection.waitingBytes === 0) this.#lastMovedMs = nowMs;
     const isSilent = nowMs - this.#lastMovedMs > connectionTimeoutMs;
     const isDripping = this.#headSinceMs !== undefined && nowMs - this.#headSinceMs > headTimeoutMs;
-    if (isSilent || isDripping) this.#connection.destroy();
+    if (exchange === undefined || isOurTurn) this.#body.reset(nowMs);
+    if (isSilent || isDripping || this.#body.isDripping(nowMs)) this.#connection.destroy();
   };
 }
 
@@ -272,11 +277,12 @@ export class Exchange {
     this.#owner.answered(keep);
   }
 
-  /** Responds with 200 and an open-ended chunked body; the connection belongs to the caller from now on. */
+  /** Responds with 200 and an open-ended chunked body; the connection belongs to the caller from now on, who limits the number of such connections. */
   stream(fields: HeaderFields): Connection {
     this.#isAnswered = true;
     const all = [...fields, ["Date", this.#owner.date()], ["Transfer-Encoding", "chunked"]] as const;
     this.#owner.taken();
+    if (this.#connection.slot !== undefined) this.#connection.slot.isExempt = true;
     this.#connection.write(encodeHead("HTTP/1.1 200 OK", all as HeaderFields));
     return this.#connection;
   }

@@ -45,6 +45,8 @@ export const snapshotPieceBytes = 256 << 10;
 export const snapshotWaitingBytesMax = 4 << 20;
 /** A snapshot whose receiver takes nothing for this long is given up, and its view of the database released. */
 export const snapshotStallMs = 60_000;
+/** ... or for this long, if its view is about to make writes fail. */
+export const snapshotBlockingStallMs = 1000;
 /**
  * From the last byte of a snapshot to the response, while socket buffers drain and the receiver fsyncs the file: 15 seconds plus
  * one per 64 kB, at most five minutes. On a half-open connection, replication to the follower is paused for this long.

@@ -9,6 +9,7 @@
 import { humanSize } from "../base/human-size.ts";
 import type { Url } from "../base/url.ts";
 import { formatId } from "../membership/member.ts";
+import type { Clock } from "../platform/clock.ts";
 import type { Connection } from "../platform/network.ts";
 import type { Message } from "../wire/raft/types.ts";
 import { chunkHeadBytes, chunkTailBytes, lastChunk, writeChunkHead, writeChunkTail } from "../http1/body.ts";
@@ -17,7 +18,13 @@ import type { HttpResponse } from "../http1/fetch.ts";
 import { HttpSyntaxError, type ResponseHead } from "../http1/head.ts";
 import { introduction } from "./peer-headers.ts";
 import { connectionTimeoutMs } from "../http1/limits.ts";
-import { smallBodyBytesMax, snapshotPieceBytes, snapshotResponseMs, snapshotStallMs } from "./limits.ts";
+import {
+  smallBodyBytesMax,
+  snapshotBlockingStallMs,
+  snapshotPieceBytes,
+  snapshotResponseMs,
+  snapshotStallMs,
+} from "./limits.ts";
 import { MessageEncoder } from "./message-codec.ts";
 import type { PipelineParts } from "./pipeline.ts";
 import { postProblem, RemovedError } from "./post.ts";
@@ -88,6 +95,7 @@ class Upload {
   /** Never rejects. */
   readonly finished: Promise<HttpResponse | Error>;
   isAbandoned = false;
+  readonly #clock: Clock;
   readonly #message: Message;
   readonly #image: SnapshotImage;
   readonly #exchange: HttpExchange;
@@ -99,6 +107,7 @@ class Upload {
   #isOver = false;
 
   constructor({ local, dialer }: PipelineParts, base: Url, message: Message, image: SnapshotImage) {
+    this.#clock = dialer.clock;
     this.#message = message;
     this.#image = image;
     this.finished = new Promise((resolve) => (this.#settle = resolve));
@@ -158,7 +167,12 @@ class Upload {
   async #write(connection: Connection, bytes: Uint8Array): Promise<void> {
     if (this.#head === undefined) this.#exchange.expireIn(snapshotStallMs, "the peer stopped accepting the snapshot");
     if (connection.write(bytes)) return;
+    const check = this.#clock.setTicker(() => {
+      if (this.#image.blocksWrites?.() !== true) return;
+      this.#exchange.fail(new Error("the peer is not accepting the snapshot, and the database needs its pages"));
+    }, snapshotBlockingStallMs);
     await new Promise<void>((resolve) => (this.#drained = resolve));
+    check.cancel();
   }
 
   #wake(): void {

@@ -24,6 +24,7 @@ import {
   incompatibleVersionText,
   introduction,
 } from "./peer-headers.ts";
+import { DripDetector } from "../http1/drip-detector.ts";
 import { connectionTimeoutMs } from "../http1/limits.ts";
 import { redialMs, streamAnswerMs, watchPeriodMs } from "./limits.ts";
 import type { PeerCounters } from "./metrics.ts";
@@ -61,6 +62,7 @@ export class StreamReader {
   readonly #parts: StreamReaderParts;
   readonly #causes: RateLimitedLogger;
   readonly #watch: Timer;
+  readonly #drip = new DripDetector();
   #exchange: HttpExchange | undefined;
   #decoder: StreamDecoder | undefined;
   #redial: Timer | undefined;
@@ -93,6 +95,7 @@ export class StreamReader {
     const { local, peerId, dialer, endpoint, picker } = this.#parts;
     const url = picker.pick();
     this.#dialedMs = dialer.clock.monotonic();
+    this.#drip.reset(this.#dialedMs);
     let refusal: ResponseHead | undefined;
     let refusalText = "";
     this.#exchange = dialer.send(
@@ -142,6 +145,7 @@ export class StreamReader {
   #receive(view: Uint8Array): void {
     const { counters } = this.#parts;
     counters.receivedBytes += view.length;
+    this.#drip.received(view.length, this.#receivedMs);
     try {
       this.#decoder?.push(copyBytes(view), this.#deliver);
     } catch (error) {
@@ -151,9 +155,14 @@ export class StreamReader {
   }
 
   readonly #deliver = (message: Message): void => {
+    this.#drip.reset(this.#receivedMs);
     if (this.isPaused || this.#isStopped || isLinkHeartbeat(message)) return;
     this.#parts.receive(message);
   };
+
+  get #receivedMs(): number {
+    return this.#exchange?.lastReceivedMs ?? 0;
+  }
 
   /** A stream that was established has ended: by the peer's will without an error. */
   #lost(error: Error | undefined): void {
@@ -213,12 +222,13 @@ export class StreamReader {
     this.#redial = clock.setTimer(() => this.#dial(), waitMs);
   }
 
-  /** Detects both a peer that accepts but never responds and a stream that has gone silent. */
+  /** Detects a peer that accepts but never responds, and a stream that has gone silent or never completes a message. */
   readonly #checkLife = (): void => {
     const exchange = this.#exchange;
-    if (exchange === undefined || exchange.isDialing) return;
+    const nowMs = this.#parts.dialer.clock.monotonic();
+    if (exchange === undefined || exchange.isDialing) return this.#drip.reset(nowMs);
     const limitMs = this.#decoder === undefined ? streamAnswerMs : connectionTimeoutMs;
-    if (this.#parts.dialer.clock.monotonic() - exchange.lastReceivedMs < limitMs) return;
+    if (nowMs - exchange.lastReceivedMs < limitMs && !this.#drip.isDripping(nowMs)) return;
     exchange.fail(new NetworkError("ETIMEDOUT", "i/o timeout"));
   };
 

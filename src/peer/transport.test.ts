@@ -355,7 +355,10 @@ test("a posted message without an answer is given up", async () => {
   expect(a.unreachable).toEqual([idB]);
 });
 
-test("a snapshot that its receiver does not take is given up, and its image released", async () => {
+test.each([
+  ["after a minute", false, snapshotStallMs],
+  ["within seconds if writes need its pages", true, 0],
+])("a snapshot that its receiver does not take is given up %s, and its image released", async (_, blocks, waitMs) => {
   const a = await start("a", idA);
   await listenSilently("b");
   a.transport.addPeer(idB, [urlOf("b")]);
@@ -369,10 +372,13 @@ test("a snapshot that its receiver does not take is given up, and its image rele
       if (readBytes > 2 << 20) network.stallTowards("b");
       return Promise.resolve(target.length);
     },
+    blocksWrites: () => blocks,
     close: (sent) => void closed.push(sent),
   };
   a.transport.sendSnapshot({ ...message(MessageType.Snap, idA, idB), snapshot: createSnapshot() }, image);
-  await clock.advance(snapshotStallMs + 5000);
+  await clock.advance(waitMs - waitMs / 10);
+  expect(closed).toEqual([]);
+  await clock.advance(waitMs / 10 + 5000);
   expect(closed).toEqual([false]);
   expect(a.snapshots).toEqual([{ peerId: idB, ok: false }]);
   expect(readBytes).toBeLessThan(4 << 20); // what nobody takes is not read either
@@ -500,6 +506,38 @@ test("whatever bytes come to the peer port, it answers or closes, and receives n
   );
   // An empty body is a valid message, but one to nobody.
   expect(b.received).toEqual([]);
+});
+
+test.each([
+  [1, true],
+  [1000, false],
+])("a stream message and a snapshot that advance by %d bytes a second are ended: %s", async (rate, isEnded) => {
+  const a = await start("a", idA);
+  const closed = new Set<Connection>();
+  const senders: Connection[] = [];
+  const begin = (connection: Connection, head: string): void => {
+    connection.setHandlers({ data() {}, end() {}, drained() {}, closed: () => closed.add(connection) });
+    // The length of a message of one MiB.
+    connection.write(Buffer.concat([Buffer.from(head), Uint8Array.of(0, 0, 0, 0, 0, 0x10, 0, 0)]));
+    senders.push(connection);
+  };
+  const fields = "X-Etcd-Cluster-ID: c1\r\nX-Server-Version: 3.6.0\r\nContent-Length: 9999999\r\n\r\n";
+  await network.host("b").listen({ host: "b", port: 2380 }, (connection) => {
+    const data = (request: Uint8Array): void => {
+      if (senders.length === 1 && Buffer.from(request).includes("/stream/message"))
+        begin(connection, `HTTP/1.1 200 OK\r\n${fields}`);
+    };
+    connection.setHandlers({ data, end() {}, drained() {}, closed() {} });
+  });
+  const upload = await network.host("b").connect({ host: "a", port: 2380 });
+  begin(upload, `POST /raft/snapshot HTTP/1.1\r\nHost: a\r\n${fields}`);
+  a.transport.addPeer(idB, [urlOf("b")]);
+  for (let second = 0; second < 25; second++) {
+    await clock.advance(1000);
+    if (second === 15) expect([senders.length, closed.size]).toEqual([2, 0]);
+    for (const sender of senders) sender.write(new Uint8Array(rate));
+  }
+  expect(closed.size).toBe(isEnded ? 2 : 0);
 });
 
 test("a garbled stream is dropped and dialed again", async () => {

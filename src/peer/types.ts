@@ -61,6 +61,8 @@ export interface SnapshotImage {
   readonly size: number;
   /** Fills the start of `target` with bytes from `position` on; resolves to the count, short only at the end. */
   read(target: Uint8Array, position: number): Promise<number>;
+  /** Whether the image keeps so many free pages from being reused that the database approaches its quota. */
+  blocksWrites?(): boolean;
   /** @param sent - whether the peer accepted it. */
   close(sent: boolean): void;
 }

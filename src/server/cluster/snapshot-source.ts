@@ -23,12 +23,16 @@ import { type ConfState, createConfState, type Message } from "../../wire/raft/t
 const SENDING_MAX = 16;
 /** How long a receiver has to fetch what came after the snapshot. */
 const RELEASE_DELAY_MS = 30_000;
+/** Every commit frees a few pages, so an image that holds less is not the cause of a shortage. */
+const HARMLESS_BYTES_MAX = 1 << 20;
 
 export interface SnapshotSourceParts {
   readonly backend: Backend;
   readonly clock: Clock;
   readonly log: Logger;
   readonly memberId: bigint;
+  /** Infinity without a quota. */
+  readonly quotaBytes: number;
 }
 
 export class SnapshotSource {
@@ -75,7 +79,13 @@ export class SnapshotSource {
       { ...message, snapshot },
       {
         size: image.size,
-        read: (target, position) => image.read(target, position),
+        read: async (target, position) => {
+          const count = await image.read(target, position);
+          // The peer may take minutes to respond.
+          if (position + count === image.size) image.close();
+          return count;
+        },
+        blocksWrites: () => this.#pinsTooMuch(),
         close: (sent) => {
           image.close();
           if (sent)
@@ -84,6 +94,13 @@ export class SnapshotSource {
         },
       },
     );
+  }
+
+  /** Whether the free pages that open views keep from reuse exceed a quarter of the space that is left. */
+  #pinsTooMuch(): boolean {
+    const { backend, quotaBytes } = this.#parts;
+    const pinnedBytes = backend.sizeInUse - backend.sizeNeeded;
+    return pinnedBytes > Math.max(HARMLESS_BYTES_MAX, (quotaBytes - backend.sizeInUse) / 4);
   }
 
   #release(sent: boolean): void {
