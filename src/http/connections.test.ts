@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Server, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { eventually } from "../../test/support/eventually.ts";
+import { ClientBudget } from "../http2/client-budget.ts";
 import { VirtualClock } from "../platform/virtual/clock.ts";
 import { Scheduler } from "../platform/virtual/scheduler.ts";
 import type { Handler } from "./handler.ts";
@@ -14,7 +15,16 @@ const openHead = "GET /hello HTTP/1.1\r\nHost: x\r\n";
 const wholeRequest = `${openHead}\r\n`;
 const halfPosted = "POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n12345";
 
+let openResponses = 0;
+
 const pages = new Map<string, Handler>([
+  [
+    "/never",
+    (_request, response) => {
+      openResponses++;
+      response.on("close", () => openResponses--);
+    },
+  ],
   ["/hello", (_request, response) => sendText(response, "hello")],
   [
     "/echo",
@@ -45,6 +55,7 @@ interface Caller {
   /** All that was heard, when the connection has ended. */
   readonly closed: Promise<string>;
   isCutOff(): boolean;
+  leave(): void;
   /** Resolves when the server has read it. */
   say(text: string): Promise<void>;
   hear(text: string): Promise<void>;
@@ -60,6 +71,7 @@ async function call(firstWords: string): Promise<Caller> {
   const caller: Caller = {
     closed: new Promise((resolve) => socket.on("close", () => resolve(heard))),
     isCutOff: () => accepted.destroyed,
+    leave: () => void socket.destroy(),
     async say(text) {
       socket.write(text);
       await eventually("the server has read all", () => accepted.bytesRead === socket.bytesWritten);
@@ -126,4 +138,25 @@ test("destroy() ends a connection in the middle of its request", async () => {
   await busy.hear("12345");
   http.destroy();
   expect(await busy.closed).toMatch(/12345\r\n$/);
+});
+
+test("each pipelined response is closed once when the client leaves", async () => {
+  const caller = await call("GET /never HTTP/1.1\r\nHost: x\r\n\r\n".repeat(3));
+  await eventually("all are served", () => openResponses === 3);
+  caller.leave();
+  await eventually("the connection is closed", () => caller.isCutOff() && openResponses <= 0);
+  expect(openResponses).toBe(0);
+});
+
+test.each([
+  ["an incomplete head", `${openHead}X-Large: ${"x".repeat(200_000)}`],
+  ["a large head without its body", halfPosted.replace("Host", `X-Large: ${"x".repeat(200_000)}\r\nHost`)],
+  ["pipelined requests", `GET /never HTTP/1.1\r\nHost: x\r\n\r\n${wholeRequest.repeat(50)}`],
+])("a connection that holds the client budget with %s is evicted, and another is not", async (_, text) => {
+  const budget = new ClientBudget(new VirtualClock(scheduler), 200_000);
+  http.chargeTo(budget);
+  const other = await call(halfPosted);
+  const culprit = await call(text);
+  await scheduler.runFor(3000);
+  expect([culprit.isCutOff(), other.isCutOff(), budget.bytes]).toEqual([true, false, 0]);
 });

@@ -8,33 +8,31 @@
  * A client that sends its head byte by byte ("slowloris") holds its connection for a limited time only.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Duplex } from "node:stream";
+import type { ClientBudget } from "../http2/client-budget.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { ConnectionSlot } from "../platform/connection-limiter.ts";
+import { ConnectionHolder, type CountingSocket } from "./connection-holder.ts";
 
 /** How often the waiting ones are looked at; a head is given up at most this much late. */
 const checksPerTimeout = 20;
 const checkPeriodMaxMs = 1000;
-
-/** Node's sockets, TLS or not, count what they have read. */
-type CountingSocket = Duplex & { readonly bytesRead?: number };
+/** node:http starts every pipelined request that it reads. A client with more in flight is disconnected. */
+const pipelinedMax = 4096;
 
 interface Place {
+  readonly holder: ConnectionHolder;
+  /** The bytes of an incomplete head do not count as activity. */
+  readonly slot: ConnectionSlot | undefined;
   /**
    * When the head that is awaited began; undefined while a request is in flight or nothing of the next one has come.
    */
   awaitingSinceMs: number | undefined;
-  /** Requests without a response yet; more than one if they are pipelined. */
-  underWay: number;
-  /** What had been read when the connection became idle. */
-  idleAtBytes: number;
   /** What had been read at the last check. */
   checkedBytes: number;
-  /** The bytes of an incomplete head do not count as activity. */
-  readonly slot: ConnectionSlot | undefined;
 }
 
 export class HttpConnections {
+  budget: ClientBudget | undefined;
   readonly #clock: Clock;
   readonly #headTimeoutMs: number;
   readonly #places = new Map<CountingSocket, Place>();
@@ -53,27 +51,39 @@ export class HttpConnections {
 
   /** A socket that has just said something, or says its request once more. */
   add(socket: CountingSocket, slot: ConnectionSlot | undefined): void {
+    const awaitingSinceMs = this.#clock.monotonic();
     const known = this.#places.get(socket);
-    const counts = { underWay: 0, idleAtBytes: 0, checkedBytes: 0 };
-    this.#places.set(socket, { ...counts, awaitingSinceMs: this.#clock.monotonic(), slot: known?.slot ?? slot });
-    if (known !== undefined) return;
-    socket.once("close", () => this.#remove(socket));
+    if (known !== undefined) {
+      known.awaitingSinceMs = awaitingSinceMs;
+      known.holder.idleAtBytes = bytesRead(socket);
+      return;
+    }
+    const holder = new ConnectionHolder(socket);
+    this.#places.set(socket, { holder, slot, awaitingSinceMs, checkedBytes: 0 });
+    this.budget?.update(holder);
+    socket.once("close", () => this.#remove(socket, holder));
     const periodMs = Math.min(checkPeriodMaxMs, this.#headTimeoutMs / checksPerTimeout);
     this.#checking ??= this.#clock.setTicker(() => this.#check(), periodMs);
   }
 
-  /** The head of a request is complete. */
-  began({ socket }: IncomingMessage, response: ServerResponse): void {
+  /** The head of a request is complete. @param serve - calls its handler. */
+  began({ socket }: IncomingMessage, response: ServerResponse, serve: () => void): void {
     const place = this.#places.get(socket);
-    if (place === undefined) return;
+    if (place === undefined || socket.destroyed) return;
+    const { holder } = place;
+    if (holder.responses.size >= pipelinedMax) return void socket.destroy();
     place.awaitingSinceMs = undefined;
-    place.underWay++;
     place.slot?.touch();
+    holder.add(response);
     response.once("close", () => {
-      if (--place.underWay > 0) return;
-      place.idleAtBytes = bytesRead(socket);
+      holder.responses.delete(response);
+      if (holder.responses.size > 0) return;
+      if (holder.idleAtBytes !== undefined) holder.idleAtBytes = bytesRead(socket);
       if (this.#isClosing) socket.end();
     });
+    serve();
+    // An update visits every response of the connection. The budget polls a holder that it knows.
+    if (holder.responses.size <= 2) this.budget?.update(holder);
   }
 
   /** The socket speaks another protocol from here on; it is ended by {@link destroy} only. */
@@ -81,20 +91,23 @@ export class HttpConnections {
     const place = this.#places.get(socket);
     if (place === undefined) return;
     place.awaitingSinceMs = undefined;
-    place.underWay++;
+    place.holder.idleAtBytes = undefined;
   }
 
   /** Closes idle connections now, and the rest after their response. */
   close(): void {
     this.#isClosing = true;
-    for (const [socket, place] of this.#places) if (place.underWay === 0) socket.destroy();
+    for (const [socket, place] of this.#places) if (!isBusy(place)) socket.destroy();
   }
 
   destroy(): void {
     for (const socket of this.#places.keys()) socket.destroy();
   }
 
-  #remove(socket: CountingSocket): void {
+  #remove(socket: CountingSocket, holder: ConnectionHolder): void {
+    // node:http closes only the response that has the socket, so the calls of pipelined requests would never end.
+    for (const response of holder.responses.keys()) if (response.socket === null) response.emit("close");
+    this.budget?.remove(holder);
     this.#places.delete(socket);
     if (this.#places.size > 0) return;
     this.#checking?.cancel();
@@ -104,16 +117,21 @@ export class HttpConnections {
   #check(): void {
     const nowMs = this.#clock.monotonic();
     for (const [socket, place] of this.#places) {
-      if (place.underWay > 0 && bytesRead(socket) > place.checkedBytes) place.slot?.touch();
-      place.checkedBytes = bytesRead(socket);
-      if (place.underWay > 0) continue;
-      if (place.awaitingSinceMs === undefined) {
-        if (bytesRead(socket) > place.idleAtBytes) place.awaitingSinceMs = nowMs;
+      this.budget?.update(place.holder);
+      if (isBusy(place)) {
+        if (bytesRead(socket) > place.checkedBytes) place.slot?.touch();
+      } else if (place.awaitingSinceMs === undefined) {
+        if (place.holder.partialHeadBytes > 0) place.awaitingSinceMs = nowMs;
       } else if (nowMs - place.awaitingSinceMs > this.#headTimeoutMs) {
         socket.destroy();
       }
+      place.checkedBytes = bytesRead(socket);
     }
   }
+}
+
+function isBusy({ holder }: Place): boolean {
+  return holder.responses.size > 0 || holder.idleAtBytes === undefined;
 }
 
 function bytesRead(socket: CountingSocket): number {

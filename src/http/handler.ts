@@ -16,7 +16,12 @@ export interface HandlerRequest {
   readonly url?: string | undefined;
   /** Names in lower case; `host` is there under HTTP/2 too. */
   readonly headers: IncomingHttpHeaders;
-  readonly socket: { readonly remoteAddress?: string | undefined; readonly remotePort?: number | undefined };
+  readonly socket: {
+    readonly remoteAddress?: string | undefined;
+    readonly remotePort?: number | undefined;
+    /** Only for HTTP/1, whose responses cannot be aborted separately. */
+    destroy?(): unknown;
+  };
   /** @param listener - receives and owns the chunks of the body; without one the body is dropped. */
   on(event: "data", listener: (chunk: Buffer) => void): unknown;
   on(event: "end", listener: () => void): unknown;
@@ -37,6 +42,8 @@ export interface HandlerResponse {
   readonly useChunkedEncodingByDefault?: boolean;
   /** Whether `write` adds the framing of a chunk. */
   chunkedEncoding?: boolean;
+  /** Set by a handler that charges {@link writableLength} to the client budget itself. */
+  isCharged?: boolean;
   /** Bytes that wait for the client. */
   readonly writableLength: number;
   /** @param event - `close`: complete, or the client is gone. Once. */

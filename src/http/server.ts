@@ -5,9 +5,11 @@
 import { createServer, ServerResponse, type IncomingMessage, type Server } from "node:http";
 import type { Duplex } from "node:stream";
 import { normalizeUrlPath } from "../base/url-path.ts";
+import type { ClientBudget } from "../http2/client-budget.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Connection, TlsIdentity } from "../platform/network.ts";
 import { answeredByRules, type AccessRules } from "./access.ts";
+import { headBytesMax } from "./connection-holder.ts";
 import { HttpConnections } from "./connections.ts";
 import { completeHead } from "./bare-lf.ts";
 import type { Handler, HandlerRequest, HandlerResponse } from "./handler.ts";
@@ -15,8 +17,6 @@ import { notFound, redirect, refuseWithoutHost, sendError } from "./responses.ts
 
 /** From the first byte of a request to the end of its head: etcd's `ReadHeaderTimeout`. */
 const headTimeoutMs = 5 * 60_000;
-/** Largest header of a request, Go's default. */
-const headerBytesMax = 1024 * 1024;
 
 /** Path prefixes of old API versions → what they mean now. */
 const formerPrefix = "/v3beta/";
@@ -64,7 +64,7 @@ export class HttpServer {
     this.#connections = new HttpConnections(options.clock, headTimeoutMs);
     this.#clock = options.clock;
     const settings = {
-      maxHeaderSize: headerBytesMax,
+      maxHeaderSize: headBytesMax,
       keepAliveTimeout: 0,
       requireHostHeader: false,
       // Node.js 26 consumes the body of a request that it upgrades, so such a request could not be parsed again.
@@ -72,10 +72,11 @@ export class HttpServer {
         this.#server.listenerCount("upgrade") > 0 && isWebSocket(request),
     };
     this.#server = createServer(settings, (request, response) => {
-      this.#connections.began(request, response);
-      this.#date(response);
-      if (request.httpVersion === "1.1" && request.headers.host === undefined) refuseWithoutHost(response);
-      else this.serve(request, response, this.#identities.get(request.socket));
+      this.#connections.began(request, response, () => {
+        this.#date(response);
+        if (request.httpVersion === "1.1" && request.headers.host === undefined) refuseWithoutHost(response);
+        else this.serve(request, response, this.#identities.get(request.socket));
+      });
     });
     if (options.upgrades !== undefined || this.#isOpening) {
       this.#server.on("upgrade", (request: IncomingMessage, socket: Duplex, head: Uint8Array) =>
@@ -91,6 +92,11 @@ export class HttpServer {
     const waiting = [...this.#waiting.values()];
     this.#waiting.clear();
     for (const serve of waiting) serve();
+  }
+
+  /** Charges the memory of connections to this budget from now on. */
+  chargeTo(budget: ClientBudget): void {
+    this.#connections.budget = budget;
   }
 
   /** Whether there is a handler for this exact path. @param target - path and query. */

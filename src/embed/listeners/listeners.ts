@@ -109,6 +109,7 @@ export class Listeners {
   /** Starts serving the waiting connections and all new ones. */
   serve(service: Service): void {
     this.#service = service;
+    if (service.grpc !== undefined) service.http?.chargeTo(service.grpc.budget);
     for (const connection of this.#waiting.splice(0)) this.#dispatch(connection, service);
     if (service.callsWait !== true) this.#pending.release((client, bytes) => serveHttp2(client, bytes, service));
   }

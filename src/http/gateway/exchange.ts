@@ -51,6 +51,8 @@ export interface GatewayRequest {
   readonly remote: Address;
   /** Paused while earlier parts of the body are being decoded. */
   readonly body: Pausable;
+  /** Received bytes that have not been passed on yet. */
+  readonly pendingBytes?: () => number;
 }
 
 /** Where the answer goes: `whole`, or `open`, any number of `write` and `close`. Ignored once the client is gone. */
@@ -105,7 +107,7 @@ export class GatewayExchange {
     const holder = (this.#holder = new ExchangeHolder(grpc.budget, {
       remote: request.remote,
       path: request.path,
-      requestBytes: () => this.#splitter.heldBytes,
+      requestBytes: () => this.#splitter.heldBytes + (request.pendingBytes?.() ?? 0),
       unencodedBytes: () => this.#writer.queuedBytes,
       unsentBytes: () => output.bufferedBytes,
       abort: () => this.#abort(),
@@ -194,6 +196,11 @@ export class GatewayExchange {
       if (this.#meter.spend(part.length / scanBytesPerUnit)) yield;
     }
     this.#holder.transferred(bytes.length);
+  }
+
+  /** Bytes arrived that may have changed `pendingBytes` or the output's `bufferedBytes`. */
+  received(bytes: number): void {
+    this.#holder.transferred(bytes);
   }
 
   /** The body is complete. */

@@ -9,7 +9,8 @@ const waitingBytesMax = 64 * 1024;
 
 export function gatewayHandler(context: GatewayContext): Handler {
   return (request, response, url) => {
-    const output = new HttpOutput(response);
+    response.isCharged = true;
+    const output = new HttpOutput(response, request.socket);
     const exchange = new GatewayExchange(
       context,
       {
@@ -34,12 +35,14 @@ export function remoteOf({ socket }: Pick<HandlerRequest, "socket">): Address {
 
 class HttpOutput implements GatewayOutput {
   readonly #response: HandlerResponse;
+  readonly #socket: HandlerRequest["socket"];
   /** What remains of a chunk that takes several writes. */
   #chunkBytesLeft = 0;
   #chunkHead = "";
   readonly beginChunk: ((bytes: number) => void) | undefined;
 
-  constructor(response: HandlerResponse) {
+  constructor(response: HandlerResponse, socket: HandlerRequest["socket"]) {
+    this.#socket = socket;
     this.#response = response;
     if (response.useChunkedEncodingByDefault !== true) return;
     this.beginChunk = (bytes) => {
@@ -80,6 +83,8 @@ class HttpOutput implements GatewayOutput {
 
   abort(): void {
     this.#response.destroy();
+    // A pipelined response would keep its text until the earlier ones have been read.
+    this.#socket.destroy?.();
   }
 
   get bufferedBytes(): number {

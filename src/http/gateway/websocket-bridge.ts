@@ -66,27 +66,27 @@ function serve(context: GatewayContext, { request, socket, head, path }: Opened)
   }
   const authorization = authorizationOf(request);
   if (authorization !== undefined) headers["authorization"] = authorization;
-  const output = new FrameOutput(socket);
-  const exchange = new GatewayExchange(
+  const { read, pendingBytes } = frameReceiver(context, socket, () => exchange);
+  const exchange: GatewayExchange = new GatewayExchange(
     context,
-    { method: "POST", path, headers, remote: remoteOf(request), body: socket },
-    output,
+    { method: "POST", path, headers, remote: remoteOf(request), body: socket, pendingBytes },
+    new FrameOutput(socket),
   );
-  const read = frameReceiver(context, socket, exchange);
   socket.on("data", read);
   socket.on("drain", () => exchange.drained());
   socket.on("error", () => socket.destroy()); // a client that is gone; `close` follows
-  socket.on("end", () => socket.end());
+  // A client that has closed its side cannot be relied on to read what waits.
+  socket.on("end", () => (socket.writableLength > 0 ? socket.destroy() : socket.end()));
   socket.on("close", () => exchange.gone());
   if (head.length > 0) read(head);
 }
 
-/** @returns the handler for received bytes. */
+/** @returns the handler for received bytes, and the size of the incomplete message. */
 function frameReceiver(
   { clock, grpc }: GatewayContext,
   socket: Duplex,
-  exchange: GatewayExchange,
-): (chunk: Uint8Array) => void {
+  exchange: () => GatewayExchange,
+): { read: (chunk: Uint8Array) => void; pendingBytes: () => number } {
   const slicer = slicerOf(clock);
   const queue = new JobQueue(slicer, "JSON decoding", socket);
   const body: Uint8Array[] = [];
@@ -110,13 +110,14 @@ function frameReceiver(
         if (!(error instanceof WebSocketError)) throw error;
         closeCode = error.code;
       }
-      for (const bytes of body.splice(0)) yield* exchange.read(bytes);
+      for (const bytes of body.splice(0)) yield* exchange().read(bytes);
+      exchange().received(part.length);
       if (slicer.meter.spend(part.length / readBytesPerUnit)) yield;
     }
     if (closeCode !== undefined && socket.writable) socket.end(encodeClose(closeCode));
   }
   socket.on("close", () => queue.close());
-  return (chunk) => queue.add(read(chunk));
+  return { read: (chunk) => queue.add(read(chunk)), pendingBytes: () => reader.heldBytes };
 }
 
 class FrameOutput implements GatewayOutput {
@@ -149,7 +150,7 @@ class FrameOutput implements GatewayOutput {
       this.#line = lines.pop() ?? "";
       for (const line of lines) this.#send(line);
     }
-    return !this.#socket.writableNeedDrain;
+    return this.#socket.writable && !this.#socket.writableNeedDrain;
   }
 
   close(): void {
@@ -163,7 +164,7 @@ class FrameOutput implements GatewayOutput {
   }
 
   get bufferedBytes(): number {
-    return this.#socket.writableLength;
+    return this.#socket.writableLength + this.#line.length;
   }
 
   #send(line: string, isFinal = true): void {

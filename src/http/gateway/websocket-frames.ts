@@ -48,6 +48,11 @@ export class FrameReader {
     this.#messageBytesMax = messageBytesMax;
   }
 
+  /** The memory of the incomplete frame and message. */
+  get heldBytes(): number {
+    return this.#waitingBytes + this.#fragments.length;
+  }
+
   /** @throws {WebSocketError} when the connection must be closed. */
   push(chunk: Uint8Array): void {
     this.#chunks.push(chunk);
@@ -55,6 +60,8 @@ export class FrameReader {
     if (this.#waitingBytes < this.#neededBytes) return;
     this.#input = Buffer.concat(this.#chunks, this.#waitingBytes);
     while (this.#frame());
+    // A copy, so that a short rest does not keep the frames before it in memory.
+    if (this.#input.length < this.#waitingBytes) this.#input = Buffer.from(this.#input);
     this.#chunks = [this.#input];
     this.#waitingBytes = this.#input.length;
   }
