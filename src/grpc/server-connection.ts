@@ -87,6 +87,8 @@ export class ServerConnection implements SessionOwner {
   readonly onHandled: HandledListener | undefined;
   readonly onSent: SentListener | undefined;
   readonly notes: { client: unknown } = { client: undefined };
+  /** See stream-limit.ts. */
+  refusesStreams = false;
   readonly #shared: ServerShared;
   readonly #pings: PingPolicy;
   readonly #head = new RequestHead();
@@ -135,6 +137,7 @@ export class ServerConnection implements SessionOwner {
   // ---- New streams -----------------------------------------------------------------------------------------------
 
   accept(session: Http2Session, id: number, list: HeaderList, end: boolean): void {
+    if (this.refusesStreams) return session.rejectStream(id, ErrorCode.refusedStream);
     const head = this.#head;
     head.read(list);
     if (!head.valid) {

@@ -8,9 +8,9 @@ import { ClientBudget, type EvictionListener } from "../http2/client-budget.ts";
 import { InputBudget } from "../http2/input.ts";
 import { type Http2Limits, defaultLimits } from "../http2/limits.ts";
 import { BufferPool, FlushQueue } from "../http2/output.ts";
-import type { Http2Stream } from "../http2/stream.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { Connection } from "../platform/network.ts";
+import { slicerOf } from "../platform/slicer.ts";
 import { methodTypes } from "../wire/gen/schema.ts";
 import { messageType } from "../wire/message-type.ts";
 import type {
@@ -23,8 +23,8 @@ import type {
   UnaryHandler,
 } from "./calls.ts";
 import { DeadlineQueue } from "./deadline-queue.ts";
-import { ServerCall } from "./server-call.ts";
 import { type ConnectionService, type Route, ServerConnection, type ServerShared } from "./server-connection.ts";
+import { limitStreams } from "./stream-limit.ts";
 
 /** Limits and times of a server; every one has etcd's or a stated default. */
 export interface GrpcServerOptions {
@@ -56,8 +56,6 @@ export interface GrpcServerOptions {
 
 const defaultMaxReceiveBytes = 2 * 1024 * 1024;
 const defaultMaxSendBytes = 0x7fff_ffff;
-/** An open stream with its call. */
-const streamBytes = 2048;
 const defaultMaxHeldBytes = 512 * 1024 * 1024;
 const defaultKeepaliveMinTimeMs = 5000;
 const unsetKeepaliveMinTimeMs = 300_000;
@@ -84,6 +82,7 @@ export class GrpcServer {
   #drained: (() => void) | undefined = undefined;
   #closed = false;
   #holdsWindows = false;
+  #isLimitingStreams = false;
 
   constructor(options: GrpcServerOptions) {
     const limits: Http2Limits = { ...defaultLimits, ...options.limits };
@@ -243,22 +242,11 @@ export class GrpcServer {
   #check(): void {
     const nowMs = this.#shared.clock.monotonic();
     for (const connection of this.#connections) connection.check(nowMs);
-    this.#limitStreams();
-  }
-
-  /** Evicts from the connections with the most streams: first those that have sent no request, then the newest. */
-  #limitStreams(): void {
-    const sessions = [...this.#connections].map(({ session }) => session).filter(({ closing }) => !closing);
-    let excess = sessions.reduce((sum, { streamCount }) => sum + streamCount, 0) - this.budget.limitBytes / streamBytes;
-    if (excess <= 0) return;
-    for (const session of sessions.sort((a, b) => b.streamCount - a.streamCount)) {
-      const streams = session.streams.open.all();
-      streams.sort((a, b) => Number(hasRequest(a)) - Number(hasRequest(b)) || b.id - a.id);
-      for (const stream of streams) {
-        if (excess-- <= 0) return;
-        if (!stream.closed) this.budget.evict(stream, "streams");
-      }
-    }
+    if (this.#isLimitingStreams) return;
+    this.#isLimitingStreams = true;
+    const slicer = slicerOf(this.#shared.clock);
+    const steps = limitStreams(this.#connections, this.budget, slicer.meter);
+    slicer.start("client eviction", steps, () => (this.#isLimitingStreams = false));
   }
 
   #connectionClosed(connection: ServerConnection): void {
@@ -268,8 +256,4 @@ export class GrpcServer {
     this.#checking = undefined;
     this.#drained?.();
   }
-}
-
-function hasRequest(stream: Http2Stream): boolean {
-  return stream instanceof ServerCall ? stream.receivedMessages > 0 : stream.receivedEnd;
 }

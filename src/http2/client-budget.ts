@@ -2,18 +2,21 @@
  * The memory that a server holds for its clients, and the eviction of those that do not release it. Streams, connections
  * and gateway requests are all {@link Holder}s. See docs/internals/isolation.md.
  *
- *     0 ──────────── 1/2 ──────────── 3/4 ───────────────── 7/8 ───────────────────── 3/2 of the limit
- *                     short backlogs   stalled holders       only small responses;     any holder is evicted
+ *     0 ──────────── 1/2 ──────────── 3/4 ───────────────── 7/8 ───────────────────── the limit and its slack
+ *                     short backlogs   stalled holders       only small responses;     any stream is evicted
  *                     only             are evicted           after 3 s, any holder     immediately
  *
  * Responses start to wait at the level at which eviction starts, so a client never waits while nothing is evicted.
  */
+import type { Steps } from "../base/steps.ts";
 import type { Address } from "../platform/address.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { TlsIdentity } from "../platform/network.ts";
+import { type Slicer, slicerOf } from "../platform/slicer.ts";
 
 /** What the holder kept from other clients: memory, database pages, or a place among the open streams. */
-export type EvictionReason = "memory" | "database" | "streams";
+export const evictionReasons = ["memory", "database", "streams"] as const;
+export type EvictionReason = (typeof evictionReasons)[number];
 
 export interface Holder {
   readonly remote: Address;
@@ -50,10 +53,13 @@ const crowdedShare = 1 / 2;
 const evictedToShare = 5 / 8;
 const pressureShare = 3 / 4;
 const fullShare = 7 / 8;
-const ceilingShare = 3 / 2;
 /** Evicting the last stalled holders would not help anyone. */
 const harmlessShare = 1 / 16;
 const fullChecksMax = 30;
+/** Lets a short burst pass a small limit. */
+const slackBytesMax = 16 * 1024 * 1024;
+/** The work of ending one stream. */
+export const evictionUnits = 8;
 
 /** A response up to this size never waits for memory, and a holder of no more is evicted last. */
 const reserveBytes = 16 * 1024;
@@ -71,17 +77,24 @@ export class ClientBudget {
   readonly evictions: Record<EvictionReason, number> = { memory: 0, database: 0, streams: 0 };
   onEvicted: EvictionListener | undefined;
   readonly #clock: Clock;
+  readonly #slicer: Slicer;
+  readonly #ceilingBytes: number;
   readonly #accounts = new Map<Holder, Account>();
   readonly #references = new Map<Uint8Array, number>();
   /** The part of `bytes` in socket buffers. Each connection has its own limit, so the ceiling excludes it. */
   #connectionBytes = 0;
   #fullChecks = 0;
   #ticker: Timer | undefined;
-  #isEvicting = false;
+  #isChecking = false;
+  #isEnforcing = false;
+  /** The next streams to evict at the ceiling, last first. Each check discards it. */
+  #victims: Holder[] = [];
 
   constructor(clock: Clock, limitBytes: number) {
     this.#clock = clock;
+    this.#slicer = slicerOf(clock);
     this.limitBytes = limitBytes;
+    this.#ceilingBytes = limitBytes + Math.min(limitBytes / 2, slackBytesMax);
   }
 
   /**
@@ -123,11 +136,10 @@ export class ClientBudget {
     if (account === undefined) {
       if (sizeOf(holder) === 0) return;
       this.#accounts.set(holder, (account = { chargedBytes: 0, progressBytes: 0, idleChecks: 0 }));
-      this.#ticker ??= this.#clock.setTicker(() => this.#check(), checkPeriodMs);
+      this.#ticker ??= this.#clock.setTicker(() => this.#startCheck(), checkPeriodMs);
     }
     this.#charge(holder, account, holder.heldBytes);
-    const streamBytes = holder.path === undefined ? 0 : this.bytes - this.#connectionBytes;
-    if (streamBytes > this.limitBytes * ceilingShare) this.#enforceCeiling();
+    if (holder.path !== undefined && this.#exceedsCeiling) this.#enforceCeiling(holder);
   }
 
   /** The holder has ended. */
@@ -154,6 +166,10 @@ export class ClientBudget {
     return this.bytes > this.limitBytes * share;
   }
 
+  get #exceedsCeiling(): boolean {
+    return this.bytes - this.#connectionBytes > this.#ceilingBytes;
+  }
+
   #charge(holder: Holder, account: Account, bytes: number): void {
     const change = bytes - account.chargedBytes;
     account.chargedBytes = bytes;
@@ -161,61 +177,93 @@ export class ClientBudget {
     if (holder.path === undefined) this.#connectionBytes += change;
   }
 
-  #check(): void {
-    for (const [holder, account] of this.#accounts) {
-      this.#charge(holder, account, holder.heldBytes);
-      if (sizeOf(holder) === 0) this.#accounts.delete(holder);
-      account.progressBytes += holder.takeProgress();
-      if (account.progressBytes < progressBytesMin) account.idleChecks++;
-      else account.progressBytes = account.idleChecks = 0;
+  #startCheck(): void {
+    this.#victims = [];
+    if (this.#accounts.size === 0) {
+      this.#ticker?.cancel();
+      this.#ticker = undefined;
     }
-    if (this.#exceeds(pressureShare)) this.#evictStalled();
-    this.#fullChecks = this.#exceeds(fullShare) ? this.#fullChecks + 1 : 0;
-    if (this.#fullChecks >= fullChecksMax) {
-      this.#evictWhile([...this.#accounts.keys()], () => this.#exceeds(pressureShare));
-    }
-    if (this.#accounts.size > 0) return;
-    this.#ticker?.cancel();
-    this.#ticker = undefined;
+    if (this.#isChecking) return;
+    this.#isChecking = true;
+    this.#slicer.start("client eviction", this.#check(), () => (this.#isChecking = false));
   }
 
-  #evictStalled(): void {
-    const stalled = [...this.#accounts.keys()].filter((holder) => this.stalledMs(holder) >= stallMs);
-    let stalledBytes = stalled.reduce((sum, holder) => sum + sizeOf(holder), 0);
-    this.#evictWhile(stalled, (next) => {
-      const helps = stalledBytes > this.limitBytes * harmlessShare;
-      stalledBytes -= sizeOf(next);
-      return helps && this.#exceeds(evictedToShare);
-    });
-  }
-
-  #enforceCeiling(): void {
-    if (this.#isEvicting) return;
-    for (const [holder, account] of this.#accounts) this.#charge(holder, account, holder.heldBytes);
-    const streams = [...this.#accounts.keys()].filter((holder) => holder.path !== undefined);
-    this.#evictWhile(streams, () => this.bytes - this.#connectionBytes > this.limitBytes);
-  }
-
-  /** The order: stalled holders first, streams before connections, small holders last; then the idlest, then the largest. */
-  #evictWhile(holders: readonly Holder[], isNeeded: (next: Holder) => boolean): void {
-    const ranked = holders.map((holder) => {
-      const bytes = sizeOf(holder);
-      const idleMs = Math.min(this.stalledMs(holder), stallMs);
-      const group = (idleMs < stallMs ? 3 : 0) + (isReserved(bytes) ? 2 : holder.path === undefined ? 1 : 0);
-      return { holder, group, idleMs, bytes };
-    });
-    ranked.sort((a, b) => a.group - b.group || b.idleMs - a.idleMs || b.bytes - a.bytes);
-    this.#isEvicting = true;
-    try {
-      for (const { holder } of ranked) {
-        // It may have ended with its connection.
-        if (!this.#accounts.has(holder)) continue;
-        if (!isNeeded(holder)) return;
-        this.evict(holder, "memory");
+  *#check(): Steps<void> {
+    const stalled: Holder[] = [];
+    let stalledBytes = 0;
+    for (const holder of Array.from(this.#accounts.keys())) {
+      this.#sample(holder);
+      if (this.stalledMs(holder) >= stallMs) {
+        stalled.push(holder);
+        stalledBytes += sizeOf(holder);
       }
-    } finally {
-      this.#isEvicting = false;
+      if (this.#slicer.meter.spend(1 / 2)) yield;
     }
+    if (this.#exceeds(pressureShare)) {
+      yield* this.#evictWhile(stalled, (next) => {
+        const helps = stalledBytes > this.limitBytes * harmlessShare;
+        stalledBytes -= sizeOf(next);
+        return helps && this.#exceeds(evictedToShare);
+      });
+    }
+    this.#fullChecks = this.#exceeds(fullShare) ? this.#fullChecks + 1 : 0;
+    if (this.#fullChecks < fullChecksMax) return;
+    yield* this.#evictWhile(this.#accounts.keys(), () => this.#exceeds(pressureShare));
+  }
+
+  #sample(holder: Holder): void {
+    const account = this.#accounts.get(holder);
+    if (account === undefined) return;
+    this.#charge(holder, account, holder.heldBytes);
+    if (sizeOf(holder) === 0) this.#accounts.delete(holder);
+    account.progressBytes += holder.takeProgress();
+    if (account.progressBytes < progressBytesMin) account.idleChecks++;
+    else account.progressBytes = account.idleChecks = 0;
+  }
+
+  *#evictWhile(holders: Iterable<Holder>, isNeeded: (next: Holder) => boolean): Steps<void> {
+    for (const holder of this.#ranked(holders)) {
+      // It may have ended meanwhile.
+      if (!this.#accounts.has(holder)) continue;
+      if (!isNeeded(holder)) return;
+      this.evict(holder, "memory");
+      if (this.#slicer.meter.spend(evictionUnits)) yield;
+    }
+  }
+
+  /** Evicts no more than the growth that caused the call, so it needs no slices. */
+  #enforceCeiling(grown: Holder): void {
+    if (this.#isEnforcing) return;
+    this.#isEnforcing = true;
+    // Evicting others could not make it fit.
+    if (sizeOf(grown) > this.#ceilingBytes) this.evict(grown, "memory");
+    if (this.#victims.length === 0) {
+      for (const [holder, account] of this.#accounts) this.#charge(holder, account, holder.heldBytes);
+      this.#victims = this.#ranked(this.#accounts.keys()).reverse();
+    }
+    while (this.#victims.length > 0 && this.#exceedsCeiling) {
+      const holder = this.#victims.pop()!;
+      if (holder.path !== undefined && this.#accounts.has(holder)) this.evict(holder, "memory");
+    }
+    this.#isEnforcing = false;
+  }
+
+  /**
+   * The order of eviction: stalled holders first; within them and within the rest, streams, connections, then small holders;
+   * then the idlest, then the largest. It takes linear time.
+   */
+  #ranked(holders: Iterable<Holder>): Holder[] {
+    const ranks = new Map<number, Holder[]>();
+    for (const holder of holders) {
+      const bytes = sizeOf(holder);
+      const untilStalledMs = Math.max(0, stallMs - this.stalledMs(holder));
+      const group = (untilStalledMs > 0 ? 3 : 0) + (isReserved(bytes) ? 2 : Number(holder.path === undefined));
+      const rank = (group * 2 * stallMs + untilStalledMs) * 64 + Math.clz32(bytes);
+      const equals = ranks.get(rank);
+      if (equals === undefined) ranks.set(rank, [holder]);
+      else equals.push(holder);
+    }
+    return [...ranks].sort(([a], [b]) => a - b).flatMap(([, equals]) => equals);
   }
 }
 

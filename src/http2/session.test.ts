@@ -331,7 +331,7 @@ test("settings that change the windows of all streams again and again count once
   expect(sent.reduce((sum, { payload }) => sum + payload.length, 0)).toBeLessThanOrEqual(70_000);
 });
 
-test("above the limit on open streams, the connection with the most loses its newest", async () => {
+test("above the limit on open streams, the connection with the most loses some", async () => {
   const peer = new RawPeer({ maxHeldBytes: 300_000 });
   await peer.open(peer.headers(1));
   const [near, far] = connectionPair(peer.clock);

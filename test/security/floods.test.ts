@@ -119,13 +119,17 @@ function flood(countMax: number, piece: (n: number) => Uint8Array): Promise<Outc
 
 const reset = (id: number): Uint8Array => frame(FrameType.resetStream, 0, id, uint32(ErrorCode.cancel));
 
-describe("cut off with ENHANCE_YOUR_CALM", () => {
-  test("rapid reset: streams opened and reset at once (CVE-2023-44487)", async () => {
-    const peer = new Requests();
-    const outcome = await flood(200_000, (n) => Buffer.concat([peer.headers(2 * n + 1), reset(2 * n + 1)]));
-    expectCutOff(outcome);
+test("rapid reset: streams opened and reset at once (CVE-2023-44487)", { timeout: 4 * patienceMs }, async () => {
+  const peer = new Requests();
+  const others = withClient(server.endpoint, async (client) => {
+    for (let n = 0; n < 50; n++) await put(client, "b", `${n}`);
   });
+  const outcome = await flood(200_000, (n) => Buffer.concat([peer.headers(2 * n + 1), reset(2 * n + 1)]));
+  await others;
+  expect(outcome).toEqual({ isCutOff: false, code: undefined });
+});
 
+describe("cut off with ENHANCE_YOUR_CALM", () => {
   test("made you reset: streams that the member is made to reset itself (CVE-2025-8671)", async () => {
     const peer = new Requests();
     const zero = (id: number): Uint8Array => frame(FrameType.windowUpdate, 0, id, uint32(0));
@@ -245,7 +249,8 @@ test("requests of two megabytes on every stream, none of them complete", { timeo
   const outcome = await flood(60_000, (n) =>
     Buffer.concat([peer.headers(2 * n + 1), frame(FrameType.data, 0, 2 * n + 1, start)]),
   );
-  expectCutOff(outcome);
+  // Streams are evicted; the connection stays.
+  expect(outcome).toEqual({ isCutOff: false, code: undefined });
 });
 
 test("many clients that ask and never read", { timeout: 4 * patienceMs }, async () => {

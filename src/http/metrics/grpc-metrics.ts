@@ -1,6 +1,6 @@
 /** Metrics of the gRPC server, with the names of Go's grpc-prometheus. */
 import type { MethodStats } from "../../grpc/calls.ts";
-import type { ClientBudget } from "../../http2/client-budget.ts";
+import { type ClientBudget, evictionReasons } from "../../http2/client-budget.ts";
 import { Code } from "../../wire/errors.ts";
 import type { MetricsRegistry, Sample } from "./registry.ts";
 
@@ -89,7 +89,7 @@ export function registerGrpcMetrics(
   registry.counter(
     "quorate_client_evictions_total",
     "Streams and connections that were ended because other clients needed their memory, database pages or stream slots.",
-    () => Object.entries(server.budget.evictions).map(([reason, value]) => ({ labels: { reason }, value })),
+    () => evictionReasons.map((reason) => ({ labels: { reason }, value: server.budget.evictions[reason] })),
   );
 }
 

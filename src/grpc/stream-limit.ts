@@ -1,0 +1,41 @@
+/** Bounds the number of open streams of a server. Each takes memory, whatever its client sends or reads. */
+import type { Steps, WorkMeter } from "../base/steps.ts";
+import { type ClientBudget, evictionUnits } from "../http2/client-budget.ts";
+import type { Http2Stream } from "../http2/stream.ts";
+import { ServerCall } from "./server-call.ts";
+import type { ServerConnection } from "./server-connection.ts";
+
+/** An open stream with its call. */
+const streamBytes = 2048;
+
+/**
+ * Evicts the streams above the limit from the connections that have the most, starting with streams that have sent no
+ * request. Meanwhile, connections with more than the average open no further streams.
+ */
+export function* limitStreams(all: Iterable<ServerConnection>, budget: ClientBudget, meter: WorkMeter): Steps<void> {
+  const connections = [...all].filter(({ session }) => !session.closing);
+  const count = connections.reduce((sum, { session }) => sum + session.streamCount, 0);
+  let excess = count - budget.limitBytes / streamBytes;
+  if (excess <= 0) return;
+  connections.sort((a, b) => b.session.streamCount - a.session.streamCount);
+  for (const connection of connections) {
+    connection.refusesStreams = connection.session.streamCount >= count / connections.length;
+  }
+  for (const { session } of connections) {
+    const streams = excess > 0 ? session.streams.open.all().reverse() : [];
+    for (const sparesRequests of [true, false]) {
+      for (let index = 0; index < streams.length && excess > 0; index++) {
+        const stream = streams[index];
+        const isEvicted = !stream.closed && !(sparesRequests && hasRequest(stream));
+        if (isEvicted) budget.evict(stream, "streams");
+        excess -= Number(isEvicted);
+        if (meter.spend(isEvicted ? evictionUnits : 1 / 4)) yield;
+      }
+    }
+  }
+  for (const connection of connections) connection.refusesStreams = false;
+}
+
+function hasRequest(stream: Http2Stream): boolean {
+  return stream instanceof ServerCall ? stream.receivedMessages > 0 : stream.receivedEnd;
+}
