@@ -1,7 +1,7 @@
 /** Test doubles for the protocol layers: a clock that tests move, and a pair of connections without a network. */
 import type { Clock, Timer } from "../../src/platform/clock.ts";
 import type { Address } from "../../src/platform/address.ts";
-import type { Connection, ConnectionHandlers, NetworkError } from "../../src/platform/network.ts";
+import type { Connection, ConnectionHandlers, NetworkError, TlsIdentity } from "../../src/platform/network.ts";
 import { ConnectionStream } from "../../src/platform/virtual/connection-stream.ts";
 
 interface Entry {
@@ -83,7 +83,7 @@ const highWaterBytes = 256 * 1024;
 export class MemoryConnection implements Connection {
   readonly remote: Address = { host: "127.0.0.1", port: 1 };
   readonly local: Address = { host: "127.0.0.1", port: 2 };
-  readonly tls = undefined;
+  tls: TlsIdentity | undefined = undefined;
   other!: MemoryConnection;
   /** Everything this end wrote, when nobody reads the other end by handlers. */
   readonly written: Uint8Array[] = [];

@@ -2,10 +2,11 @@
 import { Failpoints } from "../../src/base/failpoints.ts";
 import type { Method } from "../../src/client/methods.ts";
 import { GrpcClient } from "../../src/grpc/client.ts";
-import { GrpcServer } from "../../src/grpc/server.ts";
+import type { TlsIdentity } from "../../src/platform/network.ts";
 import type { MemberConfig } from "../../src/server/contract/config.ts";
 import { registerServices } from "../../src/server/services/register.ts";
 import { connectionPair } from "./memory-connection.ts";
+import { OverwritingServer } from "./overwriting-server.ts";
 import { call } from "./service-member.ts";
 import { VirtualCluster, type VirtualMember } from "./virtual-cluster.ts";
 
@@ -13,10 +14,12 @@ export class ServedMember {
   readonly virtual: VirtualMember;
   readonly #cluster: VirtualCluster;
   readonly #failpoints: Failpoints;
+  readonly #tls: TlsIdentity | undefined;
   #client!: GrpcClient;
   #paused: Promise<void> = Promise.resolve();
 
-  constructor(cluster: VirtualCluster, virtual: VirtualMember) {
+  constructor(cluster: VirtualCluster, virtual: VirtualMember, tls?: TlsIdentity) {
+    this.#tls = tls;
     this.virtual = virtual;
     this.#cluster = cluster;
     this.#failpoints = new Failpoints({
@@ -41,9 +44,10 @@ export class ServedMember {
     await this.#cluster.run(this.#cluster.start(this.virtual, changes));
     await this.#cluster.run(this.member.whenReady());
     const { clock } = this.virtual.platform;
-    const server = new GrpcServer({ clock, maxReceiveBytes: 64 << 20 });
+    const server = new OverwritingServer({ clock, maxReceiveBytes: 64 << 20 });
     registerServices(server, this.member);
     const [near, far] = connectionPair(clock);
+    far.tls = this.#tls;
     server.handleConnection(far);
     this.#client = new GrpcClient(near, { clock, authority: "test", maxSendBytes: 64 << 20 });
   }
@@ -85,9 +89,13 @@ export interface ServedCluster {
   readonly members: readonly ServedMember[];
 }
 
-export async function startServedCluster(changes: Partial<MemberConfig> = {}): Promise<ServedCluster> {
+/** @param tls - the identity of the clients. */
+export async function startServedCluster(
+  changes: Partial<MemberConfig> = {},
+  tls?: TlsIdentity,
+): Promise<ServedCluster> {
   const cluster = await VirtualCluster.found(3, { bcryptCost: 4, ...changes });
-  const members = cluster.members.map((virtual) => new ServedMember(cluster, virtual));
+  const members = cluster.members.map((virtual) => new ServedMember(cluster, virtual, tls));
   for (const member of members) await member.restart();
   // The cluster version is decided, and the peers count as connected for the reconfiguration check.
   await cluster.scheduler.runFor(6_000);

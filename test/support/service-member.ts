@@ -3,7 +3,7 @@
  * every chunk once it was read, so that a service that keeps borrowed bytes is found out.
  */
 import { GrpcClient } from "../../src/grpc/client.ts";
-import { GrpcServer } from "../../src/grpc/server.ts";
+import type { GrpcServer } from "../../src/grpc/server.ts";
 import type { Method } from "../../src/client/methods.ts";
 import { methods } from "../../src/client/methods.ts";
 import { createStderrLogger } from "../../src/platform/node/stderr-logger.ts";
@@ -20,6 +20,7 @@ import { registerServices, type ServiceOptions, type Services } from "../../src/
 import { startMember } from "../../src/server/start-member.ts";
 import type { CallOptions, ClientStream } from "../../src/grpc/client.ts";
 import { connectionPair, type MemoryConnection } from "./memory-connection.ts";
+import { OverwritingServer } from "./overwriting-server.ts";
 
 export class ServiceMember {
   readonly scheduler: Scheduler;
@@ -38,7 +39,7 @@ export class ServiceMember {
     this.scheduler = scheduler;
     this.platform = platform;
     this.member = member;
-    this.server = new GrpcServer({ clock: platform.clock, maxReceiveBytes: 64 << 20, maxHeldBytes });
+    this.server = new OverwritingServer({ clock: platform.clock, maxReceiveBytes: 64 << 20, maxHeldBytes });
     this.services = registerServices(this.server, member, options);
   }
 

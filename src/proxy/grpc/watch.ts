@@ -3,6 +3,7 @@
  *
  * @see etcd server/proxy/grpcproxy/watch.go
  */
+import { copyBytes } from "../../base/bytes.ts";
 import { allWatches } from "../../client/watch-stream.ts";
 import type { StreamCall } from "../../grpc/calls.ts";
 import { GrpcError } from "../../grpc/status.ts";
@@ -55,7 +56,7 @@ class WatchStream {
   receive(bytes: Uint8Array): void {
     let request: WatchRequest;
     try {
-      request = readMessage(WatchRequest, bytes.slice());
+      request = readMessage(WatchRequest, copyBytes(bytes));
     } catch (error) {
       failCall(this.#call, error);
       return;

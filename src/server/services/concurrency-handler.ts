@@ -1,10 +1,12 @@
 /** Handlers of the Lock and Election services: promises, and errors whose code is lost, as in etcd. */
+import { copyBytes } from "../../base/bytes.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
 import { Code } from "../../wire/errors.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
 import { CallerGone, recipeMessage } from "./local-client.ts";
 import type { MessageCodec, ServiceContext } from "./service-context.ts";
 
+/** @param run - owns the request. */
 export function recipe<Request, Response>(
   context: ServiceContext,
   request: MessageCodec<Request>,
@@ -14,7 +16,7 @@ export function recipe<Request, Response>(
   return (call, bytes) => {
     if (!context.admit(call, "unary")) return;
     context.attempt(call, () => {
-      const decoded = decodeRequest((input: Uint8Array) => request.decode(input), bytes);
+      const decoded = decodeRequest((input: Uint8Array) => request.decode(input), copyBytes(bytes));
       context.attemptLater(call, async () => {
         try {
           call.respond(response.encode(await run(decoded, call)).finish());

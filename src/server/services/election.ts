@@ -1,5 +1,5 @@
 /** `v3electionpb.Election`: the leader is the first candidate in the wait queue, and its value is what it proclaims. */
-import { copyBytes, equalBytes, prefixEnd } from "../../base/bytes.ts";
+import { equalBytes, prefixEnd } from "../../base/bytes.ts";
 import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -58,7 +58,7 @@ export class ElectionService {
       if (!context.admit(call, "stream")) return;
       context.attempt(call, () => {
         const { name } = decodeRequest((input: Uint8Array) => LeaderRequest.decode(input), bytes);
-        context.attemptLater(call, () => this.#observe(queuePrefix(copyBytes(name)), call));
+        context.attemptLater(call, () => this.#observe(queuePrefix(name), call));
       });
     });
   }
@@ -69,12 +69,12 @@ export class ElectionService {
 
   async #campaign(request: CampaignRequest, call: UnaryCall): Promise<CampaignResponse> {
     const client = this.#clientOf(call);
-    const prefix = queuePrefix(copyBytes(request.name));
-    const value = copyBytes(request.value);
+    const prefix = queuePrefix(request.name);
+    const { value } = request;
     const lease = request.lease === 0n ? await client.grant(sessionTtlSeconds) : request.lease;
     const place = await enter(client, prefix, { lease, value });
     const leader: LeaderKey = {
-      name: copyBytes(request.name),
+      name: request.name,
       key: place.key,
       rev: BigInt(place.createRevision),
       lease,
@@ -94,7 +94,7 @@ export class ElectionService {
 
   async #proclaim({ leader, value }: ProclaimRequest, call: UnaryCall): Promise<ProclaimResponse> {
     if (leader === undefined) throw new EtcdError("electionMissingLeader");
-    const revision = await this.#proclaimAs(this.#clientOf(call), leader, copyBytes(value));
+    const revision = await this.#proclaimAs(this.#clientOf(call), leader, value);
     return { header: this.#context.coldHeader(revision) };
   }
 
@@ -105,7 +105,7 @@ export class ElectionService {
   }
 
   async #leader({ name }: LeaderRequest, call: UnaryCall): Promise<LeaderResponse> {
-    const { kvs, revision } = await this.#clientOf(call).range(firstOf(queuePrefix(copyBytes(name))));
+    const { kvs, revision } = await this.#clientOf(call).range(firstOf(queuePrefix(name)));
     if (kvs.length === 0) throw new EtcdError("electionNoLeader");
     return { header: this.#context.coldHeader(revision), kv: toMessage(kvs[0]) };
   }

@@ -1,5 +1,5 @@
 /** `v3lockpb.Lock`: a lock is held by the first waiter in its queue. */
-import { copyBytes, emptyBytes } from "../../base/bytes.ts";
+import { emptyBytes } from "../../base/bytes.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -35,7 +35,7 @@ export class LockService {
 
   async #lock({ name, lease }: LockRequest, call: UnaryCall): Promise<LockResponse> {
     const client = new LocalClient(this.#context, this.#hub, call);
-    const prefix = queuePrefix(copyBytes(name));
+    const prefix = queuePrefix(name);
     const session = lease === 0n ? await client.grant(sessionTtlSeconds) : lease;
     const place = await enter(client, prefix, { lease: session, value: emptyBytes });
     const isFirst = place.first === undefined || place.first.createRevision === place.createRevision;
@@ -59,7 +59,7 @@ export class LockService {
   async #unlock({ key }: UnlockRequest, call: UnaryCall): Promise<UnlockResponse> {
     if (key.length === 0) throw new EtcdError("emptyKey");
     const client = new LocalClient(this.#context, this.#hub, call);
-    const { revision } = await client.delete(copyBytes(key));
+    const { revision } = await client.delete(key);
     return { header: this.#context.coldHeader(revision) };
   }
 }

@@ -237,7 +237,7 @@ export class ServiceContext {
     });
   }
 
-  /** A handler of a unary method off the hot path: decodes, runs, and encodes what `reply` is given. `bytes` are borrowed. */
+  /** A handler of a unary method off the hot path: decodes, runs, and encodes what `reply` is given. `handle` owns its arguments. */
   unary<Request, Response>(
     request: MessageCodec<Request>,
     response: MessageCodec<Response>,
@@ -248,9 +248,10 @@ export class ServiceContext {
       bytes: Uint8Array,
     ) => void | Promise<void>,
   ): (call: UnaryCall, bytes: Uint8Array) => void {
-    return (call, bytes) => {
+    return (call, borrowed) => {
       if (!this.admit(call, "unary")) return;
       this.attempt(call, () => {
+        const bytes = copyBytes(borrowed);
         const decoded = decodeRequest((input: Uint8Array) => request.decode(input), bytes);
         const pending = handle(decoded, (answer) => call.respond(response.encode(answer).finish()), call, bytes);
         if (pending !== undefined) this.attemptLater(call, () => pending);

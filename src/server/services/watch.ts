@@ -8,6 +8,7 @@ import { isVerified } from "../../base/assert.ts";
 import { FailpointPath } from "../../base/failpoint-path.ts";
 import { ShardedMap } from "../../base/sharded-map.ts";
 import type { Steps } from "../../base/steps.ts";
+import { copyBytes } from "../../base/bytes.ts";
 import type { StreamCall } from "../../grpc/calls.ts";
 import { isReserved } from "../../http2/client-budget.ts";
 import { StoredEvents } from "../../mvcc/watch/stored-events.ts";
@@ -148,7 +149,7 @@ class WatchSession implements WatchSink {
   request(bytes: Uint8Array): void {
     const { createRequest, cancelRequest, progressRequest } = decodeRequest(
       (input: Uint8Array) => WatchRequest.decode(input),
-      bytes,
+      copyBytes(bytes),
     );
     if (createRequest !== undefined) this.#create(createRequest);
     else if (cancelRequest !== undefined) this.#cancel(cancelRequest.watchId);
