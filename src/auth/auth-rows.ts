@@ -15,9 +15,10 @@ import { type BackendReader, type Bucket, buckets, keySizeMax } from "../storage
 import { scanBucket } from "../storage/backend/scan-bucket.ts";
 import type { BackendWriter } from "../storage/backend/schema.ts";
 import { EtcdError } from "../wire/errors.ts";
-import { decodeName, decodeWithNames, encodeName, encodeWithNames } from "../wire/exact-names.ts";
+import { decodeName, encodeName, encodeWithNames } from "../wire/exact-names.ts";
 import { Permission, Role, User } from "../wire/gen/authpb/auth.ts";
 import { bytesField } from "../wire/hot/wire-reader.ts";
+import { decodeLeniently } from "../wire/lenient-decode.ts";
 import { MessageBuilder } from "../wire/message-builder.ts";
 import { decodeWithList, encodeWithList } from "../wire/long-list.ts";
 
@@ -66,7 +67,7 @@ export function readUser(backend: AuthBackend, name: string): StoredUser | undef
   const row = name === "" ? undefined : backend.get(buckets.authUsers, encodeName(name));
   if (row === undefined) return undefined;
   try {
-    return { ...decodeWithNames(User, row), encodedOptions: bytesField(row, optionsField) };
+    return { ...decodeLeniently(User, row), encodedOptions: bytesField(row, optionsField) };
   } catch (cause) {
     throw corruptRow("authUsers", cause);
   }

@@ -5,7 +5,7 @@
  */
 import { isUtf8 } from "node:buffer";
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import { asBuffer } from "../base/bytes.ts";
+import { asBuffer, copyBytes, emptyBytes, equalBytes } from "../base/bytes.ts";
 
 const escapeBase = 0xdc00;
 const escapedName = /^\p{ASCII}*[\udc80-\udcff][\p{ASCII}\udc80-\udcff]*$/u;
@@ -28,6 +28,23 @@ export function encodeName(name: string): Buffer<ArrayBuffer> {
   // Latin-1 keeps the low byte of each code unit. An escaped form of a valid name must not become an alias for it.
   const bytes = Buffer.from(name, "latin1");
   return isUtf8(bytes) ? Buffer.from(name) : bytes;
+}
+
+/** Converts names, and caches the last one in each direction. */
+export class NameCache {
+  #encoded = { name: "", bytes: emptyBytes };
+  #decoded = { name: "", bytes: emptyBytes };
+
+  /** The result must not be modified. */
+  encode(name: string): Uint8Array {
+    if (name !== this.#encoded.name) this.#encoded = { name, bytes: copyBytes(encodeName(name)) };
+    return this.#encoded.bytes;
+  }
+
+  decode(bytes: Uint8Array): string {
+    if (!equalBytes(bytes, this.#decoded.bytes)) this.#decoded = { name: decodeName(bytes), bytes: copyBytes(bytes) };
+    return this.#decoded.name;
+  }
 }
 
 /** @param decode - for the message's strings. */

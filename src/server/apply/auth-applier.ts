@@ -1,10 +1,10 @@
 /** Applies the requests about users and roles. Source: etcd server/etcdserver/apply/apply_auth.go. */
 import type { AuthStore } from "../../auth/auth-store.ts";
 import type { Steps } from "../../base/steps.ts";
-import { decodeWithNames } from "../../wire/exact-names.ts";
 import * as rpc from "../../wire/gen/etcdserverpb/rpc.ts";
 import { InternalAuthenticateRequest } from "../../wire/gen/etcdserverpb/raft_internal.ts";
 import type { RaftRequest } from "../../wire/hot/raft-request.ts";
+import { decodeLeniently } from "../../wire/lenient-decode.ts";
 import { encodedOptionsOf } from "../../wire/user-add.ts";
 import type { AuthOutcome } from "../contract/apply-result.ts";
 import { callerOf } from "./request-checks.ts";
@@ -35,36 +35,36 @@ export class AuthApplier {
         auth.disable();
         return done;
       case "authenticate": {
-        const { name, simpleToken } = decodeWithNames(InternalAuthenticateRequest, payload);
+        const { name, simpleToken } = decodeLeniently(InternalAuthenticateRequest, payload);
         const token = auth.authenticate(name, { prefix: simpleToken, index: tokenIndex, isProposer });
         return { kind: "authenticate", token };
       }
       case "authUserAdd":
-        auth.addUser(decodeWithNames(rpc.AuthUserAddRequest, payload), encodedOptionsOf(payload));
+        auth.addUser(decodeLeniently(rpc.AuthUserAddRequest, payload), encodedOptionsOf(payload));
         return done;
       case "authUserDelete":
-        auth.deleteUser(decodeWithNames(rpc.AuthUserDeleteRequest, payload).name);
+        auth.deleteUser(decodeLeniently(rpc.AuthUserDeleteRequest, payload).name);
         return done;
       case "authUserChangePassword":
-        auth.changePassword(decodeWithNames(rpc.AuthUserChangePasswordRequest, payload));
+        auth.changePassword(decodeLeniently(rpc.AuthUserChangePasswordRequest, payload));
         return done;
       case "authUserGrantRole":
-        auth.grantRole(decodeWithNames(rpc.AuthUserGrantRoleRequest, payload));
+        auth.grantRole(decodeLeniently(rpc.AuthUserGrantRoleRequest, payload));
         return done;
       case "authUserRevokeRole":
-        auth.revokeRole(decodeWithNames(rpc.AuthUserRevokeRoleRequest, payload));
+        auth.revokeRole(decodeLeniently(rpc.AuthUserRevokeRoleRequest, payload));
         return done;
       case "authRoleAdd":
-        auth.addRole(decodeWithNames(rpc.AuthRoleAddRequest, payload).name);
+        auth.addRole(decodeLeniently(rpc.AuthRoleAddRequest, payload).name);
         return done;
       case "authRoleDelete":
-        yield* auth.deleteRole(decodeWithNames(rpc.AuthRoleDeleteRequest, payload).role);
+        yield* auth.deleteRole(decodeLeniently(rpc.AuthRoleDeleteRequest, payload).role);
         return done;
       case "authRoleGrantPermission":
-        yield* auth.grantPermission(decodeWithNames(rpc.AuthRoleGrantPermissionRequest, payload));
+        yield* auth.grantPermission(decodeLeniently(rpc.AuthRoleGrantPermissionRequest, payload));
         return done;
       case "authRoleRevokePermission":
-        yield* auth.revokePermission(decodeWithNames(rpc.AuthRoleRevokePermissionRequest, payload));
+        yield* auth.revokePermission(decodeLeniently(rpc.AuthRoleRevokePermissionRequest, payload));
         return done;
       default:
         return isProposer ? yield* this.#read(request) : undefined;
@@ -82,12 +82,12 @@ export class AuthApplier {
       case "authRoleList":
         return { kind: "authNames", names: yield* auth.roleNames() };
       case "authUserGet": {
-        const { name } = decodeWithNames(rpc.AuthUserGetRequest, request.payload);
+        const { name } = decodeLeniently(rpc.AuthUserGetRequest, request.payload);
         if (name !== caller.username) auth.requireAdmin(caller);
         return { kind: "authNames", names: auth.rolesOf(name) };
       }
       default: {
-        const { role } = decodeWithNames(rpc.AuthRoleGetRequest, request.payload);
+        const { role } = decodeLeniently(rpc.AuthRoleGetRequest, request.payload);
         if (!auth.hasRole(caller.username, role)) auth.requireAdmin(caller);
         return { kind: "authPermissions", permissions: yield* auth.permissionsOf(role) };
       }

@@ -54,8 +54,10 @@ function tooDeep(): StartError {
 function decodeOld(bytes: Uint8Array, cause: unknown): EntryRequest {
   try {
     const old = OldRequest.decode(bytes);
-    return { id: old.ID, kind: "old", old };
+    // Almost any message decodes as a v2 request, but without a method.
+    if (old.Method !== "") return { id: old.ID, kind: "old", old };
   } catch {
-    throw new InvariantError("an entry in the log is not a request of any known form", { cause });
+    // The error of the usual form is reported.
   }
+  throw new InvariantError("an entry in the log is not a request of any known form", { cause });
 }

@@ -13,7 +13,8 @@ import type { DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest } from ".
 import { WireReader, WireType } from "./wire-reader.ts";
 import { sizeOfBigField, sizeOfVarint, writeBigField, writeVarint } from "./wire-writer.ts";
 import { EtcdError } from "../errors.ts";
-import { decodeName, encodeName } from "../exact-names.ts";
+import { NameCache } from "../exact-names.ts";
+import { decodeLeniently } from "../lenient-decode.ts";
 import { WireError } from "../wire-error.ts";
 
 /** Field numbers of the requests. */
@@ -110,6 +111,8 @@ const requestFields = [
 const headerTag = (100 << 3) | WireType.Bytes;
 /** Entries leave the log in the order in which they came into it. */
 const entries = new Slab();
+/** With client certificates every entry names a user, usually the same one. */
+const usernames = new NameCache();
 
 /**
  * Exactly as long as needed.
@@ -119,7 +122,7 @@ const entries = new Slab();
 export function encodeRaftRequest(kind: RequestKind, request: Uint8Array, header: RaftRequestHeader): Uint8Array {
   const field = fields[kind];
   const tag = field * 8 + WireType.Bytes;
-  const username = header.username === "" ? undefined : encodeName(header.username);
+  const username = header.username === "" ? undefined : usernames.encode(header.username);
   const userSize = username === undefined ? 0 : 1 + sizeOfVarint(username.length) + username.length;
   const headerSize = sizeOfBigField(header.id) + userSize + sizeOfBigField(header.authRevision);
   const requestSize = sizeOfVarint(tag) + sizeOfVarint(request.length) + request.length;
@@ -179,14 +182,17 @@ function readRaftRequest(bytes: Uint8Array, readTxn: TxnReader): RaftRequest {
       while (reader.hasMore) {
         const inner = reader.tag();
         if (inner === 0x08) headerId = reader.bigUint64();
-        else if (inner === 0x12) username = decodeName(reader.view());
+        else if (inner === 0x12) username = usernames.decode(reader.view());
         else if (inner === 0x18) authRevision = reader.bigUint64();
         else reader.unknown(inner, headerFields);
       }
       reader.leave(outer);
     } else if ((tag & 7) === WireType.Bytes) {
       const outer = reader.enter();
+      // Only the request holds a client's unknown fields. Wrong wire types around it identify a v2 request.
+      reader.isLenient = true;
       body = readBody(reader, tag >>> 3, readTxn) ?? body;
+      reader.isLenient = false;
       reader.leave(outer);
     } else {
       reader.unknown(tag, requestFields);
@@ -215,13 +221,13 @@ function readBody(reader: WireReader, field: number, readTxn: TxnReader): Body |
     case "txn":
       return { kind, txn: readTxn(reader, entryTxnDepthMax) };
     case "compaction":
-      return { kind, compaction: rpc.CompactionRequest.decode(rest(reader)) };
+      return { kind, compaction: decodeLeniently(rpc.CompactionRequest, rest(reader)) };
     case "leaseGrant":
-      return { kind, leaseGrant: rpc.LeaseGrantRequest.decode(rest(reader)) };
+      return { kind, leaseGrant: decodeLeniently(rpc.LeaseGrantRequest, rest(reader)) };
     case "leaseRevoke":
-      return { kind, leaseRevoke: rpc.LeaseRevokeRequest.decode(rest(reader)) };
+      return { kind, leaseRevoke: decodeLeniently(rpc.LeaseRevokeRequest, rest(reader)) };
     case "alarm":
-      return { kind, alarm: rpc.AlarmRequest.decode(rest(reader)) };
+      return { kind, alarm: decodeLeniently(rpc.AlarmRequest, rest(reader)) };
     case "leaseCheckpoint":
       return { kind, leaseCheckpoint: rpc.LeaseCheckpointRequest.decode(rest(reader)) };
     case "clusterVersionSet":

@@ -25,7 +25,7 @@ const nestedTxnTag = 0x22;
  * @throws {WireError}; {EtcdError} `tooManyOps`, and what `checks` throws.
  */
 export function decodeWideTxn(bytes: Uint8Array, meter: WorkMeter, checks = unchecked): Steps<TxnRequest> {
-  const reader = new WireReader(bytes);
+  const reader = checks === unchecked ? WireReader.lenient(bytes) : new WireReader(bytes);
 
   function* transaction(opsMax: number, levelsLeft: number): Steps<TxnRequest> {
     if (levelsLeft < 0) throw new EtcdError("tooManyOps");

@@ -3,6 +3,15 @@
  * takes what the field's type needs. Bytes come out as views of the input.
  *
  * Malformed input (cut off, overlong, field number 0, groups) throws {@link WireError}; nothing is read beyond `end`.
+ *
+ * A *lenient* reader is for log entries and database rows. Upstream copies the unknown fields of a client's request into them
+ * verbatim, so it skips everything that some upstream version takes for an unknown field:
+ *
+ * - groups, at any depth and with any field numbers inside;
+ * - up to 3.6, varints and tags whose excess bits are set, and field numbers from 2^29 on;
+ * - in 3.7, a known field number with another wire type.
+ *
+ * A client's request is read strictly, because its bytes can enter the log and no upstream version accepts all of these.
  */
 import { WireError } from "../wire-error.ts";
 import { emptyBytes } from "../../base/bytes.ts";
@@ -13,6 +22,8 @@ export const WireType = { Varint: 0, Fixed64: 1, Bytes: 2, StartGroup: 3, EndGro
 const two32 = 0x1_0000_0000;
 /** The upper half of 2^53. */
 const highOf53 = 0x20_0000;
+/** The largest valid field number, which no message uses, as a tag without a wire type. */
+const unknownFieldTag = 0xffff_fff8;
 
 export class WireReader {
   readonly bytes: Uint8Array;
@@ -24,11 +35,18 @@ export class WireReader {
   /** Halves of the last varint, as unsigned numbers. */
   low = 0;
   high = 0;
+  isLenient = false;
 
   constructor(bytes: Uint8Array, at = 0, end: number = bytes.length) {
     this.bytes = bytes;
     this.at = at;
     this.end = end;
+  }
+
+  static lenient(bytes: Uint8Array): WireReader {
+    const reader = new WireReader(bytes);
+    reader.isLenient = true;
+    return reader;
   }
 
   /** Whether there is another field. */
@@ -44,6 +62,7 @@ export class WireReader {
       return first;
     }
     this.varint();
+    if (this.high !== 0 && this.isLenient) return unknownFieldTag + (this.low & 7);
     if (this.high !== 0 || this.low >>> 3 === 0) {
       throw new WireError(`proto: illegal tag ${this.low >>> 3} (wire type ${this.low & 7})`);
     }
@@ -72,7 +91,7 @@ export class WireReader {
         high |= bits >>> 4;
       } else if (shift < 63) high |= bits << (shift - 32);
       else {
-        if (byte > 1) throw new WireError("proto: integer overflow");
+        if (byte > 1 && !this.isLenient) throw new WireError("proto: integer overflow");
         high |= bits << 31;
       }
       if (byte < 0x80) {
@@ -173,7 +192,18 @@ export class WireReader {
         this.#advance(4);
         return;
       default:
+        if ((tag & 7) === WireType.StartGroup && this.isLenient) return this.#skipGroup();
         throw new WireError(`proto: illegal wireType ${tag & 7}`);
+    }
+  }
+
+  #skipGroup(): void {
+    for (let depth = 1; depth > 0;) {
+      this.varint();
+      const wireType = this.low & 7;
+      if (wireType === WireType.StartGroup) depth++;
+      else if (wireType === WireType.EndGroup) depth--;
+      else this.skip(wireType);
     }
   }
 
@@ -184,7 +214,9 @@ export class WireReader {
    */
   unknown(tag: number, names: readonly (string | undefined)[]): void {
     const name = names[tag >>> 3];
-    if (name !== undefined) throw new WireError(`proto: wrong wireType = ${tag & 7} for field ${name}`);
+    if (name !== undefined && !this.isLenient) {
+      throw new WireError(`proto: wrong wireType = ${tag & 7} for field ${name}`);
+    }
     this.skip(tag);
   }
 
@@ -194,9 +226,9 @@ export class WireReader {
   }
 }
 
-/** The last occurrence of a length-delimited field, as a view. @throws {WireError} */
+/** The last occurrence of a length-delimited field, as a view. Reads leniently. @throws {WireError} */
 export function bytesField(message: Uint8Array, field: number): Uint8Array | undefined {
-  const reader = new WireReader(message);
+  const reader = WireReader.lenient(message);
   let found: Uint8Array | undefined;
   while (reader.hasMore) {
     const tag = reader.tag();
