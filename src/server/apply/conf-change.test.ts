@@ -1,7 +1,9 @@
 import { join } from "node:path";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import fc from "fast-check";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../../test/support/fixture.ts";
 import { testPlatform } from "../../../test/support/member.ts";
+import { startServedCluster } from "../../../test/support/served-cluster.ts";
 import { MemberTable } from "../../membership/member-table.ts";
 import { confChangeContextToJson, type ClusterMember } from "../../membership/member.ts";
 import { Membership } from "../../membership/membership.ts";
@@ -101,4 +103,72 @@ test("a replayed learner without its proposer's limit is accepted if, and only i
   for (const member of [learner, second]) membership.apply(change(ConfChangeType.AddLearnerNode, member));
   expect(changes(membership, [learner]).validate(change(ConfChangeType.AddLearnerNode, second), false)).toBeUndefined();
   expect(changes(membership).validate(change(ConfChangeType.AddLearnerNode, third), false)).toBe("tooManyLearners");
+});
+
+test("a learner that was rejected and then added as a voter is a voter after a restart", async () => {
+  const { cluster, leader, follower } = await startServedCluster();
+  const { changes: group, membership } = leader.member;
+  await cluster.run(group.add(["http://10.0.1.1:2380"], true));
+  // An ID is derived from the URLs and the current second.
+  await cluster.scheduler.runFor(1_000 - (leader.virtual.platform.clock.now() % 1_000));
+  // Like upstream's, this entry does not carry the limit.
+  vi.spyOn(membership, "maxLearners", "get").mockReturnValueOnce(undefined as never);
+  await expect(cluster.run(group.add(["http://10.0.1.2:2380"], true))).rejects.toThrow("too many learner");
+  await cluster.run(group.add(["http://10.0.1.2:2380"], false));
+  await cluster.scheduler.runFor(500);
+  await follower.restart();
+  const configuration = (lines: string[]): unknown =>
+    /switched to configuration [^"]*/.exec(
+      lines.findLast((line) => line.includes("switched to configuration")) ?? "",
+    )?.[0];
+  expect(configuration(leader.virtual.lines)).toMatch(/voters=\((\d+ ){3}\d+\)/);
+  expect(configuration(follower.virtual.lines)).toBe(configuration(leader.virtual.lines));
+});
+
+test("after any history, snapshot and learner limit, a replay ends with the configuration of the database", () => {
+  const kinds = fc.constantFrom("voter", "learner", "learner", "promote", "remove");
+  const history = fc.array(fc.tuple(kinds, fc.integer({ min: 1, max: 5 }), fc.nat(3), fc.nat(2)), {
+    maxLength: 20,
+    size: "max",
+  });
+  fc.assert(
+    fc.property(history, fc.nat(10), (steps, snapshotIndex) => {
+      const table = new MemberTable([{ ...learner, id: 1n, isLearner: false }]);
+      let snapshot = new MemberTable(table.list());
+      const log: ConfChange[] = [];
+      for (const [index, [kind, id, url, limit]] of steps.entries()) {
+        const member = { ...learner, id: BigInt(id), peerUrls: [`http://a:${url}`], isLearner: kind === "learner" };
+        const addition = member.isLearner ? ConfChangeType.AddLearnerNode : ConfChangeType.AddNode;
+        const next = change(kind === "remove" ? ConfChangeType.RemoveNode : addition, member, kind === "promote");
+        // The leader promotes only a learner, and the last voter stays.
+        if (kind === "promote" && table.get(member.id)?.isLearner !== true) continue;
+        if (kind === "remove" && table.voters().every((voter) => voter.id === member.id)) continue;
+        if (table.validate(next, limit) === undefined) table.apply(next);
+        if (index < snapshotIndex) snapshot = new MemberTable(table.list(), table.removedIds());
+        else log.push(next);
+      }
+      const membership = { member: (id: bigint) => table.get(id), isRemoved: (id: bigint) => table.isRemoved(id) };
+      const group = changes(membership as Membership, snapshot.list());
+      const rolesOf = (members: MemberTable): Map<bigint, boolean> =>
+        new Map(members.list().map(({ id, isLearner }) => [id, isLearner]));
+      const roles = rolesOf(snapshot);
+      const idsOf = (isLearner: boolean): bigint[] => [...roles.keys()].filter((id) => roles.get(id) === isLearner);
+      for (const replayed of log) {
+        const confState = {
+          voters: idsOf(false),
+          learners: idsOf(true),
+          votersOutgoing: [],
+          learnersNext: [],
+          autoLeave: false,
+        };
+        for (const { type, nodeId } of group.raftChangesFor(replayed, confState)) {
+          if (type === ConfChangeType.RemoveNode) roles.delete(nodeId);
+          else roles.set(nodeId, type === ConfChangeType.AddLearnerNode);
+          expect(idsOf(false)).not.toEqual([]);
+        }
+      }
+      expect(roles).toEqual(rolesOf(table));
+    }),
+    { numRuns: 500 },
+  );
 });

@@ -4,12 +4,16 @@
  *     new entry           ──► the database is updated                       `added member`, ...
  *     replayed at startup ──► the database already has it, or is repaired   `ignore already added member`, ...
  *
+ * A replay cannot repeat the validation exactly, because the learner limit of the time is unknown. Its verdict therefore selects
+ * only the log message, and Raft's configuration follows the database.
+ *
  * Source: etcd server/etcdserver/api/membership/cluster.go.
  */
+import { emptyBytes } from "../../base/bytes.ts";
 import { formatId, type ClusterMember, memberToText, parseConfChangeContext } from "../../membership/member.ts";
 import type { ConfChangeRefusal } from "../../membership/member-table.ts";
 import type { LogFields, Logger } from "../../platform/logger.ts";
-import { type ConfChange, ConfChangeType } from "../../wire/raft/types.ts";
+import { type ConfChange, ConfChangeType, type ConfState } from "../../wire/raft/types.ts";
 import type { Bootstrapped } from "../contract/bootstrapped.ts";
 
 type Group = Pick<Bootstrapped, "membership" | "replayTable" | "clusterId" | "memberId">;
@@ -17,6 +21,8 @@ type Group = Pick<Bootstrapped, "membership" | "replayTable" | "clusterId" | "me
 export class ConfChangeApplier {
   readonly #group: Group;
   readonly #log: Logger;
+  /** The members that replayed changes have named. */
+  readonly #replayedIds = new Set<bigint>();
 
   constructor(group: Group, log: Logger) {
     this.#group = group;
@@ -27,7 +33,7 @@ export class ConfChangeApplier {
   validate(change: ConfChange, isNew: boolean): ConfChangeRefusal | undefined {
     const { membership, replayTable } = this.#group;
     if (isNew) return membership.validate(change);
-    // `--max-learners` may have changed since. The database shows whether the learner was accepted.
+    // `--max-learners` may have changed since. The database suggests whether the learner was accepted.
     const wasAccepted = membership.member(change.nodeId) !== undefined || membership.isRemoved(change.nodeId);
     return replayTable.validate(change, wasAccepted ? Infinity : 0);
   }
@@ -56,6 +62,35 @@ export class ConfChangeApplier {
     } else if (member === undefined)
       this.#log.info("ignore already removed member", this.#remoteFields(change, before));
     else this.#log.info("ignore already added member", this.#addedFields(change, member));
+  }
+
+  /**
+   * The changes to Raft's configuration for a replayed change, valid or not: its member gets the role that it has in the database.
+   * Call it after {@link replay}.
+   *
+   * A member may get its role before the entry that assigned it. That is safe: Raft does not campaign until it has applied all
+   * committed changes, and at most one more follows them, so a candidate has the configuration of its commit index or the next.
+   */
+  raftChangesFor({ type, nodeId }: ConfChange, { voters, learners }: ConfState): ConfChange[] {
+    const { membership } = this.#group;
+    this.#replayedIds.add(nodeId);
+    const additions: ConfChange[] = [];
+    const removals: ConfChange[] = [];
+    for (const id of this.#replayedIds) {
+      const member = membership.member(id);
+      const isConfigured = voters.includes(id) || learners.includes(id);
+      if (member === undefined) {
+        // A removal is passed on even without effect, because its term decides when a sole voter campaigns.
+        const isDue = isConfigured || (id === nodeId && type === ConfChangeType.RemoveNode);
+        if (isDue && membership.isRemoved(id)) removals.push(raftChange(ConfChangeType.RemoveNode, id));
+      } else if (!member.isLearner && !voters.includes(id)) additions.unshift(raftChange(ConfChangeType.AddNode, id));
+      else if (!isConfigured) additions.push(raftChange(ConfChangeType.AddLearnerNode, id));
+    }
+    // Raft needs a voter. If all voters so far are removed later, a later entry adds one.
+    const hasVoter =
+      additions[0]?.type === ConfChangeType.AddNode ||
+      voters.some((id) => !removals.some((removal) => removal.nodeId === id));
+    return hasVoter ? [...additions, ...removals] : [];
   }
 
   /**
@@ -96,6 +131,10 @@ export class ConfChangeApplier {
       [idName]: formatId(nodeId),
     };
   }
+}
+
+function raftChange(type: ConfChangeType, nodeId: bigint): ConfChange {
+  return { id: 0n, type, nodeId, context: emptyBytes };
 }
 
 function isPromotion({ type, context }: ConfChange): boolean {

@@ -167,13 +167,14 @@ export class EntryApplier {
       log.error("Validation on configuration change failed", fields);
       consensus.applyConfChange({ ...change, nodeId: NONE });
       this.#responses.push(() => proposals.settle(sequence, error, undefined));
-      return;
-    }
-    applied.regroup(consensus.applyConfChange(change));
+    } else if (!isNew) this.#groupChanges.replay(change);
     if (!isNew) {
-      this.#groupChanges.replay(change);
-      return;
+      for (const step of this.#groupChanges.raftChangesFor(change, applied.confState)) {
+        applied.regroup(consensus.applyConfChange(step));
+      }
     }
+    if (refusal !== undefined || !isNew) return;
+    applied.regroup(consensus.applyConfChange(change));
     consistentIndex.setConfState(applied.confState);
     const member = this.#groupChanges.apply(change);
     this.#responses.push(() => proposals.settle(sequence, undefined, { kind: "confChange" }));
