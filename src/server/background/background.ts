@@ -1,10 +1,12 @@
 /** A member's background tasks. Each has its own timer, and all are stopped together. */
+import { AlarmType } from "../../alarm/alarm-store.ts";
 import { type Caller, rootUser } from "../../auth/caller.ts";
 import { failpointsOff } from "../../base/failpoints.ts";
 import type { Timer } from "../../platform/clock.ts";
 import { CompactionRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 import type { MemberState } from "../apply/state.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
+import type { Veto } from "../consensus/proposals.ts";
 import { startAutoCompaction } from "./auto-compaction.ts";
 import { CompactionLoop } from "./compaction-loop.ts";
 import { LeaseExpiry } from "./lease-expiry.ts";
@@ -33,7 +35,7 @@ export class Background {
     const { state, snapshotSource, leaseRequests } = parts;
     const { clock, disk, failpoints = failpointsOff } = platform;
     const { dirs, wal, storage } = bootstrapped;
-    const { backend, membership, consistentIndex, lessor, store, auth } = state;
+    const { backend, membership, consistentIndex, lessor, store, auth, alarms } = state;
     this.snapshotter = new Snapshotter({
       config,
       dirs,
@@ -51,6 +53,8 @@ export class Background {
       fatal: (error) => lifecycle.fail(error),
     });
     const root = (): Caller => ({ username: rootUser, revision: auth.revision });
+    // Applying would reject the entry, but a 3.5 member that enforces only a later NOSPACE alarm would apply it.
+    const whileCorrupt: Veto = () => (alarms.isRaised(AlarmType.Corrupt) ? "corrupt" : undefined);
     this.leases = new LeaseExpiry({
       clock,
       log,
@@ -58,8 +62,10 @@ export class Background {
       failpoints,
       checkpoints: config.leaseCheckpoint,
       unappliedGrants: new UnappliedGrants(consensus.node, applied),
-      propose: (kind, request, callback, veto) =>
-        consensus.proposeAsLeader(kind, request, callback, auth.isEnabled ? root() : undefined, veto),
+      propose: (kind, request, callback, veto) => {
+        const vetoes = kind === "leaseRevoke" ? () => whileCorrupt() ?? veto?.() : veto;
+        consensus.proposeAsLeader(kind, request, callback, auth.isEnabled ? root() : undefined, vetoes);
+      },
       forward: (id, renewHere) => leaseRequests.renew(id, renewHere),
       readIndex: (callback) => consensus.readIndex(callback),
       confirmLeader: (callback) => consensus.confirmLeader(callback),
@@ -77,7 +83,7 @@ export class Background {
       currentRevision: () => store.currentRevision,
       compact: (revision, callback) => {
         const request = CompactionRequest.encode({ revision: BigInt(revision), physical: false }).finish();
-        consensus.proposeAsLeader("compaction", request, callback);
+        consensus.proposeAsLeader("compaction", request, callback, undefined, whileCorrupt);
       },
     });
   }

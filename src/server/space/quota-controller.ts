@@ -25,7 +25,7 @@ import type { ProposalCallback } from "../contract/member.ts";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import type { SpaceUse } from "../contract/member.ts";
-import type { EtcdError } from "../../wire/errors.ts";
+import { EtcdError } from "../../wire/errors.ts";
 import { revisionToCompact } from "./compaction-rule.ts";
 import { DisarmRule } from "./disarm-rule.ts";
 import { fileShare, keeperOf, type KnownMember, shares, usedShare } from "./member-space.ts";
@@ -126,7 +126,7 @@ export class QuotaController {
     const from = store.compactRevision;
     const fields = { revision, "compact-revision": from, ...this.#fullest(members), ...describe() };
     log.warn("compacting old revisions to free space", fields);
-    const error = await proposeCompaction(propose, revision);
+    const error = await this.#proposeCompaction(propose, revision);
     if (error === undefined) this.compactions++;
     else if (error.reason !== "compacted") log.warn("failed to compact old revisions", { revision, error });
     return error === undefined;
@@ -135,7 +135,13 @@ export class QuotaController {
   /** Proposes a compaction as a client would. @returns the error, if any. */
   compact(revision: number): Promise<EtcdError | undefined> {
     const { consensus } = this.#parts;
-    return proposeCompaction(consensus.propose.bind(consensus), revision);
+    return this.#proposeCompaction(consensus.propose.bind(consensus), revision);
+  }
+
+  /** Under CORRUPT, applying would reject the entry, but a 3.5 member that enforces only NOSPACE would apply it. */
+  #proposeCompaction(propose: Propose, revision: number): Promise<EtcdError | undefined> {
+    if (this.#parts.alarms.isRaised(AlarmType.Corrupt)) return Promise.resolve(new EtcdError("corrupt"));
+    return proposeCompaction(propose, revision);
   }
 
   async #reclaimNext(members: readonly KnownMember[]): Promise<void> {
