@@ -29,3 +29,9 @@ test.each([
 ])("the initial cluster %j is refused", (text, reason) => {
   expect(() => parseUrlsMap(text)).toThrow(reason);
 });
+
+test("white space around a URL is what Go takes for it, because an update proposes the text unchanged", () => {
+  expect(checkUrls(["\u0085\u00a0http://a:1\u3000\n"])).toEqual(["http://a:1"]);
+  expect(() => checkUrls(["http://a:1\ufeff"])).toThrow("invalid port");
+  expect(() => checkUrls(["\ufeffhttp://a:1"])).toThrow("first path segment");
+});

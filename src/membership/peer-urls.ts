@@ -8,7 +8,7 @@ import { Url } from "../base/url.ts";
  * @throws {Error} with etcd's text when it is none.
  */
 export function checkUrl(value: string): string {
-  const text = value.trim();
+  const text = trimSpace(value);
   const url = Url.parse(text);
   if (url.scheme === "unix" || url.scheme === "unixs") return url.toString();
   if (url.scheme !== "http" && url.scheme !== "https") {
@@ -17,6 +17,15 @@ export function checkUrl(value: string): string {
   if (!isHostPort(url.host)) throw new Error(`URL address does not have the form "host:port": ${text}`);
   if (url.path !== "") throw new Error(`URL must not contain a path: ${text}`);
   return url.toString();
+}
+
+/** As Go's `strings.TrimSpace`. JavaScript's `trim` also removes U+FEFF, and keeps U+0085. */
+export function trimSpace(text: string): string {
+  const isSpace = (at: number): boolean => /\p{White_Space}/u.test(text[at]);
+  let [start, end] = [0, text.length];
+  while (start < end && isSpace(start)) start++;
+  while (start < end && isSpace(end - 1)) end--;
+  return text.slice(start, end);
 }
 
 /** Sorted; one that was given twice stands twice. @throws {Error} with etcd's text, also when there is none. */

@@ -1,6 +1,7 @@
 /** Picks the peer URL to try. After a failure it moves on to the next URL in the list. */
 import { assert } from "../base/assert.ts";
 import { Url } from "../base/url.ts";
+import { trimSpace } from "../membership/peer-urls.ts";
 
 export class UrlPicker {
   /** The URLs as they were given. */
@@ -41,7 +42,7 @@ const nowhere = Url.parse("http://nowhere.invalid:0");
 /** The URL is already committed, and an older release may have accepted one that no longer parses. */
 export function peerUrlOf(text: string): Url {
   try {
-    return Url.parse(text);
+    return Url.parse(trimSpace(text));
   } catch {
     return nowhere;
   }
