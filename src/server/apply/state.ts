@@ -59,7 +59,7 @@ export function* openState(
   const lessor = yield* Lessor.load(backend, {
     meter: slicerOf(platform.clock).meter,
     hashSeed,
-    minTtlSeconds: Math.ceil((1.5 * config.electionTimeoutMs) / 1000),
+    minTtlSeconds: minLeaseTtlSeconds(config),
     persistCheckpoints: persistsCheckpoints(config, membership),
     checkpointIntervalMs: config.leaseCheckpoint ? LEASE_CHECKPOINT_INTERVAL_MS : 0,
     expiredRetryMs: requestTimeoutMs(config),
@@ -76,6 +76,12 @@ export function* openState(
   quota.logTo(log.withCaller("server/apply/quota.ts"), config.quotaBackendBytes);
   const alarms = AlarmStore.open(backend);
   return { backend, membership, consistentIndex, lessor, store, alarms, auth, passwords, quota };
+}
+
+/** 1.5 election timeouts, rounded as in etcd because the TTL is stored. */
+function minLeaseTtlSeconds({ electionTimeoutMs, heartbeatIntervalMs }: MemberConfig): number {
+  const electionTicks = Math.floor(electionTimeoutMs / heartbeatIntervalMs);
+  return Math.ceil((Math.floor((3 * electionTicks) / 2) * heartbeatIntervalMs) / 1000);
 }
 
 /** Whether checkpoints of leases go to the database; changes with the cluster version. */

@@ -44,3 +44,15 @@ test("leases are listed by how soon they end, to the millisecond, as etcd lists 
   const { leases } = await running.run(call(client, methods.leaseList, {}));
   expect(leases.map(({ ID }) => ID)).toEqual([4n, 3n, 1n, 2n]);
 });
+
+test.each([
+  [100, 1_000, 2n],
+  [1_000, 5_000, 7n],
+  [300, 2_050, 3n],
+])(
+  "with a heartbeat of %i ms and an election timeout of %i ms, the minimum TTL is etcd's",
+  async (heartbeatIntervalMs, electionTimeoutMs, TTL) => {
+    const running = await ServiceMember.start({ heartbeatIntervalMs, electionTimeoutMs });
+    expect(await running.run(call(running.connect().client, methods.leaseGrant, { TTL: 1n }))).toMatchObject({ TTL });
+  },
+);
