@@ -43,7 +43,7 @@ import {
   writeUser,
 } from "./auth-rows.ts";
 import { type Caller, rootRole, rootUser } from "./caller.ts";
-import { keyInterval } from "./key-intervals.ts";
+import { isInverted, keyInterval } from "./key-intervals.ts";
 import { buildRoleAccess, loadRoleAccess, type RoleAccess, UserPermissions } from "./role-access.ts";
 import type { Tokens } from "./tokens.ts";
 
@@ -133,6 +133,11 @@ export class AuthStore {
     return this.#revision;
   }
 
+  /** Whether users and roles have never changed. Enabling authentication then needs a later revision. */
+  get isUnused(): boolean {
+    return this.#revision === 1;
+  }
+
   // Permissions
 
   /** @throws {EtcdError} `userEmpty`, `authOldRevision`, `permissionDenied`. */
@@ -173,6 +178,14 @@ export class AuthStore {
   /** Whether {@link requireAdmin} passes. */
   isAdmin({ username }: Caller): boolean {
     return !this.#isEnabled || (username !== "" && this.#accessOf(username)?.isRoot === true);
+  }
+
+  /** Whether a read would be permitted if authentication were enabled at this revision. False for an inverted range. */
+  wouldPermitRead(username: string, key: Uint8Array, rangeEnd: Uint8Array): boolean {
+    const access = this.#accessOf(username);
+    if (access === undefined || isInverted(key, rangeEnd)) return false;
+    this.meter.charge(access.roleCount >>> 2);
+    return access.isRoot || access.read.cover(key, rangeEnd, this.#ordersByEnd);
   }
 
   hasRole(username: string, role: string): boolean {

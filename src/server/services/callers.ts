@@ -1,6 +1,6 @@
 /**
  * Identifies the caller: the user of the token in the call's metadata, or else of the client's certificate. With
- * authentication disabled, every caller is the anonymous `nobody`.
+ * authentication disabled, every caller is the anonymous `nobody`, except in a proposal.
  *
  * @see etcd server/auth/store.go, `AuthInfoFromCtx`, `AuthInfoFromTLS`.
  */
@@ -42,6 +42,11 @@ export class Callers {
       log.warn("invalid auth token", { "token-fingerprint": fingerprint(token) });
       throw error;
     }
+  }
+
+  /** As {@link of}. Authentication may be enabled before the entry is applied, so a certificate always counts, as in etcd. */
+  ofProposal(call: IdentifiedCall): Caller {
+    return this.#member.auth.isEnabled ? this.of(call) : (this.#ofCertificate(call) ?? nobody);
   }
 
   /** Whether the call has a token, valid or not, or a certificate that names a user. */

@@ -1,6 +1,7 @@
 /** `etcdserverpb.Lease`. Keep-alives do not go through Raft: the primary renews them in memory. */
 import { requireLeaseRead, requireLeaseWrite } from "../../auth/request-permissions.ts";
 import { copyBytes } from "../../base/bytes.ts";
+import { promised } from "../../base/promised.ts";
 import { runAtOnce, type Steps } from "../../base/steps.ts";
 import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
 import { type Job, slicerOf } from "../../platform/slicer.ts";
@@ -104,10 +105,14 @@ export class LeaseService {
   async #timeToLivePermitted(request: LeaseTimeToLiveRequest, call: UnaryCall): Promise<TimeToLive> {
     const { callers, member } = this.#context;
     const { auth } = member;
-    if (!auth.isEnabled || !request.keys) return this.#timeToLive(request);
+    const answer = await this.#timeToLive(request);
+    if (!request.keys) return answer;
+    // The permissions, and whether authentication is enabled, must be at least as recent as the keys.
+    await promised((done) => member.readIndex(done));
+    if (!auth.isEnabled) return answer;
+    callers.require(call);
     const { revision } = auth;
     const caller = callers.of(call);
-    const answer = await this.#timeToLive(request);
     const check = requireLeaseRead(auth, { keysOf: () => answer.keys }, caller, request.ID);
     await slicerOf(member.platform.clock).run("permission check", check);
     if (auth.isEnabled && revision !== auth.revision) throw new EtcdError("authOldRevision");

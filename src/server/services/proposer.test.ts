@@ -116,6 +116,12 @@ describe.each([usualVersion, newestVersion].map((version) => [formatMinor(versio
       expect(await revisionsOf(served)).toEqual([2, 2, 2]);
       expect(await lagging(methods.userGrantRole, { user: "user", role: "root" }, compact)).toBe("ok");
       expect(await lagging(methods.userRevokeRole, { name: "user", role: "root" }, compact)).toBe("permission denied");
+      await leader.call(methods.leaseGrant, { ID: 7n, TTL: 600n }, root);
+      await leader.call(methods.put, { key: bytes("r"), lease: 7n }, root);
+      await revisionsOf(served);
+      const keys = (): Promise<unknown> => follower.send(methods.leaseTimeToLive, { ID: 7n, keys: true }, user);
+      expect(await lagging(methods.roleGrantPermission, { name: "user", perm }, keys)).toBe("ok");
+      expect(await lagging(methods.roleRevokePermission, { role: "user", ...perm }, keys)).toBe("permission denied");
       expect(await lagging(methods.authDisable, {}, () => follower.send(methods.leaseGrant, { TTL: 9n }))).toBe("ok");
     });
   },
@@ -155,7 +161,12 @@ test("under an alarm in a 3.5 cluster, a rejected request does not enter the log
     "mvcc: database space exceeded",
   ]);
   expect(leader.member.raft.commitIndex).toBe(commitIndex);
-  expect(await cluster.run(outcomeOf(leader.send(methods.deleteRange, { key: bytes("w") }, user)))).toBe("ok");
+  // 3.5 applies the delete although the auth revision changes between its check and its entry.
+  const concurrent = [
+    leader.send(methods.roleAdd, { name: "more" }, root),
+    leader.send(methods.deleteRange, { key: bytes("w") }, user),
+  ].map(outcomeOf);
+  expect(await cluster.run(Promise.all(concurrent))).toEqual(["ok", "ok"]);
 });
 
 test("a lease gets another ID if the one that the member chose is in use", async () => {

@@ -9,7 +9,7 @@
  * - any rejected request while an alarm is raised in a cluster with 3.5, whose members then skip the permission checks.
  */
 import { AlarmType } from "../../alarm/alarm-store.ts";
-import type { Caller } from "../../auth/caller.ts";
+import { type Caller, nobody } from "../../auth/caller.ts";
 import { type LeasedKeys, requireTopRanges } from "../../auth/request-permissions.ts";
 import { assert } from "../../base/assert.ts";
 import { copyBytes } from "../../base/bytes.ts";
@@ -20,7 +20,7 @@ import { EtcdError } from "../../wire/errors.ts";
 import { LeaseGrantRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { hasRevisionRange, nestRanges, unnestRanges } from "../../wire/hot/nested-ranges.ts";
 import { encodeRaftRequest, type RequestKind } from "../../wire/hot/raft-request.ts";
-import type { TxnRequest } from "../../wire/hot/types.ts";
+import type { RequestOp, TxnRequest } from "../../wire/hot/types.ts";
 import { applyRulesOf } from "../apply/apply-rules.ts";
 import { decodeLongEntryRequest } from "../apply/entry-request.ts";
 import { checkAlarms, checkPermissions } from "../apply/request-checks.ts";
@@ -53,7 +53,7 @@ export class Proposer {
     callback: ProposalCallback,
     owner?: RequestOwner,
   ): void {
-    const caller = this.#callers.of(call);
+    const caller = this.#callers.ofProposal(call);
     if (this.#peersMaySkipChecks) this.#checkAndPropose(call, kind, request, callback);
     else this.#member.propose(kind, request, callback, caller, owner);
   }
@@ -66,7 +66,8 @@ export class Proposer {
 
   /** Whether a transaction needs {@link proposeTxn}; if not, {@link propose} is enough. */
   mustPrepare(txn: TxnRequest): boolean {
-    return this.#member.auth.isEnabled ? hasRange(txn) : hasRevisionRange(txn);
+    if (this.#member.auth.isUnused && checksCallerAtApply(txn)) return hasRevisionRange(txn);
+    return hasRange(txn);
   }
 
   /** @param bytes - the canonical encoding of `txn`. Both must stay unchanged until the last step. */
@@ -83,8 +84,9 @@ export class Proposer {
       if (nested === undefined || result?.kind !== "txn") return callback(error, result);
       callback(error, { ...result, response: unnestRanges(result.response, nested) });
     };
-    const caller = this.#callers.of(call);
-    if (!this.#peersMaySkipChecks && (yield* this.#permitsTopRanges(caller, txn))) {
+    const caller = yield* this.#callerOfTxn(call, txn);
+    const isGuarded = !hasRange(txn) || checksCallerAtApply(txn);
+    if (!this.#peersMaySkipChecks && isGuarded && (yield* this.#permitsTopRanges(caller, txn))) {
       this.#member.propose("txn", request, respond, caller, owner);
     } else {
       this.#checkAndPropose(call, "txn", request, respond);
@@ -108,6 +110,24 @@ export class Proposer {
     const { alarms, membership } = this.#member;
     if (membership.clusterVersion?.minor !== 5) return false;
     return alarms.isRaised(AlarmType.NoSpace) || alarms.isRaised(AlarmType.Corrupt);
+  }
+
+  /**
+   * Enabling authentication keeps the auth revision, and applying may not check the top-level ranges. A caller who could not read
+   * them is therefore anonymous, so that the entry is rejected if authentication is enabled first.
+   */
+  *#callerOfTxn(call: IdentifiedCall, { success, failure }: TxnRequest): Steps<Caller> {
+    const { auth } = this.#member;
+    const caller = this.#callers.ofProposal(call);
+    if (auth.isEnabled || caller === nobody) return caller;
+    for (const ops of [success, failure]) {
+      for (const op of ops) {
+        if (op.kind === "range" && !auth.wouldPermitRead(caller.username, op.range.key, op.range.rangeEnd))
+          return nobody;
+        if (auth.meter.spend()) yield;
+      }
+    }
+    return caller;
   }
 
   /** If so, they are permitted at apply too, or else the auth revision has changed and every write is rejected. */
@@ -147,15 +167,29 @@ export class Proposer {
   /** The checks of applying, top-level ranges included. @returns the caller. @throws {EtcdError} */
   *#check(call: IdentifiedCall, kind: RequestKind, bytes: Uint8Array): Steps<Caller> {
     const { alarms, auth, membership } = this.#member;
-    const caller = this.#callers.of(call);
+    const caller = this.#callers.ofProposal(call);
     const header = { id: 1n, username: caller.username, authRevision: BigInt(caller.revision) };
     const request = yield* decodeLongEntryRequest(encodeRaftRequest(kind, bytes, header), this.#slicer.meter);
     assert(request.kind !== "old", "a client request is not a v2 request");
     checkAlarms(alarms, request);
     const rules = { ...applyRulesOf(membership.clusterVersion), checksTopRanges: true };
-    if (auth.isEnabled) yield* checkPermissions(auth, this.#leases, request, rules);
-    return caller;
+    if (!auth.isEnabled) return request.kind === "txn" ? yield* this.#callerOfTxn(call, request.txn) : caller;
+    yield* checkPermissions(auth, this.#leases, request, rules);
+    // 3.5 would ignore an old auth revision, so the entry gets one that never becomes old. Applying still checks the permissions,
+    // except for top-level ranges, which depend on the revision.
+    const needsRevision = request.kind === "txn" && hasRange(request.txn) && !auth.isAdmin(caller);
+    if (!this.#peersMaySkipChecks || needsRevision || caller === nobody) return caller;
+    return { ...caller, revision: Number.MAX_SAFE_INTEGER };
   }
+}
+
+/** Whether applying is certain to reject an anonymous caller or an old auth revision. */
+function checksCallerAtApply({ compare, success, failure }: TxnRequest): boolean {
+  return compare.length > 0 || success.some(isWrite) || failure.some(isWrite);
+}
+
+function isWrite({ kind }: RequestOp): boolean {
+  return kind === "put" || kind === "deleteRange";
 }
 
 function fail(callback: ProposalCallback, error: unknown): void {
