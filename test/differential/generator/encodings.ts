@@ -1,10 +1,35 @@
-/** Valid protobuf encodings that generated clients never produce. */
+/** Protobuf encodings that generated clients never produce. */
 import type { MessageType } from "../../../src/wire/message-type.ts";
-import { isList, isMessage, type Message, type Value } from "../message.ts";
+import { isList, isMessage, type Message, messagesOf, type Value } from "../message.ts";
 import type { Dice } from "./dice.ts";
 
 /** Field 99 as a varint, bytes, fixed32 and fixed64, and as a varint with padding. */
 const unknownFields = ["980601", "9a06026869", "9d0601020304", "99060102030405060708", "9806818000"];
+
+/**
+ * Unknown fields that only some upstream versions accept, and then keep in the entry: two groups, excess bits in a varint, a
+ * length and a tag, field 2^29 + 1, and field 1 as a fixed32. quorate rejects most of them in a request.
+ */
+const unusualFields = [
+  "7b08017c",
+  "7b00000a017c0c",
+  "78ffffffffffffffffff7f",
+  "7a8180808080808080807e41",
+  "f880808080808080807e01",
+  "888080801009",
+  "0d01020304",
+];
+
+/** Adds one such field to a message, or to a message in it. */
+export function withUnusualField(dice: Dice, message: Message): Message {
+  const nested = Object.keys(message).filter((name) => messagesOf(message, name).some((item) => !("$length" in item)));
+  if (nested.length === 0 || dice.chance(0.3)) return { ...message, $raw: dice.pick(unusualFields) };
+  const name = dice.pick(nested);
+  const items = messagesOf(message, name);
+  const at = dice.below(items.length);
+  const changed = withUnusualField(dice, items[at]);
+  return { ...message, [name]: isList(message[name]) ? items.with(at, changed) : changed };
+}
 
 /** Changes the encoding of a message and of the messages in it, but not their meaning. */
 export function reencode(dice: Dice, type: MessageType, message: Message): Message {

@@ -6,7 +6,7 @@ import { type Call, forger, type Mode, type Plan, type Setup, type Step } from "
 import { AuthRequests, unusualNames, users } from "./auth.ts";
 import { alarm, concurrencyRequest, maintenanceRequest, membershipRequest } from "./cluster.ts";
 import { Dice, type Request, type Weighted } from "./dice.ts";
-import { reencode } from "./encodings.ts";
+import { reencode, withUnusualField } from "./encodings.ts";
 import { compaction, key, keyRequest, largeWrite, leaseId, leaseRequest, watchCreation } from "./keys.ts";
 
 export interface PlanOptions {
@@ -91,9 +91,10 @@ class Generator {
 
   #add({ call, request }: Request, rootProbability: number): void {
     const dice = this.#dice;
+    const encoded = dice.chance(0.08) ? reencode(dice, methodOf(call).request, request) : request;
     const step: Call = {
       call,
-      request: dice.chance(0.08) ? reencode(dice, methodOf(call).request, request) : request,
+      request: this.#setup.mode === "mixed" && dice.chance(0.04) ? withUnusualField(dice, encoded) : encoded,
       ...this.#caller(rootProbability),
     };
     this.#steps.push(this.#setup.mode === "pair" ? step : { ...step, via: dice.below(this.#setup.members.length) });
