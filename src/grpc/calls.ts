@@ -58,6 +58,11 @@ interface CallContext extends MeteredCall {
 export interface UnaryCall extends CallContext {
   /** The same: what was answered. */
   response?: unknown;
+  /**
+   * For a response that can as well be produced later. @returns true if too much waits for the call's connection; `retry` is
+   * then called once that has changed, unless the call ends first.
+   */
+  waitForConnection(retry: () => void): boolean;
   /** Called once when the call is cancelled (client, deadline, lost connection) before it was answered; at once if it already is. */
   onCancel(callback: () => void): void;
   /** Answers. The bytes belong to the call from now on (they wait for flow control without a copy). */

@@ -30,7 +30,7 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
   }
 
   get isCrowded(): boolean {
-    return this.session.isCrowded;
+    return this.session.scheduler.backlog.isCrowded;
   }
 
   onMessage(callback: (message: Uint8Array) => void): void {

@@ -43,6 +43,10 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
     }
   }
 
+  waitForConnection(retry: () => void): boolean {
+    return this.session.scheduler.backlog.wait(this, retry);
+  }
+
   respond(message: Uint8Array): void {
     if (this.over || this.refuseTooLarge(message.length)) return;
     if (this.compresses(message.length)) {

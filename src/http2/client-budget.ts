@@ -250,7 +250,7 @@ export class ClientBudget {
 
   /**
    * The order of eviction: stalled holders first; within them and within the rest, streams, connections, then small holders;
-   * then the idlest, then the largest. It takes linear time.
+   * then the idlest, the largest and the newest, so that under overload the older responses complete. It takes linear time.
    */
   #ranked(holders: Iterable<Holder>): Holder[] {
     const ranks = new Map<number, Holder[]>();
@@ -263,7 +263,7 @@ export class ClientBudget {
       if (equals === undefined) ranks.set(rank, [holder]);
       else equals.push(holder);
     }
-    return [...ranks].sort(([a], [b]) => a - b).flatMap(([, equals]) => equals);
+    return [...ranks].sort(([a], [b]) => a - b).flatMap(([, equals]) => equals.reverse());
   }
 }
 

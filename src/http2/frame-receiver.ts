@@ -260,7 +260,7 @@ export class FrameReceiver implements FrameSink {
     const { maxConcurrentStreams, refuseAboveQueuedBytes } = this.#limits;
     if (selfDependent) session.streamError(id, ErrorCode.protocolError);
     else if (list.truncated) session.streamError(id, ErrorCode.frameSizeError);
-    else if (streams.open.count >= maxConcurrentStreams || session.scheduler.sendableBytes > refuseAboveQueuedBytes) {
+    else if (streams.open.count >= maxConcurrentStreams || session.scheduler.backlog.bytes > refuseAboveQueuedBytes) {
       session.streamError(id, ErrorCode.refusedStream);
     } else {
       this.#owner.accept(session, id, list, endStream);

@@ -8,6 +8,7 @@ import type { Clock } from "../platform/clock.ts";
 import { emptyBytes } from "../base/bytes.ts";
 import { type Slicer, slicerOf } from "../platform/slicer.ts";
 import type { ClientBudget } from "./client-budget.ts";
+import { ConnectionBacklog } from "./connection-backlog.ts";
 import { sliceBytes } from "./limits.ts";
 import type { Http2Session } from "./session.ts";
 import type { Http2Stream } from "./stream.ts";
@@ -30,8 +31,7 @@ export interface SharedSending {
 export class SendScheduler {
   /** Bytes queued in all streams of the session. */
   queuedBytes = 0;
-  /** The part of it in streams whose own window is open. A stream that the peer does not read adds nothing. */
-  sendableBytes = 0;
+  readonly backlog: ConnectionBacklog;
   readonly #session: Http2Session;
   readonly #clock: Clock;
   readonly #slicer: Slicer;
@@ -52,6 +52,7 @@ export class SendScheduler {
     this.#clock = clock;
     this.#slicer = slicerOf(clock);
     this.#shared = shared;
+    this.backlog = new ConnectionBacklog(this.#slicer, shared?.budget.limitBytes);
   }
 
   /** Puts a piece behind what the stream has queued; the bytes belong to it from now on. */
@@ -65,7 +66,7 @@ export class SendScheduler {
 
   /** Lets a stream stand in line if it has something to send and may. */
   line(stream: Http2Stream): void {
-    this.#countSendable(stream, stream.sendWindow > 0 ? stream.queuedBytes : 0);
+    this.backlog.count(stream, stream.sendWindow > 0 ? stream.queuedBytes : 0);
     if (stream.listed || stream.listedBytes === 0) return;
     stream.listed = true;
     this.#line.push(stream);
@@ -73,18 +74,13 @@ export class SendScheduler {
 
   /** Drops what a stream that closes has queued. */
   drop(stream: Http2Stream): void {
+    this.backlog.remove(stream);
     this.queuedBytes -= stream.queuedBytes;
     const { queue } = stream;
     if (queue === undefined) return;
     for (let index = stream.queueHead; index < queue.length; index++) this.#shared?.budget.release(queue[index]);
     stream.queuedBytes = stream.queueHead = stream.queueOffset = 0;
     stream.queue = undefined;
-    this.#countSendable(stream, 0);
-  }
-
-  #countSendable(stream: Http2Stream, bytes: number): void {
-    this.sendableBytes += bytes - stream.listedBytes;
-    stream.listedBytes = bytes;
   }
 
   clear(): void {

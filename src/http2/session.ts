@@ -41,8 +41,6 @@ import type { Http2Stream } from "./stream.ts";
 
 /** After GOAWAY and our FIN the peer has this long to close before we do. */
 const lingerMs = 1000;
-/** Of {@link SendScheduler.sendableBytes}. */
-const crowdedBytes = 16 * 1024 * 1024;
 /** A lost connection with more streams aborts them in slices. */
 const abortedImmediatelyMax = 16;
 
@@ -139,11 +137,6 @@ export class Http2Session {
   /** Bytes queued in streams, waiting for windows or the socket. */
   get queuedBytes(): number {
     return this.scheduler.queuedBytes;
-  }
-
-  /** The connection is the bottleneck for its streams. */
-  get isCrowded(): boolean {
-    return this.scheduler.sendableBytes > crowdedBytes;
   }
 
   /** The highest stream the peer opened. */

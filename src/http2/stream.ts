@@ -45,7 +45,7 @@ export abstract class Http2Stream implements Holder {
   queuedBytes = 0;
   /** In the session's list of streams to serve. */
   listed = false;
-  /** What it adds to {@link SendScheduler.sendableBytes}. */
+  /** What it adds to its connection's backlog. */
   listedBytes = 0;
   /** Memory outside the queue: see {@link Http2Session.hold}. */
   heldBytes = 0;

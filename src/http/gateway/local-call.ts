@@ -157,6 +157,10 @@ export class LocalUnaryCall extends LocalCall implements UnaryCall {
     else this.#onCancel.push(callback);
   }
 
+  waitForConnection(): boolean {
+    return false;
+  }
+
   respond(message: Uint8Array): void {
     if (this.isOver) return;
     this.countSent(message.length);

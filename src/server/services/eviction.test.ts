@@ -240,3 +240,18 @@ test("cancelling many reads leaves the connection and its other requests alone",
   await running.run(put(client, "k", "v"));
   expect(client.usable).toBe(true);
 });
+
+test.each<[string, (client: GrpcClient) => Promise<unknown>]>([
+  ["single keys", (client) => call(client, methods.range, { key: Buffer.from("k") })],
+  ["ranges", (client) => call(client, methods.range, all)],
+  ["transactions", (client) => call(client, methods.txn, { success: [{ requestRange: all }] })],
+])(
+  "concurrent reads of %s that exceed the budget wait for their connection and are not evicted",
+  async (_name, read) => {
+    const running = await start(MiB);
+    const { client } = running.connect();
+    await running.run(put(client, "k", value));
+    await running.run(Promise.all(Array.from({ length: 60 }, () => read(client))));
+    expect(running.server.budget.evictions.memory).toBe(0);
+  },
+);

@@ -106,10 +106,19 @@ export class KvService {
   /** @param startedMs - -1: this one is not timed. */
   #answerRange(call: UnaryCall, request: RangeRequest, startedMs: number): void {
     if (call.cancelled) return;
+    if (this.#waitsForConnection(call, request, startedMs)) return;
     if (request.rangeEnd.length === 0 && this.#answerKey(call, request, startedMs)) return;
     request.key = copyBytes(request.key);
     request.rangeEnd = copyBytes(request.rangeEnd);
     this.#context.attemptInSlices(call, "range", this.#answerInSteps(call, request, startedMs));
+  }
+
+  #waitsForConnection(call: UnaryCall, request: RangeRequest, startedMs: number): boolean {
+    const retry = (): void => this.#context.attempt(call, () => this.#answerRange(call, request, startedMs));
+    if (!call.waitForConnection(retry)) return false;
+    request.key = copyBytes(request.key);
+    request.rangeEnd = copyBytes(request.rangeEnd);
+    return true;
   }
 
   /** The fast path. @returns false if the request needs {@link #answerInSteps}. */
@@ -131,6 +140,8 @@ export class KvService {
   }
 
   *#answerInSteps(call: UnaryCall, request: RangeRequest, startedMs: number): Steps<void> {
+    // The jobs before this one may have filled the connection.
+    if (this.#waitsForConnection(call, request, startedMs)) return;
     const context = this.#context;
     let readMs = -1;
     let isOk = false;
@@ -250,7 +261,8 @@ export class KvService {
     const ended = (isOk: boolean): void =>
       member.requestDurations.observe("readonlyTxn", clock.monotonic() - startedMs, isOk);
     const answer = (): void => {
-      if (!call.cancelled) this.#context.attemptInSlices(call, "txn", this.#answerReadTxn(call, request, ended));
+      if (!call.cancelled)
+        this.#context.attemptInSlices(call, "txn", this.#answerReadTxn(call, request, ended, answer));
     };
     const isLinearizable = !isSerializable(request);
     this.#statistics.noteReadOnlyTxn(call, isLinearizable);
@@ -263,7 +275,13 @@ export class KvService {
     }, call);
   }
 
-  *#answerReadTxn(call: UnaryCall, request: TxnRequest, ended: (isOk: boolean) => void): Steps<void> {
+  *#answerReadTxn(
+    call: UnaryCall,
+    request: TxnRequest,
+    ended: (isOk: boolean) => void,
+    retry: () => void,
+  ): Steps<void> {
+    if (call.waitForConnection(retry)) return;
     const context = this.#context;
     let isOk = false;
     let pin: RowPin | undefined;

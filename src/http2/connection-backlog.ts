@@ -1,0 +1,64 @@
+/**
+ * The responses that wait for one connection, and the reads that wait for them to leave. A client that requests more than its
+ * connection carries thus delays only itself, instead of filling the client budget until its streams are evicted.
+ */
+import type { Steps } from "../base/steps.ts";
+import type { Slicer } from "../platform/slicer.ts";
+import type { Http2Stream } from "./stream.ts";
+
+const crowdedBytesMax = 16 * 1024 * 1024;
+
+export class ConnectionBacklog {
+  /** Queued in streams whose own window is open. A stream that the peer does not read adds nothing. */
+  bytes = 0;
+  readonly #slicer: Slicer;
+  readonly #crowdedBytes: number;
+  readonly #waiters = new Map<Http2Stream, () => void>();
+  #isWaking = false;
+
+  constructor(slicer: Slicer, budgetBytes = Infinity) {
+    this.#slicer = slicer;
+    this.#crowdedBytes = Math.min(crowdedBytesMax, budgetBytes / 4);
+  }
+
+  /** Watch responses wait. They stop earlier than reads, so that a catch-up does not delay reads. */
+  get isCrowded(): boolean {
+    return this.bytes > this.#crowdedBytes;
+  }
+
+  get #isFull(): boolean {
+    return this.bytes > 2 * this.#crowdedBytes;
+  }
+
+  /** Sets a stream's part of the backlog. */
+  count(stream: Http2Stream, bytes: number): void {
+    this.bytes += bytes - stream.listedBytes;
+    stream.listedBytes = bytes;
+    if (this.#waiters.size === 0 || this.#isWaking || this.#isFull) return;
+    this.#isWaking = true;
+    this.#slicer.defer("response sending", this.#wake(), () => undefined);
+  }
+
+  /** @returns false if there is capacity now. Otherwise `retry` is called when there is, unless the stream closes first. */
+  wait(stream: Http2Stream, retry: () => void): boolean {
+    if (this.#isFull) this.#waiters.set(stream, retry);
+    return this.#isFull;
+  }
+
+  remove(stream: Http2Stream): void {
+    if (this.#waiters.size > 0) this.#waiters.delete(stream);
+    this.count(stream, 0);
+  }
+
+  /** One per step, so that its response is counted before the next is woken. */
+  *#wake(): Steps<void> {
+    for (const [stream, retry] of this.#waiters) {
+      if (this.#isFull) break;
+      this.#waiters.delete(stream);
+      retry();
+      this.#slicer.meter.charge(1);
+      yield;
+    }
+    this.#isWaking = false;
+  }
+}
