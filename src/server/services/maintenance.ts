@@ -30,7 +30,7 @@ import {
 import { downgrade } from "./downgrade.ts";
 import { alwaysPinned } from "./pinned-views.ts";
 import type { ServiceContext } from "./service-context.ts";
-import { sendSnapshot, snapshotBufferBytes } from "./snapshot-stream.ts";
+import { sendSnapshot, SnapshotReads, snapshotBufferBytes } from "./snapshot-stream.ts";
 import type { MethodRegistry } from "./token-gate.ts";
 
 const alarmNames: Readonly<Record<number, string>> = { 0: "NONE", 1: "NOSPACE", 2: "CORRUPT" };
@@ -39,6 +39,7 @@ export class MaintenanceService {
   readonly #context: ServiceContext;
   readonly #onDefragment: ((isActive: boolean) => void) | undefined;
   readonly #log: Logger;
+  readonly #snapshotReads = new SnapshotReads();
 
   /** @param onDefragment - called when a defragmentation begins (true) and ends (false). */
   constructor(context: ServiceContext, onDefragment?: (isActive: boolean) => void) {
@@ -185,6 +186,7 @@ export class MaintenanceService {
     const { member } = this.#context;
     const log = this.#log;
     const image = await member.backend.snapshot();
+    if (call.cancelled) return image.close();
     const started = member.platform.clock.monotonic();
     const size = { "total-bytes": image.size, size: humanSize(image.size) };
     const version = { "storage-version": member.storageVersion ?? "" };
@@ -199,16 +201,21 @@ export class MaintenanceService {
     call.hold(snapshotBufferBytes);
     const ended = this.#context.pinnedViews.add(call, alwaysPinned);
     try {
-      await sendSnapshot(image, member.storageVersion ?? "", {
-        async send(parts) {
-          const size = parts.reduce((sum, part) => sum + part.length, 0);
-          if (call.sendParts(parts, size) || isOver) return;
-          await new Promise<void>((resolve) => (wake = resolve));
+      await sendSnapshot(
+        image,
+        member.storageVersion ?? "",
+        {
+          async send(parts) {
+            const size = parts.reduce((sum, part) => sum + part.length, 0);
+            if (call.sendParts(parts, size) || isOver) return;
+            await new Promise<void>((resolve) => (wake = resolve));
+          },
+          get isOver() {
+            return isOver;
+          },
         },
-        get isOver() {
-          return isOver;
-        },
-      });
+        this.#snapshotReads,
+      );
       if (isOver) return;
       call.end();
       const tookMs = member.platform.clock.monotonic() - started;

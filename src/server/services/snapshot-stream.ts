@@ -7,6 +7,7 @@
  */
 import { createHash } from "node:crypto";
 import { assert } from "../../base/assert.ts";
+import { emptyBytes } from "../../base/bytes.ts";
 import { sendHighWaterBytes } from "../../grpc/stream-call.ts";
 import type { SnapshotImage } from "../../storage/backend/backend.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -33,18 +34,48 @@ export interface SnapshotReceiver {
   readonly isOver: boolean;
 }
 
+/**
+ * Runs the reads of all snapshot calls one at a time. A call that ends while it waits then allocates nothing, whereas a read
+ * that has been submitted keeps its buffer, uncharged, until the disk completes it.
+ */
+export class SnapshotReads {
+  #last: Promise<unknown> = Promise.resolve();
+
+  run(read: () => Promise<Uint8Array>): Promise<Uint8Array> {
+    const result = this.#last.then(read);
+    this.#last = result.then(
+      () => undefined,
+      () => undefined,
+    );
+    return result;
+  }
+}
+
 /** Sends everything, or until the receiver is gone. @throws {DiskError} by rejection. */
-export async function sendSnapshot(image: SnapshotImage, version: string, receiver: SnapshotReceiver): Promise<void> {
+export async function sendSnapshot(
+  image: SnapshotImage,
+  version: string,
+  receiver: SnapshotReceiver,
+  reads: SnapshotReads,
+): Promise<void> {
   assert(pieceBytes > sendHighWaterBytes, "what waits in the connection is the end of one piece");
   const hash = createHash("sha256");
-  const buffers = Array.from({ length: buffersCount }, () => new Uint8Array(pieceBytes));
+  const buffers: Uint8Array[] = [];
+  /** Resolves to a view of a buffer; empty at the end, and once the receiver is gone. */
+  const readPiece = (position: number, index: number): Promise<Uint8Array> =>
+    reads.run(async () => {
+      if (receiver.isOver) return emptyBytes;
+      const buffer = (buffers[index] ??= new Uint8Array(pieceBytes));
+      return buffer.subarray(0, await image.read(buffer, position));
+    });
   let turn = 0;
-  let next = readPiece(image, 0, buffers[turn]);
+  let next = readPiece(0, turn);
   for (let position = 0; position < image.size && !receiver.isOver;) {
     const piece = await next;
+    if (receiver.isOver) return;
     if (piece.length === 0) throw new EtcdError("corrupt");
     turn = (turn + 1) % buffersCount;
-    next = readPiece(image, position + piece.length, buffers[turn]);
+    next = readPiece(position + piece.length, turn);
     // Awaited in the next round; a failure in between must not count as unhandled.
     next.catch(() => undefined);
     hash.update(piece);
@@ -57,11 +88,6 @@ export async function sendSnapshot(image: SnapshotImage, version: string, receiv
   // Wait for the pending read, because the file may be closed afterward.
   await next;
   if (!receiver.isOver) await receiver.send(message(hash.digest(), 0, version));
-}
-
-/** @returns a view of `buffer`; empty at the end. */
-async function readPiece(image: SnapshotImage, position: number, buffer: Uint8Array): Promise<Uint8Array> {
-  return buffer.subarray(0, await image.read(buffer, position));
 }
 
 function message(blob: Uint8Array, remaining: number, version: string): Uint8Array[] {
