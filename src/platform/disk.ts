@@ -1,6 +1,5 @@
 /**
- * Files. A method that returns no promise blocks the event loop, and is for startup and command-line tools. The exception is
- * `readSync` of database pages: it costs 1-2 µs from the page cache, an asynchronous read about 10.
+ * Files. A method that returns no promise blocks the event loop, and is for startup and command-line tools.
  *
  * Durability contract, which the virtual disk enforces: written bytes survive a crash only after `datasync`/`sync` of
  * that file resolved; a created, renamed or removed name only after `syncDirectory` of its parent resolved.
@@ -95,12 +94,16 @@ export interface FileStatus {
   readonly links: number;
 }
 
+/** `needed`, the default, overtakes `ahead`. */
+export type ReadUrgency = "needed" | "ahead";
+
 export interface DiskFile {
   readonly path: string;
   size(): number;
   /** Reads up to `target.length` bytes at `position`; returns the count, short only at the end of the file. */
   readSync(target: Uint8Array, position: number): number;
-  read(target: Uint8Array, position: number): Promise<number>;
+  /** As {@link readSync}. Reads run in parallel, and hung ones delay no other kind of call. */
+  read(target: Uint8Array, position: number, urgency?: ReadUrgency): Promise<number>;
   /** Writes all of `source` at `position`. The bytes belong to the disk until the promise settles. */
   write(source: Uint8Array, position: number): Promise<void>;
   /** Writes all of `sources` one after the other at `position` (one `writev`). */

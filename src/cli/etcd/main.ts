@@ -16,6 +16,7 @@ import {
 } from "../../platform/node/index.ts";
 import { cgroupMemoryLimit } from "../../platform/node/cgroup.ts";
 import { syncThread } from "../../platform/node/sync-thread.ts";
+import { enlargeThreadPool } from "../../platform/node/thread-pool.ts";
 import { readUserText } from "../../platform/node/user-file.ts";
 import { FileUrlError } from "../../embed/settings/config-value.ts";
 import { ShadowedVariableError } from "../../embed/settings/environment.ts";
@@ -36,6 +37,7 @@ import { resolveSettings, type Settings, StartSettingError } from "../../embed/s
 import { versionText } from "../../embed/version.ts";
 
 async function main(args: readonly string[]): Promise<void> {
+  enlargeThreadPool();
   setVerify(process.env["ETCD_VERIFY"]);
   comeFirst();
   const manager = serviceManager();

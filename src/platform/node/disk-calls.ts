@@ -1,22 +1,19 @@
 /**
  * Runs file system calls and converts their errors to {@link DiskError}.
- *
- * Asynchronous calls share libuv's thread pool with logging, compression and name lookups. A call to a hung device keeps its
- * thread, so disk calls never occupy the whole pool.
+ * Asynchronous calls keep to their share of libuv's thread pool.
  */
 import { getSystemErrorMap } from "node:util";
 import { messageOf } from "../../base/errors.ts";
 import { DiskError } from "../disk.ts";
+import { poolShares } from "./thread-pool.ts";
 
-/** libuv's default is four threads. */
-const poolSize = Number.parseInt(process.env["UV_THREADPOOL_SIZE"] ?? "4", 10) || 1;
-let freeThreads = Math.max(1, poolSize - 1);
+let running = 0;
 /** Bounded by the number of running tasks, because each awaits its call before making the next. */
 const queued: (() => void)[] = [];
 
 /** @param call - has one request in the pool at a time, and does not call this function. */
 export async function inPool<T>(path: string, call: () => Promise<T>): Promise<T> {
-  if (freeThreads > 0) freeThreads--;
+  if (running < poolShares().otherDiskCalls) running++;
   else await new Promise<void>((resolve) => queued.push(resolve));
   try {
     return await call();
@@ -24,7 +21,7 @@ export async function inPool<T>(path: string, call: () => Promise<T>): Promise<T
     throw diskError(path, error);
   } finally {
     const next = queued.shift();
-    if (next === undefined) freeThreads++;
+    if (next === undefined) running--;
     else next();
   }
 }

@@ -2,10 +2,18 @@
 import * as fs from "node:fs";
 import { type } from "node:os";
 import { promisify } from "node:util";
-import { DiskError, type DiskFile, type DurableWrite, type LinkStatus, type WriteTimes } from "../disk.ts";
+import {
+  DiskError,
+  type DiskFile,
+  type DurableWrite,
+  type LinkStatus,
+  type ReadUrgency,
+  type WriteTimes,
+} from "../disk.ts";
 import type { Logger } from "../logger.ts";
 import { writeThenSync } from "../write-then-sync.ts";
 import { blocking, diskError, ignoring, inPool } from "./disk-calls.ts";
+import { readAsync, type ReadSource } from "./disk-reads.ts";
 import { isListedAsLocked, openWithFlock, tryFlock } from "./flock.ts";
 import { unlessDenied } from "./inherited-owners.ts";
 import { syncThread, type SystemFailure } from "./sync-thread.ts";
@@ -17,7 +25,6 @@ const fstat = promisify(fs.fstat);
 const fdatasync = promisify(fs.fdatasync);
 const fsync = promisify(fs.fsync);
 const ftruncate = promisify(fs.ftruncate);
-const read = promisify(fs.read);
 const writev = promisify(fs.writev);
 
 let hasWarnedOfMissingFlock = false;
@@ -27,6 +34,7 @@ export class NodeFile implements DiskFile {
   readonly #number: number;
   readonly #log: Logger;
   readonly #usesThread: boolean;
+  readonly #source: ReadSource;
   #isOpen = true;
   /** On macOS, a second descriptor holds the lock. */
   #lockDescriptor: number | undefined;
@@ -36,6 +44,7 @@ export class NodeFile implements DiskFile {
     this.#number = descriptor;
     this.#log = log;
     this.#usesThread = usesThread;
+    this.#source = { path, descriptor: () => this.#descriptor };
   }
 
   size(): number {
@@ -56,16 +65,8 @@ export class NodeFile implements DiskFile {
     }
   }
 
-  read(target: Uint8Array, position: number): Promise<number> {
-    return inPool(this.path, async () => {
-      let count = 0;
-      while (count < target.length) {
-        const { bytesRead } = await read(this.#descriptor, target, count, target.length - count, position + count);
-        if (bytesRead === 0) break;
-        count += bytesRead;
-      }
-      return count;
-    });
+  read(target: Uint8Array, position: number, urgency: ReadUrgency = "needed"): Promise<number> {
+    return readAsync(this.#source, target, position, urgency);
   }
 
   write(source: Uint8Array, position: number): Promise<void> {
