@@ -14,6 +14,7 @@ import { join } from "node:path";
 import { formatId } from "../membership/member.ts";
 import type { KeyValueHash } from "../mvcc/hash.ts";
 import { formatTimestamp } from "../platform/node/stderr-logger.ts";
+import { slicerOf } from "../platform/slicer.ts";
 import { tryRemoveAsync } from "../platform/try-remove.ts";
 import type { Member } from "../server/contract/member.ts";
 import type { SnapshotImage } from "../storage/backend/backend.ts";
@@ -172,9 +173,11 @@ async function writePart(
   const position = { index: readConsistentIndex(image), timeMs: member.platform.clock.now() };
   const failing = new AbortController();
   const signal = AbortSignal.any([job.signal, failing.signal]);
-  // Begun in the same turn: it pins what the image shows. What a file tells of its revision is the same maximum.
-  const revision = Math.max(image.lastRow()?.main ?? 0, member.store.compactRevision, 1);
-  const hashing = hashMember(member, revision, signal);
+  const { compactRevision } = member.store;
+  // What a file tells of its revision is the same maximum.
+  const hashing = slicerOf(member.platform.clock)
+    .run("backup", image.lastRow())
+    .then((last) => hashMember(member, Math.max(last?.main ?? 0, compactRevision, 1), signal));
   // It may fail before it is awaited below.
   hashing.catch(() => undefined);
   try {
@@ -256,7 +259,7 @@ export async function hashMember(
     for (;;) {
       signal.throwIfAborted();
       const startedMs = platform.clock.monotonic();
-      if (job.step(hashRowsPerStep)) return job.result;
+      if (await slicerOf(platform.clock).run("backup", job.advance(hashRowsPerStep))) return job.result;
       await rest(member, platform.clock.monotonic() - startedMs);
     }
   } finally {

@@ -1,10 +1,13 @@
 /**
  * Interruptible work: a generator that yields after a bounded amount of work. Between two steps any state that the work
- * does not own may change. `platform/slicer.ts` runs the steps on the event loop.
+ * does not own may change. `platform/slicer.ts` runs the steps on the event loop. A step that ends with a {@link Wait} is
+ * followed by the next one when that is over.
  */
-export type Steps<T> = Generator<undefined, T, undefined>;
+import type { Wait } from "./waits.ts";
 
-/** Runs all steps without a pause: for tools, tests, and work that is known to be small. */
+export type Steps<T> = Generator<Wait | undefined, T, undefined>;
+
+/** Runs all steps without a pause, so reads block: for tools, tests, and work that is known to be small and in memory. */
 export function runAtOnce<T>(steps: Steps<T>): T {
   for (;;) {
     const { done, value } = steps.next();
@@ -20,7 +23,7 @@ const stepMsMax = 2;
  * Counts work and decides where a step ends: `if (meter.spend()) yield;`. A unit is one key, row, watcher or comparison, or
  * one KiB copied: a few microseconds at most. Counting keeps algorithms free of clocks and lets tests assert exact bounds.
  *
- * With a clock, a step also ends when it takes too long: a unit may miss the page cache, or pay for incremental marking of a
+ * With a clock, a step also ends when it takes too long: a unit may miss the CPU's cache, or pay for incremental marking of a
  * large heap.
  */
 export class WorkMeter {

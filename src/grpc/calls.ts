@@ -73,12 +73,17 @@ export interface UnaryCall extends CallContext {
    */
   respondWith(size: number, write: (target: Uint8Array, offset: number) => number): void;
   /**
-   * Answers with a message of exactly `size` bytes that is produced under the connection's flow control: `next` gives
-   * the next piece, 1 to `maxBytes` bytes (belonging to the call until it asks again), and undefined only at the end;
-   * it is asked at most once or twice per loop turn. `done` is called exactly once: when all is sent or the call is over.
+   * Answers with a message of exactly `size` bytes that is produced under the connection's flow control. `next`
+   * is asked at most once or twice per loop turn. `done` is called exactly once: when all is sent or the call is over.
    */
-  respondChunked(size: number, next: (maxBytes: number) => Uint8Array | undefined, done: () => void): void;
+  respondChunked(size: number, next: PieceReader, done: () => void): void;
 }
+
+/**
+ * Returns the next piece of a message: 1 to `maxBytes` bytes, which belong to the call until it asks again, and undefined only at
+ * the end. After "later" it must not be asked until it has called `resume`.
+ */
+export type PieceReader = (maxBytes: number, resume: () => void) => Uint8Array | "later" | undefined;
 
 /** A server-streaming or bidirectional call. */
 export interface StreamCall extends CallContext {

@@ -2,7 +2,7 @@
 import { assert } from "../base/assert.ts";
 import { Code } from "../wire/errors.ts";
 import { ErrorCode } from "../http2/error-code.ts";
-import type { UnaryCall, UnaryHandler } from "./calls.ts";
+import type { PieceReader, UnaryCall, UnaryHandler } from "./calls.ts";
 import { prefixSize, writePrefix } from "./message-reader.ts";
 import { type CallStart, ServerCall } from "./server-call.ts";
 
@@ -11,9 +11,10 @@ const pieceBytes = 64 * 1024;
 
 /** An answer that is produced piece by piece. */
 interface Source {
-  readonly next: (maxBytes: number) => Uint8Array | undefined;
+  readonly next: PieceReader;
   readonly done: () => void;
   left: number;
+  isWaiting: boolean;
 }
 
 export class UnaryServerCall extends ServerCall implements UnaryCall {
@@ -83,13 +84,13 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
     this.#answered(size);
   }
 
-  respondChunked(size: number, next: (maxBytes: number) => Uint8Array | undefined, done: () => void): void {
+  respondChunked(size: number, next: PieceReader, done: () => void): void {
     if (this.over || this.refuseTooLarge(size)) {
       done();
       return;
     }
     this.queuePrefix(size);
-    this.#source = { next, done, left: size };
+    this.#source = { next, done, left: size, isWaiting: false };
     if (this.#pull()) this.#answered(size);
   }
 
@@ -102,8 +103,9 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
   /** Queues the next piece of a chunked answer; false when the producer broke its promise and the stream is reset. */
   #pull(): boolean {
     const source = this.#source;
-    if (source === undefined || source.left === 0) return true;
-    const piece = source.next(Math.min(pieceBytes, source.left));
+    if (source === undefined || source.left === 0 || source.isWaiting) return true;
+    const piece = source.next(Math.min(pieceBytes, source.left), () => this.#resume(source));
+    if (piece === "later") return (source.isWaiting = true);
     if (piece === undefined || piece.length === 0 || piece.length > source.left) {
       // The size is already out, so the client must not take what it has for an answer.
       this.session.resetStream(this, ErrorCode.internalError);
@@ -113,6 +115,11 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
     source.left -= piece.length;
     this.session.enqueue(this, piece);
     return true;
+  }
+
+  #resume(source: Source): void {
+    source.isWaiting = false;
+    if (this.#source === source && this.#pull()) this.session.pumpStream(this);
   }
 
   onQueueEmpty(): void {

@@ -9,6 +9,7 @@
  */
 import { assert, isVerified, unreachable } from "../base/assert.ts";
 import type { FailpointName } from "../base/failpoints.ts";
+import { attempt, type Wait, type Waits } from "../base/waits.ts";
 import { EtcdError } from "../wire/errors.ts";
 import {
   readFinishedCompact,
@@ -17,6 +18,7 @@ import {
   writeScheduledCompact,
 } from "../storage/backend/schema.ts";
 import type { RowPosition, RowVisitor } from "../storage/backend/bucket.ts";
+import { scanRows } from "../storage/backend/scan-bucket.ts";
 import type { Core } from "./core.ts";
 import { type CompactionHashes, RowHasher } from "./hash.ts";
 import { PairReader } from "./stored-pair.ts";
@@ -28,7 +30,9 @@ export type StepResult =
   /** A slice is done: call again in a later event loop iteration. */
   | "more"
   /** A batch is done and its commit requested: call again after the pause between batches (`--compaction-sleep-interval`). */
-  | "pause";
+  | "pause"
+  /** A slice needs the disk: call again when the wait is over. */
+  | Wait;
 
 interface Job {
   readonly revision: number;
@@ -68,6 +72,8 @@ export class Compaction {
   #batchLeft = 0;
   #batchBytes = 0;
   #hasher = new RowHasher();
+  /** The slice that is waiting for rows. */
+  #slice: { readonly steps: Waits<StepResult>; readonly wait: Wait } | undefined;
 
   constructor(core: Core, hashes: CompactionHashes, batchRows: number) {
     this.#core = core;
@@ -84,8 +90,13 @@ export class Compaction {
     return this.#phase === "waiting" || this.#phase === "index" || this.#phase === "slabs";
   }
 
+  get isReading(): boolean {
+    return this.#slice?.wait.isOver === false;
+  }
+
   /** Releases all waiters after the database has been replaced. */
   abandon(): void {
+    this.#slice?.steps.return("idle");
     for (const { callbacks } of this.#queue.splice(0)) callAll(callbacks);
   }
 
@@ -127,7 +138,7 @@ export class Compaction {
         this.#stepSlabs(maxUnits);
         return "more";
       case "rows":
-        return this.#stepRows(job, maxUnits);
+        return this.#continueRows(job, maxUnits);
       case "finishing":
         return this.#finish(job);
       case "finished":
@@ -174,7 +185,15 @@ export class Compaction {
     if (this.#slabsLeft === 0) this.#phase = "rows";
   }
 
-  #stepRows(job: Job, maxUnits: number): StepResult {
+  #continueRows(job: Job, maxUnits: number): StepResult {
+    const steps = this.#slice?.steps ?? this.#stepRows(job, maxUnits);
+    this.#slice = undefined;
+    const step = steps.next();
+    if (step.done !== true) this.#slice = { steps, wait: step.value };
+    return step.value;
+  }
+
+  *#stepRows(job: Job, maxUnits: number): Waits<StepResult> {
     const { rows } = this.#core;
     const most = Math.min(maxUnits, this.#batchLeft);
     const dropped: { main: number; sub: number; isTombstone: boolean }[] = [];
@@ -199,7 +218,11 @@ export class Compaction {
       if (this.#counts(job, main, isTombstone, isKept)) this.#hasher.add(main, sub, isTombstone, value);
       return true;
     };
-    rows.scanRows(this.#nextRow, { main: job.revision + 1, sub: 0 }, visit, "uncached");
+    yield* scanRows(
+      () => rows,
+      { from: this.#nextRow, to: { main: job.revision + 1, sub: 0 }, mode: "uncached" },
+      visit,
+    );
     for (const { main, sub, isTombstone } of dropped) rows.deleteRow(main, sub, isTombstone);
     this.#core.counters.compactedRows += dropped.length;
     if (isOver) {
@@ -236,7 +259,7 @@ export class Compaction {
   }
 
   #leave(job: Job): StepResult {
-    if (isVerified("assert")) this.#checkCompacted(job.revision);
+    if (isVerified("assert")) attempt(() => this.#checkCompacted(job.revision));
     if (job.previousWasFinished) {
       const { revision, previousRevision } = job;
       this.#hashes.remember({ hash: this.#hasher.sum, revision, compactRevision: previousRevision });
@@ -251,7 +274,7 @@ export class Compaction {
 
   /**
    * Asserts that each key has at most one row left up to the revision. Checks only the first rows, as there may be
-   * millions.
+   * millions, and only while they are in memory.
    */
   #checkCompacted(revision: number): void {
     const seen = new Set<string>();

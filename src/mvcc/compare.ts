@@ -1,23 +1,28 @@
 /** The compares of a transaction. Source: etcd server/etcdserver/txn/txn.go (applyCompare), release 3.6. */
 import { compareBytes } from "../base/bytes.ts";
 import type { Steps } from "../base/steps.ts";
+import { attempt, Wait } from "../base/waits.ts";
 import { type Compare, CompareResult, CompareTarget } from "../wire/hot/types.ts";
 import { leaseAt } from "./key-pairs.ts";
 import type { ReadView } from "./read-view.ts";
 
 const noSlot = -1;
 
-export function holdsForKey(view: ReadView, compare: Compare): boolean {
+/** The fast path. @returns undefined if the compare needs {@link holdsForRange}. */
+export function holdsForKey(view: ReadView, compare: Compare): boolean | undefined {
+  if (compare.rangeEnd.length > 0) return undefined;
   const { index } = view.core;
   const slot = index.find(compare.key);
   if (slot < 0 || !index.findAt(slot, view.revision)) return holdsWithoutKey(view, compare);
-  return isResult(compare, order(view, compare, slot, index.foundMain, index.foundSub));
+  const sign = attempt(() => order(view, compare, slot, index.foundMain, index.foundSub));
+  return sign instanceof Wait ? undefined : isResult(compare, sign);
 }
 
 /** A compare over a range holds if it holds for every key. */
 export function* holdsForRange(view: ReadView, compare: Compare): Steps<boolean> {
   let holds = true;
-  const count = yield* view.core.ranges.scan(compare, view.revision, (slot, main, sub) => {
+  const reads = compare.target === CompareTarget.Value ? "values" : "old rows";
+  const count = yield* view.scan(compare, view.revision, reads, (slot, main, sub) => {
     holds = isResult(compare, order(view, compare, slot, main, sub));
     return holds;
   });

@@ -22,7 +22,7 @@ export function* hashBackend(
     rowsPerStep: meter.unitsPerStep,
     warn: () => undefined,
   });
-  if (unfinished > 0) core.compactRevision = unfinished;
+  if (unfinished !== undefined) core.compactRevision = unfinished;
   const hash = yield* new HashJob(core, 0, undefined).run(meter);
   return { ...hash, keyCount: core.index.liveCount };
 }

@@ -13,9 +13,11 @@
  */
 import { assert } from "../base/assert.ts";
 import { updateCrc32c } from "../base/crc32c.ts";
-import type { Steps, WorkMeter } from "../base/steps.ts";
+import { runAtOnce, type Steps, type WorkMeter } from "../base/steps.ts";
+import type { Waits } from "../base/waits.ts";
 import type { PinnedView, RowPosition, RowVisitor, ScanMode } from "../storage/backend/bucket.ts";
 import { tombstoneKeySize, rowKeySize, writeRowKey } from "../storage/backend/row-key.ts";
+import { scanRows } from "../storage/backend/scan-bucket.ts";
 import type { Core } from "./core.ts";
 import { PairReader } from "./stored-pair.ts";
 
@@ -111,8 +113,13 @@ export class HashJob {
     return this.#result;
   }
 
-  /** Hashes up to `maxRows` more rows, fewer when they are big; true when the hash is known. */
+  /** As {@link advance}, with reads that block. */
   step(maxRows: number): boolean {
+    return runAtOnce(this.advance(maxRows));
+  }
+
+  /** Hashes up to `maxRows` more rows, fewer when they are big; true when the hash is known. */
+  advance(maxRows: number): Waits<boolean> {
     let rows = 0;
     let bytes = 0;
     return this.#scan((length) => ++rows >= maxRows || (bytes += length) >= stepBytesMax);
@@ -121,7 +128,7 @@ export class HashJob {
   /** Runs the job to its end and closes it. @throws {CorruptionError} when a page or row cannot be decoded. */
   *run(meter: WorkMeter): Steps<KeyValueHash> {
     try {
-      while (!this.#scan((length) => meter.spendBytes(length))) yield;
+      while (!(yield* this.#scan((length) => meter.spendBytes(length)))) yield;
       return this.result;
     } finally {
       this.close();
@@ -129,9 +136,10 @@ export class HashJob {
   }
 
   /** @param spend - called with the size of each row; returns true to end the step after that row. */
-  #scan(spend: (length: number) => boolean): boolean {
+  *#scan(spend: (length: number) => boolean): Waits<boolean> {
     if (this.#result !== undefined) return true;
-    assert(this.#view !== undefined, "step of a closed hash job");
+    const view = this.#view;
+    assert(view !== undefined, "step of a closed hash job");
     if (!this.#settleKeptRevision()) return false;
     let isSpent = false;
     let stopped = false;
@@ -145,7 +153,11 @@ export class HashJob {
       if (this.#counts(main, sub, isTombstone, value)) this.#hasher.add(main, sub, isTombstone, value);
       return true;
     };
-    this.#view.scanRows(this.#next, { main: this.#revision + 1, sub: 0 }, visit, this.#scanMode);
+    yield* scanRows(
+      () => view,
+      { from: this.#next, to: { main: this.#revision + 1, sub: 0 }, mode: this.#scanMode },
+      visit,
+    );
     if (stopped) return false;
     this.#result = { hash: this.#hasher.sum, revision: this.#revision, compactRevision: this.#compactRevision };
     this.close();

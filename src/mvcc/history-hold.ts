@@ -1,9 +1,11 @@
 /** History that stays readable while watchers read it over many event-loop iterations, even if it is compacted meanwhile. */
+import type { Wait, Waits } from "../base/waits.ts";
 import type { PinnedView } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
 import type { Change, Revision } from "./change.ts";
 import { type Core, requireRow, type SlowReader } from "./core.ts";
 import { type ChangeChunk, readChanges } from "./history.ts";
+import { lengthOfRow } from "./stored-pair.ts";
 
 const notesPerPage = 1024;
 
@@ -24,8 +26,8 @@ export class HistoryHold {
   }
 
   /** The first changes from `from` on and before revision `end`. */
-  read(from: Revision, end: number): ChangeChunk {
-    return readChanges(this.#core, this.#core.rows, from, { main: end, sub: 0 });
+  read(from: Revision, end: number): Waits<ChangeChunk> {
+    return readChanges(this.#core, () => this.#core.rows, from, { main: end, sub: 0 });
   }
 
   /** The pair that `change` replaced: a view, valid until the next row is read. */
@@ -33,6 +35,16 @@ export class HistoryHold {
     const { index, rows } = this.#core;
     if (change.main <= this.#floor || !findPrevious(this.#core, change)) return undefined;
     return requireRow(rows, index.foundMain, index.foundSub, "last");
+  }
+
+  /** Reads the row of {@link previous} ahead. @returns whether the wait accepts more. */
+  readPreviousAhead(wait: Wait, change: Change): boolean {
+    const { index, rows } = this.#core;
+    return (
+      change.main <= this.#floor ||
+      !findPrevious(this.#core, change) ||
+      rows.readAhead(wait, index.foundMain, index.foundSub)
+    );
   }
 
   /** The caller must release the result. */
@@ -82,10 +94,10 @@ export class RetainedRevision implements SlowReader {
   }
 
   /** The first changes with a sub in `[from, end)`; without `end`, up to the end of the revision. */
-  read(from: number, end?: number): ChangeChunk {
+  read(from: number, end?: number): Waits<ChangeChunk> {
     const { main } = this;
     const to = end === undefined ? { main: main + 1, sub: 0 } : { main, sub: end };
-    return readChanges(this.#core, this.#view ?? this.#core.rows, { main, sub: from }, to);
+    return readChanges(this.#core, () => this.#view ?? this.#core.rows, { main, sub: from }, to);
   }
 
   /** Looks up the pair that `change` replaced, for {@link previous}. Requires the {@link HistoryHold}. @returns its size. */
@@ -98,17 +110,25 @@ export class RetainedRevision implements SlowReader {
     const offset = 2 * (change.sub % notesPerPage);
     page[offset] = index.foundMain;
     page[offset + 1] = index.foundSub;
-    const { length } = this.previous(change)!;
-    this.#core.meter.chargeBytes(length);
-    return length;
+    return lengthOfRow(index.rowBytesAt(index.find(change.key), page[offset]));
   }
 
   /** A view, valid until the next row is read. */
   previous({ sub }: Change): Uint8Array | undefined {
+    const noted = this.#noted(sub);
+    return noted && requireRow(this.#view ?? this.#core.rows, noted.main, noted.sub, "transient");
+  }
+
+  /** Reads the row of {@link previous} ahead. @returns whether the wait accepts more. */
+  readPreviousAhead(wait: Wait, { sub }: Change): boolean {
+    const noted = this.#noted(sub);
+    return noted === undefined || (this.#view ?? this.#core.rows).readAhead(wait, noted.main, noted.sub);
+  }
+
+  #noted(sub: number): Revision | undefined {
     const page = this.#notes.get(Math.floor(sub / notesPerPage));
     const offset = 2 * (sub % notesPerPage);
-    if (page === undefined || page[offset] === 0) return undefined;
-    return requireRow(this.#view ?? this.#core.rows, page[offset], page[offset + 1], "transient");
+    return page === undefined || page[offset] === 0 ? undefined : { main: page[offset], sub: page[offset + 1] };
   }
 
   pin(): void {

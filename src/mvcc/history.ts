@@ -1,5 +1,7 @@
 /** History for watchers that start in the past or fell behind: rows read back as changes. */
+import type { Waits } from "../base/waits.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
+import { scanRows } from "../storage/backend/scan-bucket.ts";
 import type { Change, Revision } from "./change.ts";
 import type { Core } from "./core.ts";
 
@@ -13,11 +15,11 @@ export interface ChangeChunk {
 }
 
 /** Reads a bounded number of the first changes in `[from, to)`. */
-export function readChanges(core: Core, rows: BackendReader, from: Revision, to: Revision): ChangeChunk {
+export function* readChanges(core: Core, rows: () => BackendReader, from: Revision, to: Revision): Waits<ChangeChunk> {
   const changes: Change[] = [];
   let bytes = 0;
   let next: Revision | undefined;
-  rows.scanRows(from, to, (main, sub, isTombstone, value) => {
+  yield* scanRows(rows, { from, to }, (main, sub, isTombstone, value) => {
     if (changes.length === chunkRowsMax || bytes >= chunkBytesMax) {
       next = { main, sub };
       return false;

@@ -100,7 +100,7 @@ test.each(["as a whole", "sorted", "as a stream"])("a list of many keys %s reads
       pairs.push(encodedPairs(runAtOnce(store.rangeInSteps(keysOf({ sortOrder }), 0))));
     } else {
       const range = runAtOnce(store.streamRange(keysOf()));
-      while (range.left > 0) range.next(1000, Infinity, (pair) => pairs.push(pair));
+      while (range.left > 0) runAtOnce(range.next(1000, Infinity, (pair) => pairs.push(pair)));
       range.close();
     }
   });

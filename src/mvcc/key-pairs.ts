@@ -4,13 +4,14 @@
  */
 import { assert, isVerified } from "../base/assert.ts";
 import { compareBytes, emptyBytes } from "../base/bytes.ts";
+import { attempt, Wait } from "../base/waits.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
 import { sizeOfLength, writeBytes } from "../wire/hot/wire-writer.ts";
 import type { PairMemory } from "./index/newest-pairs.ts";
 import type { RevisionList } from "./index/revision-list.ts";
 import { requireRow, type Core } from "./core.ts";
 import type { ReadView } from "./read-view.ts";
-import { sizeOfKeyPair } from "./stored-pair.ts";
+import { lengthOfRow, sizeOfKeyPair } from "./stored-pair.ts";
 
 /** The length of {@link pairWithoutValue}. */
 export function sizeWithoutValue(view: ReadView, slot: number, main: number, sub: number): number {
@@ -18,6 +19,21 @@ export function sizeWithoutValue(view: ReadView, slot: number, main: number, sub
   if (lease === undefined) return view.pair(main, sub).sizeWithoutValue;
   const { index } = view.core;
   return sizeOfKeyPair(index.keyLength(slot), index.createRevision(slot), main, index.version(slot), lease);
+}
+
+/** The size of a key's current value, without reading its row; undefined if the key does not exist. */
+export function valueBytesOf(core: Core, key: Uint8Array): number | undefined {
+  const { index, currentRevision } = core;
+  const slot = index.find(key);
+  if (slot < 0 || !index.findAt(slot, currentRevision)) return undefined;
+  const { foundMain: main } = index;
+  const lease = index.isLeased(slot) ? core.leases.leaseOf(slot) : 0n;
+  const others = sizeOfKeyPair(key.length, index.createRevision(slot), main, index.version(slot), lease);
+  const field = lengthOfRow(index.rowBytesAt(slot, main)) - others;
+  // The field is a tag, the length and the value.
+  let bytes = Math.max(field - 2, 0);
+  while (bytes > 0 && sizeOfLength(bytes) > field) bytes--;
+  return bytes;
 }
 
 export function leaseAt(view: ReadView, slot: number, main: number, sub: number): bigint {
@@ -41,7 +57,12 @@ export function pairWithoutValue(core: Core, rows: BackendReader, slot: number, 
     emptyBytes,
     lease,
   );
-  if (isVerified("assert")) checkPair(core, pair, requireRow(rows, main, sub));
+  if (isVerified("assert"))
+    checkPair(
+      core,
+      pair,
+      attempt(() => requireRow(rows, main, sub)),
+    );
   return pair;
 }
 
@@ -91,6 +112,8 @@ function knownLease(core: Core, slot: number, main: number, sub: number): bigint
   return lease === 0n ? undefined : lease;
 }
 
-function checkPair(core: Core, pair: Uint8Array, row: Uint8Array): void {
+/** An assertion must not change what a request waits for. */
+function checkPair(core: Core, pair: Uint8Array, row: Uint8Array | Wait): void {
+  if (row instanceof Wait) return;
   assert(compareBytes(pair, core.pair.read(row).withoutValue()) === 0, "index and row agree on all but the value");
 }

@@ -11,7 +11,7 @@ import { compareBytes } from "../base/bytes.ts";
 import type { Steps } from "../base/steps.ts";
 import { SortOrder, type RangeRequest, type RangeResponse } from "../wire/hot/types.ts";
 import { type Core, requireRow } from "./core.ts";
-import type { KeyRange } from "./index/key-ranges.ts";
+import type { KeyRange, KeyVisitor } from "./index/key-ranges.ts";
 import { pairWithoutValue } from "./key-pairs.ts";
 import { needsSort, sortPairs } from "./range-sort.ts";
 import type { Answer, ReadView } from "./read-view.ts";
@@ -49,9 +49,23 @@ export function* executeRange(view: ReadView, request: RangeRequest, revision: n
     ? yield* selectSorted(view, request, revision, limit, count)
     : yield* select(view, request, revision, limit);
   if (!view.admit(pairs.length, pairs.bytes)) return { kvs: noPairs, deferred: pairs, more, count };
-  const kvs = yield* pairs.read();
+  const kvs = yield* view.isInApply ? withoutWaiting(pairs.read()) : pairs.read();
+  if (kvs === undefined) {
+    view.defer(pairs.length);
+    return { kvs: noPairs, deferred: pairs, more, count };
+  }
   if (isVerified("assert")) for (const pair of kvs) checkRead(view.core.pair.read(pair), request, revision);
   return { kvs, more, count };
+}
+
+/** Abandons the steps, with no result, if they need the disk. */
+function* withoutWaiting<T>(steps: Steps<T | undefined>): Steps<T | undefined> {
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    if (step.value !== undefined) return void steps.return(undefined);
+    yield;
+  }
 }
 
 /** The request for all pairs of a range. */
@@ -82,12 +96,14 @@ interface Selected {
 function* select(view: ReadView, request: RangeRequest, revision: number, limit: number): Steps<Selected> {
   const pairs = new Selection(view, limit, request.keysOnly);
   let more = false;
-  yield* view.core.ranges.scan(request, revision, (slot, main, sub) => {
+  const visit: KeyVisitor = (slot, main, sub) => {
     if (!passesFilters(view, request, slot, main, sub)) return true;
     more = pairs.length === limit;
     if (!more) pairs.push(slot, main, sub);
     return !more;
-  });
+  };
+  const mayRead = request.keysOnly || request.minCreateRevision !== 0 || request.maxCreateRevision !== 0;
+  yield* mayRead ? view.scan(request, revision, "old rows", visit) : view.core.ranges.scan(request, revision, visit);
   return { pairs, more };
 }
 
@@ -102,10 +118,12 @@ function* selectSorted(
   const { pairs: all } = yield* select(view, { ...request, keysOnly: false }, revision, candidates);
   const positions = (yield* sortPairs(view, all, request)).subarray(0, limit);
   const pairs = new Selection(view, positions.length, request.keysOnly);
-  for (const at of positions) {
-    pairs.push(all.slot[at], all.main[at], all.sub[at]);
-    if (view.core.meter.spend(1 / 4)) yield;
-  }
+  const { slot, main, sub } = all;
+  yield* view.readInSteps(
+    positions.length,
+    (at) => pairs.push(slot[positions[at]], main[positions[at]], sub[positions[at]]),
+    (wait, at) => view.readOldAhead(wait, slot[positions[at]], main[positions[at]], sub[positions[at]]),
+  );
   return { pairs, more: all.length > limit };
 }
 

@@ -4,9 +4,12 @@
  */
 import { assert } from "../base/assert.ts";
 import type { Steps } from "../base/steps.ts";
+import { attempt, reading, readingEach, Wait, withReadAhead } from "../base/waits.ts";
 import type { BackendReader, PinnedView, RowUse } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
 import { type Core, requireRow } from "./core.ts";
+import type { KeyRange, KeyVisitor } from "./index/key-ranges.ts";
+import type { RevisionList } from "./index/revision-list.ts";
 import type { PairReader } from "./stored-pair.ts";
 
 /** Keeps the rows of a response's deferred pairs readable. Reference-counted; the creator has one reference. */
@@ -27,12 +30,16 @@ export interface Answer<Response> {
 const overheadBytes = 128;
 /** A response may list every key twice, or this many pairs if that is more. Each takes 20 bytes until it is sent. */
 const deferredPairsMin = 4_000_000;
+/** Keys whose rows a scan reads ahead. */
+const keysAheadMax = 256;
 
 export class ReadView implements RowPin {
   readonly core: Core;
   /** The store's revisions when the request began. */
   readonly revision: number;
   readonly compactRevision: number;
+  /** The request is an entry, for which all later entries wait. Rows that only its response needs must not delay it. */
+  isInApply = false;
   #inlineBytesLeft: number;
   #deferredPairs = 0;
   #pinned: PinnedView | undefined;
@@ -64,9 +71,11 @@ export class ReadView implements RowPin {
     this.retain();
     this.core.addIndexReader(this.compactRevision);
     try {
-      yield;
+      yield first.value;
       return yield* steps;
     } finally {
+      // It has not been delegated to if the job is cancelled in its first pause.
+      (steps as Steps<T | undefined>).return(undefined);
       this.core.removeIndexReader(this.compactRevision);
       this.release();
     }
@@ -79,6 +88,12 @@ export class ReadView implements RowPin {
     if (this.#inlineBytesLeft >= 0 || (pairs <= 2 && bytes <= 2 * overheadBytes)) return true;
     this.#deferredPairs += pairs;
     return false;
+  }
+
+  /** Defers pairs that were admitted, and all later ones. */
+  defer(pairs: number): void {
+    this.#inlineBytesLeft = Math.min(this.#inlineBytesLeft, -1);
+    this.#deferredPairs += pairs;
   }
 
   /** Call it after the request's last write, so that the pin includes it. @throws {EtcdError} `responseTooLarge`. */
@@ -96,6 +111,64 @@ export class ReadView implements RowPin {
   release(): void {
     assert(this.#references > 0, "a pin is released once per reference");
     if (--this.#references === 0) this.#pinned?.release();
+  }
+
+  /**
+   * Visits the positions below `count` in steps. `visit` may read rows, before it changes anything.
+   *
+   * @param readAhead - see {@link readingEach}.
+   */
+  *readInSteps(
+    count: number,
+    visit: (at: number) => void,
+    readAhead: (wait: Wait, at: number) => boolean,
+  ): Steps<void> {
+    const visitInStep = (at: number): boolean => {
+      visit(at);
+      return !this.core.meter.spend(1 / 4);
+    };
+    for (let at = 0; (at = yield* readingEach(at, count, visitInStep, readAhead)) < count;) yield;
+  }
+
+  /** As {@link readInSteps}, for a `visit` that reads the row at each position of `list`. */
+  readEach(list: Pick<RevisionList, "main" | "sub">, count: number, visit: (at: number) => void): Steps<void> {
+    return this.readInSteps(count, visit, (wait, at) => this.rows.readAhead(wait, list.main[at], list.sub[at]));
+  }
+
+  /** Reads a row ahead, unless the index has all its fields but the value. */
+  readOldAhead(wait: Wait, slot: number, main: number, sub: number): boolean {
+    return this.core.index.isNewest(slot, main, sub) || this.rows.readAhead(wait, main, sub);
+  }
+
+  /**
+   * As `KeyRanges.scan`, for a visitor that may read the key's row before it changes anything.
+   *
+   * @param reads - which rows it reads.
+   */
+  *scan(range: KeyRange, revision: number, reads: "values" | "old rows", visit: KeyVisitor): Steps<number> {
+    const { ranges, index } = this.core;
+    const { rangeEnd } = range;
+    for (let { key } = range, count = 0; ;) {
+      let missed: readonly [slot: number, main: number, sub: number] | undefined;
+      count += yield* ranges.scan({ key, rangeEnd }, revision, (slot, main, sub) => {
+        const goesOn = attempt(() => visit(slot, main, sub));
+        if (goesOn instanceof Wait) missed = [slot, main, sub];
+        return goesOn === true;
+      });
+      if (missed === undefined) return count;
+      const found = missed;
+      const rest = { key: Buffer.concat([index.key(found[0]), Uint8Array.of(0)]), rangeEnd };
+      const readAhead = (wait: Wait): void => {
+        let left = keysAheadMax;
+        const add: KeyVisitor = (slot, main, sub) =>
+          --left > 0 &&
+          (reads === "values" ? this.rows.readAhead(wait, main, sub) : this.readOldAhead(wait, slot, main, sub));
+        if (rangeEnd.length > 0) ranges.scan(rest, revision, add).next();
+      };
+      if (!(yield* reading(() => withReadAhead(() => visit(...found), readAhead))) || rangeEnd.length === 0)
+        return count;
+      ({ key } = rest);
+    }
   }
 
   /** Reads a row and charges the meter. */

@@ -4,7 +4,9 @@
  */
 import { assert } from "../base/assert.ts";
 import type { Steps } from "../base/steps.ts";
+import { reading } from "../base/waits.ts";
 import type { BackendReader, RowPosition, RowVisitor } from "../storage/backend/bucket.ts";
+import { scanRows } from "../storage/backend/scan-bucket.ts";
 import { readFinishedCompact, readScheduledCompact } from "../storage/backend/schema.ts";
 import { type Core, requireRow } from "./core.ts";
 import type { LeaseBook } from "./lease-book.ts";
@@ -28,13 +30,13 @@ export interface RestoreSource {
 /**
  * Sets current and compact revision of `core`.
  *
- * @returns the revision of a compaction to run again, or 0.
+ * @returns the revision of a compaction to run again, if any.
  */
-export function* restore(core: Core, source: RestoreSource): Steps<number> {
+export function* restore(core: Core, source: RestoreSource): Steps<number | undefined> {
   const { rows } = source;
   const { index } = core;
   const finished = readFinishedCompact(rows) ?? -1;
-  const scheduled = readScheduledCompact(rows) ?? 0;
+  const scheduled = readScheduledCompact(rows) ?? -1;
   index.beginLoad();
   const { newest, orphans } = yield* loadRows(core, source);
   yield* index.endLoad();
@@ -42,7 +44,7 @@ export function* restore(core: Core, source: RestoreSource): Steps<number> {
   // Compaction may have deleted every row, including the row of the newest revision.
   core.currentRevision = Math.max(newest, finished, scheduled);
   yield* warnOfOrphans(core, source, orphans);
-  return scheduled > finished ? scheduled : 0;
+  return scheduled > finished ? scheduled : undefined;
 }
 
 interface Loaded {
@@ -76,7 +78,7 @@ function* loadRows({ index, pair: reader }: Core, source: RestoreSource): Steps<
       newest = main;
       return true;
     };
-    rows.scanRows(from, undefined, visit, "transient");
+    yield* scanRows(() => rows, { from, to: undefined, mode: "transient" }, visit);
     yield;
   }
   return { newest, orphans };
@@ -87,7 +89,8 @@ function* warnOfOrphans(core: Core, { rows, leases, warn }: RestoreSource, slots
   const seen = new Uint8Array(slots.length > 0 ? index.slotCount : 0);
   for (const slot of slots) {
     if (seen[slot] === 0 && index.isLeased(slot) && index.findAt(slot, core.currentRevision)) {
-      const { lease } = core.pair.read(requireRow(rows, index.foundMain, index.foundSub, "transient"));
+      const { foundMain: main, foundSub: sub } = index;
+      const { lease } = core.pair.read(yield* reading(() => requireRow(rows, main, sub, "transient")));
       if (!leases.attach(lease, slot)) warn("failed to attach a lease", { "lease-id": lease.toString(16) });
     }
     seen[slot] = 1;

@@ -1,6 +1,7 @@
 /** The pairs that a range returns, as 20 bytes each instead of their contents, which are read as the client receives them. */
 import { assert } from "../base/assert.ts";
 import type { Steps } from "../base/steps.ts";
+import { reading, readingEach, type Wait, type Waits, withReadAhead } from "../base/waits.ts";
 import type { DeferredPairs } from "../wire/hot/types.ts";
 import { sizeOfLength, writeBytes } from "../wire/hot/wire-writer.ts";
 import { requireRow } from "./core.ts";
@@ -54,18 +55,18 @@ export class Selection implements DeferredPairs {
     const view = this.#view;
     const { main, sub, slot } = this;
     const pairs: Uint8Array[] = [];
-    for (let at = 0; at < this.length; at++) {
+    const add = (at: number): void => {
       pairs.push(
         this.#keysOnly
           ? (this.#oldKeys?.get(at) ?? pairWithoutValue(view.core, view.rows, slot[at], main[at], sub[at]))
           : view.responseRow(main[at], sub[at]),
       );
-      if (view.core.meter.spend(1 / 4)) yield;
-    }
+    };
+    yield* view.readInSteps(this.length, add, this.#readAhead);
     return pairs;
   }
 
-  *encode(tag: number): Generator<Uint8Array, void, undefined> {
+  *encode(tag: number): Generator<Uint8Array | Wait, void, undefined> {
     const { index } = this.#view.core;
     let memory = new PairMemory(Math.min(this.bytes, chunkBytes));
     for (let from = 0; from < this.length;) {
@@ -82,7 +83,7 @@ export class Selection implements DeferredPairs {
       }
       if (size > memory.bytes.length) memory = new PairMemory(size);
       memory.end = 0;
-      this.#write(tag, from, to, memory);
+      yield* this.#write(tag, from, to, memory);
       assert(memory.end === size, "pairs have the size that the index recorded");
       yield memory.bytes.subarray(0, size);
       from = to;
@@ -98,15 +99,32 @@ export class Selection implements DeferredPairs {
     return pair.length;
   }
 
-  #write(tag: number, from: number, to: number, memory: PairMemory): void {
-    const { core, rows } = this.#view;
+  #write(tag: number, from: number, to: number, memory: PairMemory): Waits<unknown> {
+    const view = this.#view;
     if (this.#keysOnly) {
-      writeWithoutValues(core, rows, tag, this, from, to, memory);
-      return;
+      const write = (): void => {
+        memory.end = 0;
+        writeWithoutValues(view.core, view.rows, tag, this, from, to, memory);
+      };
+      const readAhead = (wait: Wait): void => {
+        for (let at = from; at < to && this.#readAhead(wait, at);) at++;
+      };
+      // A chunk needs few rows, so it is simply written again.
+      return reading(() => withReadAhead(write, readAhead));
     }
-    for (let at = from; at < to; at++) {
-      const row = requireRow(rows, this.main[at], this.sub[at], "transient");
+    const write = (at: number): boolean => {
+      const row = requireRow(view.rows, this.main[at], this.sub[at], "transient");
       memory.end = writeBytes(memory.bytes, memory.end, tag, row);
-    }
+      return true;
+    };
+    return readingEach(from, to, write, this.#readAhead);
   }
+
+  readonly #readAhead = (wait: Wait, at: number): boolean => {
+    const { slot, main, sub } = this;
+    const view = this.#view;
+    return this.#keysOnly
+      ? view.readOldAhead(wait, slot[at], main[at], sub[at])
+      : view.rows.readAhead(wait, main[at], sub[at]);
+  };
 }

@@ -23,6 +23,9 @@ class ArrayRows implements RowStore {
   putRow(main: number, _sub: number, _tombstone: boolean, value: Uint8Array): void {
     this.#rows[main] = value;
   }
+  readAhead(): boolean {
+    return false;
+  }
   deleteRow(): void {
     throw new Error("not part of the measurement");
   }
@@ -185,7 +188,7 @@ console.log(
 again.compact(again.currentRevision);
 let longest = 0;
 let slices = 0;
-for (let phase = "more"; phase === "more" && slices < 2000; slices++) {
+for (let phase: unknown = "more"; phase === "more" && slices < 2000; slices++) {
   const start = performance.now();
   try {
     phase = again.stepCompaction(1000);

@@ -260,6 +260,21 @@ test("a compaction makes older revisions unreadable at once, and its mark durabl
   expect(backend.rows.map(({ main }) => main)).toEqual([4]);
 });
 
+test("an interrupted compaction at revision 0 is still in force after a restart", () => {
+  const backend = new MemoryBackend();
+  Store.open(backend).compact(0);
+  expect(Store.open(backend).compactRevision).toBe(0);
+});
+
+test("the size of a value is known without its row", () => {
+  const store = Store.open(new MemoryBackend());
+  expect(store.valueBytesOf(bytes("key"))).toBeUndefined();
+  for (const length of [0, 1, 126, 127, 128, 129, 16_383, 16_384, 16_385]) {
+    store.applyPut(putOf("key", "v".repeat(length)));
+    expect(store.valueBytesOf(bytes("key"))).toBe(length);
+  }
+});
+
 test("a store reopened in the middle of a compaction finishes it, and does not remember its hash", () => {
   const backend = new MemoryBackend();
   const store = Store.open(backend, undefined, { compactionBatchRows: 2 });

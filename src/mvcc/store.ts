@@ -23,6 +23,7 @@ import type {
 } from "../wire/hot/types.ts";
 import { type FailpointSlots, failpointsOff } from "../base/failpoints.ts";
 import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
+import { attempt, reading, Wait } from "../base/waits.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
 import type { Change } from "./change.ts";
 import { Compaction, type StepResult } from "./compaction.ts";
@@ -31,6 +32,7 @@ import { CompactionHashes, HashJob, type HashSource, type KeyValueHash } from ".
 import { HistoryHold } from "./history-hold.ts";
 import type { HashSeed } from "../base/key-hash.ts";
 import { KeyIndex } from "./index/key-index.ts";
+import { valueBytesOf } from "./key-pairs.ts";
 import { noLeases, type LeaseBook } from "./lease-book.ts";
 import { leasedKeys } from "./leased-keys.ts";
 import { answerRange, readKey } from "./range.ts";
@@ -38,7 +40,7 @@ import { type Answer, ReadView } from "./read-view.ts";
 import { restore } from "./restore.ts";
 import type { RowStore } from "./row-store.ts";
 import { StreamedRange } from "./streamed-range.ts";
-import { applyDeleteRange, applyPut, applyTxn, currentRow, readTxn } from "./txn.ts";
+import { applyDeleteRange, applyPut, applyPutInSteps, applyTxn, currentRow, readTxn } from "./txn.ts";
 import { allRangesChecked, type TxnRules } from "./txn-plan.ts";
 import { largestPrefixes, totalUsage } from "./usage/largest-prefixes.ts";
 import { topKeys, type TopKeys } from "./usage/top-keys.ts";
@@ -62,8 +64,8 @@ const defaultCompactionBatchRows = 1000;
 /** A store built from a snapshot while the current one is still in use. */
 export interface PreparedStore {
   readonly core: Core;
-  /** Revision of a compaction to run again, or 0. */
-  readonly unfinished: number;
+  /** Revision of a compaction to run again. */
+  readonly unfinished: number | undefined;
 }
 
 export class Store {
@@ -138,15 +140,15 @@ export class Store {
     abandoned.abandon();
   }
 
-  #restore(core: Core, rows: BackendReader, leases: Pick<LeaseBook, "attach">): Steps<number> {
+  #restore(core: Core, rows: BackendReader, leases: Pick<LeaseBook, "attach">): Steps<number | undefined> {
     const warn = this.#options.warn ?? (() => undefined);
     return restore(core, { rows, leases, warn });
   }
 
   /** Binds the lessor to the keys and resumes an unfinished compaction. */
-  #bind(unfinished: number): void {
+  #bind(unfinished: number | undefined): void {
     this.#core.leases.bind(leasedKeys(this.#core, this.#write));
-    if (unfinished > 0) this.compact(unfinished);
+    if (unfinished !== undefined) this.compact(unfinished);
   }
 
   /** Main revision of the newest change; 1 in a new store. */
@@ -214,17 +216,25 @@ export class Store {
    * @throws {EtcdError} `compacted`, `futureRevision`.
    */
   *rangeInSteps(request: RangeRequest, inlineBytes?: number): Steps<Answer<RangeResponse>> {
+    // One key is read from the state in which its row is available, so it pins nothing while it waits.
+    const answer = request.rangeEnd.length === 0 ? yield* reading(() => this.#readKey(request)) : undefined;
+    if (answer !== undefined) return answer;
     const view = new ReadView(this.#core, inlineBytes);
     return yield* view.isolate(answerRange(view, request));
   }
 
   /** A whole range without a pause and without deferred pairs: for tools, and ranges that are known to be small. */
   range(request: RangeRequest): Answer<RangeResponse> {
-    return this.readKey(request) ?? runAtOnce(this.rangeInSteps(request, Infinity));
+    return this.#readKey(request) ?? runAtOnce(this.rangeInSteps(request, Infinity));
   }
 
-  /** The fast path for one key. @returns undefined if the request needs {@link rangeInSteps}. */
+  /** The fast path for one key whose row is in memory. @returns undefined if the request needs {@link rangeInSteps}. */
   readKey(request: RangeRequest): Answer<RangeResponse> | undefined {
+    const answer = attempt(() => this.#readKey(request));
+    return answer instanceof Wait ? undefined : answer;
+  }
+
+  #readKey(request: RangeRequest): Answer<RangeResponse> | undefined {
     const core = this.#core;
     const response = readKey(core, request, core.readableRevision(request.revision, core.currentRevision));
     if (response === undefined) return undefined;
@@ -250,9 +260,29 @@ export class Store {
     return currentRow(this.#core, key, revision, "last");
   }
 
-  /** @throws {EtcdError} `leaseNotFound`, `keyNotFound`; nothing is written. */
+  /** The size of the key's current value, from the index; undefined if the key does not exist. */
+  valueBytesOf(key: Uint8Array): number | undefined {
+    return valueBytesOf(this.#core, key);
+  }
+
+  /**
+   * The fast path of a put. @returns undefined, having written nothing, if it has to wait for the previous row: {@link finishPut}.
+   * @throws {EtcdError} `leaseNotFound`, `keyNotFound`; nothing is written.
+   */
+  tryPut(request: PutRequest, isProposer: boolean): Answer<PutResponse> | undefined {
+    return applyPut(this.#core, this.#write, request, isProposer);
+  }
+
+  finishPut(request: PutRequest, isProposer: boolean): Steps<Answer<PutResponse>> {
+    return applyPutInSteps(this.#core, this.#write, request, isProposer);
+  }
+
+  /** A put whose reads block: for tools and tests. @throws {EtcdError} as {@link tryPut}. */
   applyPut(request: PutRequest): Answer<PutResponse> {
-    return applyPut(this.#core, this.#write, request);
+    const answer = this.tryPut(request, true);
+    if (answer !== undefined) return answer;
+    const prevKv = request.prevKv ? currentRow(this.#core, request.key, this.currentRevision) : undefined;
+    return { revision: runAtOnce(this.finishPut(request, false)).revision, response: { prevKv } };
   }
 
   /** @param isProposer - whether a local client waits for the response; if not, prev_kv is ignored. */
@@ -302,6 +332,11 @@ export class Store {
   /** True if the next slice processes the in-memory index, false if it processes database rows. */
   get isCompactingIndex(): boolean {
     return this.#compaction.isInIndex;
+  }
+
+  /** Whether the wait that {@link stepCompaction} returned is pending. A step would block. */
+  get isCompactionReading(): boolean {
+    return this.#compaction.isReading;
   }
 
   /** Number of compactions that are scheduled and not finished. */

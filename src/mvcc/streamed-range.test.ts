@@ -58,7 +58,7 @@ test("whatever is written and compacted between two reads, a stream gives what a
       const stream = runAtOnce(store.streamRange(asked));
       const seen: string[] = [];
       const read = (pairs: number): void => {
-        stream.next(pairs, Infinity, (row) => void seen.push(Buffer.from(row).toString("latin1")));
+        runAtOnce(stream.next(pairs, Infinity, (row) => void seen.push(Buffer.from(row).toString("latin1"))));
       };
       for (const one of steps) {
         if (one.kind === "read") read(one.pairs);
@@ -84,7 +84,7 @@ test("a stream goes on when the database of a snapshot takes the place of the on
   const stream = runAtOnce(store.streamRange(request));
   const count = (range: StreamedRange, pairsMax: number): number => {
     let pairs = 0;
-    range.next(pairsMax, Infinity, () => pairs++);
+    runAtOnce(range.next(pairsMax, Infinity, () => pairs++));
     return pairs;
   };
   expect(count(stream, 10)).toBe(10);

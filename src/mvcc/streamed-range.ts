@@ -1,12 +1,13 @@
 /**
  * A range whose pairs are read as the client accepts them, in key order, all as of one revision.
  *
- * Nothing is read ahead or pinned, so a slow client grows neither memory nor the database: a revision stays readable
+ * Nothing is buffered or pinned, so a slow client grows neither memory nor the database: a revision stays readable
  * until it is compacted. When a compaction is about to drop it, the range records which revisions are still to come and
  * pins their rows.
  */
 import type { Steps } from "../base/steps.ts";
 import { assert } from "../base/assert.ts";
+import { readingEach, type Wait, type Waits } from "../base/waits.ts";
 import type { PinnedView } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
 import type { RangeRequest } from "../wire/hot/types.ts";
@@ -77,31 +78,33 @@ export class StreamedRange implements SlowReader {
    * @param visit - the pair is a view of stored bytes, to be used before this returns.
    * @throws {EtcdError} `compacted`: too many pairs remained to retain them across a compaction.
    */
-  next(pairsMax: number, bytesMax: number, visit: (pair: Uint8Array) => void): void {
-    const rows = this.#view ?? this.#core.rows;
-    const most = Math.min(pairsMax, this.left);
-    let count = 0;
+  *next(pairsMax: number, bytesMax: number, visit: (pair: Uint8Array) => void): Waits<void> {
+    const leftAfter = this.left - Math.min(pairsMax, this.left);
     let bytes = 0;
-    let hasScanned = false;
-    while (count < most && bytes < bytesMax) {
-      if (this.#next === this.#found.length) {
-        if (hasScanned) break;
-        this.#found.clear();
-        this.#next = 0;
-        this.#lookUp();
-        hasScanned = true;
-        continue;
-      }
+    const wantsMore = (): boolean => this.left > leftAfter && bytes < bytesMax;
+    const read = (at: number): boolean => {
+      const rows = this.#view ?? this.#core.rows;
       const { main, sub, slot } = this.#found;
-      const at = this.#next++;
       const pair = this.#keysOnly
         ? pairWithoutValue(this.#core, rows, slot[at], main[at], sub[at])
         : requireRow(rows, main[at], sub[at], "transient");
       bytes += pair.length;
-      count++;
+      this.#next++;
+      this.left--;
       visit(pair);
+      return wantsMore();
+    };
+    for (let hasScanned = false; wantsMore();) {
+      if (this.#next < this.#found.length) {
+        yield* readingEach(this.#next, this.#found.length, read, (wait, at) => this.#readAhead(wait, at));
+        continue;
+      }
+      if (hasScanned) break;
+      this.#found.clear();
+      this.#next = 0;
+      this.#lookUp();
+      hasScanned = true;
     }
-    this.left -= count;
   }
 
   get isPinned(): boolean {
@@ -131,6 +134,12 @@ export class StreamedRange implements SlowReader {
     this.#view?.release();
     this.#view = undefined;
     this.left = 0;
+  }
+
+  #readAhead(wait: Wait, at: number): boolean {
+    const { main, sub, slot } = this.#found;
+    if (this.#keysOnly && this.#core.index.isNewest(slot[at], main[at], sub[at])) return true;
+    return (this.#view ?? this.#core.rows).readAhead(wait, main[at], sub[at]);
   }
 
   /** Runs one step of the index scan. */

@@ -53,7 +53,7 @@ function* add(plan: Plan, txn: TxnRequest, checksRanges: boolean): Steps<void> {
   for (let at = 0; holds && at < txn.compare.length; at++) {
     const compare = txn.compare[at];
     counters.ranges++;
-    holds = compare.rangeEnd.length === 0 ? holdsForKey(view, compare) : yield* holdsForRange(view, compare);
+    holds = holdsForKey(view, compare) ?? (yield* holdsForRange(view, compare));
     if (meter.spend()) yield;
   }
   plan.path = withItem(plan.path, holds);

@@ -6,6 +6,7 @@ import { assert } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";
 import { withItem } from "../base/short-list.ts";
 import type { Steps } from "../base/steps.ts";
+import { attempt, reading, Wait } from "../base/waits.ts";
 import type { RowUse } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
 import type {
@@ -34,14 +35,47 @@ export function currentRow(core: Core, key: Uint8Array, main: number, use?: RowU
   return core.exists(key, main) ? requireRow(rows, index.foundMain, index.foundSub, use) : undefined;
 }
 
-/** @throws {EtcdError} `leaseNotFound`, `keyNotFound`; nothing is written. */
-export function applyPut(core: Core, write: WriteTxn, request: PutRequest): Answer<PutResponse> {
-  const { key, lease, ignoreValue, ignoreLease, prevKv } = request;
+/**
+ * The fast path. @returns undefined, having written nothing, if the request needs {@link applyPutInSteps}.
+ * @throws {EtcdError} `leaseNotFound`, `keyNotFound`; nothing is written.
+ */
+export function applyPut(
+  core: Core,
+  write: WriteTxn,
+  request: PutRequest,
+  isProposer: boolean,
+): Answer<PutResponse> | undefined {
+  const { key, lease, ignoreValue, ignoreLease } = request;
   if (lease !== 0n && !core.leases.has(lease)) throw new EtcdError("leaseNotFound");
-  if ((ignoreValue || ignoreLease) && !core.exists(key, core.currentRevision)) throw new EtcdError("keyNotFound");
-  const response = prevKv ? { prevKv: currentRow(core, key, core.currentRevision) } : noPrevious;
-  executePut(core, write.begin(), request);
-  return { revision: write.end(), response };
+  const wantsPrevious = request.prevKv && isProposer;
+  const previous =
+    wantsPrevious || keepsPart(request) ? attempt(() => currentRow(core, key, core.currentRevision)) : undefined;
+  if (previous instanceof Wait) return undefined;
+  if ((ignoreValue || ignoreLease) && previous === undefined) throw new EtcdError("keyNotFound");
+  executePut(core, write.begin(), request, previous);
+  return { revision: write.end(), response: wantsPrevious ? { prevKv: previous } : noPrevious };
+}
+
+/** For a put whose key exists, and whose previous row is not in memory. */
+export function* applyPutInSteps(
+  core: Core,
+  write: WriteTxn,
+  request: PutRequest,
+  isProposer: boolean,
+): Steps<Answer<PutResponse>> {
+  const view = viewOfEntry(core);
+  const { put } = yield* putInSteps({ view, write: write.begin(), error: undefined }, request, isProposer);
+  return view.answer(write.end(), put);
+}
+
+function viewOfEntry(core: Core): ReadView {
+  const view = new ReadView(core);
+  view.isInApply = true;
+  return view;
+}
+
+function keepsPart({ ignoreValue, ignoreLease }: PutRequest): boolean {
+  return ignoreValue || ignoreLease;
 }
 
 export function* applyDeleteRange(
@@ -50,7 +84,7 @@ export function* applyDeleteRange(
   request: DeleteRangeRequest,
   isProposer: boolean,
 ): Steps<Answer<DeleteRangeResponse>> {
-  const view = new ReadView(core);
+  const view = viewOfEntry(core);
   const response = yield* executeDeleteRange(view, write.begin(), request, isProposer);
   return view.answer(write.end(), response);
 }
@@ -63,7 +97,7 @@ export function* applyTxn(
   isProposer: boolean,
   rules: TxnRules,
 ): Steps<Answer<TxnResponse>> {
-  const view = new ReadView(core);
+  const view = viewOfEntry(core);
   const path = yield* planTxn(view, request, rules);
   const run: Run = { view, write: write.begin(), path, isProposer, entered: 0, error: undefined };
   const response = yield* execute(run, request);
@@ -106,7 +140,8 @@ function* execute(run: Run, txn: TxnRequest): Steps<TxnResponse> {
   const succeeded = path[run.entered++];
   let responses: ResponseOp[] = [];
   for (const op of succeeded ? txn.success : txn.failure) {
-    const response = op.kind === "put" && !op.put.prevKv ? putOp(run, op.put, noPrevious) : yield* executeOp(run, op);
+    const isPlainPut = op.kind === "put" && !op.put.prevKv && !keepsPart(op.put);
+    const response = isPlainPut ? putOp(run, op.put, noPrevious, undefined) : yield* executeOp(run, op);
     if (response !== undefined) responses = withItem(responses, response);
     if (run.isProposer) view.admit(0, 0);
     if (view.core.meter.spend()) yield;
@@ -127,11 +162,8 @@ function* executeOp(run: Run, op: RequestOp): Steps<ResponseOp | undefined> {
       const range = yield* executeRange(view, op.range, op.range.revision > 0 ? op.range.revision : revision);
       return { kind: "range", revision, range };
     }
-    case "put": {
-      const previous = wholeRange({ key: op.put.key, rangeEnd: emptyBytes });
-      const { kvs, deferred } = isWanted ? yield* executeRange(view, previous, revision) : notRead;
-      return putOp(run, op.put, { prevKv: kvs.at(0), deferred });
-    }
+    case "put":
+      return yield* putInSteps(run, op.put, isWanted);
     case "deleteRange": {
       const deleteRange = yield* executeDeleteRange(view, write, op.deleteRange, isWanted);
       return { kind: "deleteRange", revision: write.readRevision, deleteRange };
@@ -144,21 +176,37 @@ function* executeOp(run: Run, op: RequestOp): Steps<ResponseOp | undefined> {
   }
 }
 
-function putOp(run: Run, request: PutRequest, put: PutResponse): ResponseOp {
+type PutRun = Pick<Run, "view" | "write" | "error">;
+type PutOp = Extract<ResponseOp, { kind: "put" }>;
+
+function* putInSteps(run: PutRun, request: PutRequest, isWanted: boolean): Steps<PutOp> {
+  const { view, write } = run;
+  const { key, prevKv } = request;
+  const revision = write.readRevision;
+  const whole = wholeRange({ key, rangeEnd: emptyBytes });
+  const { kvs, deferred } = prevKv && isWanted ? yield* executeRange(view, whole, revision) : notRead;
+  const previous = keepsPart(request) ? yield* reading(() => currentRow(view.core, key, revision)) : undefined;
+  return putOp(run, request, { prevKv: kvs.at(0), deferred }, previous);
+}
+
+function putOp(run: PutRun, request: PutRequest, put: PutResponse, previous: Uint8Array | undefined): PutOp {
   const { view, write } = run;
   // Upstream accepts a delete to the end of the key space followed by a put with ignore_value of one of those keys, and
   // crashes on that entry at every start. Here the put does nothing.
-  if (!executePut(view.core, write, request)) run.error ??= new EtcdError("keyNotFound");
+  if (!executePut(view.core, write, request, previous)) run.error ??= new EtcdError("keyNotFound");
   return { kind: "put", revision: write.readRevision, put };
 }
 
-/** Returns false, and does nothing, if ignore_value or ignore_lease is set and the key does not exist. */
-function executePut(core: Core, write: WriteTxn, request: PutRequest): boolean {
+/**
+ * Returns false, and does nothing, if ignore_value or ignore_lease is set and the key does not exist.
+ *
+ * @param previous - the key's row, if one of them is set.
+ */
+function executePut(core: Core, write: WriteTxn, request: PutRequest, previous: Uint8Array | undefined): boolean {
   const { key, ignoreValue, ignoreLease } = request;
   let { value, lease } = request;
   if (ignoreValue || ignoreLease || request.prevKv) write.countRange();
   if (ignoreValue || ignoreLease) {
-    const previous = currentRow(core, key, write.readRevision);
     if (previous === undefined) return false;
     core.meter.chargeBytes(previous.length);
     core.pair.read(previous);

@@ -7,6 +7,7 @@
  */
 import { asError } from "../base/errors.ts";
 import { type Steps, WorkMeter } from "../base/steps.ts";
+import type { Wait } from "../base/waits.ts";
 import type { Clock } from "./clock.ts";
 
 export interface Job {
@@ -20,9 +21,11 @@ export interface Pace {
   due(): boolean;
   /** Resolves when the next slice starts, in a later iteration. */
   turn(): Promise<void>;
+  /** Runs steps at this pace. They may be much shorter than a slice. */
+  run<T>(steps: Steps<T>): Promise<T>;
 }
 
-/** Does one step. @returns whether more remain. */
+/** Does one step. @returns whether another can follow now. */
 type Advance = () => boolean;
 
 const budgetMs = 2;
@@ -69,6 +72,32 @@ export class Slicer {
     return job;
   }
 
+  /**
+   * As {@link start}, for steps of which the caller has run the first.
+   *
+   * @param wait - what that step yielded.
+   */
+  resume<T>(
+    operation: string,
+    steps: Steps<T>,
+    wait: Wait | undefined,
+    ends: { readonly done: (value: T) => void; readonly failed?: (error: unknown) => void },
+  ): Job {
+    const job = new SteppedJob(steps, ends.done, ends.failed);
+    if (wait === undefined) this.#enqueue(operation, () => this.#step(operation, job));
+    else this.#stepAfter(operation, wait, job);
+    return job;
+  }
+
+  /** Begins a wait. When it is over, `callback` runs as one step of `operation`. */
+  after(operation: string, wait: Wait, callback: () => void): void {
+    // oxlint-disable-next-line require-yield
+    function* step(): Steps<void> {
+      callback();
+    }
+    this.#stepAfter(operation, wait, new SteppedJob(step(), () => undefined, undefined));
+  }
+
   /** As {@link start}, but no step runs before this returns. */
   defer<T>(operation: string, steps: Steps<T>, done: (value: T) => void, failed?: (error: unknown) => void): Job {
     const job = new SteppedJob(steps, done, failed);
@@ -99,15 +128,27 @@ export class Slicer {
       resolve();
       return false;
     };
-    return {
-      due: () => this.#clock.monotonic() - startMs >= paceSliceMs,
-      turn: async () => {
-        await new Promise<void>((resolve) => this.#enqueue(operation, () => resume(resolve)));
-        startMs = this.#clock.monotonic();
-        // Its real duration is unknown: it may include waiting for I/O.
-        this.onStep?.(operation, paceSliceMs);
-      },
+    const due = (): boolean => this.#clock.monotonic() - startMs >= paceSliceMs;
+    const turn = async (): Promise<void> => {
+      await new Promise<void>((resolve) => this.#enqueue(operation, () => resume(resolve)));
+      startMs = this.#clock.monotonic();
+      // Its real duration is unknown: it may include waiting for I/O.
+      this.onStep?.(operation, paceSliceMs);
     };
+    const run = async <T>(steps: Steps<T>): Promise<T> => {
+      for (;;) {
+        const step = steps.next();
+        if (step.done === true) return step.value;
+        const wait = step.value;
+        if (wait !== undefined) await new Promise<void>((resolve) => wait.begin(resolve));
+        if (wait !== undefined || due()) await turn();
+      }
+    };
+    return { due, turn, run };
+  }
+
+  #stepAfter<T>(operation: string, wait: Wait, job: SteppedJob<T>): void {
+    wait.begin(() => this.#enqueue(operation, () => this.#step(operation, job)));
   }
 
   #step<T>(operation: string, job: SteppedJob<T>): boolean {
@@ -115,13 +156,15 @@ export class Slicer {
     const startMs = this.#clock.monotonic();
     const startUnits = meter.total;
     meter.beginStep();
-    const hasMore = job.step();
+    const next = job.step();
+    const hasMore = next === true;
     const durationMs = this.#clock.monotonic() - startMs;
     const units = meter.total - startUnits;
     this.#spentMs += durationMs;
     // A job that yields without using the meter has steps of unknown size.
     this.#spentSteps += hasMore && units === 0 ? this.stepsPerIteration : Math.max(units, 1) / meter.unitsPerStep;
     this.onStep?.(operation, durationMs);
+    if (typeof next === "object") this.#stepAfter(operation, next, job);
     return hasMore;
   }
 
@@ -179,13 +222,13 @@ class SteppedJob<T> implements Job {
     this.#failed = failed;
   }
 
-  /** @returns whether more steps remain. */
-  step(): boolean {
+  /** @returns whether more steps remain, or what the next one waits for. */
+  step(): boolean | Wait {
     const result = this.#isCancelled ? undefined : this.#next();
     if (result === undefined) return false;
     if (this.#isCancelled) this.cancel();
     else if (result.done === true) this.#done(result.value);
-    else return true;
+    else return result.value ?? true;
     return false;
   }
 
@@ -195,7 +238,7 @@ class SteppedJob<T> implements Job {
     if (!this.#isInStep) steps.return(undefined);
   }
 
-  #next(): IteratorResult<undefined, T> | undefined {
+  #next(): IteratorResult<Wait | undefined, T> | undefined {
     this.#isInStep = true;
     try {
       return this.#steps.next();

@@ -1,10 +1,18 @@
+import { Wait } from "../../src/base/waits.ts";
 import type { Answer } from "../../src/mvcc/read-view.ts";
 import { ResponseParts } from "../../src/wire/hot/response-parts.ts";
 import type { RangeResponse } from "../../src/wire/hot/types.ts";
 
+/** Copies of the chunks. Reads block, because no wait is begun. */
+export function bytesOf(chunks: Iterable<Uint8Array | Wait>): Uint8Array[] {
+  const copies: Uint8Array[] = [];
+  for (const chunk of chunks) if (!(chunk instanceof Wait)) copies.push(new Uint8Array(chunk));
+  return copies;
+}
+
 /** All chunks, joined. @throws if their size is not the announced one. */
 export function joinParts(parts: ResponseParts): Uint8Array {
-  const whole = new Uint8Array(Buffer.concat(Array.from(parts.chunks(), (chunk) => new Uint8Array(chunk))));
+  const whole = new Uint8Array(Buffer.concat(bytesOf(parts.chunks())));
   if (whole.length !== parts.size) throw new Error(`${whole.length} bytes instead of ${parts.size}`);
   return whole;
 }

@@ -34,6 +34,10 @@ export class MemoryBackend implements RowStore, PinnedView {
     this.#rows.splice(at, 1);
   }
 
+  readAhead(): boolean {
+    return false;
+  }
+
   getRow(main: number, sub: number, tombstone?: boolean): Uint8Array | undefined {
     const row = this.#rows[this.#lowerBound(main, sub)];
     if (row?.main !== main || row.sub !== sub) return undefined;

@@ -1,5 +1,5 @@
 /** A virtual cluster whose members serve gRPC, and whose apply loops a test can pause. */
-import { Failpoints } from "../../src/base/failpoints.ts";
+import { type FailpointName, Failpoints } from "../../src/base/failpoints.ts";
 import type { Method } from "../../src/client/methods.ts";
 import { GrpcClient } from "../../src/grpc/client.ts";
 import type { TlsIdentity } from "../../src/platform/network.ts";
@@ -54,11 +54,16 @@ export class ServedMember {
 
   /** The member keeps replicating and voting. @returns a function that lets it apply entries again. */
   pauseApply(): () => void {
+    return this.pauseAt("beforeApplyOneEntryNormal");
+  }
+
+  /** @returns a function that lets the member pass the failpoint again. */
+  pauseAt(point: FailpointName): () => void {
     let resume!: () => void;
     this.#paused = new Promise((resolve) => (resume = resolve));
-    this.#failpoints.set("beforeApplyOneEntryNormal", "sleep(1)");
+    this.#failpoints.set(point, "sleep(1)");
     return () => {
-      this.#failpoints.clear("beforeApplyOneEntryNormal");
+      this.#failpoints.clear(point);
       resume();
     };
   }

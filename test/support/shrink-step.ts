@@ -4,7 +4,6 @@ import type { BoltDb } from "../../src/storage/bbolt/db.ts";
 import { findTail, moveTail } from "../../src/storage/bbolt/relocate-pages.ts";
 import type { Tx } from "../../src/storage/bbolt/tx.ts";
 
-const atOnce = { due: () => false, turn: () => Promise.resolve() };
 const sparePages = 8;
 
 /** @param change - writes of the same transaction. @returns how many pages moved. */
@@ -16,7 +15,7 @@ export async function shrinkStep(db: BoltDb, pagesMax: number, change?: (tx: Tx)
   const tx = db.begin(true);
   change?.(tx);
   tx.cutsTo = end;
-  const moved = await moveTail(tx, tail, { end, pagesMax, pace: atOnce });
+  const moved = runAtOnce(moveTail(tx, tail, { end, pagesMax }));
   await tx.commit();
   return moved;
 }

@@ -1,6 +1,7 @@
 /** How the process ends: signals stop the member gracefully, faults of our own stop the process at once. */
 import { isatty } from "node:tty";
 import { asError } from "../../base/errors.ts";
+import { DiskError } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
 
 /** What supervisors see. */
@@ -54,7 +55,11 @@ function ignored(log: Logger, signal: string): void {
 export function exitOnBugs(log: Logger): void {
   const end = (error: unknown): void => {
     const { message, stack } = asError(error);
-    log.fatal("internal error; stopping the member to protect its data, please report it", {
+    const text =
+      error instanceof DiskError
+        ? "disk error; stopping the member to protect its data"
+        : "internal error; stopping the member to protect its data, please report it";
+    log.fatal(text, {
       error: message,
       stacktrace: stack,
     });

@@ -5,6 +5,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
+import type { PieceReader } from "../../grpc/calls.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Address } from "../../platform/address.ts";
@@ -76,9 +77,10 @@ type Call =
 
 /** The rest of a large unary response. */
 interface ResponseSource {
-  readonly next: (maxBytes: number) => Uint8Array | undefined;
+  readonly next: PieceReader;
   readonly done: () => void;
   left: number;
+  isWaiting?: boolean;
 }
 
 export class GatewayExchange {
@@ -362,15 +364,19 @@ export class GatewayExchange {
   #produce(): void {
     if (this.#running instanceof LocalStreamCall) return this.#running.drained();
     const source = this.#source;
-    if (source === undefined) return;
+    if (source === undefined || source.isWaiting === true) return;
     if (source.left === 0) {
       this.#releaseSource();
       return this.#output.close();
     }
-    const piece = source.next(Math.min(pieceBytes, source.left));
+    const piece = source.next(Math.min(pieceBytes, source.left), () => {
+      source.isWaiting = false;
+      this.#produce();
+    });
+    if (piece === "later") return void (source.isWaiting = true);
     if (piece === undefined) return this.#abort();
     source.left -= piece.length;
-    this.#push(piece);
+    if (this.#push(piece)) this.#writer.drained();
   }
 
   #releaseSource(): void {

@@ -4,7 +4,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { copyBytes } from "../../base/bytes.ts";
-import type { HandledCall, MethodStats, StreamCall, UnaryCall } from "../../grpc/calls.ts";
+import type { PieceReader, HandledCall, MethodStats, StreamCall, UnaryCall } from "../../grpc/calls.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { SharedMessage } from "../../grpc/shared-message.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
@@ -175,7 +175,7 @@ export class LocalUnaryCall extends LocalCall implements UnaryCall {
     this.respond(message);
   }
 
-  respondChunked(size: number, next: (maxBytes: number) => Uint8Array | undefined, done: () => void): void {
+  respondChunked(size: number, next: PieceReader, done: () => void): void {
     if (this.isOver) return done();
     this.countSent(size);
     this.settle({ code: Code.OK, message: "" });

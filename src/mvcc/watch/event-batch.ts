@@ -36,7 +36,7 @@ export class EventBatch {
     return this.#byGroup.keys();
   }
 
-  /** Changes must be added in order. @returns the size of the event for this group. */
+  /** Changes must be added in order. Can be repeated after it had to wait for the previous pair. @returns the size of the event for this group. */
   add(change: Change, group: WatchGroup): number {
     if (change !== this.#lastChange) {
       this.#lastChange = change;
@@ -44,6 +44,10 @@ export class EventBatch {
       this.eventCount++;
     }
     const event = this.#lastEvent;
+    const wantsPrevious = (group.variants & variantsWithPrevious) !== 0;
+    if (wantsPrevious)
+      event.withPrevious ??= this.#encode(change, change.isCreate ? undefined : this.#previous(change));
+    if ((group.variants & ~variantsWithPrevious) !== 0) event.plain ??= this.#encode(change, undefined);
     const events = this.#byGroup.get(group);
     if (events === undefined) {
       this.#byGroup.set(group, [event]);
@@ -51,10 +55,7 @@ export class EventBatch {
       events.push(event);
       this.references++;
     }
-    if ((group.variants & ~variantsWithPrevious) !== 0) event.plain ??= this.#encode(change, undefined);
-    if ((group.variants & variantsWithPrevious) === 0) return event.plain!.length;
-    event.withPrevious ??= this.#encode(change, change.isCreate ? undefined : this.#previous(change));
-    return event.withPrevious.length;
+    return (wantsPrevious ? event.withPrevious : event.plain)!.length;
   }
 
   firstRevision(group: WatchGroup): number {

@@ -1,11 +1,14 @@
 /**
  * Delivers changes to the watchers of one index. Watchers may be removed between any two steps, and added if they start at
- * or after the end of the revisions being delivered.
+ * or after the end of the revisions being delivered. If a read is slow, the watchers that need it leave, so that the others continue.
  */
 import { runAtOnce, type Steps } from "../../base/steps.ts";
+import { attempt, reading, Wait, type Waits, withReadAhead } from "../../base/waits.ts";
 import type { Change, Revision } from "../change.ts";
 import type { HistoryHold } from "../history-hold.ts";
+import type { ChangeChunk } from "../history.ts";
 import { EventBatch } from "./event-batch.ts";
+import { hasPrevious, variantsWithPrevious } from "./event-variant.ts";
 import { LargeRevision } from "./large-revision.ts";
 import { StoredEvents } from "./stored-events.ts";
 import type { WatchGroup } from "./watch-group.ts";
@@ -31,6 +34,10 @@ export interface FanOutOptions {
   readonly headerRevision: (last: number) => number;
   /** Takes a watcher that was removed from the index because its stream has no capacity. */
   readonly blocked: (watcher: Watcher) => void;
+  /** Takes a watcher that was removed from the index because it needs a slow read. Without it, all watchers wait. */
+  readonly stalled?: (watcher: Watcher) => void;
+  /** The watchers share one position in history, so all of them need a slow read of it. */
+  readonly isInLockstep?: boolean;
 }
 
 export class FanOut {
@@ -43,7 +50,7 @@ export class FanOut {
     this.#options = options;
   }
 
-  /** Delivers the current revision without a pause. @returns false, having delivered nothing, if that is too much work. */
+  /** Delivers the current revision without a pause. @returns false, having delivered nothing, if that is too much work or needs the disk. */
   deliverImmediately(main: number, changes: readonly Change[]): boolean {
     const { store, meter } = this.#context;
     let batch: EventBatch | undefined;
@@ -52,8 +59,10 @@ export class FanOut {
       const groups = this.index.match(change.key);
       if (groups.length === matchedGroupsMax) return false;
       for (const group of groups) {
-        batch ??= new EventBatch(main + 1, ({ key }) => store.keyValueAt(key, main - 1));
-        units += group.watchers.length * (1 + copyUnits(batch.add(change, group)));
+        const events = (batch ??= new EventBatch(main + 1, ({ key }) => store.keyValueAt(key, main - 1)));
+        const bytes = attempt(() => events.add(change, group));
+        if (bytes instanceof Wait) return false;
+        units += group.watchers.length * (1 + copyUnits(bytes));
         if (units > batchStepsMax * meter.unitsPerStep || batch.encodedBytes > revisionBytesMax) return false;
       }
     }
@@ -82,9 +91,11 @@ export class FanOut {
     const empty = sizeOf(batch);
     let [main, beforeMain, revisions] = [0, empty, 0];
     for (let next: Revision | undefined = { main: from, sub: 0 }; next !== undefined && this.index.size > 0;) {
-      const chunk = history.read(next, batch.end);
+      const chunk: ChangeChunk = yield* this.#readHistory(history.read(next, batch.end), next.main);
+      const { changes } = chunk;
       next = chunk.next;
-      for (const change of chunk.changes) {
+      for (let at = 0; at < changes.length; at++) {
+        const change = changes[at];
         if (change.main !== main) {
           if (batch.eventCount > beforeMain.eventCount) revisions++;
           [main, beforeMain] = [change.main, sizeOf(batch)];
@@ -94,7 +105,12 @@ export class FanOut {
           }
         }
         const { encodedBytes } = batch;
-        yield* this.#match(change, batch);
+        const readAhead = (wait: Wait): void => {
+          for (const later of changes.slice(at)) {
+            if (this.index.match(later.key).some(wantsPrevious) && !history.readPreviousAhead(wait, later)) return;
+          }
+        };
+        yield* this.#match(change, batch, { from, readAhead });
         if (meter.spend((batch.encodedBytes - encodedBytes) >>> 10)) yield;
         if (grownBy(beforeMain, revisionBytesMax)) {
           batch.end = main;
@@ -110,9 +126,10 @@ export class FanOut {
     try {
       const large = new LargeRevision(revision, this.#context.fragmentBytesMax);
       for (let sub: number | undefined = 0; sub !== undefined && this.index.size > 0;) {
-        const chunk = revision.read(sub);
+        const chunk: ChangeChunk = yield* this.#readHistory(revision.read(sub), main);
         sub = chunk.next?.sub;
-        for (const change of chunk.changes) yield* this.#match(change, large);
+        for (const change of chunk.changes)
+          yield* this.#match(change, large, { from: main, readAhead: () => undefined });
       }
       yield* this.#deliver(large);
     } finally {
@@ -120,11 +137,56 @@ export class FanOut {
     }
   }
 
-  *#match(change: Change, events: EventBatch | LargeRevision): Steps<void> {
+  /** @param main - where the read begins. @returns no changes if the read is slow: the index is empty then. */
+  *#readHistory(read: Waits<ChangeChunk>, main: number): Steps<ChangeChunk> {
+    const chunk = yield* this.#options.isInLockstep === true ? read : this.#unlessSlow(read);
+    if (chunk !== undefined) return chunk;
+    for (const watcher of this.index.drain()) this.#handOver(watcher, watcher.nextRevision <= main);
+    return { changes: [], next: undefined };
+  }
+
+  /** Abandons `read` if it is slow and its watchers can leave. */
+  *#unlessSlow<T>(read: Waits<T | undefined>): Steps<T | undefined> {
+    if (this.#options.stalled === undefined) return yield* read;
+    let limited: Wait | undefined;
+    try {
+      for (;;) {
+        const step = read.next();
+        if (step.done === true) return step.value;
+        yield (limited = this.#context.limit(step.value));
+        if (limited.isOver && !step.value.isOver) return undefined;
+      }
+    } finally {
+      limited?.release();
+      read.return(undefined);
+    }
+  }
+
+  #handOver(watcher: Watcher, needsSlowRead: boolean): void {
+    const { stalled, blocked } = this.#options;
+    (needsSlowRead ? stalled! : blocked)(watcher);
+  }
+
+  /** Adds a change whose previous pair is not in memory. If reading it is slow, the group's watchers leave. */
+  *#addFromDisk(add: () => unknown, group: WatchGroup, { from, readAhead }: Reading): Steps<void> {
+    const isAdded = yield* this.#unlessSlow(reading(() => withReadAhead(add, readAhead) !== undefined));
+    if (isAdded !== undefined) return;
+    for (let watcher = group.watchers.at(-1); watcher !== undefined; watcher = group.watchers.at(-1)) {
+      this.index.remove(watcher);
+      watcher.nextRevision = Math.max(watcher.nextRevision, from);
+      this.#handOver(watcher, hasPrevious(watcher.variant));
+      if (this.#context.meter.spend(2)) yield;
+    }
+  }
+
+  *#match(change: Change, events: EventBatch | LargeRevision, how: Reading): Steps<void> {
     let after: WatchGroup | undefined;
     do {
       const groups = this.index.match(change.key, after);
-      for (const group of groups) events.add(change, group);
+      for (const group of groups) {
+        const add = (): unknown => events.add(change, group);
+        if (attempt(add) instanceof Wait) yield* this.#addFromDisk(add, group, how);
+      }
       after = groups.at(matchedGroupsMax - 1);
       if (this.#context.meter.spend(1 + groups.length + (change.kv.length >>> 10))) yield;
     } while (after !== undefined);
@@ -171,6 +233,16 @@ export class FanOut {
     if (events instanceof StoredEvents) return 1;
     return (events.length >>> 3) + copyUnits(bytes);
   }
+}
+
+interface Reading {
+  /** The first revision that is being delivered. */
+  readonly from: number;
+  readonly readAhead: (wait: Wait) => void;
+}
+
+function wantsPrevious({ variants }: WatchGroup): boolean {
+  return (variants & variantsWithPrevious) !== 0;
 }
 
 type BatchSize = Pick<EventBatch, "eventCount" | "encodedBytes" | "references">;

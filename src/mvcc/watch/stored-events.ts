@@ -3,6 +3,7 @@
  * recorded; they are read and encoded as the client accepts them.
  */
 import { assert } from "../../base/assert.ts";
+import { reading, type Wait, withReadAhead } from "../../base/waits.ts";
 import { encodeEvent } from "../../wire/hot/watch.ts";
 import type { RetainedRevision } from "../history-hold.ts";
 import { eventTypeOf } from "./event-variant.ts";
@@ -37,16 +38,21 @@ export class StoredEvents {
   }
 
   /** The encoded events in order. Each takes a bounded amount of work. */
-  *encode(): Generator<Uint8Array, void, undefined> {
+  *encode(): Generator<Uint8Array | Wait, void, undefined> {
     const { revision } = this;
     for (let run = 0; run < this.#runs.length; run += 2) {
       const end = this.#runs[run + 1];
       for (let sub = this.#runs[run]; sub < end;) {
-        const { changes } = revision.read(sub, end);
+        const { changes } = yield* revision.read(sub, end);
         assert(changes.length > 0, "a retained revision keeps its rows");
         sub += changes.length;
-        for (const change of changes) {
-          yield encodeEvent(eventTypeOf(change), change.kv, this.#withPrevious ? revision.previous(change) : undefined);
+        for (const [at, change] of changes.entries()) {
+          const readAhead = (wait: Wait): void =>
+            void changes.slice(at).every((next) => revision.readPreviousAhead(wait, next));
+          const previous = this.#withPrevious
+            ? yield* reading(() => withReadAhead(() => revision.previous(change), readAhead))
+            : undefined;
+          yield encodeEvent(eventTypeOf(change), change.kv, previous);
         }
       }
     }

@@ -1,18 +1,17 @@
 /**
  * The watchers that receive revisions as they commit. They share one position in history.
  *
- * A revision is normally delivered within its commit. If it has too many events or watchers, a sliced job delivers it and all
+ * A revision is normally delivered within its commit. If it has too many events or watchers, or needs the disk, a sliced job delivers it and all
  * later revisions from history until it has caught up. The backlog therefore takes no memory, and responses combine several
  * revisions when writes outpace delivery. The job never waits for a client, and a compaction does not cancel its watchers.
  */
 import type { Steps } from "../../base/steps.ts";
 import type { Change } from "../change.ts";
 import type { HistoryHold } from "../history-hold.ts";
-import { FanOut } from "./fan-out.ts";
+import { FanOut, type FanOutOptions } from "./fan-out.ts";
 import type { WatchIndex } from "./watch-index.ts";
 import type { WatchStream } from "./watch-stream.ts";
 import type { WatchContext, WatchJob } from "./watched-store.ts";
-import type { Watcher } from "./watcher.ts";
 
 /** Small, so that combining revisions does not exceed the receive limit of a client. */
 const batchBytes = 256 * 1024;
@@ -31,10 +30,9 @@ export class SyncedWatchers {
   #job: WatchJob | undefined;
   #pausedAt = Infinity;
 
-  /** @param blocked - takes a watcher whose stream has no capacity. */
-  constructor(context: WatchContext, blocked: (watcher: Watcher) => void) {
+  constructor(context: WatchContext, leaving: Required<Pick<FanOutOptions, "blocked" | "stalled">>) {
     this.#context = context;
-    this.#fanOut = new FanOut(context, { batchBytes, headerRevision: (last) => last, blocked });
+    this.#fanOut = new FanOut(context, { batchBytes, headerRevision: (last) => last, isInLockstep: true, ...leaving });
   }
 
   get index(): WatchIndex {

@@ -1,6 +1,7 @@
 /**
  * Serves unsynced watchers in rounds. A round reads history once, from the oldest revision that any of its watchers needs. A
- * watcher whose stream has no capacity leaves the round at a revision boundary and continues in a later round.
+ * watcher whose stream has no capacity leaves the round at a revision boundary and continues in a later round. Watchers that need a
+ * slow read get rounds of their own, which run concurrently with the shared ones.
  */
 import { ShardedMap } from "../../base/sharded-map.ts";
 import type { Steps } from "../../base/steps.ts";
@@ -35,6 +36,10 @@ export class UnsyncedWatchers {
   readonly #ready = new Map<WatchStream, WatchersById>();
   readonly #blocked = new Map<WatchStream, WatchersById>();
   #job: WatchJob | undefined;
+  /** The jobs of stalled watchers, and those of their watchers that wait for a round. */
+  readonly #stalled = new Map<Watcher[], WatchJob>();
+  /** The watchers of the job that has not started yet. */
+  #newlyStalled: Watcher[] | undefined;
 
   constructor(context: WatchContext, owner: UnsyncedWatchersOwner) {
     this.#context = context;
@@ -47,6 +52,15 @@ export class UnsyncedWatchers {
     if (waiting === undefined) this.#ready.set(stream, new ShardedMap<bigint, Watcher>().set(watcher.id, watcher));
     else waiting.set(watcher.id, watcher);
     this.#schedule();
+  }
+
+  /** As {@link add}, for a watcher that needs a slow read. */
+  addStalled(watcher: Watcher): void {
+    if (this.#newlyStalled === undefined) {
+      const watchers = (this.#newlyStalled = []);
+      this.#stalled.set(watchers, this.#context.defer("watch catch-up", this.#runStalled(watchers)));
+    }
+    this.#newlyStalled.push(watcher);
   }
 
   remove(watcher: Watcher): void {
@@ -77,6 +91,12 @@ export class UnsyncedWatchers {
   restart(): void {
     this.#job?.cancel();
     this.#job = undefined;
+    for (const [watchers, job] of this.#stalled) {
+      job.cancel();
+      for (const watcher of watchers) if (watcher.state !== "ended") this.add(watcher);
+    }
+    this.#stalled.clear();
+    this.#newlyStalled = undefined;
     this.#schedule();
   }
 
@@ -87,10 +107,25 @@ export class UnsyncedWatchers {
   *#run(): Steps<void> {
     while (this.#ready.size > 0) {
       const watchers = this.#choose();
-      if (watchers.length > 0) yield* this.#round(watchers);
+      if (watchers.length > 0) yield* this.#round(watchers, true);
       if (this.#context.meter.spend()) yield;
     }
     this.#job = undefined;
+  }
+
+  *#runStalled(watchers: Watcher[]): Steps<void> {
+    this.#newlyStalled = undefined;
+    while (watchers.length > 0) {
+      const taken = watchers.splice(-roundWatchersMax);
+      for (const watcher of taken) {
+        const isCompacted = watcher.nextRevision < this.#context.store.compactRevision;
+        if (isCompacted && watcher.state !== "ended") this.#owner.compacted(watcher);
+      }
+      const chosen = taken.filter((watcher) => watcher.state !== "ended");
+      if (chosen.length > 0) yield* this.#round(chosen, false);
+      if (this.#context.meter.spend(taken.length)) yield;
+    }
+    this.#stalled.delete(watchers);
   }
 
   #choose(): Watcher[] {
@@ -127,10 +162,16 @@ export class UnsyncedWatchers {
     return taken;
   }
 
-  *#round(watchers: readonly Watcher[]): Steps<void> {
+  /** @param isShared - only a shared round, of which there is one at a time, lets its watchers become synced. */
+  *#round(watchers: readonly Watcher[], isShared: boolean): Steps<void> {
     const { store } = this.#context;
     const headerRevision = (): number => store.currentRevision;
-    const fanOut = new FanOut(this.#context, { batchBytes, headerRevision, blocked: (watcher) => this.add(watcher) });
+    const fanOut = new FanOut(this.#context, {
+      batchBytes,
+      headerRevision,
+      blocked: (watcher) => this.add(watcher),
+      ...(isShared && { stalled: (watcher) => this.addStalled(watcher) }),
+    });
     for (const watcher of watchers) fanOut.index.add(watcher);
     const end = store.currentRevision + 1;
     const from = Math.min(end, ...watchers.map((watcher) => watcher.nextRevision));
@@ -138,14 +179,14 @@ export class UnsyncedWatchers {
     const synced = this.#owner.synced();
     try {
       yield* this.#replay(fanOut, history, from, end);
-      if (store.currentRevision - end > joinLagMax) return;
+      if (!isShared || store.currentRevision - end > joinLagMax) return;
       yield* this.#replay(fanOut, history, end, synced.pause());
       for (const watcher of fanOut.index.drain()) this.#owner.caughtUp(watcher);
     } finally {
       for (const watcher of fanOut.index.drain()) this.add(watcher);
       this.#context.meter.charge(watchers.length);
       history.release();
-      synced.resume();
+      if (isShared) synced.resume();
     }
   }
 

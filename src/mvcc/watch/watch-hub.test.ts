@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { bytesOf } from "../../../test/support/deferred-pairs.ts";
 import { historyOf } from "../../../test/support/history.ts";
 import { MemoryBackend } from "../../../test/support/memory-backend.ts";
 import { compareBytes, emptyBytes } from "../../base/bytes.ts";
@@ -47,7 +48,7 @@ class RecordingStore {
       this.#jobs.add(steps);
       return { cancel: () => void steps.return() };
     };
-    this.hub = new WatchHub({ store: this.real, meter, fragmentBytesMax: 100, defer });
+    this.hub = new WatchHub({ store: this.real, meter, fragmentBytesMax: 100, defer, limit: (wait) => wait });
   }
 
   get currentRevision(): number {
@@ -84,7 +85,7 @@ class RecordingSink implements WatchSink {
   progress = 0;
 
   deliver(watcher: Watcher, _revision: number, events: WatchEvents): void {
-    const encoded = Buffer.concat(events instanceof StoredEvents ? [...events.encode()] : events);
+    const encoded = Buffer.concat(events instanceof StoredEvents ? bytesOf(events.encode()) : events);
     if (events instanceof StoredEvents) expect(encoded.length).toBe(events.encodedBytes);
     const decoded = WatchResponse.decode(encoded).events;
     expect(decoded[0].kv?.modRevision).toBeGreaterThan(this.reached.get(watcher.id) ?? 0);

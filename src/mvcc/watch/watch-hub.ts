@@ -132,7 +132,13 @@ export class WatchHub implements WatchRegistry {
   }
 
   #newSynced(): SyncedWatchers {
-    return new SyncedWatchers(this.#context, (watcher) => this.#markUnsynced(watcher));
+    return new SyncedWatchers(this.#context, {
+      blocked: (watcher) => this.#markUnsynced(watcher),
+      stalled: (watcher) => {
+        this.#setState(watcher, "unsynced");
+        this.#unsynced.addStalled(watcher);
+      },
+    });
   }
 
   #markSynced(watcher: Watcher): void {

@@ -29,6 +29,9 @@ export class VirtualDisk implements Disk {
   readonly drive: VirtualDrive;
   readonly clock: Clock;
   readonly times: DiskTimes = { readMs: 0.02, writeMs: 0.02, syncMs: 0.2, isSyncStalled: false };
+  /** Replaces `times.readMs`, or throws to fail the read. The read then returns the bytes that the file had when it began. */
+  readDelay: ((path: string, position: number, length: number) => number) | undefined;
+  onBlockingRead: ((path: string) => void) | undefined;
   readonly #life: number;
   #stalled: (() => void)[] = [];
 
@@ -263,13 +266,18 @@ class VirtualFile implements DiskFile {
   }
 
   readSync(target: Uint8Array, position: number): number {
+    this.#disk.onBlockingRead?.(this.path);
     return this.#file().current.read(target, position);
   }
 
   read(target: Uint8Array, position: number): Promise<number> {
     return attempt(() => {
       const file = this.#file();
-      return this.#disk.after(this.#disk.times.readMs, () => file.current.read(target, position));
+      const delayMs = this.#disk.readDelay?.(this.path, position, target.length);
+      if (delayMs === undefined)
+        return this.#disk.after(this.#disk.times.readMs, () => file.current.read(target, position));
+      const count = file.current.read(target, position);
+      return this.#disk.after(delayMs, () => count);
     });
   }
 

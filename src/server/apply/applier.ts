@@ -74,8 +74,9 @@ export class Applier {
     if (this.#auth.isEnabled) yield* checkPermissions(this.#auth, this.#leases, request, rules);
     switch (request.kind) {
       case "put": {
-        const { revision, response } = this.#store.applyPut(request.put);
-        return { kind: "put", revision, response };
+        const { revision, response, pin } =
+          this.#store.tryPut(request.put, isProposer) ?? (yield* this.#store.finishPut(request.put, isProposer));
+        return { kind: "put", revision, response, pin };
       }
       case "deleteRange": {
         const { revision, response, pin } = yield* this.#store.applyDeleteRange(request.deleteRange, isProposer);

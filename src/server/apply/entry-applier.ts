@@ -184,5 +184,5 @@ export class EntryApplier {
 }
 
 function releasePin(result: ApplyResult | undefined): void {
-  if (result?.kind === "txn" || result?.kind === "deleteRange") result.pin?.release();
+  if (result?.kind === "put" || result?.kind === "txn" || result?.kind === "deleteRange") result.pin?.release();
 }

@@ -5,6 +5,8 @@
 import { slicerOf } from "../../platform/slicer.ts";
 import { formatDuration } from "../../base/duration.ts";
 import { humanSize } from "../../base/human-size.ts";
+import { Wait } from "../../base/waits.ts";
+import type { StepResult } from "../../mvcc/compaction.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -21,12 +23,13 @@ const OTHERS_MS = 0.1;
 const REST_FACTOR = 2;
 /** A compaction does not pause until it has worked for this long. */
 const RESTLESS_MS = 5;
+const BACKEND_POLL_MS = 20;
 
 export interface CompactionLoopOptions {
   readonly store: Store;
   readonly clock: Clock;
   readonly log: Logger;
-  readonly backend: Pick<Backend, "size" | "sizeInUse">;
+  readonly backend: Pick<Backend, "size" | "sizeInUse" | "overloaded" | "isDefragmenting">;
   /** `--compaction-sleep-interval`. */
   readonly pauseMs: number;
 }
@@ -34,6 +37,7 @@ export interface CompactionLoopOptions {
 export class CompactionLoop {
   readonly metrics = new CompactionMetrics();
   readonly #store: Store;
+  readonly #backend: CompactionLoopOptions["backend"];
   readonly #clock: Clock;
   readonly #pauseMs: number;
   #unitsPerSlice = 256;
@@ -56,6 +60,7 @@ export class CompactionLoop {
   constructor({ store, clock, log: logger, backend, pauseMs }: CompactionLoopOptions) {
     const log = logger.withCaller("server/background/compaction-loop.ts");
     this.#store = store;
+    this.#backend = backend;
     this.#clock = clock;
     this.#pauseMs = pauseMs;
     store.onWork = () => this.#schedule();
@@ -116,8 +121,16 @@ export class CompactionLoop {
   readonly #step = (): void => {
     this.#isScheduled = false;
     if (this.#isStopped) return;
+    // Deletions would accumulate in memory.
+    if (this.#store.pendingCompactions > 0 && (this.#backend.overloaded || this.#backend.isDefragmenting)) {
+      this.#isScheduled = true;
+      this.#timer = this.#clock.setTimer(this.#step, BACKEND_POLL_MS);
+      return;
+    }
+    if (this.#store.isCompactionReading) return;
     const result = this.#measuredStep();
     if (result === "idle") return;
+    if (result instanceof Wait) return result.begin(() => this.#schedule());
     if (result === "more" || this.#restedMs >= this.#pauseMs) this.#schedule();
     else {
       this.#isScheduled = true;
@@ -126,7 +139,7 @@ export class CompactionLoop {
     if (result === "pause") this.#restedMs = 0;
   };
 
-  #measuredStep(): "idle" | "more" | "pause" {
+  #measuredStep(): StepResult {
     const { isCompactingIndex, pendingCompactions } = this.#store;
     const startedMs = this.#clock.monotonic();
     if (pendingCompactions > 0) this.#startedMs ??= startedMs;

@@ -11,7 +11,7 @@ import type { Clock, Timer } from "../../platform/clock.ts";
 import { type DirectoryLock, type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { DatabaseLock } from "../../storage/backend/database-lock.ts";
-import { invalidateMetaPages } from "../../storage/bbolt/db.ts";
+import { invalidateMetaPages } from "../../storage/bbolt/meta-pages.ts";
 import { listSegments, walExists } from "../../storage/wal/segment.ts";
 
 const RETRY_MS = 50;

@@ -3,7 +3,9 @@
  * revision must be equal in both, unless one side has compacted it. Unlike HashKV, this works across compactions.
  */
 import type { Steps, WorkMeter } from "../../base/steps.ts";
+import { reading } from "../../base/waits.ts";
 import type { BackendReader, RowPosition } from "../../storage/backend/bucket.ts";
+import { scanRows } from "../../storage/backend/scan-bucket.ts";
 import { readFinishedCompact, readScheduledCompact } from "../../storage/backend/schema.ts";
 
 export interface SharedRevisions {
@@ -27,10 +29,10 @@ export function* compareSharedRevisions(
   scope: "newest" | "all",
   meter: WorkMeter,
 ): Steps<SharedRevisions> {
-  const end = (local.lastRow()?.main ?? 0) + 1;
+  const end = ((yield* reading(() => local.lastRow()))?.main ?? 0) + 1;
   let start = scope === "all" ? 0 : end;
   for (let count = 0; count < NEWEST_REVISIONS && start > 0; count++) {
-    start = revisionBefore(newer, start);
+    start = yield* revisionBefore(newer, start);
     yield;
   }
   const found = { hasEqual: false, differing: new Set<number>() };
@@ -39,15 +41,19 @@ export function* compareSharedRevisions(
     for (let next: RowPosition | undefined = { main: first, sub: 0 }; next !== undefined && next.main < end; yield) {
       const from: RowPosition = next;
       next = undefined;
-      source.scanRows(from, { main: end, sub: 0 }, (main, sub, isTombstone, value) => {
-        const counterpart = other.getRow(main, sub, isTombstone, "last");
-        if (counterpart !== undefined && Buffer.compare(counterpart, value) === 0) found.hasEqual = true;
-        else if (counterpart !== undefined || main > compacted) {
-          if (found.differing.size < REVISIONS_OF_ANOTHER_HISTORY) found.differing.add(main);
-        }
-        if (meter.spendBytes(value.length)) next = { main, sub: sub + 1 };
-        return next === undefined;
-      });
+      yield* scanRows(
+        () => source,
+        { from, to: { main: end, sub: 0 } },
+        (main, sub, isTombstone, value) => {
+          const counterpart = other.getRow(main, sub, isTombstone, "last");
+          if (counterpart !== undefined && Buffer.compare(counterpart, value) === 0) found.hasEqual = true;
+          else if (counterpart !== undefined || main > compacted) {
+            if (found.differing.size < REVISIONS_OF_ANOTHER_HISTORY) found.differing.add(main);
+          }
+          if (meter.spendBytes(value.length)) next = { main, sub: sub + 1 };
+          return next === undefined;
+        },
+      );
     }
   }
   yield* compare(newer, local, start);
@@ -61,15 +67,19 @@ function compactRevisionOf(reader: BackendReader): number {
 }
 
 /** The highest revision less than `end` that has a row, by binary search; 0 if there is none. */
-function revisionBefore(reader: BackendReader, end: number): number {
+function* revisionBefore(reader: BackendReader, end: number): Steps<number> {
   let [low, high] = [0, end];
   while (high - low > 1) {
     const middle = low + Math.floor((high - low) / 2);
     let first: number | undefined;
-    reader.scanRows({ main: middle, sub: 0 }, { main: high, sub: 0 }, (main) => {
-      first = main;
-      return false;
-    });
+    yield* scanRows(
+      () => reader,
+      { from: { main: middle, sub: 0 }, to: { main: high, sub: 0 } },
+      (main) => {
+        first = main;
+        return false;
+      },
+    );
     if (first === undefined) high = middle;
     else low = first;
   }

@@ -1,9 +1,11 @@
 /**
  * Applies committed entries in order. Entries that take one step are applied directly, for a limited time per event-loop
  * iteration. A longer entry continues in the slicer; later entries and backend commits wait until it is complete.
+ * While the write buffer is full, nothing is applied.
  */
 import { asError } from "../../base/errors.ts";
 import type { Steps } from "../../base/steps.ts";
+import type { Wait } from "../../base/waits.ts";
 import { type FailpointSlots, failpointsOff } from "../../base/failpoints.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { type Slicer, slicerOf } from "../../platform/slicer.ts";
@@ -25,7 +27,7 @@ export interface CommittedEntries {
 
 export interface ApplyQueueParts {
   readonly entries: CommittedEntries;
-  readonly backend: Pick<Backend, "pauseCommits" | "resumeCommits" | "abortCommits">;
+  readonly backend: Pick<Backend, "pauseCommits" | "resumeCommits" | "abortCommits" | "overloaded" | "drained">;
   readonly clock: Clock;
   readonly failpoints: FailpointSlots;
   readonly turns: ReadyScheduler;
@@ -50,6 +52,9 @@ export class ApplyQueue {
   readonly #slicer: Slicer;
   /** The slicer is applying an entry. */
   #isInEntry = false;
+  /** What that entry has waited for last. */
+  #wait: Wait | undefined;
+  #waitsForRoom = false;
   #failure: Error | undefined;
   /** Time spent since the queue last yielded. The Raft loop may call {@link applySlice} many times in one iteration. */
   #spentMs = 0;
@@ -57,6 +62,10 @@ export class ApplyQueue {
   constructor(parts: ApplyQueueParts) {
     this.#parts = parts;
     this.#slicer = slicerOf(parts.clock);
+  }
+
+  get waitsForDisk(): boolean {
+    return this.#waitsForRoom || this.#wait?.isOver === false;
   }
 
   push(message: Message): void {
@@ -69,7 +78,7 @@ export class ApplyQueue {
    */
   applySlice(): boolean {
     if (this.#failure !== undefined) throw this.#failure;
-    if (this.#applying.length === 0 || this.#isHeld || this.#isInEntry) return true;
+    if (this.#applying.length === 0 || this.#isHeld || this.#isInEntry || this.#waitsForRoom) return true;
     const spentBeforeMs = this.#spentMs;
     this.#applyEntries();
     this.#slicer.onStep?.("apply", this.#spentMs - spentBeforeMs);
@@ -85,15 +94,15 @@ export class ApplyQueue {
       const { entries } = applying.message;
       while (applying.next < entries.length) {
         const entry = entries[applying.next];
-        if (this.#spentMs >= APPLY_SLICE_MS || this.#isHeldBefore(entry)) return;
+        if (this.#spentMs >= APPLY_SLICE_MS || this.#lacksRoom() || this.#isHeldBefore(entry)) return;
         applying.next++;
         if (entry.index <= this.installedIndex) continue;
         const startedMs = nowMs;
         const steps = state.apply(entry);
-        const isComplete = this.#runFirstStep(steps);
+        const first = this.#runFirstStep(steps);
         nowMs = clock.monotonic();
         this.#spentMs += nowMs - startedMs;
-        if (!isComplete) return this.#continueInSlicer(steps, startedMs);
+        if (first.done !== true) return this.#continueInSlicer(steps, first.value, startedMs);
         state.applied(nowMs - startedMs);
       }
       this.#applying.shift();
@@ -101,10 +110,10 @@ export class ApplyQueue {
     }
   }
 
-  #runFirstStep(steps: Steps<void>): boolean {
+  #runFirstStep(steps: Steps<void>): IteratorResult<Wait | undefined, void> {
     this.#slicer.meter.beginStep();
     try {
-      return steps.next().done === true;
+      return steps.next();
     } catch (error) {
       this.#parts.backend.abortCommits(asError(error));
       throw error;
@@ -112,7 +121,7 @@ export class ApplyQueue {
   }
 
   /** The job is never cancelled: shutdown and snapshot installation wait for it, because they wait for a commit. */
-  #continueInSlicer(steps: Steps<void>, startedMs: number): void {
+  #continueInSlicer(steps: Steps<void>, wait: Wait | undefined, startedMs: number): void {
     const { backend, clock, entries, turns } = this.#parts;
     this.#isInEntry = true;
     backend.pauseCommits();
@@ -122,11 +131,30 @@ export class ApplyQueue {
       entries.applied(clock.monotonic() - startedMs);
       turns.ask();
     };
-    this.#slicer.defer("apply", steps, completed, (error) => {
+    const failed = (error: unknown): void => {
       this.#failure = asError(error);
       backend.abortCommits(this.#failure);
       turns.ask();
-    });
+    };
+    this.#wait = wait;
+    this.#slicer.resume("apply", this.#recordWaits(steps), wait, { done: completed, failed });
+  }
+
+  *#recordWaits(steps: Steps<void>): Steps<void> {
+    for (const wait of steps) yield (this.#wait = wait);
+  }
+
+  #lacksRoom(): boolean {
+    const { backend, turns } = this.#parts;
+    if (!backend.overloaded) return false;
+    this.#waitsForRoom = true;
+    const resume = (): void => {
+      this.#waitsForRoom = false;
+      turns.ask();
+    };
+    // A backend failure stops the member.
+    backend.drained().then(resume, () => undefined);
+    return true;
   }
 
   /** Evaluates the failpoints once before each entry. They may pause this entry and all later ones. */

@@ -22,6 +22,7 @@ export interface PutResult {
   readonly kind: "put";
   readonly revision: number;
   readonly response: PutResponse;
+  readonly pin?: RowPin | undefined;
 }
 
 export interface DeleteRangeResult {

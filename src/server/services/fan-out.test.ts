@@ -126,9 +126,8 @@ test("a large revision is not read ahead of its client, who cannot pin compacted
   slow.far.stalled = true;
   await running.run(call(client, methods.deleteRange, all));
   await pass(running, 35_000);
-  // Each pair is read once for its size.
-  expect(reads.mock.calls.length - 200).toBeGreaterThan(0);
-  expect(reads.mock.calls.length - 200).toBeLessThan(40);
+  expect(reads.mock.calls.length).toBeGreaterThan(0);
+  expect(reads.mock.calls.length).toBeLessThan(40);
   expect(running.services.hub.streamCount).toBe(1);
 
   await running.run(call(client, methods.compact, { revision: 202n, physical: true }));

@@ -1,21 +1,24 @@
 /**
- * Sends the responses of Range, DeleteRange and Txn: a small one in one piece, a large one under flow control, reading its
+ * Sends the responses of Range, Put, DeleteRange and Txn: a small one in one piece, a large one under flow control, reading its
  * pairs as the client receives them. Each function takes its own reference to the answer's pin.
  */
 import { copyBytes, emptyBytes } from "../../base/bytes.ts";
-import type { UnaryCall } from "../../grpc/calls.ts";
+import { Wait } from "../../base/waits.ts";
+import type { PieceReader, UnaryCall } from "../../grpc/calls.ts";
 import type { Answer, RowPin } from "../../mvcc/read-view.ts";
-import { slicerOf } from "../../platform/slicer.ts";
+import { type Slicer, slicerOf } from "../../platform/slicer.ts";
 import { Code } from "../../wire/errors.ts";
 import {
   sizeOfDeleteRangeResponse,
+  sizeOfPutResponse,
   sizeOfRangeResponse,
   writeDeleteRangeResponse,
+  writePutResponse,
   writeRangeResponse,
 } from "../../wire/hot/kv-responses.ts";
 import { ResponseParts } from "../../wire/hot/response-parts.ts";
 import { sizeOfTxnResponse, writeTxnResponse } from "../../wire/hot/txn-response.ts";
-import type { DeleteRangeResponse, RangeResponse, TxnResponse } from "../../wire/hot/types.ts";
+import type { DeleteRangeResponse, PutResponse, RangeResponse, TxnResponse } from "../../wire/hot/types.ts";
 import { alwaysPinned } from "./pinned-views.ts";
 import type { ServiceContext } from "./service-context.ts";
 
@@ -32,6 +35,19 @@ export function respondRange(context: ServiceContext, call: UnaryCall, answer: A
   }
   const parts = new ResponseParts();
   parts.addRange(response, header);
+  pin.retain();
+  send(context, call, parts, pin);
+}
+
+export function respondPut(context: ServiceContext, call: UnaryCall, answer: Answer<PutResponse>): void {
+  const { response, pin } = answer;
+  const header = context.header(answer.revision);
+  if (pin === undefined) {
+    const size = sizeOfPutResponse(response, header);
+    return call.respondWith(size, (target, offset) => writePutResponse(response, header, target, offset));
+  }
+  const parts = new ResponseParts();
+  parts.addPut(response, header);
   pin.retain();
   send(context, call, parts, pin);
 }
@@ -82,19 +98,25 @@ function send(context: ServiceContext, call: UnaryCall, parts: ResponseParts, pi
   }
   const ended = context.pinnedViews.add(call, alwaysPinned);
   call.hold(parts.heldBytes);
-  call.respondChunked(size, pieceReader(call, parts), () => {
+  const chunks = parts.chunks();
+  call.respondChunked(size, pieceReader(call, chunks, slicerOf(context.member.platform.clock)), () => {
+    chunks.return(undefined);
     ended();
     pin.release();
   });
 }
 
 /** Splits chunks to the sizes that flow control allows. */
-function pieceReader(call: UnaryCall, parts: ResponseParts): (maxBytes: number) => Uint8Array | undefined {
-  const chunks = parts.chunks();
+function pieceReader(call: UnaryCall, chunks: Iterator<Uint8Array | Wait, undefined>, slicer: Slicer): PieceReader {
   let rest: Uint8Array = emptyBytes;
   let chunkBytes = 0;
-  return (maxBytes) => {
-    if (rest.length === 0) rest = chunks.next().value ?? emptyBytes;
+  return (maxBytes, resume) => {
+    const chunk = rest.length > 0 ? rest : (chunks.next().value ?? emptyBytes);
+    if (chunk instanceof Wait) {
+      slicer.after("response sending", chunk, resume);
+      return "later";
+    }
+    rest = chunk;
     if (rest.length > chunkBytes) {
       call.hold(rest.length - chunkBytes);
       chunkBytes = rest.length;

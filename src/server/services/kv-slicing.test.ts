@@ -1,10 +1,11 @@
 /** Large key-value requests through gRPC: bounded work per iteration, and the same responses as without slicing. */
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { countIterationWork } from "../../../test/support/iteration-work.ts";
 import { hashKv } from "../../../test/support/member.ts";
 import { call, ServiceMember } from "../../../test/support/service-member.ts";
 import { type Method, methods } from "../../client/methods.ts";
 import { slicerOf } from "../../platform/slicer.ts";
+import { LayeredReader } from "../../storage/backend/layered-reader.ts";
 import { CompareResult, CompareTarget, SortOrder, SortTarget } from "../../wire/hot/types.ts";
 
 const keyCount = 600;
@@ -70,9 +71,15 @@ test.each([{ sortOrder: SortOrder.Ascend }, { minModRevision: 3n }, { sortOrder:
   "a range with a limit reads only the rows that it returns: %o",
   async (fields) => {
     const { running, client } = await start(512);
-    const getRow = vi.spyOn(running.member.backend, "getRow");
+    const getRow = vi.spyOn(LayeredReader.prototype, "getRow");
+    onTestFinished(() => getRow.mockRestore());
     const { kvs, more, count } = await running.run(call(client, methods.range, { ...all, limit: 3n, ...fields }));
-    expect([kvs.length, more, count, getRow.mock.calls.length]).toEqual([3, true, BigInt(keyCount), 3]);
+    expect([kvs.length, more, count, getRow.mock.results.filter(({ type }) => type === "return").length]).toEqual([
+      3,
+      true,
+      BigInt(keyCount),
+      3,
+    ]);
   },
 );
 

@@ -12,7 +12,6 @@ import {
   decodePutRequest,
   decodeRangeRequest,
 } from "../../wire/hot/kv-requests.ts";
-import { sizeOfPutResponse, writePutResponse } from "../../wire/hot/kv-responses.ts";
 import { canonicalTxnRequest, decodeTxnRequest } from "../../wire/hot/txn-request.ts";
 import type { PutRequest, RangeRequest, TxnRequest } from "../../wire/hot/types.ts";
 import { isWideTxn } from "../../wire/wide-request.ts";
@@ -20,7 +19,7 @@ import { decodeRequest } from "../../wire/wire-error.ts";
 import type { DeleteRangeResult, PutResult, TxnResult } from "../contract/apply-result.ts";
 import type { ProposalCallback } from "../contract/member.ts";
 import type { RequestStatistics } from "../statistics/request-statistics.ts";
-import { respondDeleteRange, respondRange, respondTxn } from "./kv-respond.ts";
+import { respondDeleteRange, respondPut, respondRange, respondTxn } from "./kv-respond.ts";
 import type { LeaderGuard } from "./leader-guard.ts";
 import { streamRange } from "./range-stream.ts";
 import type { ServiceContext } from "./service-context.ts";
@@ -183,11 +182,7 @@ export class KvService {
     call.request = summaryOf(request);
     const answer: ProposalCallback = (error, result) => {
       if (error !== undefined) return this.#context.fail(call, error);
-      const { revision, response } = result as PutResult;
-      const header = this.#context.header(revision);
-      call.respondWith(sizeOfPutResponse(response, header), (target, offset) =>
-        writePutResponse(response, header, target, offset),
-      );
+      respondPut(this.#context, call, result as PutResult);
     };
     this.#context.proposer.propose(call, "put", canonicalPutRequest(bytes, request), answer, call);
   }

@@ -3,7 +3,7 @@
  * an external client's. Errors keep etcd's text and lose their code: those services answer `Unknown`, because in etcd
  * the inner client's error is not mapped.
  */
-import { runAtOnce } from "../../base/steps.ts";
+import type { Steps } from "../../base/steps.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { promised } from "../../base/promised.ts";
 import { copyBytes, emptyBytes } from "../../base/bytes.ts";
@@ -22,7 +22,6 @@ import {
   type Compare,
   type KeyValue,
   type RangeRequest,
-  type RangeResponse,
   type RequestOp,
   type ResponseOp,
 } from "../../wire/hot/types.ts";
@@ -62,11 +61,14 @@ export class LocalClient {
   async txn(compare: Compare[], success: RequestOp[], failure: RequestOp[] = []): Promise<TxnOutcome> {
     if (compare.some(({ key }) => key.length === 0)) throw new EtcdError("recipeEmptyKey");
     const request = { compare, success, failure };
-    const { revision, response } = await resultOf<TxnResult>((callback, reject) => {
+    const slicer = slicerOf(this.#member.platform.clock);
+    const { revision, response, pin } = await resultOf<TxnResult>((callback, reject) => {
       const steps = this.#context.proposer.proposeTxn(this.#call, encodeTxnRequest(request), request, callback);
-      slicerOf(this.#member.platform.clock).start("txn", steps, () => undefined, reject);
+      slicer.start("txn", steps, () => undefined, reject);
     });
-    return { revision, ...response };
+    if (pin === undefined) return { revision, ...response };
+    const reading = slicer.run("txn response", readDeferred(response.responses));
+    return { revision, ...response, responses: await reading.finally(() => pin.release()) };
   }
 
   async delete(key: Uint8Array): Promise<{ revision: number }> {
@@ -132,20 +134,24 @@ function resultOf<Result extends ApplyResult>(
   });
 }
 
-/**
- * The store's bytes are valid only in the current event loop iteration, and the consumer of a promise may run later.
- */
+/** The store's bytes are valid only in the current event loop iteration. The consumer of a transaction must release its pin. */
 function ownedPairs<Result extends ApplyResult>(result: Result): Result {
   if (result.kind !== "txn") return result;
+  result.pin?.retain();
   const responses = result.response.responses.map((op) =>
-    op.kind === "range" ? { ...op, range: ownedRange(op.range) } : op,
+    op.kind === "range" ? { ...op, range: { ...op.range, kvs: op.range.kvs.map(copyBytes) } } : op,
   );
   return { ...result, response: { ...result.response, responses } };
 }
 
 /** The transactions of locks and elections read one pair per range. */
-function ownedRange({ kvs, deferred, more, count }: RangeResponse): RangeResponse {
-  return { kvs: (deferred === undefined ? kvs : runAtOnce(deferred.read())).map(copyBytes), more, count };
+function* readDeferred(responses: readonly ResponseOp[]): Steps<ResponseOp[]> {
+  const read: ResponseOp[] = [];
+  for (const op of responses) {
+    if (op.kind !== "range" || op.range.deferred === undefined) read.push(op);
+    else read.push({ ...op, range: { ...op.range, kvs: yield* op.range.deferred.read(), deferred: undefined } });
+  }
+  return read;
 }
 
 export function createRevisionIs(key: Uint8Array, createRevision: number): Compare {

@@ -240,7 +240,7 @@ function* whileWanted<T>(steps: Steps<T | undefined>, call: UnaryCall): Steps<T 
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
-    yield;
-    if (call.cancelled) return steps.return(undefined).value;
+    yield step.value;
+    if (call.cancelled) return void steps.return(undefined);
   }
 }

@@ -9,6 +9,8 @@
  */
 import { hasFilter } from "../../mvcc/range.ts";
 import type { Steps } from "../../base/steps.ts";
+import type { Waits } from "../../base/waits.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import type { Caller } from "../../auth/caller.ts";
 import { copyBytes, emptyBytes } from "../../base/bytes.ts";
 import type { StreamCall } from "../../grpc/calls.ts";
@@ -71,6 +73,8 @@ class Sender {
   readonly #add = (pair: Uint8Array): void => this.#message.add(pair);
   #pairsMax = firstPairs;
   #isComplete = false;
+  /** The message that is waiting for rows. */
+  #reading: Waits<Uint8Array | undefined> | undefined;
 
   constructor(context: ServiceContext, call: StreamCall, caller: Caller, range: StreamedRange) {
     this.#context = context;
@@ -78,7 +82,10 @@ class Sender {
     this.#caller = caller;
     this.#range = range;
     call.onClose(context.pinnedViews.add(call, range));
-    call.onClose(() => this.#range.close());
+    call.onClose(() => {
+      this.#reading?.return(undefined);
+      this.#range.close();
+    });
   }
 
   send(): void {
@@ -89,16 +96,26 @@ class Sender {
     let message: Uint8Array | undefined;
     this.#context.attempt(this.#call, () => {
       if (this.#isComplete) this.#end();
-      else message = this.#read();
+      else message = this.#continueReading();
     });
     return message;
   }
 
-  #read(): Uint8Array | undefined {
+  #continueReading(): Uint8Array | undefined {
+    const reading = this.#reading ?? this.#read();
+    this.#reading = undefined;
+    const step = reading.next();
+    if (step.done === true) return step.value;
+    this.#reading = reading;
+    slicerOf(this.#context.member.platform.clock).after("response sending", step.value, () => this.send());
+    return undefined;
+  }
+
+  *#read(): Waits<Uint8Array | undefined> {
     const range = this.#range;
     const { left } = range;
     this.#message.begin();
-    range.next(this.#pairsMax, messageBytes, this.#add);
+    yield* range.next(this.#pairsMax, messageBytes, this.#add);
     if (range.left === left && left > 0) {
       this.#context.member.platform.clock.nextTurn(() => this.send());
       return undefined;

@@ -3,6 +3,7 @@ import type { Steps } from "../../base/steps.ts";
 import { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { WatchContext } from "../../mvcc/watch/watched-store.ts";
 import { slicerOf } from "../../platform/slicer.ts";
+import { TimedWait } from "../../platform/timed-wait.ts";
 import type { Member } from "../contract/member.ts";
 
 /** etcd keeps a fragment below the request limit plus gRPC's overhead. */
@@ -11,6 +12,8 @@ const grpcOverheadBytes = 512 * 1024;
 const responseHeadBytesMax = 64;
 /** etcd's period for unsynced watchers. */
 const retryMs = 100;
+/** How long watchers wait for a read that only others need. */
+const slowReadMs = 100;
 
 export function createWatchHub(member: Member): WatchHub {
   const hub = new WatchHub(watchContext(member));
@@ -25,7 +28,11 @@ export function watchContext({ store, platform, config, lifecycle }: Member): Wa
   /** The backend closes after the member stops. */
   function* whileRunning(steps: Steps<void>): Steps<void> {
     try {
-      while (!lifecycle.isStopping && steps.next().done !== true) yield;
+      while (!lifecycle.isStopping) {
+        const step = steps.next();
+        if (step.done === true) return;
+        yield step.value;
+      }
     } finally {
       steps.return();
     }
@@ -34,6 +41,7 @@ export function watchContext({ store, platform, config, lifecycle }: Member): Wa
     store,
     meter: slicer.meter,
     fragmentBytesMax: config.maxRequestBytes + grpcOverheadBytes - responseHeadBytesMax,
+    limit: (wait) => new TimedWait(platform.clock, wait, slowReadMs),
     defer: (operation, steps) => slicer.defer(operation, whileRunning(steps), () => undefined),
   };
 }

@@ -4,6 +4,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { Steps } from "../../base/steps.ts";
+import { Wait, type Waits } from "../../base/waits.ts";
 import type { StreamCall } from "../../grpc/calls.ts";
 import type { RetainedRevision } from "../../mvcc/history-hold.ts";
 import type { StoredEvents } from "../../mvcc/watch/stored-events.ts";
@@ -24,7 +25,7 @@ export interface LargeResponse {
 }
 
 /** Sends one response. After each piece it yields whether the call accepts more. */
-type Sender = Generator<boolean, void, undefined>;
+type Sender = Generator<boolean | Wait, void, undefined>;
 
 export class WatchOutbox implements PacedReader {
   waitingBytes = 0;
@@ -36,6 +37,8 @@ export class WatchOutbox implements PacedReader {
   /** The number of unsent responses for each revision. The outbox holds one reference to each. */
   readonly #revisions = new Map<RetainedRevision, number>();
   #sender: Sender | undefined;
+  /** The events that are waiting for the disk. */
+  #reading: Iterator<unknown, void> | undefined;
   #job: WatchJob | undefined;
   /** Set while it is busy. */
   #endReading: (() => void) | undefined;
@@ -88,6 +91,7 @@ export class WatchOutbox implements PacedReader {
   close(): void {
     this.#isClosed = true;
     this.#job?.cancel();
+    this.#reading?.return?.();
     this.#endReading?.();
     this.#sender = undefined;
     this.#waiting = [];
@@ -105,11 +109,11 @@ export class WatchOutbox implements PacedReader {
         this.#endReading?.();
         return this.#onIdle();
       }
-      if (!acceptsMore) {
+      if (acceptsMore instanceof Wait) yield acceptsMore;
+      else if (!acceptsMore) {
         this.#job = undefined;
         return;
-      }
-      if (this.#context.meter.spend()) yield;
+      } else if (this.#context.meter.spend()) yield;
     }
   }
 
@@ -137,7 +141,7 @@ export class WatchOutbox implements PacedReader {
         this.#call.beginPieces(first.length + size);
         yield this.#call.sendPiece(first);
         for (let left = size; left > 0;) {
-          const piece = this.#nextPiece(encoded, Math.min(left, pieceBytes));
+          const piece = yield* this.#nextPiece(encoded, Math.min(left, pieceBytes));
           left -= piece.length;
           yield this.#call.sendPiece(piece);
         }
@@ -146,13 +150,19 @@ export class WatchOutbox implements PacedReader {
   }
 
   /** Whole events, up to the one that reaches `wantedBytes`. */
-  #nextPiece(encoded: Iterator<Uint8Array, void>, wantedBytes: number): Uint8Array {
+  *#nextPiece(encoded: Iterator<Uint8Array | Wait, void>, wantedBytes: number): Waits<Uint8Array> {
     const { meter } = this.#context;
     const parts: Uint8Array[] = [];
     let size = 0;
     while (size < wantedBytes && parts.length < meter.unitsPerStep) {
       const event = encoded.next();
       assert(event.done !== true, "stored events have the measured size");
+      if (event.value instanceof Wait) {
+        this.#reading = encoded;
+        yield event.value;
+        this.#reading = undefined;
+        continue;
+      }
       parts.push(event.value);
       size += event.value.length;
     }

@@ -1,7 +1,6 @@
 /** Who may still write when the quota, or the volume, is nearly full. */
 import { expect, test } from "vitest";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
-import { encodeKeyValue } from "../../wire/hot/key-value.ts";
 import type { PutRequest, TxnRequest } from "../../wire/hot/types.ts";
 import { reserveOf } from "../apply/quota.ts";
 import { type MeasuredBackend, Headroom } from "./headroom.ts";
@@ -16,11 +15,9 @@ function gateOf(
   reserveBytes = 16 * mebibyte,
 ): QuotaAdmission {
   const { size = 0 } = backend;
-  const row = (bytes: number) =>
-    encodeKeyValue({ ...put("key", bytes), createRevision: 2, modRevision: 2, version: 1 });
   const stored = new Map([
-    ["compact_rev_key", row(10)],
-    ["large", row(mebibyte)],
+    ["compact_rev_key", 10],
+    ["large", mebibyte],
   ]);
   return new QuotaAdmission({
     room: new Headroom({
@@ -29,7 +26,7 @@ function gateOf(
       volume: { roomBytes: volumeRoom, freeBytes: 100 * mebibyte },
       inFlightBytes: () => 0,
     }),
-    store: { currentRevision: 9, keyValueAt: (key) => stored.get(Buffer.from(key).toString()) },
+    store: { currentRevision: 9, valueBytesOf: (key) => stored.get(Buffer.from(key).toString()) },
     clock: new ManualClock(),
     timeoutMs: 7_000,
     compactor: { canHelp: false, start: () => undefined },

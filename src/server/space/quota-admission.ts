@@ -5,7 +5,6 @@
 import type { Store } from "../../mvcc/store.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { EtcdError } from "../../wire/errors.ts";
-import { decodeKeyValue } from "../../wire/hot/key-value.ts";
 import { CompareResult, type PutRequest, type TxnRequest } from "../../wire/hot/types.ts";
 import { LEASE_GRANT_COST_BYTES, putCost, txnCost } from "../apply/quota.ts";
 import type {
@@ -27,7 +26,7 @@ const CLASSIFIED_PUTS_MAX = 16;
 
 export interface QuotaAdmissionParts {
   readonly room: Headroom;
-  readonly store: Pick<Store, "keyValueAt" | "currentRevision">;
+  readonly store: Pick<Store, "valueBytesOf" | "currentRevision">;
   readonly clock: Clock;
   readonly timeoutMs: number;
   readonly compactor: Pick<ReserveCompactor, "canHelp" | "start">;
@@ -113,9 +112,7 @@ export class QuotaAdmission implements SpaceGate {
   }
 
   #classOfPut(put: PutRequest): WriteClass {
-    const { store } = this.#parts;
-    const row = store.keyValueAt(put.key, store.currentRevision);
-    return classifyPut(put, row === undefined ? undefined : decodeKeyValue(row).value.length);
+    return classifyPut(put, this.#parts.store.valueBytesOf(put.key));
   }
 }
 

@@ -15,6 +15,7 @@ import { formatDuration } from "../../base/duration.ts";
 import { assert } from "../../base/assert.ts";
 import { failpointsOff } from "../../base/failpoints.ts";
 import { humanSize } from "../../base/human-size.ts";
+import type { Wait } from "../../base/waits.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -39,12 +40,12 @@ import { type DatabaseLock, withoutLock } from "./database-lock.ts";
 import { defragmentOnline } from "./defrag.ts";
 import { hashBuckets } from "./file-hash.ts";
 import { LayeredReader } from "./layered-reader.ts";
-import { boltOptions, createBuckets } from "./open-database.ts";
+import { boltOptions, loadFile, openTree } from "./open-database.ts";
 import { BackendView } from "./pinned-view.ts";
 import type { WriteBuffer } from "./write-buffer.ts";
 import { type ShrinkOptions, Shrinking, type ShrinkPlan, type ShrinkStep } from "./shrink.ts";
 import { WriteBuffers } from "./write-buffers.ts";
-import { TreeReader } from "./tree-reader.ts";
+import type { TreeReader } from "./tree-reader.ts";
 
 export type { BackendOptions } from "./backend-options.ts";
 export type { SnapshotImage } from "./copy.ts";
@@ -71,7 +72,14 @@ export class Backend implements BackendReader {
   #closing: Promise<void> | undefined;
   #pins = 0;
 
-  private constructor(disk: Disk, clock: Clock, log: Logger, path: string, options: BackendOptions, db: BoltDb) {
+  private constructor(
+    disk: Disk,
+    clock: Clock,
+    log: Logger,
+    path: string,
+    options: BackendOptions,
+    [db, tree]: [BoltDb, TreeReader],
+  ) {
     this.#disk = disk;
     this.#clock = clock;
     this.#log = log;
@@ -80,7 +88,7 @@ export class Backend implements BackendReader {
     this.#lock = options.lock ?? withoutLock(disk, path);
     this.#batchLimit = options.batchLimit ?? batchLimitDefault;
     this.#file = { db };
-    this.#buffers = new WriteBuffers(new TreeReader(db.peek()));
+    this.#buffers = new WriteBuffers(tree);
     const { metrics } = this;
     const buffers = this.#buffers;
     this.#commits = new Commits({ file: this.#file, buffers, clock, log, path, options, metrics });
@@ -99,10 +107,13 @@ export class Backend implements BackendReader {
     path: string,
     options: BackendOptions = {},
   ): Promise<Backend> {
-    const opening = BoltDb.openInSteps(disk, path, boltOptions(options, initialMmapSize));
+    const isReadOnly = options.readOnly === true;
+    const bolt = boltOptions(options, initialMmapSize);
+    // A member reads received files while it serves, but creates its own before.
+    const opening = isReadOnly ? await loadFile(disk, path, bolt) : BoltDb.openInSteps(disk, path, bolt);
     const db = await slicerOf(clock).run("database open", opening);
-    if (options.readOnly !== true) await createBuckets(db);
-    return new Backend(disk, clock, log, path, options, db);
+    const tree = await openTree(db, isReadOnly, slicerOf(clock).pace("database open"));
+    return new Backend(disk, clock, log, path, options, [db, tree]);
   }
 
   /** Adds one row. `value` belongs to the backend from now on. Rows normally come in ascending order (fast path). */
@@ -131,6 +142,10 @@ export class Backend implements BackendReader {
 
   getRow(main: number, sub: number, tombstone?: boolean, use?: RowUse): Uint8Array | undefined {
     return this.#buffers.reader.getRow(main, sub, tombstone, use);
+  }
+
+  readAhead(wait: Wait, main: number, sub: number): boolean {
+    return this.#buffers.reader.readAhead(wait, main, sub);
   }
 
   scanRows(from: RowPosition, to: RowPosition | undefined, visit: RowVisitor, mode?: ScanMode): void {
@@ -185,7 +200,7 @@ export class Backend implements BackendReader {
     const layers = this.#buffers.pin();
     const tx = this.#file.db.begin(false);
     this.#pins++;
-    return new BackendView(layers, new TreeReader(tx), () => {
+    return new BackendView(layers, this.#buffers.tree.of(tx), () => {
       this.#pins--;
       tx.rollback();
     });
@@ -215,7 +230,7 @@ export class Backend implements BackendReader {
   }
 
   get isDefragmenting(): boolean {
-    return this.#commits.activity.kind === "defragmentation";
+    return this.#commits.missedByCopy !== undefined;
   }
 
   /** Pinned views, snapshots and other open readers. */
@@ -254,7 +269,7 @@ export class Backend implements BackendReader {
     const tx = this.#file.db.begin(false);
     this.#pins++;
     try {
-      return await hashBuckets(tx.uncached(), slicerOf(this.#clock).pace("database hash"), ignore);
+      return await slicerOf(this.#clock).pace("database hash").run(hashBuckets(tx.uncached(), ignore));
     } finally {
       this.#pins--;
       tx.rollback();
@@ -264,7 +279,7 @@ export class Backend implements BackendReader {
   /** Commits, then pins the file for copying. Writes continue meanwhile. */
   async snapshot(): Promise<SnapshotImage> {
     await this.commit();
-    const image = snapshotImage(this.#file.db);
+    const image = snapshotImage(this.#file.db, this.#buffers.tree);
     this.#pins++;
     let open = true;
     return {
@@ -281,7 +296,7 @@ export class Backend implements BackendReader {
     };
   }
 
-  /** Online defragmentation: copies the data into a new file and switches to it. Writes are buffered meanwhile. */
+  /** Online defragmentation: copies the data into a new file and switches to it. Rows that are put meanwhile must be the newest. */
   defragment(): Promise<void> {
     // Serialize concurrent requests.
     const done = this.#defragmentation.then(() => this.#defragmentNow());
@@ -328,12 +343,12 @@ export class Backend implements BackendReader {
     this.#commits.begin({ kind: "replacement" });
     try {
       const options = boltOptions(this.#options, 0);
-      const file = await this.#disk.openAsync(path, "write");
-      const next = await slicerOf(this.#clock).run("database open", BoltDb.load(file, path, options));
-      await createBuckets(next);
+      const slicer = slicerOf(this.#clock);
+      const next = await slicer.run("database open", await loadFile(this.#disk, path, options));
+      const tree = await openTree(next, false, slicer.pace("database open"));
       let prepared: T;
       try {
-        prepared = await prepare(new LayeredReader([], new TreeReader(next.peek())));
+        prepared = await prepare(new LayeredReader([], tree));
         await this.#lock.replace(path);
         await this.#disk.syncDirectory(dirname(this.#path));
         await this.#lock.releaseReplaced();
@@ -343,7 +358,7 @@ export class Backend implements BackendReader {
       }
       const old = this.#file.db;
       this.#file.db = next;
-      this.#buffers.restart(new TreeReader(next.peek()));
+      this.#buffers.restart(tree);
       old.retire();
       replaced(prepared);
     } finally {
@@ -354,7 +369,8 @@ export class Backend implements BackendReader {
   async #defragmentNow(): Promise<void> {
     do await this.commit();
     while (this.#commits.isBusy);
-    this.#commits.begin({ kind: "defragmentation" });
+    const missed: WriteBuffer[] = [];
+    this.#commits.missedByCopy = missed;
     const started = this.#clock.monotonic();
     const { size, sizeInUse } = this;
     this.#log.info("defragmenting", {
@@ -365,7 +381,7 @@ export class Backend implements BackendReader {
       "current-db-size-in-use": humanSize(sizeInUse),
     });
     try {
-      const copied = await defragmentOnline(this.#file.db, {
+      const [copied, tree] = await defragmentOnline(this.#file.db, {
         disk: this.#disk,
         clock: this.#clock,
         log: this.#log,
@@ -373,15 +389,16 @@ export class Backend implements BackendReader {
         lock: this.#lock,
         options: boltOptions(this.#options, 0),
         failpoints: this.#options.failpoints ?? failpointsOff,
-        failed: (error) => this.#commits.fail(error),
+        commits: this.#commits,
+        missed,
       });
       const old = this.#file.db;
       this.#file.db = copied;
-      this.#buffers.changeTree(new TreeReader(copied.peek()));
+      this.#buffers.changeTree(tree);
       // Views pinned earlier still read the old file, which is closed when the last of them is released.
       old.retire();
     } finally {
-      this.#commits.end("defragmentation");
+      this.#commits.endDefragmentation();
     }
     const seconds = (this.#clock.monotonic() - started) / 1000;
     this.metrics.defragmentSeconds.observe(seconds);

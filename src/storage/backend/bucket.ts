@@ -1,5 +1,6 @@
 /** The buckets of etcd's database, and their reader interfaces. See etcd server/storage/schema/bucket.go. */
 import { assert } from "../../base/assert.ts";
+import type { Wait } from "../../base/waits.ts";
 
 /** A bucket of the root bucket. Compared by identity: all instances are in {@link buckets}. */
 export interface Bucket {
@@ -59,7 +60,10 @@ export type RowUse = "kept" | "transient" | "last";
  */
 export type ScanMode = "transient" | "uncached";
 
-/** Read access to a database: its current state (the backend) or an earlier state (a pinned view). */
+/**
+ * Read access to a database: its current state (the backend) or an earlier state (a pinned view). Reading rows or leases may need
+ * the disk: see base/waits.ts.
+ */
 export interface BackendReader {
   /**
    * The value of one row, or undefined. `tombstone` undefined accepts either kind.
@@ -68,6 +72,8 @@ export interface BackendReader {
    * @returns an immutable view that pins its page; copy it to retain it.
    */
   getRow(main: number, sub: number, tombstone?: boolean, use?: RowUse): Uint8Array | undefined;
+  /** Adds a row to what a wait of this reader reads ahead. @returns whether it accepts more. */
+  readAhead(wait: Wait, main: number, sub: number): boolean;
   /**
    * Visits the rows of `[from, to)` in order; `to` undefined = to the end. The visitor must not write to the backend.
    */

@@ -1,6 +1,9 @@
 /**
  * Schedules database commits. A batch is closed on a timer, when it is large or on request, and is merged into the tree
  * concurrently with new writes. Only one activity runs on the file at a time; others wait for it.
+ *
+ * During a defragmentation, writes stay buffered for the new file. Only if half of the buffer is full are they committed to the
+ * old one, and the copy then has to catch up.
  */
 import { assert } from "../../base/assert.ts";
 import { asError } from "../../base/errors.ts";
@@ -37,11 +40,11 @@ interface Rider extends Waiter {
 type Activity =
   | { readonly kind: "idle" }
   /** A failpoint before the pre-commit hook sleeps. */
-  | { readonly kind: "held" }
+  | { readonly kind: "held"; readonly ended: Promise<void> }
   /** `ended` never rejects. */
   | { readonly kind: "commit"; readonly ended: Promise<void> }
-  /** A defragmented copy is being written to replace the file. */
-  | { readonly kind: "defragmentation" }
+  /** A defragmented copy is replacing the file. */
+  | { readonly kind: "switch" }
   /** Another member's database is replacing the file. */
   | { readonly kind: "replacement" }
   /** A write or fsync failed; no further writes happen. */
@@ -65,6 +68,11 @@ export class Commits {
   hook: () => void = () => undefined;
   /** Commits done since the start. */
   count = 0;
+  /**
+   * Defined during a defragmentation: what was committed to the old file and is not yet in the copy, oldest first. New rows are not
+   * kept, because they can be read from the end of the old file.
+   */
+  missedByCopy: WriteBuffer[] | undefined;
   readonly #parts: CommitsParts;
   readonly #failpoints: NonNullable<BackendOptions["failpoints"]>;
   readonly #batchLimit: number;
@@ -76,6 +84,7 @@ export class Commits {
   #rider: Rider | undefined;
   #isDue = false;
   #isStopped = false;
+  #wantsSwitch = false;
   #isPaused = false;
   /** The batch interval elapsed during a pause. */
   #isOverdue = false;
@@ -97,7 +106,8 @@ export class Commits {
 
   /** Remaining capacity of the write buffers in bytes; negative when they are over the limit. */
   get room(): number {
-    return this.#bufferBytesMax - this.#parts.buffers.bytes;
+    const missedBytes = this.missedByCopy?.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0;
+    return this.#bufferBytesMax - this.#parts.buffers.bytes - missedBytes;
   }
 
   /**
@@ -197,18 +207,33 @@ export class Commits {
   }
 
   #mayCommit(): boolean {
-    if (this.#activity.kind !== "idle" || this.#isPaused) return false;
+    if (this.#activity.kind !== "idle" || this.#isPaused || this.#wantsSwitch) return false;
+    if (this.missedByCopy !== undefined && this.#parts.buffers.bytes < this.#bufferBytesMax / 2) return false;
     if (this.#failpoints === failpointsOff) return true;
     const { commitBeforePreCommitHook: before, commitAfterPreCommitHook: after } = this.#failpoints;
     const held = [before?.ahead(), after?.ahead()].filter((one) => one !== undefined);
     if (held.length === 0) return true;
-    this.#activity = { kind: "held" };
-    void Promise.all(held).then(() => this.end("held"));
+    this.#activity = { kind: "held", ended: Promise.all(held).then(() => this.end("held")) };
     return false;
   }
 
   begin(activity: Activity): void {
     if (this.#activity.kind !== "failure") this.#activity = activity;
+  }
+
+  /** Waits until the file is idle, and keeps it so until {@link endDefragmentation}. @throws the error of a failed commit, by rejection. */
+  async beginSwitch(): Promise<void> {
+    this.#wantsSwitch = true;
+    while (this.#activity.kind === "commit" || this.#activity.kind === "held") await this.#activity.ended;
+    this.#wantsSwitch = false;
+    if (this.#activity.kind === "failure") throw this.#activity.error;
+    this.begin({ kind: "switch" });
+  }
+
+  endDefragmentation(): void {
+    this.missedByCopy = undefined;
+    if (this.#activity.kind === "switch") this.#activity = idle;
+    if (this.#activity.kind !== "failure") this.#continue();
   }
 
   /** Ends an activity and resumes the work that waited for it, unless a failure has occurred. */
@@ -234,13 +259,13 @@ export class Commits {
     const waiters = rider === undefined ? this.#waiters : [...this.#waiters, rider];
     this.#waiters = [];
     const ended = this.#commitBuffers(buffers, rider).then(
-      () => this.#committed(waiters),
+      (tree) => this.#committed(buffers, tree, waiters),
       (error: unknown) => this.fail(error, waiters),
     );
     this.#activity = { kind: "commit", ended };
   }
 
-  async #commitBuffers(buffers: readonly WriteBuffer[], rider: Rider | undefined): Promise<void> {
+  async #commitBuffers(buffers: readonly WriteBuffer[], rider: Rider | undefined): Promise<TreeReader> {
     const started = this.#parts.clock.monotonic();
     const pace = slicerOf(this.#parts.clock).pace("backend commit");
     // Let the event loop iteration that closed the batch end first.
@@ -249,22 +274,25 @@ export class Commits {
     if (beforeStartDBTxn !== undefined) await beforeStartDBTxn.pass();
     const tx = this.#parts.file.db.begin(true);
     if (afterStartDBTxn !== undefined) await afterStartDBTxn.pass();
-    for (const buffer of buffers) await mergeBuffer(tx, buffer, pace);
+    for (const buffer of buffers) await pace.run(mergeBuffer(tx, buffer));
     if (rider !== undefined) await rider.work(tx, pace);
     const merged = this.#parts.clock.monotonic();
     const { beforeCommit, afterCommit } = this.#failpoints;
     if (beforeCommit !== undefined) await beforeCommit.pass();
     await tx.commit(pace);
+    const tree = await pace.run(TreeReader.load(this.#parts.file.db.peek(), this.#parts.buffers.tree));
     if (afterCommit !== undefined) await afterCommit.pass();
     const ended = this.#parts.clock.monotonic();
     this.#parts.metrics.mergeSeconds.observe((merged - started) / 1000);
     this.#parts.metrics.writeSeconds.observe((ended - merged) / 1000);
     this.#parts.metrics.commitSeconds.observe((ended - started) / 1000);
+    return tree;
   }
 
-  #committed(waiters: readonly Waiter[]): void {
+  #committed(buffers: readonly WriteBuffer[], tree: TreeReader, waiters: readonly Waiter[]): void {
     this.count++;
-    this.#parts.buffers.merged(new TreeReader(this.#parts.file.db.peek()));
+    this.missedByCopy?.push(...buffers.map((buffer) => buffer.withoutPuts()));
+    this.#parts.buffers.merged(tree);
     for (const { resolve } of waiters) resolve();
     this.end("commit");
   }

@@ -1,4 +1,8 @@
-/** Online defragmentation: copies all data into a new, compact file, which then replaces the old file. */
+/**
+ * Online defragmentation: copies all data into a new, compact file, which then replaces the old file.
+ *
+ *     copy ──► catch up with commits to the old file ──► stop commits ──► catch up ──► rename
+ */
 import { dirname, join } from "node:path";
 import type { Failpoint, FailpointSlots } from "../../base/failpoints.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -6,9 +10,15 @@ import { type Disk, DiskError } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { tryRemove, tryRemoveAsync } from "../../platform/try-remove.ts";
 import { BoltDb, type BoltOptions } from "../bbolt/db.ts";
-import { copyDatabase } from "./copy.ts";
+import type { Commits } from "./commits.ts";
 import type { DatabaseLock } from "./database-lock.ts";
 import { slicerOf } from "../../platform/slicer.ts";
+import { DenseCopy } from "./dense-copy.ts";
+import { TreeReader } from "./tree-reader.ts";
+import type { WriteBuffer } from "./write-buffer.ts";
+
+/** Each pass is shorter than the one before, unless clients write faster than the copy. Then they wait for the last pass. */
+const concurrentPassesMax = 4;
 
 export interface DefragParts {
   readonly disk: Disk;
@@ -18,33 +28,45 @@ export interface DefragParts {
   readonly lock: DatabaseLock;
   readonly options: BoltOptions;
   readonly failpoints: FailpointSlots;
-  /** Called if the old file is already unlinked and the rename may not be durable, so no further write is safe. */
-  readonly failed: (error: unknown) => void;
+  readonly commits: Pick<Commits, "beginSwitch" | "fail">;
+  /** @see Commits.missedByCopy */
+  readonly missed: WriteBuffer[];
 }
 
-/** @returns the copy, in use under `path`. */
-export async function defragmentOnline(db: BoltDb, parts: DefragParts): Promise<BoltDb> {
-  const { disk, clock, log, path, lock, options, failed } = parts;
+/** @returns the copy, in use under `path`, and its reader. */
+export async function defragmentOnline(db: BoltDb, parts: DefragParts): Promise<[BoltDb, TreeReader]> {
+  const { disk, clock, log, path, lock, options, commits, missed } = parts;
   const { defragOpenFileError, defragBeforeCopy, defragdbFail, defragBeforeRename } = parts.failpoints;
+  const pace = slicerOf(clock).pace("defragmentation");
   const temporary = await temporaryPath(disk, path);
   await failAt(defragOpenFileError, temporary);
-  let copy: BoltDb | undefined;
+  let next: BoltDb | undefined;
+  let tree: TreeReader;
   try {
     // Nothing needs to be durable before the copy is complete.
-    copy = await BoltDb.createUnsynced(disk, temporary, options);
+    next = await BoltDb.createUnsynced(disk, temporary, options, pace);
     await failAt(defragBeforeCopy, temporary);
     await failAt(defragdbFail, temporary);
-    await copyDatabase(db, copy, slicerOf(clock).pace("defragmentation"), options.noSync !== true);
-    if (options.noSync !== true) await copy.startSyncing();
+    const copy = new DenseCopy(db, next, pace, options.noSync !== true);
+    await copy.copyAll();
+    if (options.noSync !== true) await next.startSyncing();
     await failAt(defragBeforeRename, temporary);
+    for (let pass = 0; pass < concurrentPassesMax && missed.length > 0; pass++) await copy.catchUp(missed);
+    await commits.beginSwitch();
+    if (missed.length > 0) await copy.catchUp(missed);
+    tree = await pace.run(TreeReader.load(next.peek()));
     await lock.replace(temporary);
   } catch (error) {
-    copy?.retire();
+    next?.retire();
     await tryRemoveAsync(disk, temporary, log);
     throw error;
   }
-  await disk.syncDirectory(dirname(path)).then(() => lock.releaseReplaced(), failed);
-  return copy;
+  // The old file is already unlinked. If the rename may not be durable, no further write is safe.
+  await disk.syncDirectory(dirname(path)).then(
+    () => lock.releaseReplaced(),
+    (error: unknown) => commits.fail(error),
+  );
+  return [next, tree];
 }
 
 /** Removes the copies of interrupted defragmentations and downloads. The caller holds the lock on the data directory. */

@@ -4,6 +4,7 @@
  */
 import type { Bucket as TreeBucket } from "../bbolt/bucket.ts";
 import { assert, isVerified } from "../../base/assert.ts";
+import type { Wait } from "../../base/waits.ts";
 import {
   buckets,
   type BackendReader,
@@ -63,6 +64,10 @@ export class LayeredReader implements BackendReader {
       if (deletes.length > 0 && deletes.find(main, sub, tombstone, deletes.length) >= 0) return undefined;
     }
     return this.#tree.getRow(main, sub, tombstone, use);
+  }
+
+  readAhead(wait: Wait, main: number, sub: number): boolean {
+    return this.#tree.readAhead(wait, main, sub);
   }
 
   scanRows(from: RowPosition, to: RowPosition | undefined, visitor: RowVisitor, mode?: ScanMode): void {

@@ -8,6 +8,7 @@
  * This is only a fast path. In a corrupt file with keys that are not row keys it may miss a row, and the caller then
  * searches bytewise. It never returns the wrong row.
  */
+import type { Wait } from "../../base/waits.ts";
 import type { Bucket as TreeBucket } from "../bbolt/bucket.ts";
 import { Page } from "../bbolt/page.ts";
 import { treeDepthMax } from "../bbolt/format.ts";
@@ -79,6 +80,17 @@ export class RowFinder {
     }
     const alone = this.#descend(main, sub, use);
     return alone ?? (this.#leaf && valueIn(this.#leaf, this.#leafFirst, main, sub));
+  }
+
+  /** Adds the first page on the way to a row that is not in memory to what a wait reads ahead. @returns whether it accepts more. */
+  readAhead(wait: Wait, main: number, sub: number): boolean {
+    let branch: Page | undefined = this.#root;
+    let id = 0;
+    for (let depth = 0; branch?.isLeaf === false && depth < treeDepthMax; depth++) {
+      id = branch.childAt(childIndex(branch, (branch.keyNumbers ??= readMains(branch)), main, sub));
+      branch = depth + 1 === this.#leafDepth ? undefined : this.#tx.branchInMemory(id);
+    }
+    return this.#tx.readAhead(wait, id);
   }
 
   /**

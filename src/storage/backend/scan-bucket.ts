@@ -1,7 +1,8 @@
-/** Reads a whole bucket in steps. */
+/** Scans that wait for the disk instead of blocking. */
 import { emptyBytes } from "../../base/bytes.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
-import type { BackendReader, Bucket } from "./bucket.ts";
+import { reading, type Waits } from "../../base/waits.ts";
+import type { BackendReader, Bucket, RowPosition, RowVisitor, ScanMode } from "./bucket.ts";
 
 /** Visits the pairs in key order. The bucket must not change until the last step. */
 export function* scanBucket(
@@ -10,15 +11,52 @@ export function* scanBucket(
   meter: WorkMeter,
   visit: (key: Uint8Array, value: Uint8Array) => void,
 ): Steps<void> {
-  let next: Uint8Array | undefined = emptyBytes;
-  while (next !== undefined) {
-    const start: Uint8Array = next;
-    next = undefined;
+  let last: Uint8Array | undefined;
+  let visited = 0;
+  /** @returns whether pairs may remain. */
+  const step = (): boolean => {
+    let isSpent = false;
+    const start = last === undefined ? emptyBytes : Buffer.concat([last, Uint8Array.of(0)]);
     reader.range(bucket, start, undefined, 0, (key, value) => {
       visit(key, value);
-      if (meter.spendBytes(value.length)) next = Buffer.concat([key, Uint8Array.of(0)]);
-      return next === undefined;
+      last = key;
+      visited++;
+      isSpent = meter.spendBytes(value.length);
+      return !isSpent;
     });
-    if (next !== undefined) yield;
-  }
+    return isSpent;
+  };
+  while (yield* reading(step, () => visited)) yield;
+}
+
+export interface RowScan {
+  readonly from: RowPosition;
+  readonly to: RowPosition | undefined;
+  readonly mode?: ScanMode;
+}
+
+/**
+ * As `BackendReader.scanRows`. After a wait it continues behind the last visited row. A visitor may read too, before it changes
+ * anything.
+ *
+ * @param reader - is asked again after each wait.
+ */
+export function scanRows(
+  reader: () => Pick<BackendReader, "scanRows">,
+  { from, to, mode }: RowScan,
+  visit: RowVisitor,
+): Waits<void> {
+  let { main: nextMain, sub: nextSub } = from;
+  let visited = 0;
+  const visitAndRecord: RowVisitor = (main, sub, isTombstone, value) => {
+    const goesOn = visit(main, sub, isTombstone, value);
+    nextMain = main;
+    nextSub = sub + 1;
+    visited++;
+    return goesOn;
+  };
+  return reading(
+    () => reader().scanRows({ main: nextMain, sub: nextSub }, to, visitAndRecord, mode),
+    () => visited,
+  );
 }

@@ -93,7 +93,7 @@ export class Shrinking {
       const end = this.#end(spareBytes);
       tx.cutsTo = end;
       ({ pinnedPages } = tx);
-      if (pinnedPages <= pinnedPagesMax) pagesMoved = await moveTail(tx, this.#tail, { end, pagesMax, pace });
+      if (pinnedPages <= pinnedPagesMax) pagesMoved = await pace.run(moveTail(tx, this.#tail, { end, pagesMax }));
     });
     const { fileSize, meta } = this.#file.db;
     const bytesBack = Math.max(0, sizeBefore - fileSize);

@@ -1,14 +1,18 @@
 /** The committed part of the database: the buckets of one bbolt snapshot. */
+import type { Steps } from "../../base/steps.ts";
+import type { Wait } from "../../base/waits.ts";
 import { Page } from "../bbolt/page.ts";
 import type { Bucket as TreeBucket } from "../bbolt/bucket.ts";
 import type { Cursor, ScanSource } from "../bbolt/cursor.ts";
 import type { Tx } from "../bbolt/tx.ts";
 import { buckets, type Bucket, type RowUse, type ScanMode } from "./bucket.ts";
+import { isResident, ResidentPages } from "./resident-pages.ts";
 import { isRowKey, readRowCounter, rowKeySize, tombstoneKeySize, writeRowKey } from "./row-key.ts";
 import { RowFinder } from "./row-finder.ts";
 
 export class TreeReader {
   readonly #tx: Tx;
+  readonly #resident: ResidentPages;
   /** By position; null = missing (a file of another program, read by a tool). */
   readonly #buckets: (TreeBucket | null | undefined)[] = [];
   /** null = the tree has no pages to search. */
@@ -18,8 +22,19 @@ export class TreeReader {
   readonly #key = new Uint8Array(tombstoneKeySize);
   readonly #plainKey = this.#key.subarray(0, rowKeySize);
 
-  constructor(tx: Tx) {
+  constructor(tx: Tx, resident = ResidentPages.none) {
     this.#tx = tx;
+    this.#resident = resident;
+  }
+
+  /** A reader whose small buckets are in memory. @param previous - of the preceding transaction in the same file. */
+  static *load(tx: Tx, previous?: TreeReader): Steps<TreeReader> {
+    return new TreeReader(tx, yield* ResidentPages.load(tx, previous && previous.#resident));
+  }
+
+  /** A reader of a transaction with the same state or the next. */
+  of(tx: Tx): TreeReader {
+    return new TreeReader(tx, this.#resident);
   }
 
   get tx(): Tx {
@@ -39,7 +54,7 @@ export class TreeReader {
   bucket(bucket: Bucket): TreeBucket | undefined {
     let tree = this.#buckets[bucket.index];
     if (tree === undefined) {
-      tree = this.#tx.bucket(bucket.bytes) ?? null;
+      tree = (isResident(bucket) ? this.#tx.withPages(this.#resident.page) : this.#tx).bucket(bucket.bytes) ?? null;
       this.#buckets[bucket.index] = tree;
     }
     return tree ?? undefined;
@@ -63,6 +78,11 @@ export class TreeReader {
       if (value !== undefined || tombstone === false) return value;
     }
     return tree.get(this.#key);
+  }
+
+  /** Does nothing before the first lookup has reached the root of the rows. */
+  readAhead(wait: Wait, main: number, sub: number): boolean {
+    return this.#finder?.readAhead(wait, main, sub) ?? false;
   }
 
   /** With a `mode`, a value is valid only until the next move. */

@@ -22,13 +22,24 @@ export class WriteBuffer {
   /** Rows that were put, mostly the newest revisions. */
   readonly puts = new BufferedRows();
   /** Rows that were deleted here and not put before: what a compaction removes. Invariant: no row is in both. */
-  readonly deletes = new BufferedRows();
+  deletes = new BufferedRows();
   /** By position of the bucket. */
-  readonly #pairs: (Map<string, BufferedPair> | undefined)[] = allBuckets.map(() => undefined);
+  #pairs: (Map<string, BufferedPair> | undefined)[] = allBuckets.map(() => undefined);
   operations = 0;
   bytes = 0;
   /** A pinned view reads this buffer, so only appends are allowed. */
   pinned = false;
+  #putBytes = 0;
+
+  /** The other writes of a sealed buffer. */
+  withoutPuts(): WriteBuffer {
+    const rest = new WriteBuffer();
+    rest.deletes = this.deletes;
+    rest.#pairs = this.#pairs;
+    rest.operations = this.operations - this.puts.length;
+    rest.bytes = this.bytes - this.#putBytes;
+    return rest;
+  }
 
   /** True when adding the row is an append, which pinned views do not see. */
   appends(main: number, sub: number, tombstone: boolean): boolean {
@@ -38,6 +49,7 @@ export class WriteBuffer {
   appendRow(main: number, sub: number, tombstone: boolean, value: Uint8Array): void {
     this.puts.append(main, sub, tombstone, value);
     this.#count(rowKeySize + value.length);
+    this.#putBytes += rowKeySize + value.length + writeOverheadBytes;
   }
 
   acceptsDelete(main: number, sub: number, tombstone: boolean): boolean {

@@ -21,6 +21,10 @@ export class WriteBuffers {
     this.reader = this.#newReader();
   }
 
+  get tree(): TreeReader {
+    return this.#tree;
+  }
+
   get hasWrites(): boolean {
     return this.current.operations > 0 || this.#sealed.length > 0;
   }

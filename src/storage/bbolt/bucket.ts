@@ -7,6 +7,8 @@
  * Inside a write transaction the touched part of the tree lives in {@link Node}s. See etcd-io/bbolt bucket.go.
  */
 import { assert } from "../../base/assert.ts";
+import type { Steps } from "../../base/steps.ts";
+import { reading, type Wait } from "../../base/waits.ts";
 import { type AppendSource, LeafAppender } from "./append.ts";
 import { BucketError } from "./bucket-error.ts";
 import { decodeBucketHeader, encodeBucketHeader, encodeInlineBucket, isInlineable, nameOf } from "./bucket-header.ts";
@@ -164,6 +166,10 @@ export class Bucket implements CursorSource {
     return scan === undefined ? this.#tx.page(page) : scan.page(page);
   }
 
+  readAhead(wait: Wait, branch: Elements, from: number): void {
+    this.#tx.readChildrenAhead(wait, branch, from);
+  }
+
   corrupt(elements: Elements, what: string): never {
     return this.#tx.corrupt(what, elements instanceof Page ? elements.id : undefined);
   }
@@ -261,25 +267,25 @@ export class Bucket implements CursorSource {
   // --- commit ---
 
   /** Merges nodes that lost elements. Yields between nodes. See bbolt node.rebalance. */
-  *rebalance(): Generator<void> {
+  *rebalance(): Steps<void> {
     const candidates = [...this.#nodes.values()];
     if (this.#rootNode !== undefined) candidates.push(this.#rootNode);
     for (const node of candidates) {
-      this.#rebalanceNode(node);
+      if (node.unbalanced) yield* this.#rebalanceNode(node);
       yield;
     }
     for (const bucket of this.#buckets.values()) yield* bucket.rebalance();
   }
 
   /** Turns all nodes into pages, sub-buckets first. Yields between nodes. */
-  *spill(): Generator<void> {
+  *spill(): Steps<void> {
     for (const [name, bucket] of this.#buckets) {
       if (isInlineable(bucket.#rootNode, this.#tx.pageSize)) bucket.#becomeInline();
       else yield* bucket.spill();
       const value = bucket.#headerValue();
       if (value === undefined) continue;
       const key = new Uint8Array(Buffer.from(name, "latin1"));
-      this.#leafNode(key).put(key, value, bucketElement);
+      (yield* reading(() => this.#leafNode(key))).put(key, value, bucketElement);
     }
     if (this.#rootNode === undefined) return;
     let root = this.#rootNode;
@@ -293,7 +299,7 @@ export class Bucket implements CursorSource {
     this.#inline = undefined;
   }
 
-  *#spillNode(node: Node): Generator<void> {
+  *#spillNode(node: Node): Steps<void> {
     // In key order: an element that moves its first key must not meet the old key of a later sibling.
     node.children.sort((a, b) => Buffer.compare(a.keys[0], b.keys[0]));
     for (const child of node.children) yield* this.#spillNode(child);
@@ -322,14 +328,17 @@ export class Bucket implements CursorSource {
     return Math.floor(this.#tx.pageSize * Math.min(Math.max(this.fillPercent, 0.1), 1));
   }
 
-  #rebalanceNode(node: Node): void {
-    let current: Node | undefined = node;
-    while (current !== undefined && current.unbalanced) current = this.#mergeIfSmall(current);
+  *#rebalanceNode(node: Node): Steps<void> {
+    let next: Node | undefined = node;
+    while (next?.unbalanced === true) {
+      const current: Node = next;
+      next = yield* reading(() => this.#mergeIfSmall(current));
+      current.unbalanced = false;
+    }
   }
 
-  /** @returns the parent when it lost an element and must be rebalanced. */
+  /** Can be repeated after it had to wait for a page. @returns the parent when it lost an element and must be rebalanced. */
   #mergeIfSmall(node: Node): Node | undefined {
-    node.unbalanced = false;
     const sizeMin = Math.floor(Math.floor(this.#tx.pageSize * this.fillPercent) / 2);
     if (node.sizeOf() > sizeMin && node.count > (node.isLeaf ? 1 : 2)) return undefined;
     const parent = node.parent;
@@ -387,7 +396,7 @@ export class Bucket implements CursorSource {
 
   /** Frees the page that a node replaces. */
   #release(node: Node): void {
-    if (node.page > 0) this.#tx.free(node.page);
+    if (node.page > 0) this.#tx.free(node.page, node.runBytes / this.#tx.pageSize);
     node.page = 0;
   }
 

@@ -6,6 +6,7 @@
  * does not ascend is rejected, so a cycle of pages cannot make a cursor loop.
  */
 import { copyBytes } from "../../base/bytes.ts";
+import { reading, Wait, type Waits } from "../../base/waits.ts";
 import { treeDepthMax } from "./format.ts";
 import { childIndexFor, type Elements, type Page } from "./page.ts";
 
@@ -14,6 +15,8 @@ export interface CursorSource {
   rootElements(): Elements;
   /** @param scan - reads around the page ahead when the cursor has proved to be a long scan. */
   childElements(page: number, scan: PageSource | undefined): Elements;
+  /** Adds the children of a branch, from number `from` on, to what a wait reads ahead. */
+  readAhead(wait: Wait, branch: Elements, from: number): void;
   /** @throws {CorruptionError} always. */
   corrupt(leaf: Elements, what: string): never;
   /** Read-ahead for a long scan; undefined inside a write transaction. */
@@ -117,6 +120,23 @@ export class Cursor {
     return this.leaf !== undefined && this.#stepLeaf(this.leaf, 1);
   }
 
+  /** As {@link next} within the leaf. @returns false, without moving, at the end of the leaf. */
+  nextInLeaf(): boolean {
+    const hasNext = this.index + 1 < this.#current().count;
+    if (hasNext) this.index++;
+    return hasNext;
+  }
+
+  /** As {@link nextLeaf}, without blocking. Not for a transient scan. */
+  awaitNextLeaf(): Waits<boolean> {
+    const [path, indexes] = [[...this.#path], [...this.#indexes]];
+    return reading(() => {
+      this.#path.splice(0, Infinity, ...path);
+      this.#indexes.splice(0, Infinity, ...indexes);
+      return this.nextLeaf();
+    });
+  }
+
   #current(): Elements {
     if (this.leaf === undefined) throw new RangeError("the cursor is not on an element");
     return this.leaf;
@@ -146,9 +166,18 @@ export class Cursor {
       const index = key === undefined ? edge : childIndexFor(elements, key);
       this.#path.push(elements);
       this.#indexes.push(index);
-      elements = this.#source.childElements(elements.childAt(index), this.#scan);
+      elements = this.#child(elements, index);
     }
     return elements;
+  }
+
+  #child(branch: Elements, index: number): Elements {
+    try {
+      return this.#source.childElements(branch.childAt(index), this.#scan);
+    } catch (thrown) {
+      if (thrown instanceof Wait) this.#source.readAhead(thrown, branch, index);
+      throw thrown;
+    }
   }
 
   #stepLeaf(from: Elements, direction: 1 | -1): boolean {
@@ -167,11 +196,7 @@ export class Cursor {
         continue;
       }
       this.#indexes[depth] = index;
-      const leaf = this.#descend(
-        this.#source.childElements(branch.childAt(index), this.#scan),
-        undefined,
-        direction === -1,
-      );
+      const leaf = this.#descend(this.#child(branch, index), undefined, direction === -1);
       if (leaf.count === 0) continue;
       const start = leaf.keyAt(direction === 1 ? 0 : leaf.count - 1);
       if (edge !== undefined && Buffer.compare(edge, start) * direction >= 0)

@@ -280,7 +280,7 @@ test("opening and checking a file of large values neither caches them nor reads 
   onTestFinished(() => added.mockRestore());
   const file = disk.open(path, "write");
   const reads = vi.spyOn(file, "readSync");
-  const steps = BoltDb.load(file, path, {});
+  const steps = BoltDb.load(file, file.size(), path, {});
   let step;
   do {
     reads.mockClear();

@@ -4,15 +4,19 @@
  */
 import { assert } from "../../base/assert.ts";
 import { runAtOnce, type Steps } from "../../base/steps.ts";
+import { reading } from "../../base/waits.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
+import type { Pace } from "../../platform/slicer.ts";
 import type { ScanSource } from "./cursor.ts";
-import { decodeMeta, defaultPageSize, encodeNewFile, type Meta, PageFlag, pageHeaderSize } from "./format.ts";
+import { defaultPageSize, encodeNewFile, type Meta, PageFlag, pageHeaderSize } from "./format.ts";
 import { Freelist } from "./freelist.ts";
+import { readMeta, restoreAdvice } from "./meta-pages.ts";
 import { PageCache } from "./page-cache.ts";
 import { Page, pageFault } from "./page.ts";
 import { reachablePages } from "./reachable.ts";
 import { ReadAhead } from "./read-ahead.ts";
+import { StagedFile } from "./staged-file.ts";
 import type { TxHost } from "./tx-host.ts";
 import { Tx } from "./tx.ts";
 
@@ -34,6 +38,8 @@ export interface BoltOptions {
 }
 
 const pageCacheBytesDefault = 64 << 20;
+/** Staged reads get as much memory as the page cache, up to this. */
+const stagedBytesMax = 4 << 20;
 /** Once the mapping is larger than this, the file grows by this much more than is needed. */
 const growBytes = 16 << 20;
 /**
@@ -43,7 +49,6 @@ const growBytes = 16 << 20;
 const shortenBytesMax = 16 << 20;
 /** Page IDs handled in one step while the free list is built. */
 const pageIdsPerStep = 16_384;
-const restoreAdvice = "restore the file from a snapshot, or remove the member and add it again";
 
 /** The host, with what the database replaces. */
 interface MutableHost extends TxHost {
@@ -52,9 +57,16 @@ interface MutableHost extends TxHost {
   syncs: boolean;
 }
 
+interface OpenFile {
+  readonly file: DiskFile;
+  readonly reads: StagedFile;
+  readonly size: number;
+}
+
 export class BoltDb {
   readonly path: string;
   readonly #file: DiskFile;
+  readonly #reads: StagedFile;
   readonly #options: BoltOptions;
   readonly #cache: PageCache;
   readonly #host: MutableHost;
@@ -69,12 +81,13 @@ export class BoltDb {
   #isRetired = false;
   #freeAfterCommit = 0;
 
-  private constructor(file: DiskFile, path: string, options: BoltOptions, meta: Meta) {
+  private constructor({ file, reads, size }: OpenFile, path: string, options: BoltOptions, meta: Meta) {
     this.#file = file;
+    this.#reads = reads;
     this.path = path;
     this.#options = options;
     this.#cache = new PageCache(options.pageCacheBytes ?? pageCacheBytesDefault);
-    this.#fileSize = file.size();
+    this.#fileSize = size;
     this.#mapSize = mapSizeFor(Math.max(this.#fileSize, options.initialMmapSize ?? 0));
     this.#host = this.#createHost(meta);
   }
@@ -101,25 +114,28 @@ export class BoltDb {
       file.close();
       throw error;
     }
-    return yield* BoltDb.load(file, path, options);
+    return yield* BoltDb.load(file, file.size(), path, options);
   }
 
   /** Creates an empty database without blocking. Nothing is durable until {@link startSyncing}. @throws {DiskError} */
-  static async createUnsynced(disk: Disk, path: string, options: BoltOptions): Promise<BoltDb> {
+  static async createUnsynced(disk: Disk, path: string, options: BoltOptions, pace: Pace): Promise<BoltDb> {
     const file = await disk.openAsync(path, "createNew", options.permissions ?? 0o600);
+    const bytes = encodeNewFile(options.pageSize ?? defaultPageSize);
     try {
-      await file.write(encodeNewFile(options.pageSize ?? defaultPageSize), 0);
+      await file.write(bytes, 0);
     } catch (error) {
       await file.closeAsync();
       throw error;
     }
-    return runAtOnce(BoltDb.load(file, path, { ...options, noSync: true }));
+    return pace.run(BoltDb.load(file, bytes.length, path, { ...options, noSync: true }));
   }
 
   /** Reads an existing database in steps. Takes ownership of `file`, and closes it if a step throws. */
-  static *load(file: DiskFile, path: string, options: BoltOptions): Steps<BoltDb> {
+  static *load(file: DiskFile, size: number, path: string, options: BoltOptions): Steps<BoltDb> {
     try {
-      const db = new BoltDb(file, path, options, readMeta(file));
+      const reads = new StagedFile(file, Math.min(options.pageCacheBytes ?? pageCacheBytesDefault, stagedBytesMax));
+      const meta = yield* reading(() => readMeta(reads, file.path));
+      const db = new BoltDb({ file, reads, size }, path, options, meta);
       db.#checkBounds();
       if (options.readOnly !== true) db.#host.freelist = yield* db.#findFree();
       db.#freeAfterCommit = db.#host.freelist.freeCount;
@@ -236,6 +252,7 @@ export class BoltDb {
     if (this.#closed || !this.#closeWhenIdle || this.#writing || this.#host.freelist.readerCount > 0) return;
     this.#closed = true;
     this.#cache.clear();
+    this.#reads.close();
     if (this.#isRetired) void this.#file.closeAsync();
     else this.#file.close();
   }
@@ -243,6 +260,7 @@ export class BoltDb {
   #createHost(meta: Meta): MutableHost {
     return {
       file: this.#file,
+      reads: this.#reads,
       cache: this.#cache,
       storesFreelist: this.#options.storeFreelist === true,
       syncs: this.#options.noSync !== true,
@@ -290,7 +308,7 @@ export class BoltDb {
 
   #readAhead(highWater: number, isTransient: boolean, usesCache = true): ScanSource {
     return new ReadAhead({
-      file: this.#file,
+      file: this.#reads,
       pageSize: this.#host.meta.pageSize,
       highWater,
       cached: (id) => (usesCache ? this.#cache.get(id) : undefined),
@@ -309,16 +327,18 @@ export class BoltDb {
   #load(id: number, highWater: number, head?: Uint8Array): Page {
     const { pageSize } = this.#host.meta;
     if (!(id >= 2 && id < highWater)) this.#corrupt(`a reference to page ${id}, outside [2, ${highWater})`);
+    if (head === undefined) this.#reads.readable(id * pageSize, pageSize, pageSize);
     let bytes: Uint8Array = new Uint8Array(pageSize);
     if (head !== undefined) bytes.set(head);
-    else if (this.#file.readSync(bytes, id * pageSize) < pageSize) this.#corrupt("the file ends inside the page", id);
+    else if (this.#reads.readSync(bytes, id * pageSize) < pageSize) this.#corrupt("the file ends inside the page", id);
     const words = new Uint32Array(bytes.buffer);
     if (words[0] + words[1] * 0x1_0000_0000 !== id) this.#corrupt(`the page carries number ${words[0]}`, id);
     const run = words[3] + 1;
     if (id + run > highWater) this.#corrupt(`a run of ${run} pages goes beyond page ${highWater}`, id);
     if (run > 1) {
+      this.#reads.readable(id * pageSize, run * pageSize, run * pageSize);
       bytes = new Uint8Array(run * pageSize);
-      if (this.#file.readSync(bytes, id * pageSize) < bytes.length) this.#corrupt("the file ends inside the page", id);
+      if (this.#reads.readSync(bytes, id * pageSize) < bytes.length) this.#corrupt("the file ends inside the page", id);
     }
     const fault = pageFault(bytes, new Uint32Array(bytes.buffer), 0, bytes.length);
     if (fault !== undefined) this.#corrupt(fault, id);
@@ -352,7 +372,7 @@ export class BoltDb {
     freelist.grow(highWater);
     const scan = this.#readAhead(highWater, true);
     const reachable = yield* reachablePages({
-      file: this.#file,
+      file: this.#reads,
       meta: this.#host.meta,
       page: (id) => this.#page(id, highWater),
       transientPage: (id) => scan.page(id),
@@ -365,12 +385,14 @@ export class BoltDb {
         if (id % pageIdsPerStep === 0) yield;
       }
     } else {
-      let count = 0;
-      for (const id of this.#readFreelist(stored)) {
-        if (++count % pageIdsPerStep === 0) yield;
-        if (id < 2 || id >= highWater) this.#corrupt(`free page ${id} outside [2, ${highWater})`, stored);
-        if (reachable[id] !== 0) this.#corrupt(`page ${id} is in use and in the free list`, stored);
-        if (!freelist.addFree(id)) this.#corrupt(`page ${id} is twice in the free list`, stored);
+      const { count } = yield* reading(() => this.#freelistHeader(stored));
+      for (let first = 0; first < count; first += pageIdsPerStep) {
+        for (const id of yield* reading(() => this.#readFreelist(stored, count, first))) {
+          if (id < 2 || id >= highWater) this.#corrupt(`free page ${id} outside [2, ${highWater})`, stored);
+          if (reachable[id] !== 0) this.#corrupt(`page ${id} is in use and in the free list`, stored);
+          if (!freelist.addFree(id)) this.#corrupt(`page ${id} is twice in the free list`, stored);
+        }
+        yield;
       }
     }
     return freelist;
@@ -379,7 +401,7 @@ export class BoltDb {
   #freelistHeader(id: number): { run: number; count: number } {
     const { pageSize, highWater } = this.#host.meta;
     const bytes = new Uint8Array(pageHeaderSize + 8);
-    this.#file.readSync(bytes, id * pageSize);
+    this.#reads.readSync(bytes, id * pageSize);
     const words = new Uint32Array(bytes.buffer);
     const run = words[3] + 1;
     const few = words[2] >>> 16;
@@ -390,14 +412,12 @@ export class BoltDb {
     return { run, count };
   }
 
-  *#readFreelist(id: number): Generator<number> {
-    const { count } = this.#freelistHeader(id);
+  /** One step's share of the `count` IDs in the free list at page `id`, from number `first` on. */
+  #readFreelist(id: number, count: number, first: number): number[] {
     const start = id * this.#host.meta.pageSize + pageHeaderSize + (count < 0xffff ? 0 : 8);
-    for (let first = 0; first < count; first += pageIdsPerStep) {
-      const words = new Uint32Array(2 * Math.min(pageIdsPerStep, count - first));
-      this.#file.readSync(new Uint8Array(words.buffer), start + first * 8);
-      for (let at = 0; at < words.length; at += 2) yield words[at] + words[at + 1] * 0x1_0000_0000;
-    }
+    const words = new Uint32Array(2 * Math.min(pageIdsPerStep, count - first));
+    this.#reads.readSync(new Uint8Array(words.buffer), start + first * 8);
+    return Array.from({ length: words.length / 2 }, (_, at) => words[2 * at] + words[2 * at + 1] * 0x1_0000_0000);
   }
 
   async #growFile(highWater: number): Promise<void> {
@@ -437,44 +457,4 @@ function isBlank(file: DiskFile): boolean {
   const bytes = new Uint8Array(size);
   file.readSync(bytes, 0);
   return bytes.every((byte) => byte === 0);
-}
-
-/** The newer valid meta. @throws {CorruptionError} when neither is valid. */
-function readMeta(file: DiskFile): Meta {
-  const pageSize = findPageSize(file);
-  const read = (page: number): Meta | string => {
-    const bytes = new Uint8Array(Math.max(pageSize, 128));
-    const count = file.readSync(bytes, page * pageSize);
-    return decodeMeta(bytes.subarray(0, count));
-  };
-  const first = read(0);
-  const second = read(1);
-  if (typeof first === "string") {
-    if (typeof second !== "string") return second;
-    throw new CorruptionError(
-      { path: file.path, offset: 0 },
-      `${first}: both meta pages are damaged (page 0: ${first}, page 1: ${second})`,
-      restoreAdvice,
-    );
-  }
-  return typeof second === "string" || first.txid > second.txid ? first : second;
-}
-
-/** Makes every later open of the file fail. Open databases are unaffected, because they keep their meta in memory. */
-export async function invalidateMetaPages(file: DiskFile): Promise<void> {
-  const pageSize = findPageSize(file);
-  const magic = new Uint8Array(4);
-  for (const page of [0, 1]) await file.write(magic, page * pageSize + pageHeaderSize);
-}
-
-/** The page size is in the metas, and where the second one lies depends on it. */
-function findPageSize(file: DiskFile): number {
-  const bytes = new Uint8Array(128);
-  for (let position = 0; position < file.size(); position = position === 0 ? 1024 : position * 2) {
-    const count = file.readSync(bytes, position);
-    const meta = decodeMeta(bytes.subarray(0, count));
-    if (typeof meta !== "string") return meta.pageSize;
-    if (position >= 1024 << 14) break;
-  }
-  return defaultPageSize;
 }

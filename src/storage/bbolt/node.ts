@@ -26,6 +26,8 @@ export class Node implements Elements {
    * until it has a page.
    */
   page: number;
+  /** Bytes of the run at {@link page}. */
+  runBytes = 0;
   /** The key under which the parent knows this node; it differs from the first key once that was deleted or preceded. */
   key: Uint8Array | undefined;
   /** An element was deleted: it may have to merge. */
@@ -54,6 +56,7 @@ export class Node implements Elements {
       } else node.pages.push(source.childAt(index));
     }
     node.key = node.keys[0];
+    node.runBytes = source.bytes.length;
     return node;
   }
 

@@ -4,12 +4,13 @@
  * buckets and leaves that span two pieces are read again. Pages that the walk does not reach do not matter.
  */
 import type { Steps } from "../../base/steps.ts";
-import type { DiskFile } from "../../platform/disk.ts";
+import { reading } from "../../base/waits.ts";
 import { bucketElement, type Meta, PageFlag, pageHeaderSize, treeDepthMax } from "./format.ts";
 import { type Page, pageFault } from "./page.ts";
+import type { StagedFile } from "./staged-file.ts";
 
 export interface ReachableOptions {
-  readonly file: DiskFile;
+  readonly file: StagedFile;
   readonly meta: Meta;
   page(id: number): Page;
   /** As `page`, but a leaf is valid only until the next call and is not cached. */
@@ -52,7 +53,7 @@ export function* reachablePages(options: ReachableOptions): Steps<Uint8Array> {
       use(id, overflow[id] + 1);
       return;
     }
-    const page = pageOfWalk(id, options);
+    const page = yield* reading(() => pageOfWalk(id, options));
     const run = page.bytes.length / meta.pageSize;
     use(id, run);
     if ((walked += run) >= pagesPerStep) {
@@ -94,10 +95,10 @@ function* surveyPages({ file, meta }: ReachableOptions): Steps<{ seen: Uint8Arra
   const seen = new Uint8Array(highWater);
   const overflow = new Uint32Array(highWater);
   const count = Math.max(Math.floor(pieceBytes / pageSize), 1);
-  const bytes = new Uint8Array(count * pageSize);
+  const bytes = new Uint8Array(Math.min(count, highWater) * pageSize);
   const words = new Uint32Array(bytes.buffer);
   for (let first = 0; first < highWater; first += count) {
-    const read = Math.floor(file.readSync(bytes, first * pageSize) / pageSize);
+    const read = Math.floor((yield* reading(() => file.readSync(bytes, first * pageSize))) / pageSize);
     const pages = Math.min(read, highWater - first);
     for (let index = 0; index < pages; index++) {
       const id = first + index;

@@ -6,10 +6,10 @@
  * costs no garbage. Branch pages, which a cursor holds on to while it goes through their leaves, never come from such
  * memory.
  */
-import type { DiskFile } from "../../platform/disk.ts";
 import type { ScanSource } from "./cursor.ts";
 import { PageFlag } from "./format.ts";
 import { Page, pageFault } from "./page.ts";
+import type { StagedFile } from "./staged-file.ts";
 
 const pieceBytesMin = 16 << 10;
 const pieceBytesMax = 1 << 20;
@@ -30,7 +30,7 @@ interface Piece {
 }
 
 export interface ReadAheadOptions {
-  readonly file: DiskFile;
+  readonly file: StagedFile;
   readonly pageSize: number;
   /** Pages from here on are not part of the snapshot. */
   readonly highWater: number;
@@ -70,11 +70,11 @@ export class ReadAhead implements ScanSource {
 
   /** Large rows occupy runs of similar length, so read as many pages as the previous run had in one call. */
   #readRun(id: number): Piece {
-    const piece = this.#readPiece(id, this.#runPages);
+    const piece = this.#readPiece(id, 1, this.#runPages);
     const run = piece.count === 0 ? 1 : this.#runAt(piece, 0);
     const isSound = id + run <= this.#options.highWater && run * this.#options.pageSize <= runBytesMax;
     this.#runPages = isSound ? run : 1;
-    return this.#runPages <= piece.count ? piece : this.#readPiece(id, this.#runPages);
+    return this.#runPages <= piece.count ? piece : this.#readPiece(id, this.#runPages, this.#runPages);
   }
 
   #pieceOf(id: number): Piece | undefined {
@@ -92,14 +92,16 @@ export class ReadAhead implements ScanSource {
     return words[((index * this.#options.pageSize) >>> 2) + 3] + 1;
   }
 
-  #readPiece(id: number, countMin: number): Piece {
+  #readPiece(id: number, countMin: number, countWanted: number): Piece {
     const { file, pageSize, highWater } = this.#options;
     const last = this.#pieces[0];
     const near = last !== undefined && id >= last.first && id < last.first + last.count * 3;
-    this.#pieceBytes = near
+    const pieceBytes = near
       ? Math.min(this.#pieceBytes * 2, pieceBytesMax)
       : Math.max(this.#pieceBytes >>> 1, pieceBytesMin);
-    const count = Math.min(Math.max(Math.floor(this.#pieceBytes / pageSize), countMin), highWater - id);
+    const countMax = Math.min(Math.max(Math.floor(pieceBytes / pageSize), countWanted), highWater - id);
+    const count = Math.floor(file.readable(id * pageSize, countMin * pageSize, countMax * pageSize) / pageSize);
+    this.#pieceBytes = pieceBytes;
     const oldest = this.#pieces.length === piecesKept ? this.#pieces.pop() : undefined;
     const bytes = this.#memory(count * pageSize, oldest);
     const read = file.readSync(bytes.subarray(0, count * pageSize), id * pageSize);

@@ -10,11 +10,12 @@
  * changed it. Buckets inside the buckets of the root are left alone: etcd has none.
  */
 import type { Steps } from "../../base/steps.ts";
+import { reading } from "../../base/waits.ts";
 import type { Bucket } from "./bucket.ts";
 import type { PageSource } from "./cursor.ts";
 import { treeDepthMax } from "./format.ts";
 import { childIndexFor } from "./page.ts";
-import type { Pace } from "../../platform/slicer.ts";
+import { topBuckets } from "./top-buckets.ts";
 import type { Tx } from "./tx.ts";
 
 export interface TailPage {
@@ -32,10 +33,8 @@ const branchesPerStep = 16;
 export function* findTail(tx: Tx, from: number): Steps<TailPage[]> {
   const found: TailPage[] = [];
   yield* findIn(tx, tx.root, undefined, from, found);
-  const cursor = tx.cursor();
-  for (let more = cursor.first(); more; more = cursor.next()) {
-    const bucket = tx.bucket(cursor.key);
-    if (bucket !== undefined && bucket.rootPage !== 0) yield* findIn(tx, bucket, cursor.key, from, found);
+  for (const [name, bucket] of yield* reading(() => topBuckets(tx))) {
+    if (bucket !== undefined && bucket.rootPage !== 0) yield* findIn(tx, bucket, name, from, found);
   }
   return found.sort((a, b) => a.id - b.id);
 }
@@ -43,11 +42,11 @@ export function* findTail(tx: Tx, from: number): Steps<TailPage[]> {
 function* findIn(tx: Tx, tree: Bucket, name: Uint8Array | undefined, from: number, found: TailPage[]): Steps<void> {
   if (tree.rootPage >= from) found.push({ id: tree.rootPage, bucket: name, key: undefined });
   // All leaves are equally deep, so those above them need not be read.
-  const leafDepth = depthOf(tx, tree.rootPage);
+  const leafDepth = yield* reading(() => depthOf(tx, tree.rootPage));
   let looked = 0;
   const walk = function* (id: number, depth: number): Steps<void> {
     if (depth >= leafDepth) return;
-    const page = tx.page(id);
+    const page = yield* reading(() => tx.page(id));
     if (page.isLeaf) return;
     if (++looked % branchesPerStep === 0) yield;
     for (let index = 0; index < page.count; index++) {
@@ -73,7 +72,6 @@ export interface MoveOptions {
   readonly end: number;
   /** Maximum number of pages to move, not counting their ancestors. */
   readonly pagesMax: number;
-  readonly pace: Pace;
 }
 
 /**
@@ -82,16 +80,16 @@ export interface MoveOptions {
  *
  * @returns how many pages were moved.
  */
-export async function moveTail(tx: Tx, pages: TailPage[], { end, pagesMax, pace }: MoveOptions): Promise<number> {
+export function* moveTail(tx: Tx, pages: TailPage[], { end, pagesMax }: MoveOptions): Steps<number> {
   const scan = tx.openTransientScan();
   let moved = 0;
   while (moved < pagesMax) {
     const last = pages.pop();
     if (last === undefined || last.id < end) break;
-    const count = movePage(tx, last, end, scan);
+    const count = yield* reading(() => movePage(tx, last, end, scan));
     if (count === undefined) break;
     moved += count;
-    if (pace.due()) await pace.turn();
+    yield;
   }
   if (moved < pagesMax) pages.length = 0;
   return moved;
@@ -115,9 +113,12 @@ function movePage(tx: Tx, { id, bucket: name, key }: TailPage, end: number, scan
     bucket.touch(path);
     return count;
   }
+  if (!tx.hasPlace(count, end)) return undefined;
+  // This may have to wait for a page, so it precedes the copy.
+  const parent = bucket.touch(path.slice(0, -1));
   const copy = tx.copyRun(page, end);
   if (copy === undefined) return undefined;
-  bucket.touch(path.slice(0, -1)).pages[index] = copy;
+  parent.pages[index] = copy;
   return count;
 }
 

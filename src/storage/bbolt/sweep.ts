@@ -4,6 +4,7 @@
  * Most leaves lose all their keys. That is evident from their first page, so only it is read before their pages are
  * freed.
  */
+import { Wait } from "../../base/waits.ts";
 import { BucketError } from "./bucket-error.ts";
 import type { Bucket } from "./bucket.ts";
 import { bucketElement, elementSize, PageFlag, pageHeaderSize, treeDepthMax } from "./format.ts";
@@ -53,10 +54,15 @@ export class LeafSweeper {
       if (index + 1 < elements.count) end = elements.keyAt(index + 1);
       path.push(index);
       const child = elements.childAt(index);
-      // Keep the last child of a branch: no code expects an empty branch before the commit.
-      const dropped = elements.count === 1 || bucket.isTouched(child) ? 0 : this.#drop(path, child, from);
-      if (dropped > 0) return from + dropped;
-      elements = bucket.childElements(child, undefined);
+      try {
+        // Keep the last child of a branch: no code expects an empty branch before the commit.
+        const dropped = elements.count === 1 || bucket.isTouched(child) ? 0 : this.#drop(path, child, from);
+        if (dropped > 0) return from + dropped;
+        elements = bucket.childElements(child, undefined);
+      } catch (thrown) {
+        if (thrown instanceof Wait) bucket.readAhead(thrown, elements, index);
+        throw thrown;
+      }
     }
     return this.#sweepIn(elements, path, from, end);
   }

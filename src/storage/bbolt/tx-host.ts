@@ -5,9 +5,12 @@ import type { Meta } from "./format.ts";
 import type { Freelist } from "./freelist.ts";
 import type { PageCache } from "./page-cache.ts";
 import type { Page } from "./page.ts";
+import type { StagedFile } from "./staged-file.ts";
 
 export interface TxHost {
+  /** For writes, which must be reported to {@link reads}. */
   readonly file: DiskFile;
+  readonly reads: StagedFile;
   /** The newest committed state. */
   readonly meta: Meta;
   readonly freelist: Freelist;

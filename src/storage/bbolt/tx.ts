@@ -9,11 +9,14 @@
  * See etcd-io/bbolt tx.go.
  */
 import { assert } from "../../base/assert.ts";
+import { runAtOnce, type Steps } from "../../base/steps.ts";
+import { attempt, reading, type Wait } from "../../base/waits.ts";
 import type { Pace } from "../../platform/slicer.ts";
 import { Bucket } from "./bucket.ts";
 import type { Cursor, PageSource, ScanSource } from "./cursor.ts";
 import { elementCountMax, encodeMetaPage, type Meta, PageFlag, pageHeaderSize, writePageHeader } from "./format.ts";
-import { Page } from "./page.ts";
+import { type Elements, Page } from "./page.ts";
+import { ReadWait } from "./staged-file.ts";
 import type { TxHost } from "./tx-host.ts";
 
 /** Pages allocated at once. The page cache moves a page out that outlives its neighbours, so a sheet is not pinned for long. */
@@ -25,6 +28,9 @@ const cachedBytesMax = 16 << 10;
  */
 const writeBuffersMax = 512;
 const writeBytesMax = 4 << 20;
+
+const headerBytes = new Uint8Array(pageHeaderSize);
+const headerWords = new Uint32Array(headerBytes.buffer);
 
 export class Tx {
   readonly #host: TxHost;
@@ -92,7 +98,18 @@ export class Tx {
   /** The same snapshot, with every page read from the file. Valid while this read transaction is; do not roll it back. */
   uncached(): Tx {
     assert(!this.writable, "bbolt: only a read transaction bypasses the page cache");
+    this.#host.reads.discardIdle();
     return new Tx({ ...this.#host, ...this.#host.uncached, meta: this.#meta }, false);
+  }
+
+  /** The same snapshot, with the pages that `known` returns taken from there. As {@link uncached} otherwise. */
+  withPages(known: (id: number) => Page | undefined): Tx {
+    const page: TxHost["page"] = (id, highWater, head) => known(id) ?? this.#host.page(id, highWater, head);
+    const readAhead: TxHost["readAhead"] = (highWater) => ({
+      page: (id) => page(id, highWater),
+      close: () => undefined,
+    });
+    return new Tx({ ...this.#host, page, readAhead, meta: this.#meta }, false);
   }
 
   assertWritable(): void {
@@ -102,11 +119,9 @@ export class Tx {
   /** Makes everything durable and visible. On a failed write the database rejects further writes. */
   async commit(pace?: Pace): Promise<void> {
     this.assertWritable();
-    await this.#run(this.root.rebalance(), pace);
-    await this.#run(this.root.spill(), pace);
+    if (pace === undefined) runAtOnce(this.#buildPages());
+    else await pace.run(this.#buildPages());
     const { freelist } = this.#host;
-    const stored = this.#meta.freelist;
-    if (stored !== undefined) this.#freeRun(stored, this.#host.freelistRun(stored));
     if (this.cutsTo !== undefined && this.cutsTo < this.#highWater) {
       // Free, not only pending: neither the state before this one nor any reader knows these pages.
       this.#highWater = Math.max(this.cutsTo, freelist.usedEnd);
@@ -123,7 +138,7 @@ export class Tx {
     freelist.grow(meta.highWater);
     try {
       await this.#writePages(pace);
-      await this.#host.file.writeMany([encodeMetaPage(meta, meta.txid % 2)], (meta.txid % 2) * meta.pageSize);
+      await this.#write([encodeMetaPage(meta, meta.txid % 2)], (meta.txid % 2) * meta.pageSize, meta.pageSize);
       if (this.#host.syncs) await this.#host.file.datasync();
       if (this.cutsTo !== undefined) await this.#host.shortenFile(Math.max(this.#meta.highWater, meta.highWater));
     } catch (error) {
@@ -166,7 +181,7 @@ export class Tx {
 
   /** Reads raw bytes of a page run, bypassing the cache. @returns false when the file ends before. */
   readPart(id: number, offset: number, target: Uint8Array): boolean {
-    return this.#host.file.readSync(target, id * this.pageSize + offset) === target.length;
+    return this.#host.reads.readSync(target, id * this.pageSize + offset) === target.length;
   }
 
   /** Length of the run that begins at `id`, according to its header. */
@@ -175,6 +190,43 @@ export class Tx {
     if (page !== undefined) return page.bytes.length / this.pageSize;
     const header = new Uint8Array(pageHeaderSize);
     return this.readPart(id, 0, header) ? new Uint32Array(header.buffer)[3] + 1 : 1;
+  }
+
+  /**
+   * Adds the run at `id` to what a wait reads ahead, or its first page if its length is not known yet.
+   *
+   * @returns whether the wait accepts more.
+   */
+  readAhead(wait: Wait, id: number, bypassesCache = false): boolean {
+    const { reads } = this.#host;
+    if (!(wait instanceof ReadWait) || wait.file !== reads) return false;
+    const position = id * this.pageSize;
+    const isInFile = id >= 2 && id < this.#meta.highWater && !this.#dirty.has(id);
+    if (!isInFile || (!bypassesCache && this.cached(id) !== undefined)) return true;
+    const pages = reads.has(position) ? this.#stagedHeader(id)[3] + 1 : 1;
+    return wait.readAhead(position, pages * this.pageSize);
+  }
+
+  /** As {@link readAhead}, for the children of a branch from number `from` on. */
+  readChildrenAhead(wait: Wait, branch: Elements, from: number): void {
+    const bypassesCache = this.#host.page === this.#host.uncached.page;
+    for (let index = from; index < branch.count && this.readAhead(wait, branch.childAt(index), bypassesCache);) index++;
+  }
+
+  /** The page, if it is a branch and needs no read. */
+  branchInMemory(id: number): Page | undefined {
+    const cached = this.#host.cache.get(id);
+    if (cached !== undefined) return cached.isLeaf ? undefined : cached;
+    const isBranch =
+      this.#host.reads.has(id * this.pageSize) && (this.#stagedHeader(id)[2] & 0xffff) === PageFlag.branch;
+    const page = isBranch ? attempt(() => this.page(id)) : undefined;
+    return page instanceof Page ? page : undefined;
+  }
+
+  /** Valid until the next call. */
+  #stagedHeader(id: number): Uint32Array {
+    attempt(() => this.readPart(id, 0, headerBytes));
+    return headerWords;
   }
 
   openScan(): PageSource | undefined {
@@ -273,12 +325,16 @@ export class Tx {
     return id;
   }
 
-  async #run(steps: Generator<void>, pace: Pace | undefined): Promise<void> {
-    for (;;) {
-      const { done } = steps.next();
-      if (done === true) return;
-      if (pace?.due() === true) await pace.turn();
-    }
+  *#buildPages(): Steps<void> {
+    yield* this.root.rebalance();
+    yield* this.root.spill();
+    const stored = this.#meta.freelist;
+    if (stored !== undefined) this.#freeRun(stored, yield* reading(() => this.#host.freelistRun(stored)));
+  }
+
+  async #write(parts: readonly Uint8Array[], position: number, length: number): Promise<void> {
+    await this.#host.file.writeMany(parts, position);
+    this.#host.reads.discard(position, length);
   }
 
   /** Stores the ids of all free and pending pages, its own excepted. */
@@ -309,19 +365,17 @@ export class Tx {
     let run: Uint8Array[] = [];
     let start = 0;
     let end = 0;
-    let position = 0;
     for (const page of pages) {
       const offset = page.id * this.pageSize;
       if (offset !== end || run.length === writeBuffersMax || end - start >= writeBytesMax) {
-        if (run.length > 0) await file.writeMany(run, position);
+        if (run.length > 0) await this.#write(run, start, end - start);
         run = [];
         start = offset;
-        position = offset;
       }
       run.push(page.bytes);
       end = offset + page.bytes.length;
     }
-    if (run.length > 0) await file.writeMany(run, position);
+    if (run.length > 0) await this.#write(run, start, end - start);
     if (this.#host.syncs) await file.datasync();
     // Cache the pages only after the write, so that a failed write leaves no cached page that the file lacks.
     for (const page of pages) {

@@ -1,6 +1,7 @@
 /** A large key-value response as a sequence of parts whose total size is known before any deferred pair is read. */
 import { Slab } from "../../base/slab.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
+import type { Wait } from "../../base/waits.ts";
 import {
   sizeOfDeleteRangeResponse,
   sizeOfPutResponse,
@@ -25,7 +26,7 @@ export class ResponseParts {
   size = 0;
   /** The memory that the parts take until they are sent. */
   heldBytes = 0;
-  readonly #parts: (Uint8Array | Iterable<Uint8Array>)[] = [];
+  readonly #parts: (Uint8Array | Iterable<Uint8Array | Wait>)[] = [];
 
   addRange({ kvs, deferred, more, count }: RangeResponse, header: Uint8Array): void {
     const head = { kvs, more: false, count: 0 };
@@ -48,7 +49,7 @@ export class ResponseParts {
       const sizeBefore = this.size;
       if (op.kind === "txn") yield* this.addTxn(op.txn, emptyHeader, meter);
       else if (op.kind === "range") this.addRange(op.range, revisionHeader(op.revision));
-      else if (op.kind === "put") this.#addPut(op.put, revisionHeader(op.revision));
+      else if (op.kind === "put") this.addPut(op.put, revisionHeader(op.revision));
       else this.addDeleteRange(op.deleteRange, revisionHeader(op.revision));
       const prefix = opPrefix(opTags[op.kind], this.size - sizeBefore);
       this.#parts[prefixAt] = prefix;
@@ -58,7 +59,7 @@ export class ResponseParts {
   }
 
   /** The encoded message. No chunk is empty, and each is valid until the next is requested. Can be read once. */
-  *chunks(): Generator<Uint8Array, undefined, undefined> {
+  *chunks(): Generator<Uint8Array | Wait, undefined, undefined> {
     let joined: Uint8Array[] = [];
     for (const part of this.#parts) {
       const isEncoded = part instanceof Uint8Array;
@@ -72,7 +73,7 @@ export class ResponseParts {
     if (joined.length > 0) yield Buffer.concat(joined);
   }
 
-  #addPut({ deferred, ...head }: PutResponse, header: Uint8Array): void {
+  addPut({ deferred, ...head }: PutResponse, header: Uint8Array): void {
     writePutResponse(head, header, this.#add(sizeOfPutResponse(head, header)), 0);
     this.#addDeferred(deferred, 0x12);
   }

@@ -10,6 +10,7 @@
  * - Decoded bytes are views of the input and live as long as it does.
  */
 import type { Steps } from "../../base/steps.ts";
+import type { Wait } from "../../base/waits.ts";
 
 export const SortOrder = { None: 0, Ascend: 1, Descend: 2 } as const;
 export const SortTarget = { Key: 0, Version: 1, Create: 2, Mod: 3, Value: 4 } as const;
@@ -108,14 +109,14 @@ export interface RangeResponse {
   deferred?: DeferredPairs | undefined;
 }
 
-/** Replaces the pairs of a response if they are too large to keep in memory. Only response-parts.ts encodes them. */
+/** Replaces the pairs of a response if they are too large to keep in memory, or an entry would have to wait for them. Only response-parts.ts encodes them. */
 export interface DeferredPairs {
   /** Encoded size, including tags and lengths. */
   readonly bytes: number;
   /** The number of pairs. */
   readonly length: number;
   /** The pairs as fields with `tag`. Each chunk is valid until the next is requested. */
-  encode(tag: number): Iterable<Uint8Array>;
+  encode(tag: number): Iterable<Uint8Array | Wait>;
   /** Reads all pairs into memory. */
   read(): Steps<Uint8Array[]>;
 }

@@ -1,0 +1,229 @@
+/** A member whose database pages are not in memory, on a disk whose reads are slow or hang. */
+import { describe, expect, test } from "vitest";
+import { call, put, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
+import { type Method, methods } from "../../client/methods.ts";
+import type { GrpcClient } from "../../grpc/client.ts";
+import { FileInode } from "../../platform/virtual/drive.ts";
+import { SeededRandom } from "../../platform/virtual/random.ts";
+import { memoryBudget } from "../contract/memory-budget.ts";
+
+const hangMs = 20_000;
+const text = (value: string): Buffer => Buffer.from(value);
+const everything = { key: text("\0"), rangeEnd: text("\0") };
+
+class Subject {
+  readonly served: ServiceMember;
+  readonly client: GrpcClient;
+  reads = 0;
+
+  private constructor(served: ServiceMember) {
+    this.served = served;
+    this.client = served.connect().client;
+    served.platform.disk.onBlockingRead = (path) => expect.unreachable(`a read of ${path} blocked`);
+  }
+
+  static async start(pageCacheBytes: number): Promise<Subject> {
+    const memory = { ...memoryBudget(undefined), pageCacheBytes };
+    return new Subject(await ServiceMember.start({ memory }));
+  }
+
+  call<Request extends object, Response>(method: Method<Request, Response>, fields: object): Promise<Response> {
+    return this.served.run(call(this.client, method, fields));
+  }
+
+  delayReads(delayOf: (bytes: Buffer) => number): void {
+    const { disk } = this.served.platform;
+    disk.readDelay = (path, position, length) => {
+      const [file, bytes] = [disk.drive.find(path), Buffer.alloc(length)];
+      if (file instanceof FileInode) file.current.read(bytes, position);
+      this.reads++;
+      return delayOf(bytes);
+    };
+  }
+
+  /** @returns how long `action` took in virtual time. */
+  async time(action: () => Promise<unknown>): Promise<number> {
+    const { clock } = this.served.platform;
+    const startMs = clock.monotonic();
+    await this.served.run(action());
+    return clock.monotonic() - startMs;
+  }
+
+  async watch(request: object) {
+    const stream = new TypedStream(this.client, methods.watch);
+    stream.send({ createRequest: request });
+    await this.served.run(stream.next());
+    return stream;
+  }
+}
+
+function drawRequest(random: SeededRandom, revision: number): [Method<object, unknown>, object] {
+  const flip = (): boolean => random.below(2) === 0;
+  const key = (): Buffer => text(`k${random.below(150)}`);
+  const value = (): Buffer => Buffer.alloc([5, 300, 3_000, 40_000][random.below(4)], 97 + random.below(2));
+  const keys = (): object => (flip() ? { key: key() } : { key: key(), rangeEnd: text(flip() ? "l" : "k5") });
+  const past = (): bigint => BigInt(flip() ? 0 : Math.max(1, revision - random.below(60)));
+  const range = (): object => ({
+    ...keys(),
+    revision: past(),
+    limit: BigInt(random.below(3) * 20),
+    keysOnly: random.below(4) === 0,
+    ...(flip() && { sortOrder: random.below(3), sortTarget: random.below(5) }),
+    ...(random.below(5) === 0 && { minCreateRevision: BigInt(random.below(revision)) }),
+  });
+  const write = (): object => ({
+    key: key(),
+    prevKv: flip(),
+    ...(random.below(5) === 0 ? { ignoreValue: true } : { value: value() }),
+  });
+  const compare = (): object => ({ ...keys(), target: 3, result: random.below(4), value: value() });
+  const choice = random.below(100);
+  if (choice < 30) return [methods.put, write()];
+  if (choice < 60) return [methods.range, range()];
+  if (choice < 64) return [methods.deleteRange, { key: key(), prevKv: true }];
+  if (choice < 66) return [methods.compact, { revision: past(), physical: true }];
+  if (choice < 68) return [methods.hashKv, {}];
+  if (choice < 69) return [methods.defragment, {}];
+  const branch = (): object[] => [{ requestRange: range() }, ...(flip() ? [{ requestPut: write() }] : [])];
+  return [methods.txn, { compare: [compare()], success: branch(), failure: branch() }];
+}
+
+test.each([0, 64 << 10])(
+  "responses and events do not depend on what is in memory (cache of %i bytes)",
+  async (cacheBytes) => {
+    const random = new SeededRandom(cacheBytes + 1);
+    const subjects = [await Subject.start(64 << 20), await Subject.start(cacheBytes)];
+    const cold = subjects[1];
+    cold.delayReads(() => random.float() * 30);
+    const watches = await Promise.all(subjects.map((subject) => subject.watch({ ...everything, prevKv: true })));
+    const events: unknown[][] = [[], []];
+    const both = async (method: Method<object, unknown>, fields: object): Promise<void> => {
+      const results: unknown[] = [];
+      for (const [at, subject] of subjects.entries()) {
+        const before = subject.served.member.store.currentRevision;
+        const result = await subject.call(method, fields).catch((error: Error) => error.message);
+        if (subject.served.member.store.currentRevision > before)
+          events[at].push((await subject.served.run(watches[at].next())).events);
+        results.push([result, events[at].pop()]);
+      }
+      expect(digest(results[1]), digest(fields)).toBe(digest(results[0]));
+    };
+    for (let at = 0; at < 150; at++) await both(methods.put, { key: text(`k${at}`), value: Buffer.alloc(at * 20, 97) });
+    for (let count = 0; count < 200; count++)
+      await both(...drawRequest(random, cold.served.member.store.currentRevision));
+    expect(cold.reads).toBeGreaterThan(500);
+  },
+);
+
+/** JSON in which long byte strings are abbreviated. All of them consist of one letter. */
+function digest(value: unknown): string {
+  return JSON.stringify(value, function (this: Record<string, unknown>, name, converted: unknown) {
+    const field = this[name];
+    if (typeof field === "bigint") return String(field);
+    if (!(field instanceof Uint8Array)) return converted;
+    return `${Buffer.from(field.subarray(0, 8)).toString()}*${field.length}.${field.at(-1)}`;
+  });
+}
+
+describe("while the read of one page hangs", () => {
+  const stuck = { key: text("stuck") };
+  /** The page of the key `stuck` is in the middle of the file, far from that of `other`. */
+  async function start(): Promise<Subject> {
+    const subject = await Subject.start(64 << 10);
+    for (let at = 0; at < 300; at++) {
+      const key = { 100: "stuck", 280: "other" }[at] ?? `filler${at}`;
+      await subject.served.run(put(subject.client, key, (key === "stuck" ? "HANG" : "fine").repeat(250)));
+    }
+    await subject.served.scheduler.runFor(500);
+    subject.delayReads((bytes) => (bytes.includes("HANG") ? hangMs : 1));
+    return subject;
+  }
+
+  async function expectOthersServed(subject: Subject): Promise<void> {
+    await subject.served.scheduler.runFor(50);
+    const tookMs = await subject.time(async () => {
+      await put(subject.client, "new", "value");
+      expect((await call(subject.client, methods.range, { key: text("other") })).count).toBe(1n);
+    });
+    expect(tookMs).toBeLessThan(50);
+  }
+
+  const previous = { ...stuck, prevKv: true };
+  test.each<[string, Method<object, unknown>, object]>([
+    ["get", methods.range, stuck],
+    ["list", methods.range, { key: text("s"), rangeEnd: text("t") }],
+    ["put with prev_kv", methods.put, previous],
+    ["delete with prev_kv", methods.deleteRange, previous],
+    [
+      "range in a transaction that writes",
+      methods.txn,
+      { success: [{ requestRange: stuck }, { requestPut: { key: text("x") } }] },
+    ],
+    ["HashKV", methods.hashKv, {}],
+    ["physical compaction", methods.compact, { revision: 250n, physical: true }],
+    ["defragmentation", methods.defragment, {}],
+  ])("only the %s that needs it waits", async (_, method, fields) => {
+    const subject = await start();
+    const waiting = call(subject.client, method, fields);
+    await expectOthersServed(subject);
+    expect(await subject.time(() => waiting)).toBeGreaterThan(hangMs / 2);
+  });
+
+  test("a compare of its value delays later writes, which stay in order, but no serializable read", async () => {
+    const subject = await start();
+    const compare = [{ ...stuck, target: 3, result: 3, value: text("x") }];
+    void call(subject.client, methods.txn, {
+      compare,
+      success: [{ requestPut: { key: text("x"), value: text("1") } }],
+    }).catch(() => undefined);
+    void put(subject.client, "x", "2").catch(() => undefined);
+    await subject.served.scheduler.runFor(1_000);
+    expect((await subject.call(methods.range, { key: text("x"), serializable: true })).count).toBe(0n);
+    await subject.served.scheduler.runFor(hangMs);
+    expect((await subject.call(methods.range, { key: text("x") })).kvs).toMatchObject([
+      { version: 2n, value: Uint8Array.of(50) },
+    ]);
+  });
+
+  test("only the watches that need it wait, and they miss nothing", async () => {
+    const subject = await start();
+    const needing = [
+      await subject.watch({ ...everything, prevKv: true }),
+      await subject.watch({ ...stuck, startRevision: 100n }),
+    ];
+    const recent = await subject.watch({ key: text("other"), startRevision: 270n });
+    const others = [await subject.watch(everything), await subject.watch({ key: text("other"), prevKv: true })];
+    const revisions = async (watch: (typeof others)[number], count: number): Promise<number[]> => {
+      const seen: number[] = [];
+      while (seen.length < count) seen.push(...(await watch.next()).events.map(({ kv }) => Number(kv?.modRevision)));
+      return seen;
+    };
+    const tookMs = await subject.time(async () => {
+      await put(subject.client, "stuck", "new");
+      await put(subject.client, "other", "new");
+      expect(await revisions(others[0], 2)).toEqual([302, 303]);
+      expect(await revisions(others[1], 1)).toEqual([303]);
+      expect(await revisions(recent, 2)).toEqual([282, 303]);
+    });
+    expect(tookMs).toBeLessThan(1_000);
+    const lateMs = await subject.time(async () => {
+      expect(await revisions(needing[0], 2)).toEqual([302, 303]);
+      expect(await revisions(needing[1], 2)).toEqual([102, 302]);
+    });
+    expect(lateMs).toBeGreaterThan(hangMs / 2);
+  });
+});
+
+test("a cold list reads its pages in parallel", async () => {
+  const subject = await Subject.start(1 << 20);
+  for (let batch = 0; batch < 30; batch++) {
+    const keys = Array.from({ length: 100 }, (_, at) => text(`k${((batch * 100 + at) * 7_919) % 3_000}`));
+    await subject.call(methods.txn, {
+      success: keys.map((key) => ({ requestPut: { key, value: Buffer.alloc(1_500) } })),
+    });
+  }
+  await subject.served.scheduler.runFor(500);
+  subject.delayReads(() => 10);
+  const tookMs = await subject.time(() => call(subject.client, methods.range, everything));
+  expect(tookMs).toBeLessThan(subject.reads);
+});

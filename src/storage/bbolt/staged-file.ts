@@ -1,0 +1,322 @@
+/**
+ * Reads of a database file that do not block. Inside an attempt (base/waits.ts), `readSync` copies from *staged* blocks, which an
+ * asynchronous read has brought into memory, or else throws a {@link ReadWait} for them.
+ *
+ *     in flight ──► held by the waits that need it ──► idle ──► recycled, oldest first, when memory is needed
+ *
+ * A write discards the blocks that it covers, also those in flight, so staged bytes always equal the file's. A reader therefore
+ * needs no transaction while it waits, and a hung read keeps no page from being reused.
+ */
+import { asError } from "../../base/errors.ts";
+import { mustNotBlock, suspend, Wait } from "../../base/waits.ts";
+import type { DiskFile } from "../../platform/disk.ts";
+
+const blockBytes = 4096;
+const extentBlocksMax = 64;
+/** Read-ahead includes a gap of up to this many blocks, because that is cheaper than another read. */
+const gapBlocksMax = 4;
+/** What one wait may read ahead. */
+const aheadBlocksMax = 256;
+/** Further waits queue without taking memory. */
+const neededReadsMax = 256;
+
+/** Consecutive blocks that are read with one call. */
+interface Extent {
+  readonly first: number;
+  readonly count: number;
+  /** Never handed out, so it can be recycled. */
+  readonly bytes: Uint8Array;
+  /** Bytes read; short only at the end of the file. */
+  length: number;
+  /** Undefined once the read has ended. */
+  waiting: ReadWait[] | undefined;
+  holders: number;
+}
+
+export class StagedFile {
+  readonly #file: DiskFile;
+  readonly #bytesMax: number;
+  readonly #blocks = new Map<number, Extent>();
+  readonly #idle = new Set<Extent>();
+  readonly #queued = new Set<ReadWait>();
+  /** Recycled memory, by the logarithm of its number of blocks. */
+  readonly #spares: Uint8Array[][] = [];
+  #spareBytes = 0;
+  /** Memory of all extents, and of those that are idle. */
+  #bytes = 0;
+  #idleBytes = 0;
+  #neededReads = 0;
+  #isClosed = false;
+
+  /** @param bytesMax - limits idle blocks and read-ahead. Blocks that a reader needs are always admitted. */
+  constructor(file: DiskFile, bytesMax: number) {
+    this.#file = file;
+    this.#bytesMax = bytesMax;
+  }
+
+  /** Memory that waits hold or reads are filling. */
+  get busyBytes(): number {
+    return this.#bytes - this.#idleBytes;
+  }
+
+  /** As `DiskFile.readSync`. @throws {ReadWait} before it changes `target`. */
+  readSync(target: Uint8Array, position: number): number {
+    if (!mustNotBlock() || this.#isClosed) return this.#file.readSync(target, position);
+    this.readable(position, target.length, target.length);
+    let count = 0;
+    while (count < target.length) {
+      const { first, bytes, length } = this.#blocks.get(blockAt(position + count))!;
+      const offset = position + count - first * blockBytes;
+      if (offset >= length) break;
+      // A later block of this extent may have been overwritten and staged again.
+      const end = Math.min(
+        length,
+        offset + target.length - count,
+        this.#ownedEnd(first, offset, target.length - count),
+      );
+      target.set(offset === 0 && end === bytes.length ? bytes : bytes.subarray(offset, end), count);
+      count += end - offset;
+      if (end === length && length % blockBytes !== 0) break;
+    }
+    return count;
+  }
+
+  /** How many bytes from `position` on can be read now, up to `lengthMax`. @throws {ReadWait} if fewer than `lengthMin`. */
+  readable(position: number, lengthMin: number, lengthMax: number): number {
+    if (!mustNotBlock() || this.#isClosed) return lengthMax;
+    let block = blockAt(position);
+    while (block * blockBytes < position + lengthMax && this.#isStaged(block)) block++;
+    const length = Math.min(Math.max(block * blockBytes - position, 0), lengthMax);
+    return length >= lengthMin ? length : suspend(new ReadWait(this, position, lengthMin));
+  }
+
+  /** Whether the byte at `position` is in memory. */
+  has(position: number): boolean {
+    return this.#isStaged(blockAt(position));
+  }
+
+  /** Call when a write has completed. */
+  discard(position: number, length: number): void {
+    if (this.#blocks.size === 0) return;
+    for (let block = blockAt(position); block * blockBytes < position + length; block++) this.#blocks.delete(block);
+  }
+
+  /** Makes later reads go to the file again. */
+  discardIdle(): void {
+    for (const extent of this.#idle) this.#recycle(extent);
+  }
+
+  /** Pending waits end without an error: their readers continue in the file that has replaced this one. */
+  close(): void {
+    this.#isClosed = true;
+    this.discardIdle();
+    this.#spares.length = 0;
+    this.#startQueued();
+  }
+
+  // --- for ReadWait ---
+
+  start(wait: ReadWait): void {
+    if (this.#neededReads >= neededReadsMax) this.#queued.add(wait);
+    else this.#read(wait);
+  }
+
+  release(wait: ReadWait): void {
+    this.#queued.delete(wait);
+    for (const extent of wait.extents.splice(0)) {
+      if (--extent.holders === 0 && extent.waiting === undefined) this.#becomeIdle(extent);
+    }
+    this.#trim(0);
+  }
+
+  #isStaged(block: number): boolean {
+    const extent = this.#blocks.get(block);
+    return extent !== undefined && extent.waiting === undefined;
+  }
+
+  /** The offset at which the extent that begins at block `first` stops being the source of `length` bytes from `offset` on. */
+  #ownedEnd(first: number, offset: number, length: number): number {
+    const start = blockAt(offset);
+    if ((start + 1) * blockBytes >= offset + length) return (start + 1) * blockBytes;
+    const extent = this.#blocks.get(first + start);
+    let end = start + 1;
+    while (end * blockBytes < offset + length && this.#blocks.get(first + end) === extent) end++;
+    return end * blockBytes;
+  }
+
+  #read(wait: ReadWait): void {
+    const { ranges } = wait;
+    for (let at = 0; at < ranges.length && !this.#isClosed; at += 2)
+      this.#cover(wait, ranges[at], ranges[at + 1], at === 0);
+    if (wait.pending === 0) void Promise.resolve().then(() => wait.end(undefined));
+  }
+
+  /** Makes the wait hold the blocks `[from, to)`, and reads the missing ones. */
+  #cover(wait: ReadWait, from: number, to: number, isNeeded: boolean): void {
+    for (let block = from; block < to;) {
+      let extent = this.#blocks.get(block);
+      if (extent === undefined) {
+        let end = block + 1;
+        while (end < to && end - block < extentBlocksMax && !this.#blocks.has(end)) end++;
+        if (!isNeeded && this.busyBytes + (end - block) * blockBytes > this.#bytesMax) return;
+        extent = this.#fetch(block, end - block, isNeeded ? wait : undefined);
+      }
+      if (extent.holders++ === 0 && this.#idle.delete(extent)) this.#idleBytes -= extent.bytes.length;
+      wait.extents.push(extent);
+      if (isNeeded && extent.waiting !== undefined) {
+        extent.waiting.push(wait);
+        wait.pending++;
+      }
+      do block++;
+      while (block < to && this.#blocks.get(block) === extent);
+    }
+  }
+
+  /** @param owner - needs every one of the blocks, so an error is its error. Other waits repeat a failed read themselves. */
+  #fetch(first: number, count: number, owner: ReadWait | undefined): Extent {
+    const extent: Extent = { first, count, bytes: this.#allocate(count), length: 0, waiting: [], holders: 0 };
+    for (let block = first; block < first + count; block++) this.#blocks.set(block, extent);
+    if (owner !== undefined) this.#neededReads++;
+    const { bytes } = extent;
+    const target = bytes.length === count * blockBytes ? bytes : bytes.subarray(0, count * blockBytes);
+    this.#file.read(target, first * blockBytes, owner === undefined ? "ahead" : "needed").then(
+      (length) => {
+        extent.length = length;
+        this.#ended(extent, owner, undefined);
+      },
+      (error: unknown) => {
+        this.#forget(extent);
+        this.#ended(extent, owner, this.#isClosed ? undefined : asError(error));
+      },
+    );
+    return extent;
+  }
+
+  #ended(extent: Extent, owner: ReadWait | undefined, error: Error | undefined): void {
+    const waiting = extent.waiting!;
+    extent.waiting = undefined;
+    if (extent.holders === 0) this.#becomeIdle(extent);
+    if (owner !== undefined) {
+      this.#neededReads--;
+      this.#startQueued();
+    }
+    if (error !== undefined) owner?.end(error);
+    for (const wait of waiting) if (--wait.pending === 0) wait.end(undefined);
+  }
+
+  #startQueued(): void {
+    for (const wait of this.#queued) {
+      if (this.#neededReads >= neededReadsMax && !this.#isClosed) return;
+      this.#queued.delete(wait);
+      this.#read(wait);
+    }
+  }
+
+  #becomeIdle(extent: Extent): void {
+    this.#idle.add(extent);
+    this.#idleBytes += extent.bytes.length;
+  }
+
+  #allocate(count: number): Uint8Array {
+    const size = 32 - Math.clz32(count - 1);
+    this.#trim(blockBytes << size);
+    this.#bytes += blockBytes << size;
+    const spare = this.#spares[size]?.pop();
+    this.#spareBytes -= spare?.length ?? 0;
+    return spare ?? new Uint8Array(blockBytes << size);
+  }
+
+  /** Frees a quarter of the memory at once, because finding the oldest member of a set is not cheap. */
+  #trim(neededBytes: number): void {
+    if (this.#bytes + neededBytes <= this.#bytesMax) return;
+    for (const extent of this.#idle) {
+      if (this.#bytes + neededBytes <= this.#bytesMax * 0.75) return;
+      this.#recycle(extent);
+    }
+  }
+
+  #recycle(extent: Extent): void {
+    const { bytes } = extent;
+    this.#forget(extent);
+    this.#idle.delete(extent);
+    this.#idleBytes -= bytes.length;
+    this.#bytes -= bytes.length;
+    if (this.#spareBytes + bytes.length > this.#bytesMax / 2) {
+      // The spares have sizes that are no longer requested.
+      this.#spares.length = 0;
+      this.#spareBytes = 0;
+    }
+    this.#spareBytes += bytes.length;
+    (this.#spares[31 - Math.clz32(bytes.length / blockBytes)] ??= []).push(bytes);
+  }
+
+  #forget(extent: Extent): void {
+    for (let block = extent.first; block < extent.first + extent.count; block++) {
+      if (this.#blocks.get(block) === extent) this.#blocks.delete(block);
+    }
+  }
+}
+
+/** Waits for the bytes that a reader needs. It may read more, but does not wait for those. */
+export class ReadWait extends Wait {
+  isOver = false;
+  error: Error | undefined;
+  readonly file: StagedFile;
+  /** Pairs of block numbers, `[from, to)`: the needed range, then those to read ahead. */
+  readonly ranges: number[];
+  readonly extents: Extent[] = [];
+  /** Needed extents in flight. */
+  pending = 0;
+  #aheadBlocks = 0;
+  #resume: (() => void) | undefined;
+  #hasBegun = false;
+
+  constructor(file: StagedFile, position: number, length: number) {
+    super();
+    this.file = file;
+    this.ranges = [blockAt(position), Math.ceil((position + length) / blockBytes)];
+  }
+
+  /** Adds bytes to read ahead. Call before {@link begin}. @returns whether more may be added. */
+  readAhead(position: number, length: number): boolean {
+    const { ranges } = this;
+    const [from, to] = [blockAt(position), Math.ceil((position + length) / blockBytes)];
+    const last = ranges.length - 1;
+    if (to - from <= aheadBlocksMax) {
+      const extendsLast = last > 1 && from >= ranges[last - 1] && from <= ranges[last] + gapBlocksMax;
+      this.#aheadBlocks += extendsLast ? Math.max(to - ranges[last], 0) : to - from;
+      if (extendsLast) ranges[last] = Math.max(ranges[last], to);
+      else ranges.push(from, to);
+    }
+    return this.#aheadBlocks < aheadBlocksMax;
+  }
+
+  begin(resume: () => void): void {
+    this.#resume = resume;
+    if (this.isOver) void Promise.resolve().then(() => this.#notify());
+    else if (!this.#hasBegun) this.file.start(this);
+    this.#hasBegun = true;
+  }
+
+  end(error: Error | undefined): void {
+    if (this.isOver) return;
+    this.isOver = true;
+    this.error = error;
+    this.#notify();
+  }
+
+  release(): void {
+    this.#resume = undefined;
+    if (this.#hasBegun) this.file.release(this);
+  }
+
+  #notify(): void {
+    const resume = this.#resume;
+    this.#resume = undefined;
+    resume?.();
+  }
+}
+
+function blockAt(position: number): number {
+  return Math.floor(position / blockBytes);
+}
