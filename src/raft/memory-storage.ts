@@ -18,6 +18,15 @@ import { EntryArchive } from "./entry-archive.ts";
 import { StorageError } from "./errors.ts";
 import type { Storage } from "./storage.ts";
 
+const entryOverheadBytes = 200;
+
+/** Estimates the memory of entries that are objects. */
+export function entryMemory(entries: readonly Entry[]): number {
+  let bytes = 0;
+  for (const { data } of entries) bytes += data.length + entryOverheadBytes;
+  return bytes;
+}
+
 export class MemoryStorage implements Storage {
   #hardState: HardState = { term: 0, vote: NONE, commit: 0 };
   #snapshot: Snapshot = createSnapshot();
@@ -27,6 +36,7 @@ export class MemoryStorage implements Storage {
   readonly #archive = new EntryArchive();
   #entries: Entry[] = [];
   #appendedBytes = 0;
+  #unarchivedBytes = 0;
 
   initialState(): { hardState: HardState; confState: ConfState } {
     return { hardState: this.#hardState, confState: this.#snapshot.metadata.confState };
@@ -47,6 +57,11 @@ export class MemoryStorage implements Storage {
   /** Counter of the data bytes of all entries ever appended. */
   get appendedBytes(): number {
     return this.#appendedBytes;
+  }
+
+  /** The {@link entryMemory} of the entries after the archive. */
+  get unarchivedBytes(): number {
+    return this.#unarchivedBytes;
   }
 
   /**
@@ -82,7 +97,7 @@ export class MemoryStorage implements Storage {
   /** Moves the entries through `index` to the archive. The caller has applied them, so they are never replaced. */
   archive(index: number): void {
     const count = index - this.#archivedIndex;
-    if (count > 0) for (const entry of this.#entries.splice(0, count)) this.#archive.push(entry);
+    if (count > 0) for (const entry of this.#remove(0, count)) this.#archive.push(entry);
   }
 
   snapshot(): Snapshot {
@@ -99,7 +114,7 @@ export class MemoryStorage implements Storage {
     this.#offset = snapshot.metadata.index;
     this.#offsetTerm = snapshot.metadata.term;
     this.#archive.dropOldest(this.#archive.length);
-    this.#entries = [];
+    this.#remove(0, Infinity);
   }
 
   /**
@@ -126,7 +141,7 @@ export class MemoryStorage implements Storage {
     if (term === undefined) {
       throw new InvariantError(`compact ${index} is out of bound lastindex(${this.lastIndex()})`);
     }
-    if (index > this.#archivedIndex) this.#entries = this.#entries.slice(index - this.#archivedIndex);
+    if (index > this.#archivedIndex) this.#remove(0, index - this.#archivedIndex);
     this.#archive.dropOldest(index - this.#offset);
     this.#offset = index;
     this.#offsetTerm = term;
@@ -144,13 +159,19 @@ export class MemoryStorage implements Storage {
     if (start > this.#entries.length) {
       throw new InvariantError(`missing log entry [last: ${this.lastIndex()}, append at: ${first}]`);
     }
-    // Setting a length costs a call into the runtime, whether it changes or not.
-    if (start < this.#entries.length) this.#entries.length = start;
+    if (start < this.#entries.length) this.#remove(start, Infinity);
     for (let i = skip; i < entries.length; i++) {
       this.#entries.push(entries[i]);
       this.#appendedBytes += entries[i].data.length;
+      this.#unarchivedBytes += entries[i].data.length + entryOverheadBytes;
     }
     assert(this.lastIndex() === entries[entries.length - 1].index, "the log has no gap");
+  }
+
+  #remove(start: number, count: number): Entry[] {
+    const removed = this.#entries.splice(start, count);
+    this.#unarchivedBytes -= entryMemory(removed);
+    return removed;
   }
 
   get #archivedIndex(): number {

@@ -10,8 +10,8 @@ import { promised } from "../../base/promised.ts";
 import type { Caller } from "../../auth/caller.ts";
 import { asError } from "../../base/errors.ts";
 import { RaftError } from "../../raft/errors.ts";
+import type { MemoryStorage } from "../../raft/memory-storage.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
-import type { Storage } from "../../raft/storage.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
@@ -32,6 +32,7 @@ import type { Applied } from "./applied.ts";
 import { HeldProposals } from "./held-proposals.ts";
 import { RequestIds } from "./ids.ts";
 import { LeaderLease } from "./leader-lease.ts";
+import { LogBacklog } from "./log-backlog.ts";
 import { isTooFarBehind } from "./apply-gap.ts";
 import { ReadyScheduler } from "./ready-scheduler.ts";
 import { Proposals, type Veto } from "./proposals.ts";
@@ -51,7 +52,7 @@ export interface ConsensusParts {
   readonly platform: Platform;
   readonly log: Logger;
   readonly memberId: bigint;
-  readonly storage: Storage;
+  readonly storage: MemoryStorage;
   readonly backend: Pick<Backend, "room" | "drained">;
   readonly applied: Applied;
   readonly lifecycle: MemberLifecycle;
@@ -63,10 +64,11 @@ export class Consensus {
   readonly proposals: Proposals;
   readonly reads: ReadIndex;
   readonly turns: ReadyScheduler;
+  readonly backlog: LogBacklog;
   readonly #parts: ConsensusParts;
   readonly #leaderLease: LeaderLease;
   readonly #soleVoter: SoleVoter;
-  readonly #heldProposals = new HeldProposals();
+  readonly #heldProposals: HeldProposals;
   #isCongested = false;
 
   constructor(parts: ConsensusParts) {
@@ -77,6 +79,12 @@ export class Consensus {
     this.turns = new ReadyScheduler(clock);
     this.node = createRaftNode({ config, memberId, storage, random, log: platform.log.withCaller("raft") });
     this.#soleVoter = new SoleVoter(config, this.node, parts.applied);
+    this.backlog = new LogBacklog({
+      storage,
+      bytesMax: config.memory.raftLogBytes,
+      isApplying: () => !this.isCaughtUp,
+    });
+    this.#heldProposals = new HeldProposals(config.memory.proposalBytes);
     this.ids = RequestIds.fromRandom(memberId, random);
     this.proposals = new Proposals({
       ids: this.ids,
@@ -85,7 +93,7 @@ export class Consensus {
       timeoutMs,
       requestBytesMax: config.maxRequestBytes,
       queuedBytesMax: Math.max(config.memory.proposalBytes, 2 * config.maxRequestBytes),
-      room: () => backend.room,
+      room: () => (this.backlog.isFull ? 0 : backend.room),
       onceRoom: () => this.#scheduleFlushRetry(),
     });
     const { node } = this;
@@ -203,7 +211,10 @@ export class Consensus {
   receive(message: Message): boolean {
     const { lifecycle } = this.#parts;
     if (this.turns.isOver) return false;
-    if (message.type === MessageType.Prop && !this.#takesProposals) return this.#heldProposals.hold(message);
+    const mustWait = message.type === MessageType.Prop && (!this.#takesProposals || this.#heldProposals.count > 0);
+    if (mustWait) return this.#heldProposals.hold(message);
+    if (message.type === MessageType.App && message.term === this.node.term && this.backlog.refusesAppends)
+      return false;
     try {
       this.node.step(message);
     } catch (error) {
@@ -232,6 +243,12 @@ export class Consensus {
     this.proposals.flush();
     this.#reportCongestion();
     this.reads.start(nowMs);
+  }
+
+  /** Call when entries have been applied. */
+  afterApply(): void {
+    this.campaignIfAlone();
+    if (this.#heldProposals.count > 0) this.turns.ask();
   }
 
   /** @see SoleVoter.check */
@@ -273,7 +290,7 @@ export class Consensus {
   }
 
   get #takesProposals(): boolean {
-    return this.node.lead !== NONE && !this.node.isHandingOver;
+    return this.node.lead !== NONE && !this.node.isHandingOver && !(this.node.isLeader && this.backlog.isFull);
   }
 
   #releaseHeldProposals(): void {

@@ -8,6 +8,9 @@
  *            ├─ transfer leadership to the most up-to-date peer; try the next after each election timeout
  *            └─ all peers have been tried: step down, so that they elect a leader
  *
+ * The same happens, a few election timeouts later, if the database keeps entries from being applied and they have filled the log
+ * backlog, since a leader then takes no proposals.
+ *
  * If the peers cannot form a quorum, the member remains the leader: no other leader could commit, and this one still
  * serves reads. Safety is unaffected, because the leader counts itself toward a quorum only for durable entries.
  *
@@ -20,6 +23,9 @@ import type { Logger } from "../../platform/logger.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { DiskStallCounters } from "../contract/member.ts";
 
+/** In election timeouts. A large commit may take longer than one, on all members at once. */
+const blockedTimeoutsMax = 4;
+
 export interface DiskStallParts {
   readonly node: Pick<RawNode, "id" | "isLeader" | "status" | "transferLeader" | "resign" | "holdCampaigns">;
   readonly log: Logger;
@@ -27,6 +33,8 @@ export interface DiskStallParts {
   readonly electionTicks: number;
   /** Counters of WAL saves. */
   readonly saves: { readonly savesInFlight: number; readonly savesFinished: number };
+  /** The applied index, if the log backlog is full and applying waits for the database. */
+  readonly blockedAt: () => number | undefined;
   readonly voters: () => readonly ClusterMember[];
   /** Whether the peer is currently connected. */
   readonly isConnected: (id: bigint) => boolean;
@@ -38,6 +46,8 @@ export class DiskStall {
   #finished = 0;
   /** Ticks with pending writes since the last write completed. */
   #ticks = 0;
+  #blockedAt: number | undefined;
+  #blockedTicks = 0;
   /** Transferees already tried during this stall. */
   readonly #tried = new Set<bigint>();
 
@@ -56,15 +66,24 @@ export class DiskStall {
   /** Call once per tick, before the Raft core's tick. */
   tick(): void {
     const { saves, electionTicks } = this.#parts;
-    if (saves.savesInFlight === 0 || saves.savesFinished !== this.#finished) return this.#wrote();
+    const isWalWaiting = saves.savesInFlight > 0 && saves.savesFinished === this.#finished;
+    this.#finished = saves.savesFinished;
+    if (!this.#isDatabaseStalled() && !isWalWaiting) return this.#wrote();
     this.#ticks++;
     if (this.#ticks % electionTicks !== 0) return;
-    if (this.#ticks === electionTicks) this.#begin();
+    if (this.#ticks === electionTicks) this.#begin(isWalWaiting);
     this.#giveUpLeading();
   }
 
+  #isDatabaseStalled(): boolean {
+    const blockedAt = this.#parts.blockedAt();
+    this.#blockedTicks = blockedAt !== undefined && blockedAt === this.#blockedAt ? this.#blockedTicks + 1 : 0;
+    this.#blockedAt = blockedAt;
+    return this.#blockedTicks > blockedTimeoutsMax * this.#parts.electionTicks;
+  }
+
   #wrote(): void {
-    const { node, saves, log } = this.#parts;
+    const { node, log } = this.#parts;
     if (this.isStalled) {
       node.holdCampaigns(false);
       this.#tried.clear();
@@ -73,15 +92,15 @@ export class DiskStall {
         "stalled-ticks": this.#ticks,
       });
     }
-    this.#finished = saves.savesFinished;
     this.#ticks = 0;
   }
 
-  #begin(): void {
+  #begin(isWal: boolean): void {
     const { node, saves, log, electionTicks } = this.#parts;
     this.#counters.stalls++;
     node.holdCampaigns(true);
-    log.warn("no write of the log has ended for an election timeout; the disk is stalled", {
+    const what = isWal ? "no write of the log has ended for an election timeout" : "applying waits for the database";
+    log.warn(`${what}; the disk is stalled`, {
       "local-member-id": formatId(node.id),
       "is-leader": node.isLeader,
       "waiting-writes": saves.savesInFlight,

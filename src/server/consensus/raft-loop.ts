@@ -142,6 +142,7 @@ export class RaftLoop {
       log,
       electionTicks: electionTicksOf(config),
       saves: this,
+      blockedAt: () => (consensus.backlog.isFull && this.#applying.waitsForDisk ? base.applied.index : undefined),
       voters,
       isConnected: (id) => peers.activeSince(id) !== undefined,
     });
@@ -207,6 +208,7 @@ export class RaftLoop {
   #handleReady(ready: Ready): void {
     if (ready.softState !== undefined && ready.softState.lead !== this.#leaderId) this.#setLeader(ready.softState.lead);
     if (ready.readStates.length > 0) this.#confirmReads(ready.readStates);
+    this.#consensus.backlog.saving(ready.entries);
     let voteRequests: Message[] = none;
     for (const message of ready.messages) {
       if (message.to === LOCAL_APPEND_THREAD) this.#append(withResponses(message, voteRequests), ready);
@@ -291,6 +293,7 @@ export class RaftLoop {
   /** Copies the entries and HardState, which are now in the WAL, to the in-memory storage. */
   #keep({ entries, hardState }: Ready): void {
     this.#storage.append(entries);
+    this.#consensus.backlog.saved(entries);
     if (hardState !== undefined) this.#storage.setHardState(hardState);
   }
 
@@ -353,7 +356,7 @@ export class RaftLoop {
     entries.answerConfChanges();
     consensus.reads.release(this.#applied.index);
     snapshotter.afterApply();
-    consensus.campaignIfAlone();
+    consensus.afterApply();
   }
 
   /** Routes a storage response to the local Raft core or to the peer that is waiting for the write. */

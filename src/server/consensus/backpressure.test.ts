@@ -1,0 +1,72 @@
+/** A member that cannot commit to its database, while clients write through another member. */
+import { expect, onTestFinished, test } from "vitest";
+import { wrap } from "../../../sim/world/wrap.ts";
+import { type ServedCluster, type ServedMember, startServedCluster } from "../../../test/support/served-cluster.ts";
+import { methods } from "../../client/methods.ts";
+import { MemoryStorage } from "../../raft/memory-storage.ts";
+import { memoryBudget } from "../contract/memory-budget.ts";
+
+const limitBytes = 256 << 10;
+const valueBytes = 32 << 10;
+const memory = { ...memoryBudget(undefined), writeBufferBytes: limitBytes, raftLogBytes: limitBytes };
+
+/** Writes many times the limits through `via`. @returns the most that `observed` had buffered, and that any member had not applied. */
+async function write({ cluster }: ServedCluster, via: ServedMember, observed: ServedMember) {
+  const peak = { bufferedBytes: 0, backlogBytes: 0 };
+  const undo = wrap(MemoryStorage.prototype, "append", function (this: MemoryStorage, append, entries) {
+    append.call(this, entries);
+    peak.backlogBytes = Math.max(peak.backlogBytes, this.unarchivedBytes);
+  });
+  onTestFinished(undo);
+  for (let count = 0; count < 60; count++) {
+    await via
+      .call(methods.put, { key: Buffer.from(`k${count % 10}`), value: Buffer.alloc(valueBytes, count) })
+      .catch(() => undefined);
+    await cluster.scheduler.runFor(5);
+    peak.bufferedBytes = Math.max(peak.bufferedBytes, observed.member.backend.bufferedBytes);
+  }
+  return peak;
+}
+
+async function expectEqualData({ cluster, members }: ServedCluster): Promise<void> {
+  await cluster.scheduler.runFor(10_000);
+  const hashes = new Set<string>();
+  for (const member of members) {
+    const { hash, header } = await member.call(methods.hashKv, {});
+    expect(header?.revision).toBeGreaterThan(55n);
+    hashes.add(`${hash} ${header?.revision} ${(await member.call(methods.leaseList, {})).leases.length}`);
+  }
+  expect(hashes.size).toBe(1);
+}
+
+test.each(["follower", "leader"] as const)(
+  "a %s stays within its budget, and the others keep writing",
+  async (role) => {
+    const served = await startServedCluster({ memory });
+    const stalled = served[role];
+    const resume = stalled.pauseAt("beforeCommit");
+    const peak = await write(served, served.other, stalled);
+    expect(peak.bufferedBytes).toBeLessThan(limitBytes + 2 * valueBytes);
+    expect(peak.backlogBytes).toBeLessThan(limitBytes + 2 * valueBytes);
+    expect(stalled.virtual.isLeader).toBe(false);
+    resume();
+    await expectEqualData(served);
+  },
+);
+
+test("a long defragmentation neither fills the buffer nor stops the member, and its copy misses nothing", async () => {
+  const served = await startServedCluster({ memory });
+  const { leader, follower, cluster } = served;
+  await leader.call(methods.leaseGrant, { ID: 1n, TTL: 1_000n });
+  const resume = follower.pauseAt("defragBeforeRename");
+  const defragmented = follower.send(methods.defragment, {});
+  await cluster.scheduler.runFor(200);
+  await leader.call(methods.leaseRevoke, { ID: 1n });
+  for (const ID of [2n, 3n]) await leader.call(methods.leaseGrant, { ID, TTL: 1_000n });
+  expect((await write(served, leader, follower)).bufferedBytes).toBeLessThan(limitBytes + 2 * valueBytes);
+  expect((await follower.call(methods.range, { key: Buffer.from("k9") })).kvs[0].value[0]).toBe(59);
+  resume();
+  await cluster.run(defragmented);
+  await follower.restart({ memory });
+  await expectEqualData(served);
+});

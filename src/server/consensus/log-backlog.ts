@@ -1,0 +1,39 @@
+/**
+ * The entries that are in memory because they are not yet in the WAL or not yet applied. When they fill their budget, the member
+ * takes no more: a leader holds proposals back, and a follower drops appends, which the leader repeats later.
+ */
+import { entryMemory, type MemoryStorage } from "../../raft/memory-storage.ts";
+import type { Entry } from "../../wire/raft/types.ts";
+
+export interface LogBacklogParts {
+  readonly storage: Pick<MemoryStorage, "unarchivedBytes">;
+  readonly bytesMax: number;
+  /** Whether a committed entry is not yet applied. */
+  readonly isApplying: () => boolean;
+}
+
+export class LogBacklog {
+  readonly #parts: LogBacklogParts;
+  #unsavedBytes = 0;
+
+  constructor(parts: LogBacklogParts) {
+    this.#parts = parts;
+  }
+
+  get isFull(): boolean {
+    return this.#unsavedBytes + this.#parts.storage.unarchivedBytes >= this.#parts.bytesMax;
+  }
+
+  /** A backlog of uncommitted entries must not refuse appends, because it may take a further entry to commit them. */
+  get refusesAppends(): boolean {
+    return this.isFull && (this.#unsavedBytes > 0 || this.#parts.isApplying());
+  }
+
+  saving(entries: readonly Entry[]): void {
+    this.#unsavedBytes += entryMemory(entries);
+  }
+
+  saved(entries: readonly Entry[]): void {
+    this.#unsavedBytes -= entryMemory(entries);
+  }
+}
