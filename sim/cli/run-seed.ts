@@ -28,7 +28,14 @@ export function planOf({ seed, minutes, members, mutation }: Task): Plan {
   const planted: Mutation | undefined = mutation === undefined ? undefined : mutations[mutation];
   // Most mutations only show where a minority can fail.
   const hinted = planted === undefined ? undefined : (planted.hints?.members ?? (seed % 4 === 0 ? 5 : 3));
-  return drawPlan({ backup: planted && false, ...planted?.hints, seed, minutes, members: members ?? hinted });
+  return drawPlan({
+    backup: planted && false,
+    scarceMemory: planted && false,
+    ...planted?.hints,
+    seed,
+    minutes,
+    members: members ?? hinted,
+  });
 }
 
 export async function runPlan(

@@ -16,7 +16,7 @@ test("a seed gives one plan, and other seeds give others", () => {
 test("every kind of fault comes up, in the order of time and within the run", () => {
   const kinds = new Set(faults.map(({ kind }) => kind));
   const expected =
-    "badNetwork bitFlip blackout clockJump compact compareHashes cut defragment downgrade drift failedSync failpoint fullDisk fullWriteBuffer grow " +
+    "badNetwork badReads bitFlip blackout clockJump compact compareHashes cut defragment downgrade drift failedSync failpoint fullDisk fullWriteBuffer grow " +
     "isolate kill lostDisk lostFile lostVolume moveLeader pause powerFailure powerFailureAtWrite replace reset shrink sleepAlone slicedApply slow slowDisk " +
     "snapshot stalledDisk stop storeFault";
   expect([...kinds].sort()).toEqual(expected.split(" "));

@@ -5,7 +5,7 @@ import { collidingToken } from "../world/colliding-ids.ts";
 import type { Collisions, Fault, FaultKind, Plan, Target } from "./plan.ts";
 
 /** Faults of the backup store have their own draw. */
-export type ClusterFaultKind = Exclude<FaultKind, "storeFault">;
+export type ClusterFaultKind = Exclude<FaultKind, "storeFault" | "badReads">;
 
 export interface DrawOptions {
   readonly seed: number;
@@ -21,6 +21,8 @@ export interface DrawOptions {
   readonly fills?: boolean | "reserve" | undefined;
   /** Whether the members back up continuously; drawn when left out. */
   readonly backup?: boolean | undefined;
+  /** Whether the members have very little memory, and their reads are disturbed; drawn when left out. */
+  readonly scarceMemory?: boolean | undefined;
   /** What collides besides two member IDs; drawn when left out. */
   readonly collisions?: Collisions | "none" | undefined;
   /** Win over those that are drawn. */
@@ -141,15 +143,19 @@ export function drawPlan(options: DrawOptions): Plan {
   const filling = drawFilling(seed, options.fills);
   const backup = drawBackup(seed, durationMs, options.backup);
   const identity = drawIdentity(seed, options.collisions);
+  const scarcity = drawScarcity(seed, durationMs, options.scarceMemory);
   return {
     seed,
+    memory: scarcity.memory,
     members: size,
     durationMs,
     clients: seeds(random, 3 + random.below(5)),
     watchers: seeds(random, 2 + random.below(3)),
-    faults: [...drawFaults(random, durationMs, Math.max(size, targetsMin), options), ...backup.faults].sort(
-      (a, b) => a.atMs - b.atMs,
-    ),
+    faults: [
+      ...drawFaults(random, durationMs, Math.max(size, targetsMin), options),
+      ...backup.faults,
+      ...scarcity.faults,
+    ].sort((a, b) => a.atMs - b.atMs),
     hasBackup: backup.hasBackup,
     flags: [...drawFlags(random), ...filling.flags, ...backup.flags, ...identity.flags, ...flags],
     segmentSize: pick(random, [64 << 10, 256 << 10, 64 << 20]),
@@ -197,6 +203,31 @@ function drawBackup(
     `--quorate-backup-retention=${pick(random, ["", "", "2", "20s"])}`,
   ];
   return { hasBackup: true, faults, flags };
+}
+
+/** Every second run has scarce memory. It has its own draw, so that the rest of a seed's plan does not depend on it. */
+function drawScarcity(seed: number, durationMs: number, wanted: boolean | undefined): Pick<Plan, "memory" | "faults"> {
+  const random = new SeededRandom(seed ^ 0x4ead);
+  const isDrawn = random.below(2) === 0;
+  if (!(wanted ?? isDrawn)) return { faults: [] };
+  const memory = {
+    pageCacheBytes: pick(random, [0, 16 << 10, 128 << 10]),
+    writeBufferBytes: pick(random, [4 << 10, 64 << 10, 4 << 20]),
+    raftLogBytes: pick(random, [16 << 10, 4 << 20]),
+  };
+  const faults: Fault[] = [];
+  for (let now = calmStartMs + wait(random, 2_000); now < durationMs; now += wait(random, 2_000)) {
+    faults.push({
+      kind: "badReads",
+      atMs: Math.floor(now),
+      target: random.below(3) === 0 ? "leader" : random.below(5),
+      delayMs: pick(random, [1, 10, 250]),
+      atRead: random.below(2) * (1 + random.below(30)),
+      outcome: pick(random, ["hangs", "hangs", "fails"]),
+      forMs: 200 + random.below(4_000),
+    });
+  }
+  return { memory, faults };
 }
 
 function drawFlags(random: SeededRandom): string[] {

@@ -3,6 +3,7 @@
  * from one seed, so that a run can be repeated, and made shorter by leaving things out.
  */
 import type { FailpointName } from "../../src/base/failpoints.ts";
+import type { MemoryBudget } from "../../src/server/contract/memory-budget.ts";
 import type { StoreFault } from "../world/backup-store.ts";
 
 /** Whom a fault meets: a machine by its place (modulo how many there are), or who leads at that moment. */
@@ -75,6 +76,15 @@ export type Fault = { readonly atMs: number } & (
   | { readonly kind: "reset"; readonly target: Target }
   | { readonly kind: "slowDisk"; readonly target: Target; readonly syncMs: number; readonly forMs: number }
   | { readonly kind: "stalledDisk"; readonly target: Target; readonly forMs: number }
+  /** Reads take up to `delayMs`. Read number `atRead`, unless that is 0, hangs for `forMs` or fails. */
+  | {
+      readonly kind: "badReads";
+      readonly target: Target;
+      readonly delayMs: number;
+      readonly atRead: number;
+      readonly outcome: "hangs" | "fails";
+      readonly forMs: number;
+    }
   | { readonly kind: "fullDisk"; readonly target: Target; readonly spareBytes: number; readonly forMs: number }
   /** The sync number `count` from then on fails, and then works again. */
   | { readonly kind: "failedSync"; readonly target: Target; readonly count: number; readonly forMs: number }
@@ -153,6 +163,8 @@ export interface Plan {
   readonly faults: readonly Fault[];
   /** Limits of the members, made small so that they are met. */
   readonly flags: readonly string[];
+  /** Parts of the memory budget that are so small that pages are read from disk and backpressure applies. */
+  readonly memory?: Partial<MemoryBudget> | undefined;
   /** Bytes of a WAL segment. */
   readonly segmentSize: number;
 }

@@ -1,5 +1,6 @@
 /** Carries out the faults of a plan, and takes each back when its time is over. */
 import { join } from "node:path";
+import { disturbReads } from "./disk-reads.ts";
 import { fillWriteBuffer } from "./full-write-buffer.ts";
 import { loseVolume } from "./lost-volume.ts";
 import { sliceApplies } from "./sliced-apply.ts";
@@ -139,6 +140,8 @@ export class Nemesis {
         times.syncMs = fault.syncMs;
         return this.#cureAfter(fault.forMs, () => (times.syncMs = before));
       }
+      case "badReads":
+        return this.#cureAfter(fault.forMs, disturbReads(machine, fault));
       case "stalledDisk": {
         const disk = machine.platform?.disk;
         if (disk === undefined) return;

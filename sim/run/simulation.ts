@@ -30,6 +30,7 @@ import { type Undo, wrap } from "../world/wrap.ts";
 import { Nemesis } from "./nemesis.ts";
 import { Operator } from "./operator.ts";
 import { OverQuotaApplies } from "./over-quota.ts";
+import { FailedRead } from "./disk-reads.ts";
 import { describeError, isDiskTrouble, mayRefuse } from "./expected-errors.ts";
 import { everything } from "./restored-backup.ts";
 import { checkRepository } from "./restored-repository.ts";
@@ -110,6 +111,7 @@ class Simulation {
     this.#world = new World({
       seed: plan.seed,
       verbose: options.verbose,
+      memory: plan.memory,
       onTrace: options.onTrace,
       onEnd: (machine, ending) => this.#ended(machine, ending),
     });
@@ -143,6 +145,7 @@ class Simulation {
   /** An error outside of any turn of a process: a promise that nobody waits for. */
   stray(error: unknown): void {
     if (error instanceof CrashedError) return;
+    if (error instanceof FailedRead) return error.exit();
     const story = error instanceof Error ? (error.stack ?? error.message).split("\n").slice(0, 8) : [String(error)];
     this.#report({ checker: "process", message: "an error that nobody handles", story });
   }
@@ -368,7 +371,7 @@ class Simulation {
     this.#world.note(`${machine.name} ${ending.kind}`);
     const isOurs = this.#operator.machines.includes(machine);
     if (ending.kind === "removed") this.#operator.noteRemoved(machine);
-    if (ending.kind === "bug") {
+    if (ending.kind === "bug" && !(ending.error instanceof FailedRead)) {
       const { error } = ending;
       const story = error instanceof Error ? (error.stack ?? error.message).split("\n").slice(0, 10) : [String(error)];
       this.#report({ checker: "process", message: `${machine.name} ended by a bug`, story });

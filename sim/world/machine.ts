@@ -30,6 +30,7 @@ import {
   type VirtualPlatform,
 } from "../../src/platform/virtual/index.ts";
 import type { ContinuousBackupCounters } from "../../src/server/contract/backup-counters.ts";
+import type { MemoryBudget } from "../../src/server/contract/memory-budget.ts";
 import type { Member } from "../../src/server/contract/member.ts";
 import type { BackupStore } from "./backup-store.ts";
 import { SimLog } from "./sim-log.ts";
@@ -58,6 +59,8 @@ export interface MachineOptions {
   /** Told when the process ends without having been asked to. The machine is down then. */
   readonly onEnd: (machine: Machine, ending: Ending) => void;
   readonly verbose?: boolean | undefined;
+  /** Replaces parts of the memory budget, which no flag makes this small. */
+  readonly memory?: Partial<MemoryBudget> | undefined;
 }
 
 interface Process {
@@ -147,6 +150,12 @@ export class Machine {
     const process: Process = { platform, failpoints, running: undefined, isStopping: false, started };
     this.#process = process;
     platform.clock.onError = (error) => this.#end(process, { kind: "bug", error }, "killed");
+    platform.disk.onBlockingRead = (path) => {
+      // Backups are verified in other directories, in production by another process.
+      if (process.running === undefined || !/^\/etcd\/member\/(snap|wal)\//.test(path)) return;
+      const error = new Error(`a read of ${path} blocked the event loop`);
+      platform.clock.nextTurn(() => this.exitWith(platform, error));
+    };
     this.onBoot?.(platform.clock, started);
     void this.#start(process).finally(settle);
     return started;
@@ -161,8 +170,9 @@ export class Machine {
         log: this.log,
         readFile: () => "",
       });
+      const { member } = settings;
       process.running = await runMember({
-        settings,
+        settings: { ...settings, member: { ...member, memory: { ...member.memory, ...this.#options.memory } } },
         platform,
         backupHost: this.#options.backupStore.hostFor(platform),
         onFatal: (error) => this.#end(process, { kind: "fatal", error }, "powerFailed"),
@@ -178,6 +188,11 @@ export class Machine {
     const end = (): void => this.#end(process, { kind: "removed" }, "killed");
     if (process.running === undefined) end();
     else void process.running.stop().then(end, end);
+  }
+
+  /** The process that has this platform exits with an unhandled error. */
+  exitWith(platform: VirtualPlatform, error: Error): void {
+    if (this.#process?.platform === platform) this.#end(this.#process, { kind: "bug", error }, "killed");
   }
 
   /** The power fails now. */

@@ -14,7 +14,7 @@ import {
 } from "../../src/platform/virtual/index.ts";
 import { mix } from "../checkers/hash.ts";
 import { BackupStore } from "./backup-store.ts";
-import { type Ending, Machine } from "./machine.ts";
+import { type Ending, Machine, type MachineOptions } from "./machine.ts";
 import { SimLog } from "./sim-log.ts";
 
 const dialTimeoutMs = 2_000;
@@ -23,6 +23,7 @@ export interface WorldOptions {
   readonly seed: number;
   readonly onEnd: (machine: Machine, ending: Ending) => void;
   readonly verbose?: boolean | undefined;
+  readonly memory?: MachineOptions["memory"];
   /** Prints every input of the trace, to find where two runs part. */
   readonly onTrace?: ((line: string) => void) | undefined;
 }
@@ -81,6 +82,7 @@ export class World {
       seed: this.#options.seed * 64 + position,
       onEnd: this.#options.onEnd,
       verbose: this.#options.verbose,
+      memory: this.#options.memory,
     });
     this.machines.push(machine);
     return machine;
