@@ -34,6 +34,13 @@ export class ConnectionBacklog {
   count(stream: Http2Stream, bytes: number): void {
     this.bytes += bytes - stream.listedBytes;
     stream.listedBytes = bytes;
+  }
+
+  /**
+   * Retries the waiting reads if there is capacity. Call it only while the connection accepts data: otherwise the reads of
+   * a frozen client would replace each response that is evicted.
+   */
+  wake(): void {
     if (this.#waiters.size === 0 || this.#isWaking || this.#isFull) return;
     this.#isWaking = true;
     this.#slicer.defer("response sending", this.#wake(), () => undefined);

@@ -66,7 +66,8 @@ export class SendScheduler {
 
   /** Lets a stream stand in line if it has something to send and may. */
   line(stream: Http2Stream): void {
-    this.backlog.count(stream, stream.sendWindow > 0 ? stream.queuedBytes : 0);
+    // A piece stays in memory until all of it is sent.
+    this.backlog.count(stream, stream.sendWindow > 0 ? stream.queuedBytes + stream.queueOffset : 0);
     if (stream.listed || stream.listedBytes === 0) return;
     stream.listed = true;
     this.#line.push(stream);
@@ -75,6 +76,7 @@ export class SendScheduler {
   /** Drops what a stream that closes has queued. */
   drop(stream: Http2Stream): void {
     this.backlog.remove(stream);
+    this.#wakeReads();
     this.queuedBytes -= stream.queuedBytes;
     const { queue } = stream;
     if (queue === undefined) return;
@@ -90,6 +92,7 @@ export class SendScheduler {
 
   /** Serves the line until it is empty, or the connection's window, the socket or this turn's share is exhausted. */
   run(): void {
+    this.#wakeReads();
     if (this.#running || this.#isWaitingForSlice || this.#line.length === this.#head) return;
     const session = this.#session;
     this.#running = true;
@@ -119,6 +122,11 @@ export class SendScheduler {
     this.#sentBytes += share - budget;
     if (this.#sentBytes > 0 || this.#isLate) this.#runNextTurn();
     this.#running = false;
+    this.#wakeReads();
+  }
+
+  #wakeReads(): void {
+    if (this.#session.sendWindow > 0 && !this.#session.output.blocked) this.backlog.wake();
   }
 
   get #maySend(): boolean {

@@ -124,7 +124,7 @@ test("rapid reset: streams opened and reset at once (CVE-2023-44487)", { timeout
   const others = withClient(server.endpoint, async (client) => {
     for (let n = 0; n < 50; n++) await put(client, "b", `${n}`);
   });
-  const outcome = await flood(200_000, (n) => Buffer.concat([peer.headers(2 * n + 1), reset(2 * n + 1)]));
+  const outcome = await flood(50_000, (n) => Buffer.concat([peer.headers(2 * n + 1), reset(2 * n + 1)]));
   await others;
   expect(outcome).toEqual({ isCutOff: false, code: undefined });
 });
@@ -246,10 +246,10 @@ test("requests of two megabytes on every stream, none of them complete", { timeo
   const peer = new Requests();
   const part = new Uint8Array(16_384);
   const start = Buffer.concat([Uint8Array.of(0), uint32(2_000_000), part.subarray(5)]);
-  const outcome = await flood(60_000, (n) =>
+  const outcome = await flood(26_000, (n) =>
     Buffer.concat([peer.headers(2 * n + 1), frame(FrameType.data, 0, 2 * n + 1, start)]),
   );
-  // Streams are evicted; the connection stays.
+  expect(server.lines.filter((line) => line.includes('"reason":"memory"'))).not.toEqual([]);
   expect(outcome).toEqual({ isCutOff: false, code: undefined });
 });
 

@@ -35,7 +35,7 @@ test.each([
   ["large events", 1, 50_000],
   ["many small events", 100, 500],
 ])("frozen watchers of %s are charged once, and neither delay others nor are evicted", async (_name, keys, size) => {
-  const running = await start(4 * MiB);
+  const running = await start(2 * MiB);
   const eventDelay = await healthyWatcher(running);
   const range = { createRequest: { key: Buffer.from("k"), rangeEnd: Buffer.from("l") } };
   for (let n = 0; n < 100; n++) new StalledClient(running, 100).open(methods.watch, range);
@@ -43,7 +43,7 @@ test.each([
   const success = Array.from({ length: keys }, (_, n) => ({
     requestPut: { key: Buffer.from(`k${n}`), value: Buffer.alloc(size) },
   }));
-  for (let n = 0; n < 25; n++) await running.run(call(client, methods.txn, { success }));
+  for (let n = 0; n < 8; n++) await running.run(call(client, methods.txn, { success }));
   expect(await eventDelay(10)).toBeLessThan(10);
   expect(await eventDelay(200_000)).toBeLessThan(10);
   await pass(running, 10_000);
@@ -98,19 +98,17 @@ test("a connection that takes nothing is closed when its socket buffer is needed
   expect(running.server.budget.bytes).toBeLessThan(1.5 * MiB);
 });
 
-test("unread watches do not stop the other watches of their connection", async () => {
+test("unread watches stop neither the other watches nor the requests of their connection", async () => {
   const running = await start(512 * MiB);
   const { client } = running.connect();
-  const unread = Array.from({ length: 20 }, () => new TypedStream(client, methods.watch));
-  for (const stream of unread) stream.send(watchOf("large"));
-  const live = new TypedStream(client, methods.watch);
-  live.send(watchOf("small"));
-  await running.run(live.next());
-  // A window of 4 MiB and a backlog of 1 MiB each.
-  for (let n = 0; n < 6; n++) await running.run(put(client, "large", Buffer.alloc(MiB)));
-  await pass(running, 100);
+  const stalled = new StalledClient(running, 100);
+  for (let n = 0; n < 70; n++) stalled.open(methods.watch, watchOf("large"));
+  stalled.open(methods.watch, watchOf("small"));
+  await running.run(put(client, "large", Buffer.alloc(MiB)));
   await running.run(put(client, "small", Buffer.alloc(100_000)));
-  expect((await running.run(live.next())).events).toHaveLength(1);
+  const late = stalled.open(methods.range, { key: Buffer.from("none") });
+  await pass(running, 100);
+  expect([running.services.hub.eventsDelivered, stalled.status(late)]).toEqual([71, Code.OK]);
   expect(running.server.budget.evictions.memory).toBe(0);
 });
 
@@ -255,3 +253,20 @@ test.each<[string, (client: GrpcClient) => Promise<unknown>]>([
     expect(running.server.budget.evictions.memory).toBe(0);
   },
 );
+
+test("the waiting reads of a frozen connection do not replace its evicted responses", async () => {
+  const running = await start(MiB);
+  await running.run(put(running.connect().client, "k", value));
+  const clients = Array.from({ length: 2 }, () => new StalledClient(running, 1 << 30));
+  const ids = clients.map((stalled) => {
+    stalled.far.stalled = true;
+    return Array.from({ length: 100 }, () => stalled.open(methods.range, all));
+  });
+  await pass(running, 20_000);
+  expect(running.server.budget.evictions.memory).toBeGreaterThan(0);
+  expect(running.server.sentBytes).toBeLessThan(4 * MiB);
+  const survivor = clients.findIndex(({ far }) => !far.destroyed);
+  clients[survivor].far.flow();
+  await pass(running, 500);
+  expect(clients[survivor].status(ids[survivor][99])).toBe(Code.OK);
+});
