@@ -4,16 +4,19 @@
  */
 import type { Steps } from "../base/steps.ts";
 import type { Slicer } from "../platform/slicer.ts";
-import type { Http2Stream } from "./stream.ts";
 
 const crowdedBytesMax = 16 * 1024 * 1024;
+
+interface CountedStream {
+  listedBytes: number;
+}
 
 export class ConnectionBacklog {
   /** Queued in streams whose own window is open. A stream that the peer does not read adds nothing. */
   bytes = 0;
   readonly #slicer: Slicer;
   readonly #crowdedBytes: number;
-  readonly #waiters = new Map<Http2Stream, () => void>();
+  readonly #waiters = new Map<CountedStream, () => void>();
   #isWaking = false;
 
   constructor(slicer: Slicer, budgetBytes = Infinity) {
@@ -31,7 +34,7 @@ export class ConnectionBacklog {
   }
 
   /** Sets a stream's part of the backlog. */
-  count(stream: Http2Stream, bytes: number): void {
+  count(stream: CountedStream, bytes: number): void {
     this.bytes += bytes - stream.listedBytes;
     stream.listedBytes = bytes;
   }
@@ -47,12 +50,12 @@ export class ConnectionBacklog {
   }
 
   /** @returns false if there is capacity now. Otherwise `retry` is called when there is, unless the stream closes first. */
-  wait(stream: Http2Stream, retry: () => void): boolean {
+  wait(stream: CountedStream, retry: () => void): boolean {
     if (this.#isFull) this.#waiters.set(stream, retry);
     return this.#isFull;
   }
 
-  remove(stream: Http2Stream): void {
+  remove(stream: CountedStream): void {
     if (this.#waiters.size > 0) this.#waiters.delete(stream);
     this.count(stream, 0);
   }
