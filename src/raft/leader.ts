@@ -49,6 +49,8 @@ function stepFrom(raft: Raft, message: Message): void {
   }
   switch (message.type) {
     case MessageType.AppResp:
+      // Only a member with another history acknowledges entries that the leader lacks. It must not count toward a quorum.
+      if (!message.reject && message.index > raft.log.lastIndex()) break;
       member.recentActive = true;
       if (message.reject) handleRejection(raft, member, message);
       else handleAcknowledgement(raft, member, message.index);

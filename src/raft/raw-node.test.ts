@@ -61,6 +61,22 @@ function singleLeader(options: Partial<RaftConfig> = {}): { node: RawNode; stora
   return { node, storage };
 }
 
+test("a leader ignores an acknowledgement beyond its last index", () => {
+  const storage = storageWith([1n, 2n]);
+  const node = new RawNode(configWith(storage));
+  const respond = (type: MessageType, index: number): void => {
+    node.step({ ...createMessage(type, 1n), from: 2n, term: node.term, index });
+    drain(node, storage);
+  };
+  node.campaign();
+  drain(node, storage);
+  respond(MessageType.VoteResp, 0);
+  respond(MessageType.AppResp, 7);
+  expect([node.isLeader, node.lastIndex, node.committed]).toEqual([true, 6, 5]);
+  respond(MessageType.AppResp, 6);
+  expect(node.committed).toBe(6);
+});
+
 test("a single voter confirms a read only after it has committed an entry of its term", () => {
   const storage = storageWith([1n]);
   // Acknowledged before a crash that lost the commit index.

@@ -75,6 +75,11 @@ export class RawNode {
     return this.#raft.lead;
   }
 
+  /** Includes entries that are not in the WAL yet. */
+  get lastIndex(): number {
+    return this.#raft.log.lastIndex();
+  }
+
   get isLeader(): boolean {
     return this.#raft.role === "leader";
   }
