@@ -1,6 +1,7 @@
 /**
  * `GET /quorate/history?index=N` on the peer port, a quorate extension. It reports checksums of the last committed Raft
- * entries up to index N, by which a peer recognizes a different history without reading the database.
+ * entries up to index N and the known data directories, by which a peer recognizes a different history without reading the
+ * database.
  */
 import { asObject, asString } from "../membership/json.ts";
 import { formatId, parseId } from "../membership/member.ts";
@@ -15,7 +16,14 @@ export interface EntryChecksum {
   readonly checksum?: number | undefined;
 }
 
-export interface HistoryReport {
+export interface IdentityReport {
+  /** Directory IDs by member ID, including the reporting member's if it has one. */
+  readonly directories: ReadonlyMap<bigint, bigint>;
+  /** A digest of the state at the first start, without the keys. Undefined if unknown. */
+  readonly initialState: string | undefined;
+}
+
+export interface HistoryReport extends IdentityReport {
   readonly entries: readonly EntryChecksum[];
   /** Members whose publication is in the Raft log but not applied yet, and therefore missing from `/members`. */
   readonly publishing: readonly bigint[];
@@ -26,15 +34,20 @@ export function registerHistoryHandler(server: PeerServer, report: (index: numbe
     if (!onlyMethod(exchange, "GET")) return;
     const index = /^\?index=(\d{1,15})$/.exec(exchange.query)?.[1];
     if (index === undefined) return respondError(exchange, 400, "invalid index");
-    const { entries, publishing } = report(Number(index));
-    const body = JSON.stringify({ entries, publishing: publishing.map(formatId) });
+    const { entries, publishing, directories, initialState } = report(Number(index));
+    const body = JSON.stringify({
+      entries,
+      publishing: publishing.map(formatId),
+      directories: Object.fromEntries([...directories].map(([member, id]) => [formatId(member), formatId(id)])),
+      initialState,
+    });
     exchange.respond(200, [["Content-Type", "application/json"]], Buffer.from(body));
   });
 }
 
 /** @throws {SyntaxError} */
 export function parseHistory(text: string): HistoryReport {
-  const { entries, publishing } = asObject(JSON.parse(text));
+  const { entries, publishing, directories = {}, initialState } = asObject(JSON.parse(text));
   if (!Array.isArray(entries) || !Array.isArray(publishing)) throw new SyntaxError("not a history report");
   return {
     entries: entries.map((entry) => {
@@ -46,6 +59,10 @@ export function parseHistory(text: string): HistoryReport {
       };
     }),
     publishing: publishing.map((id) => parseId(asString(id))),
+    directories: new Map(
+      Object.entries(asObject(directories)).map(([member, id]) => [parseId(member), parseId(asString(id))]),
+    ),
+    initialState: initialState === undefined ? undefined : asString(initialState),
   };
 }
 

@@ -2,12 +2,10 @@
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { PeerClient } from "../../src/peer/client.ts";
-import { createStderrLogger } from "../../src/platform/node/index.ts";
-import { VirtualClock } from "../../src/platform/virtual/index.ts";
 import { lookAtCluster, withMembers } from "../../src/repair/cluster-health.ts";
-import { restoreSnapshot } from "../../src/restore/restore.ts";
-import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import {
+  backUp,
+  compact,
   findingsOf,
   grownCluster,
   hasAlarm,
@@ -15,10 +13,10 @@ import {
   launch,
   memberOf,
   read,
+  restore,
   startAll,
   write,
 } from "../support/lost-volumes.ts";
-import { propose } from "../support/member.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
 
 const all = ["m1", "m2", "m3"];
@@ -51,14 +49,7 @@ async function make(names: readonly string[], value: string, { writes, elections
     await startAll(fleet, names);
   }
   await write(fleet, names[0], value, writes);
-  if (compacts === true) await compact(names[0]);
-}
-
-async function compact(name: string): Promise<void> {
-  const member = memberOf(fleet, name);
-  const request = { revision: BigInt(member.store.currentRevision), physical: false };
-  await fleet.run(propose(member, "compaction", CompactionRequest.encode(request).finish()));
-  await fleet.pass(300);
+  if (compacts === true) await compact(fleet, names[0]);
 }
 
 /** m3 is down with the first history; m1 and m2 have lost their volumes and made a second one. */
@@ -70,14 +61,6 @@ async function formTwice(first: History, second: History, flags: readonly string
   fleet.wipe("m2");
   await startAll(fleet, ["m1", "m2"]);
   await make(["m1", "m2"], "second", second);
-}
-
-function backUp(name: string, path = database): Uint8Array {
-  const file = fleet.diskOf(name).open(path, "read");
-  const bytes = new Uint8Array(fleet.diskOf(name).stat(path).size);
-  file.readSync(bytes, 0);
-  file.close();
-  return bytes;
 }
 
 async function expectFirstHistory(name: string, writes: number): Promise<void> {
@@ -208,7 +191,17 @@ describe("a member whose directory returns after it also served in the second cl
     await expectFirstHistory("m3", 3);
   });
 
+  test("is isolated although no Raft entry can be compared and only one revision differs", async () => {
+    await formAgainWithAll(1, { writes: 130 }, shortLog);
+    await make(["m1", "m2"], "second", { writes: 0, elections: 1 });
+    launch(fleet, "m3");
+    await fleet.pass(8_000);
+    expect(fleet.machine("m3").said("two different data directories")).toBe(true);
+    await expectFirstHistory("m3", 1);
+  });
+
   test.each([false, true])("rejects its snapshot; keys compacted: %s", async (compacts) => {
+    withoutHistoryEndpoint();
     await formAgainWithAll(3, { writes: 130, compacts }, shortLog);
     // A new leader does not know how far this member had come.
     await make(["m1", "m2"], "second", { writes: 0, elections: 1 });
@@ -219,15 +212,16 @@ describe("a member whose directory returns after it also served in the second cl
   });
 
   test("keeps its old database if a single revision differs, which may also be corruption", async () => {
+    withoutHistoryEndpoint();
     await formAgainWithAll(1, { writes: 130 }, shortLog);
     await make(["m1", "m2"], "second", { writes: 0, elections: 1 });
     await startAll(fleet, ["m3"]);
     expect(await read(fleet, "m3")).toBe("second");
     const disk = fleet.diskOf("m3");
     const kept = disk.list("/etcd/member/snap").filter((name) => name.endsWith(".replaced"));
-    expect(kept.map((name) => Buffer.from(backUp("m3", `/etcd/member/snap/${name}`)).includes("first"))).toEqual([
-      true,
-    ]);
+    expect(kept.map((name) => Buffer.from(backUp(fleet, "m3", `/etcd/member/snap/${name}`)).includes("first"))).toEqual(
+      [true],
+    );
   });
 });
 
@@ -272,42 +266,42 @@ test("a forced cluster raises no alarm for a member whose addition it had missed
   expect([fleet.machine("m1").said(isolation), hasAlarm(fleet, "m1")]).toEqual([true, false]);
 });
 
-describe("members restored under the same IDs", () => {
-  async function restore(name: string, snapshot: Uint8Array): Promise<void> {
-    fleet.wipe(name);
-    const disk = fleet.diskOf(name);
-    const file = disk.open("/backup.db", "create", 0o600);
-    file.writeSync(snapshot, 0);
-    file.close();
-    const log = createStderrLogger("fatal", () => undefined);
-    const host = { disk, log, clock: new VirtualClock(fleet.scheduler) };
-    const initialCluster = all.map((each) => `${each}=${fleet.machine(each).peerUrl}`).join(",");
-    const options = { name, initialCluster, initialClusterToken: "etcd-cluster", dataDir: "/etcd" };
-    await fleet.run(
-      restoreSnapshot(host, {
-        ...options,
-        snapshotPath: "/backup.db",
-        skipHashCheck: true,
-        initialMmapSize: 0n,
-        walDir: undefined,
-        bumpRevision: 0,
-      }),
-    );
+test("a forced cluster raises no alarm for a member that has replaced all the members it removed", async () => {
+  fleet = await VirtualFleet.found(3, ["--strict-reconfig-check=false"]);
+  await fleet.pass(300);
+  const replacedIds = ["m2", "m3"].map((name) => memberOf(fleet, name).memberId);
+  fleet.kill("m1");
+  await write(fleet, "m2", "first");
+  for (const name of ["m4", "m5"]) {
+    await fleet.run(memberOf(fleet, "m2").changes.add([fleet.machine(name).peerUrl], false));
+    await fleet.run(fleet.start(name, ["--join=http://10.0.0.2:2380"]));
   }
+  for (const id of replacedIds) {
+    await fleet.run(memberOf(fleet, "m4").changes.remove(id));
+    await fleet.pass(5_000);
+  }
+  for (const name of ["m2", "m3", "m4", "m5"]) fleet.kill(name);
+  await startAll(fleet, ["m1"], ["--force-new-cluster"]);
+  await make(["m1"], "second", { writes: 5, elections: 1 });
+  launch(fleet, "m4", [`--initial-cluster=m4=${fleet.machine("m4").peerUrl}`]);
+  await fleet.pass(8_000);
+  expect([fleet.machine("m1").said(isolation), hasAlarm(fleet, "m1")]).toEqual([true, false]);
+});
 
+describe("members restored under the same IDs", () => {
   /** Backups with the values `old` and `new`. */
   async function twoBackups(): Promise<Record<string, Uint8Array>> {
     fleet = await VirtualFleet.found(3);
     await write(fleet, "m1", "old");
-    const old = backUp("m1");
+    const old = backUp(fleet, "m1");
     await write(fleet, "m1", "new");
-    return { old, new: backUp("m1") };
+    return { old, new: backUp(fleet, "m1") };
   }
 
   test("serve without an alarm if they are restored one after another, while the old members still run", async () => {
     const { old } = await twoBackups();
     for (const name of all) {
-      await restore(name, old);
+      await restore(fleet, name, old);
       launch(fleet, name);
       await fleet.pass(5_000);
     }
@@ -317,11 +311,11 @@ describe("members restored under the same IDs", () => {
   test("admit an isolated peer that was restored too, although the first checks fail", async () => {
     const { old } = await twoBackups();
     fleet.kill("m3");
-    await restore("m1", old);
+    await restore(fleet, "m1", old);
     launch(fleet, "m1");
     await fleet.pass(5_000);
     expect(fleet.machine("m1").said(isolation)).toBe(true);
-    await restore("m2", old);
+    await restore(fleet, "m2", old);
     const failing = vi.spyOn(PeerClient.prototype, "history").mockRejectedValue(new Error("connection refused"));
     launch(fleet, "m2");
     await fleet.pass(3_000);
@@ -333,7 +327,7 @@ describe("members restored under the same IDs", () => {
   test("raise no alarm for a returning old member, also after a Raft snapshot and a restart; doctor reports it", async () => {
     const { old } = await twoBackups();
     fleet.kill("m3");
-    for (const name of ["m1", "m2"]) await restore(name, old);
+    for (const name of ["m1", "m2"]) await restore(fleet, name, old);
     await startAll(fleet, ["m1", "m2"], shortLog);
     await write(fleet, "m1", "restored", 30);
     launch(fleet, "m3");
@@ -353,8 +347,8 @@ describe("members restored under the same IDs", () => {
   ])("serve only the majority's backup: $majority, not $minority; late: $isLate", async (row) => {
     const backups = await twoBackups();
     for (const name of all) fleet.wipe(name);
-    for (const name of ["m1", "m2"]) await restore(name, backups[row.majority]);
-    if (row.minority !== "none") await restore("m3", backups[row.minority]);
+    for (const name of ["m1", "m2"]) await restore(fleet, name, backups[row.majority]);
+    if (row.minority !== "none") await restore(fleet, "m3", backups[row.minority]);
     if (!row.isLate) launch(fleet, "m3");
     await startAll(fleet, ["m1", "m2"]);
     if (row.isLate) await write(fleet, "m1", row.majority, 5);

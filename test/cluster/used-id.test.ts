@@ -2,8 +2,18 @@
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { replaceMember } from "../../src/repair/replace-member.ts";
 import { FirstPublication } from "../../src/server/cluster/first-publication.ts";
+import { SnapshotVerifier } from "../../src/server/cluster/snapshot-verifier.ts";
 import { UsedIdError } from "../../src/server/contract/start-error.ts";
-import { grownCluster, isolation, launch, memberOf, read, startAll, write } from "../support/lost-volumes.ts";
+import {
+  grownCluster,
+  isolation,
+  launch,
+  memberOf,
+  read,
+  removeIdentity,
+  startAll,
+  write,
+} from "../support/lost-volumes.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
 
 const existing = ["--initial-cluster-state=existing"];
@@ -182,6 +192,35 @@ describe("a first start works", () => {
     expect(await read(fleet, "m3")).toBe("early");
     expect([...fleet.machines.values()].some((machine) => machine.said(isolation))).toBe(false);
   });
+
+  test.each([{ flags: [] }, { flags: existing }])(
+    "after an earlier release published early: $flags",
+    async ({ flags }) => {
+      fleet = VirtualFleet.plan(3, ["--snapshot-count=10", "--snapshot-catchup-entries=5"]);
+      await startAll(fleet, ["m1", "m2"]);
+      await write(fleet, "m1", "early", 30);
+      // The publication is forwarded once the leader is known, and the leader's snapshot is never saved.
+      const early = vi.spyOn(FirstPublication.prototype, "whenAllowed").mockImplementation((publish) => {
+        fleet.machine("m3").platform?.clock.setTimer(publish, 1_000);
+      });
+      const stalled = vi
+        .spyOn(SnapshotVerifier.prototype, "verifyReceived")
+        .mockReturnValue(new Promise(() => undefined));
+      launch(fleet, "m3", flags);
+      await fleet.pass(3_000);
+      fleet.kill("m3");
+      early.mockRestore();
+      stalled.mockRestore();
+      expect(
+        memberOf(fleet, "m1")
+          .membership.members()
+          .flatMap(({ clientUrls }) => clientUrls),
+      ).toHaveLength(3);
+      removeIdentity(fleet, "m3");
+      await startAll(fleet, ["m3"], flags);
+      expect(await read(fleet, "m3")).toBe("early");
+    },
+  );
 
   test.each([{ flags: [] }, { flags: existing }])("after a power loss at any write: $flags", async ({ flags }) => {
     fleet = VirtualFleet.plan(3, ["--heartbeat-interval=500", "--election-timeout=2500"]);

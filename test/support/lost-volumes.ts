@@ -4,8 +4,12 @@ import { asError } from "../../src/base/errors.ts";
 import { Inspector } from "../../src/diagnosis/inspector.ts";
 import { diagnose } from "../../src/diagnosis/diagnose.ts";
 import type { Finding } from "../../src/diagnosis/types.ts";
+import { createStderrLogger } from "../../src/platform/node/index.ts";
+import { VirtualClock } from "../../src/platform/virtual/index.ts";
+import { restoreSnapshot } from "../../src/restore/restore.ts";
 import type { Member } from "../../src/server/contract/member.ts";
-import { get, put, readIndex } from "./member.ts";
+import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
+import { get, propose, put, readIndex } from "./member.ts";
 import { VirtualFleet } from "./virtual-fleet.ts";
 
 export const isolation = "isolated a peer whose history differs";
@@ -50,6 +54,57 @@ export async function read(fleet: VirtualFleet, name: string): Promise<string | 
   if (member === undefined) return "refused";
   const value = readIndex(member).then(() => get(member, "key-0"));
   return fleet.run(value.catch(() => "refused"));
+}
+
+export async function compact(fleet: VirtualFleet, name: string): Promise<void> {
+  const member = memberOf(fleet, name);
+  const request = { revision: BigInt(member.store.currentRevision), physical: false };
+  await fleet.run(propose(member, "compaction", CompactionRequest.encode(request).finish()));
+  await fleet.pass(300);
+}
+
+export function backUp(fleet: VirtualFleet, name: string, path = "/etcd/member/snap/db"): Uint8Array {
+  const file = fleet.diskOf(name).open(path, "read");
+  const bytes = new Uint8Array(fleet.diskOf(name).stat(path).size);
+  file.readSync(bytes, 0);
+  file.close();
+  return bytes;
+}
+
+/** Restores one of m1, m2 and m3 under its old ID. */
+export async function restore(
+  fleet: VirtualFleet,
+  name: string,
+  snapshot: Uint8Array,
+  bumpRevision = 0,
+): Promise<void> {
+  fleet.wipe(name);
+  const disk = fleet.diskOf(name);
+  const file = disk.open("/backup.db", "create", 0o600);
+  file.writeSync(snapshot, 0);
+  file.close();
+  const log = createStderrLogger("fatal", () => undefined);
+  const host = { disk, log, clock: new VirtualClock(fleet.scheduler) };
+  const initialCluster = ["m1", "m2", "m3"].map((each) => `${each}=${fleet.machine(each).peerUrl}`).join(",");
+  const options = { name, initialCluster, initialClusterToken: "etcd-cluster", dataDir: "/etcd" };
+  await fleet.run(
+    restoreSnapshot(host, {
+      ...options,
+      snapshotPath: "/backup.db",
+      skipHashCheck: true,
+      initialMmapSize: 0n,
+      walDir: undefined,
+      bumpRevision,
+    }),
+  );
+}
+
+/** Leaves the directory as upstream etcd or an earlier release would have written it. */
+export function removeIdentity(fleet: VirtualFleet, name: string): void {
+  const disk = fleet.diskOf(name);
+  for (const file of disk.list("/etcd/member")) {
+    if (/^(directory|initial-state)-/.test(file)) disk.remove(`/etcd/member/${file}`);
+  }
 }
 
 /** The findings of `quorate doctor` with the endpoints of these members. */

@@ -46,6 +46,7 @@ import { repairOverwrittenWal } from "./repair-overwritten-wal.ts";
 import { logRecoveredMembership } from "./recovered-membership.ts";
 import { LostDatabaseError, MemberLookupError, StartError, UsedIdError } from "../contract/start-error.ts";
 import { WalMetrics } from "../contract/wal-metrics.ts";
+import { writeForcedMarker } from "../cluster/forced-marker.ts";
 import { hasUsedIdMarker, removeUsedIdMarker } from "../cluster/used-id-marker.ts";
 import { checkV2Entries } from "./v2-wal-check.ts";
 
@@ -297,6 +298,7 @@ function force(
   const consistentIndex = readConsistentIndex(backend);
   const history = new SurvivingLog({ ...historyBehind(found, member), memberId, consistentIndex }).force();
   const save = async (): Promise<void> => {
+    await writeForcedMarker(disk, memberDir);
     await saveForced({ disk, snapDir, wal }, found, history);
     await removeUsedIdMarker(disk, memberDir);
     const commits = { "wal-commit-index": found.hardState.commit, "commit-index": history.hardState.commit };

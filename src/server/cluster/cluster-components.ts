@@ -197,7 +197,7 @@ export class ClusterComponents {
     const { clusterId } = bootstrapped;
     const { clock } = platform;
     this.peers.register(server);
-    registerHistoryHandler(server, (index) => this.history.log.report(index));
+    registerHistoryHandler(server, (index) => this.history.report(index));
     registerHandlers(
       server,
       peerServices({

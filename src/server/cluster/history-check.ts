@@ -8,7 +8,7 @@
  * The argument is in docs/decisions/0015-member-identity.md.
  */
 import { asError } from "../../base/errors.ts";
-import { type ClusterMember, formatId, isPublished } from "../../membership/member.ts";
+import { formatId, isPublished } from "../../membership/member.ts";
 import type { PeerClient } from "../../peer/client.ts";
 import type { HistoryReport } from "../../peer/history-handler.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -17,7 +17,10 @@ import { deriveMemberId } from "../consensus/ids.ts";
 import { requestTimeoutMs } from "../contract/config.ts";
 import { UsedIdError } from "../contract/start-error.ts";
 import { raiseAlarm } from "./corruption-check.ts";
-import { LogHistory } from "./log-history.ts";
+import { DirectoryIdentity } from "./directory-identity.ts";
+import { DirectoryRecorder, type PeerReport } from "./directory-recorder.ts";
+import { hasForcedMarker } from "./forced-marker.ts";
+import { BOOTSTRAP_TERM, LogHistory } from "./log-history.ts";
 import { type Admission, type GateCheck, PeerGate, type PeerGateParts } from "./peer-gate.ts";
 import { recallRestore } from "./restored-marker.ts";
 import { type Difference, StateComparison, type StateComparisonParts } from "./state-comparison.ts";
@@ -35,14 +38,6 @@ export interface HistoryCheckParts extends StateComparisonParts {
   readonly release: PeerGateParts["release"];
 }
 
-/** What a peer reports about its history. */
-interface PeerReport {
-  readonly url: string;
-  readonly members: readonly ClusterMember[];
-  /** Undefined for upstream etcd. */
-  readonly history: HistoryReport | undefined;
-}
-
 /** A comparison that continues after the peer was admitted. */
 interface PendingComparison {
   mayLackOwnHistory: boolean;
@@ -58,7 +53,10 @@ export class HistoryCheck {
   readonly #parts: HistoryCheckParts;
   readonly #logger: Logger;
   readonly #memberId: bigint;
+  readonly #identity: DirectoryIdentity;
+  readonly #recorder: DirectoryRecorder;
   readonly #isRestored: boolean;
+  readonly #isForced: boolean;
   /** Why each isolated peer differs. */
   readonly #differences = new Map<bigint, string>();
   readonly #pending = new Map<bigint, PendingComparison>();
@@ -67,7 +65,7 @@ export class HistoryCheck {
 
   constructor(parts: HistoryCheckParts) {
     const { bootstrapped, applied, platform, log, lifecycle } = parts.base;
-    const { storage, hardState } = bootstrapped;
+    const { storage, hardState, dirs } = bootstrapped;
     this.#parts = parts;
     this.#logger = log.withCaller("server/cluster/history-check.ts");
     this.#memberId = bootstrapped.memberId;
@@ -82,9 +80,19 @@ export class HistoryCheck {
       check: (peer) => this.check(peer),
     });
     this.#isRestored = recallRestore(parts.base);
-    // Upstream and earlier releases publish a joining member as soon as it knows the leader, before its first entry.
-    const isInterruptedJoin = storage.lastIndex() === 0 && hardState.term > 0;
-    this.startedNew = !this.log.hasLeaderEntry && !isInterruptedJoin;
+    this.#isForced = bootstrapped.saveForced !== undefined || hasForcedMarker(platform.disk, dirs.memberDir);
+    this.#identity = new DirectoryIdentity(parts.base);
+    // Upstream and earlier releases, which create no directory ID, publish a member as soon as it knows the leader.
+    const mayHavePublished = !this.#identity.hasId && hardState.term > BOOTSTRAP_TERM;
+    this.startedNew = !this.log.hasLeaderEntry && !mayHavePublished;
+    if (this.startedNew) this.#identity.renew();
+    this.#recorder = new DirectoryRecorder({
+      base: parts.base,
+      identity: this.#identity,
+      log: this.log,
+      isAdmitted: (peerId) => this.gate.isOpen(peerId) && parts.urlsOf(peerId).length > 0,
+      fetchReport: (peerId) => this.#fetchReport(peerId),
+    });
   }
 
   start(): void {
@@ -99,6 +107,11 @@ export class HistoryCheck {
     return [...this.#differences.keys()];
   }
 
+  report(index: number): HistoryReport {
+    const { directories, initialState } = this.#identity;
+    return { ...this.log.report(index), directories, initialState };
+  }
+
   /** Whether an incoming message may be stepped now. Otherwise it belongs to {@link PeerGate.hold}. */
   admits(message: Message): boolean {
     const { from, term } = message;
@@ -108,9 +121,20 @@ export class HistoryCheck {
       this.gate.close(from);
     }
     if (!this.gate.isOpen(from)) return false;
-    if (!this.log.contradicts(message, this.#parts.base.consensus.node.term)) return true;
-    this.isolate(from, "the peer is the leader, but lacks an entry that this member has committed");
-    return false;
+    const difference = this.#contradiction(message);
+    if (difference !== undefined) this.isolate(from, difference);
+    return difference === undefined;
+  }
+
+  /** Within one history, the current leader has every entry that any member has committed. */
+  #contradiction(message: Message): Difference {
+    const { node } = this.#parts.base.consensus;
+    if (this.log.contradicts(message, node.term)) {
+      return "the peer is the leader, but lacks an entry that this member has committed";
+    }
+    const isAcknowledgement = message.type === MessageType.AppResp && !message.reject && message.term === node.term;
+    if (!isAcknowledgement || !node.isLeader || message.index <= node.lastIndex) return undefined;
+    return "this member is the leader, but lacks an entry that the peer has committed";
   }
 
   /** No request of this member is served through a peer that may lack its history. */
@@ -134,6 +158,7 @@ export class HistoryCheck {
       const pending = this.#pending.get(peerId);
       if (pending !== undefined && this.#listsThisMember(report)) pending.mayLackOwnHistory = false;
       pending?.resetBackoff();
+      this.#recorder.admitted(peerId, report);
       return this.#admit(peerId);
     }
     this.isolate(peerId, difference);
@@ -143,15 +168,14 @@ export class HistoryCheck {
 
   /**
    * Whether the data of the peers may replace this member's: one of them knows it as a started member, and none has a
-   * different Raft log. Works before the member runs.
+   * different history. Works before the member runs.
    */
   async sharesHistory(): Promise<boolean> {
     const peers = this.#parts.state.membership.members().filter(({ id }) => id !== this.#memberId);
     const responses = await Promise.all(peers.map(({ id, peerUrls }) => this.#fetchReport(id, peerUrls)));
-    const reports = responses.filter((report) => report !== undefined);
     return (
-      reports.some((report) => this.#listsThisMember(report)) &&
-      reports.every(({ history }) => this.log.compare(history?.entries ?? []) !== "different")
+      responses.some((report) => report !== undefined && this.#listsThisMember(report)) &&
+      responses.every((report, at) => this.#compareHistory(peers[at].id, report?.history)?.difference === undefined)
     );
   }
 
@@ -207,8 +231,8 @@ export class HistoryCheck {
       if (!this.#isRestored) this.refuseUsedId();
       return "the peer belongs to a cluster in which this member's ID was already used";
     }
-    const logs = this.log.compare(history?.entries ?? []);
-    if (logs !== "unknown") return logs === "same" ? undefined : "the committed Raft entries differ";
+    const compared = this.#compareHistory(peerId, history);
+    if (compared !== undefined) return compared.difference;
     if (peer === undefined || !isPublished(peer)) {
       // An initial member may have been restored from another snapshot. A quorate member checks that itself.
       const isUnverified = history === undefined && peer !== undefined && peer.name !== "";
@@ -227,6 +251,19 @@ export class HistoryCheck {
     if (wasIsolated) return UNDECIDED;
     void this.#compareLater(peerId, url, mayLackOwnHistory);
     return undefined;
+  }
+
+  /** @returns undefined if undecided. */
+  #compareHistory(peerId: bigint, history: HistoryReport | undefined): { readonly difference: Difference } | undefined {
+    if (history === undefined) return undefined;
+    if (this.#identity.beganDifferently(history)) {
+      return { difference: "the members first started with different leases, users, roles or alarms" };
+    }
+    const logs = this.log.compare(history.entries);
+    if (logs !== "unknown") return { difference: logs === "same" ? undefined : "the committed Raft entries differ" };
+    const memberId = this.#identity.findConflict(peerId, history);
+    if (memberId === undefined) return undefined;
+    return { difference: `member ${formatId(memberId)} has started with two different data directories` };
   }
 
   /** The linearizable read may need this very connection, so the wait is limited. @returns undefined if undecided. */
@@ -287,11 +324,12 @@ export class HistoryCheck {
 
   /** The peer has a different history. If this member served in it too, the local cluster may be the second one. */
   #reactToSecondCluster(peerId: bigint, report: PeerReport): void {
-    if (this.#isRestored || !(this.#listsThisMember(report) || this.#listsReplacement(report))) return;
+    if (this.#isRestored || this.#isForced) return;
+    if (!this.#listsThisMember(report) && !this.#listsReplacement(report)) return;
     const { membership } = this.#parts.state;
     const peer = membership.member(peerId);
     if (isPublished(peer)) return;
-    // After --force-new-cluster, a member whose addition this member had missed may still run.
+    // Upstream and earlier releases leave no marker of --force-new-cluster.
     if (peer === undefined && report.members.some(({ id }) => membership.isRemoved(id))) return;
     if (peer === undefined && this.startedNew) this.refuseUsedId();
     else this.#raiseAlarm(peerId);

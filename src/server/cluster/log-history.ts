@@ -45,7 +45,7 @@ export class LogHistory {
     return this.isReplayed && this.#storage.term(index) === term ? index : this.#commitAtStart;
   }
 
-  report(upTo: number): HistoryReport {
+  report(upTo: number): Pick<HistoryReport, "entries" | "publishing"> {
     const last = Math.min(upTo, this.committed);
     const indexes = Array.from({ length: COMPARED_ENTRIES }, (_, back) => last - back);
     return { entries: indexes.flatMap((index) => this.#checksumAt(index) ?? []), publishing: this.#publishing() };

@@ -10,7 +10,7 @@
  *
  * The local database is evidence too, for the revisions that it shares with the copy. If the newest all differ, the copy has
  * another history and is rejected. If the peers have only one independent copy, the local database votes. If it differs and is replaced
- * nevertheless, its file is kept.
+ * nevertheless, its file is kept. So is the file of a member that cannot tell lag from a cluster that formed without a peer.
  */
 import { join } from "node:path";
 import { snapshotVerdict, type SnapshotVerdict as Verdict } from "../../base/corruption-verdicts.ts";
@@ -24,9 +24,11 @@ import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import { Backend } from "../../storage/backend/backend.ts";
 import { readConsistentIndex } from "../../storage/backend/schema.ts";
 import { EtcdError } from "../../wire/errors.ts";
+import { WireError } from "../../wire/wire-error.ts";
 import type { MemberState } from "../apply/state.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
 import { requestTimeoutMs } from "../contract/config.ts";
+import { compareCreatedKeys } from "./created-keys.ts";
 import { compareWithPeers, type HashComparison, hashKv, isDeclined, type LocalHash, PRESENT } from "./peer-hashes.ts";
 import { compareSharedRevisions, REVISIONS_OF_ANOTHER_HISTORY, type SharedRevisions } from "./shared-revisions.ts";
 import { markerPath, readMarkers, type UnverifiedMarker, writeMarker } from "./unverified-marker.ts";
@@ -77,10 +79,14 @@ export class SnapshotVerifier {
       const held = readConsistentIndex(copy);
       if (held < index)
         throw new CorruptionError({ path }, `is at index ${held}, but its snapshot is at index ${index}`);
-      const newest = await this.#compareLocal(copy, "newest");
+      const isDoubtful = this.#mayPrecedeLocalCluster(copy);
+      const newest = await this.#compareLocal(copy, isDoubtful ? "restored" : "newest");
       this.#refuseOtherHistory(copy, newest, senderId);
       verdict = await this.#judgeCopy(copy, senderId);
-      if (verdict !== "disputed" && newest.differing.size > 0) this.#keepLocalFile(senderId);
+      if (verdict !== "disputed") {
+        if (newest.differing.size > 0) this.#keepLocalFile(senderId, "error", "contradicts the local database");
+        else if (isDoubtful) this.#keepLocalFile(senderId, "warn", "may belong to another history");
+      }
     } finally {
       await copy.close();
     }
@@ -111,11 +117,25 @@ export class SnapshotVerifier {
     }
   }
 
+  /**
+   * Whether an initial member has started in the copy, but not in the cluster that this member has served in. Either this
+   * member lags since before that start, or its cluster was restored without that member.
+   */
+  #mayPrecedeLocalCluster(copy: Backend): boolean {
+    const { membership } = this.#parts.state;
+    if (!this.#isNewer(copy) || !isPublished(membership.member(this.#parts.base.bootstrapped.memberId))) return false;
+    const copied = Membership.open(copy, Infinity);
+    return membership
+      .members()
+      .filter((member) => member.name !== "" && !isPublished(member))
+      .some(({ id }) => isPublished(copied.member(id)) || copied.isRemoved(id));
+  }
+
   #isNewer(copy: Backend): boolean {
     return readConsistentIndex(copy) >= this.#parts.state.consistentIndex.index;
   }
 
-  async #compareLocal(copy: Backend, scope: "newest" | "all"): Promise<SharedRevisions> {
+  async #compareLocal(copy: Backend, scope: "newest" | "all" | "restored"): Promise<SharedRevisions> {
     const { base, state } = this.#parts;
     const nothing = { hasEqual: false, differing: new Set<number>() };
     if (base.lifecycle.isStopping) throw new EtcdError("stopped");
@@ -123,10 +143,15 @@ export class SnapshotVerifier {
     const slicer = slicerOf(base.platform.clock);
     const local = state.backend.pin();
     try {
-      return await slicer.run("snapshot verification", compareSharedRevisions(local, copy, scope, slicer.meter));
+      const shared = compareSharedRevisions(local, copy, scope === "all" ? "all" : "newest", slicer.meter);
+      const found = await slicer.run("snapshot verification", shared);
+      if (scope !== "restored") return found;
+      const created = await slicer.run("snapshot verification", compareCreatedKeys(local, copy, slicer.meter));
+      // Revisions from before a restore are equal in both histories, so equal rows prove nothing.
+      return { hasEqual: false, differing: new Set([...found.differing, ...created]) };
     } catch (error) {
       // A snapshot must be able to replace a local file that cannot be read.
-      if (!(error instanceof CorruptionError)) throw error;
+      if (!(error instanceof CorruptionError || error instanceof WireError)) throw error;
       return nothing;
     } finally {
       local.release();
@@ -134,7 +159,7 @@ export class SnapshotVerifier {
   }
 
   /** One differing revision may be corruption on either side, or all that another history has written. */
-  #keepLocalFile(senderId: bigint): void {
+  #keepLocalFile(senderId: bigint, level: "warn" | "error", reason: string): void {
     const { platform, log, bootstrapped } = this.#parts.base;
     const path = join(bootstrapped.dirs.snapDir, "db");
     const aside = `${path}.${this.#parts.state.consistentIndex.index}.replaced`;
@@ -142,9 +167,9 @@ export class SnapshotVerifier {
     try {
       // The installation syncs the directory.
       if (!platform.disk.exists(aside)) platform.disk.link(path, aside);
-      log.error("accepted a snapshot that contradicts the local database; the old file is kept", fields);
+      log[level](`accepted a snapshot that ${reason}; the old file is kept`, fields);
     } catch (error) {
-      log.error("accepted a snapshot that contradicts the local database; failed to keep the old file", {
+      log.error(`accepted a snapshot that ${reason}; failed to keep the old file`, {
         ...fields,
         error,
       });

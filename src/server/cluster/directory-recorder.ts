@@ -1,0 +1,76 @@
+/**
+ * Records the directory ID of an admitted peer, as soon as the Raft logs prove that the peer has started in this history. Until
+ * its publication a peer may still be restored again, so its directory is not final.
+ */
+import { type ClusterMember, formatId, isPublished } from "../../membership/member.ts";
+import type { HistoryReport } from "../../peer/history-handler.ts";
+import type { MemberContext } from "../consensus/member-context.ts";
+import type { DirectoryIdentity } from "./directory-identity.ts";
+import type { LogHistory } from "./log-history.ts";
+
+const RETRY_MS_MAX = 60_000;
+
+/** What a peer reports about its history. */
+export interface PeerReport {
+  readonly url: string;
+  readonly members: readonly ClusterMember[];
+  /** Undefined for upstream etcd. */
+  readonly history: HistoryReport | undefined;
+}
+
+export interface DirectoryRecorderParts {
+  readonly base: MemberContext;
+  readonly identity: DirectoryIdentity;
+  readonly log: LogHistory;
+  readonly isAdmitted: (peerId: bigint) => boolean;
+  readonly fetchReport: (peerId: bigint) => Promise<PeerReport | undefined>;
+}
+
+export class DirectoryRecorder {
+  readonly #parts: DirectoryRecorderParts;
+  readonly #running = new Set<bigint>();
+
+  constructor(parts: DirectoryRecorderParts) {
+    this.#parts = parts;
+  }
+
+  /** Call when the peer has passed a check. */
+  admitted(peerId: bigint, report: PeerReport): void {
+    if (this.#running.has(peerId) || !this.#isUnrecorded(peerId, report)) return;
+    this.#running.add(peerId);
+    this.#schedule(peerId, this.#parts.base.config.heartbeatIntervalMs);
+  }
+
+  #isUnrecorded(peerId: bigint, { history }: PeerReport): boolean {
+    return history !== undefined && !this.#parts.identity.hasRecorded(peerId, history);
+  }
+
+  #schedule(peerId: bigint, delayMs: number): void {
+    const { lifecycle } = this.#parts.base;
+    if (!lifecycle.isStopping) lifecycle.after(delayMs, () => void this.#attempt(peerId, delayMs));
+  }
+
+  async #attempt(peerId: bigint, delayMs: number): Promise<void> {
+    const { base, isAdmitted } = this.#parts;
+    if (!isAdmitted(peerId)) return void this.#running.delete(peerId);
+    if (!isPublished(base.bootstrapped.membership.member(peerId))) return this.#schedule(peerId, delayMs);
+    const isDone = await this.#record(peerId).catch((error: unknown) => {
+      base.log.warn("failed to record the data directory of a peer", { "remote-peer-id": formatId(peerId), error });
+      return false;
+    });
+    if (isDone) this.#running.delete(peerId);
+    else this.#schedule(peerId, Math.min(2 * delayMs, RETRY_MS_MAX));
+  }
+
+  /** @returns false if it must be repeated. */
+  async #record(peerId: bigint): Promise<boolean> {
+    const { base, identity, log, fetchReport } = this.#parts;
+    const report = await fetchReport(peerId);
+    if (report === undefined || base.lifecycle.isStopping) return false;
+    const { history, members } = report;
+    if (history === undefined || !this.#isUnrecorded(peerId, report)) return true;
+    if (log.compare(history.entries) !== "same" || !isPublished(members.find(({ id }) => id === peerId))) return false;
+    await identity.record(peerId, history);
+    return true;
+  }
+}
