@@ -319,9 +319,9 @@ const together = [
     "http2/frame-receiver.ts",
     "http2/session-owner.ts",
     "http2/session-streams.ts",
+    "http2/send-scheduler.ts",
     "http2/stream.ts",
   ],
-  ["http2/session.ts", "http2/session-owner.ts", "http2/send-scheduler.ts", "http2/frame-receiver.ts"],
   ["grpc/server-connection.ts", "grpc/server-call.ts"],
   [
     "mvcc/watch/watch-hub.ts",
