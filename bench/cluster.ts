@@ -18,6 +18,8 @@ const attemptTimeoutMs = 300;
 interface Seed {
   readonly database: string;
   readonly etcdutl: string;
+  /** Called with a member's database file and client port before it starts. */
+  readonly restored?: (path: string, port: number) => Promise<void>;
 }
 
 interface Member {
@@ -55,7 +57,8 @@ export class RunningCluster {
     const peerUrls = ports.slice(2 * count).map((port) => `${scheme}://127.0.0.1:${port}`);
     const initialCluster = peerUrls.map((url, index) => `m${index}=${url}`).join(",");
     const started = performance.now();
-    const members = await Promise.all(
+    const spawned: RunningServer[] = [];
+    const starting = Promise.all(
       peerUrls.map(async (peerUrl, index) => {
         const place = {
           name: `m${index}`,
@@ -66,12 +69,21 @@ export class RunningCluster {
         };
         const own = join(folder, place.name);
         if (seed !== undefined) await restore(seed, own, place);
-        return { place, folder: own, server: await RunningServer.startAt(contender, own, place, doors) };
+        return {
+          place,
+          folder: own,
+          server: await RunningServer.startAt(contender, own, place, doors, (server) => spawned.push(server)),
+        };
       }),
     );
-    const cluster = new RunningCluster(contender, doors, folder, members, performance.now() - started);
-    await cluster.findLeader();
-    return cluster;
+    try {
+      const cluster = new RunningCluster(contender, doors, folder, await starting, performance.now() - started);
+      await cluster.findLeader();
+      return cluster;
+    } catch (error) {
+      await Promise.all(spawned.map((server) => server.stop({ keep: true, signal: "SIGKILL" })));
+      throw error;
+    }
   }
 
   get ports(): readonly number[] {
@@ -151,7 +163,7 @@ export class RunningCluster {
   }
 }
 
-async function restore({ database, etcdutl }: Seed, folder: string, place: Place): Promise<void> {
+async function restore({ database, etcdutl, restored }: Seed, folder: string, place: Place): Promise<void> {
   const flags = [
     "--skip-hash-check",
     `--data-dir=${join(folder, "data")}`,
@@ -160,6 +172,7 @@ async function restore({ database, etcdutl }: Seed, folder: string, place: Place
     `--initial-advertise-peer-urls=${place.peerUrl}`,
   ];
   await promisify(execFile)(etcdutl, ["snapshot", "restore", database, ...flags]);
+  await restored?.(join(folder, "data", "member", "snap", "db"), place.port);
 }
 
 async function isLeader(port: number, tls: TlsFiles | undefined): Promise<boolean> {

@@ -6,7 +6,7 @@
  *     npm run bench -- --matrix [--members N] [--tls] [--only put,range,...] [--streams 1,100] [--connections N|each] [--split]
  *                      [--seconds N] [--warm-up SECONDS] [--keys N]
  *     npm run bench -- --nodes 5000 [--members N] [--beside 0,2,10] [--seconds N] [--rounds N]
- *     npm run bench -- --stalls [--only delete-range,...] [--sizes 100000,1000000] [--seconds N]
+ *     npm run bench -- --stalls [--only operations|triggers|delete-range,hung-read,...] [--sizes 100000,1000000] [--seconds N]
  *     npm run bench -- --growth [--key-counts 10000,100000,1000000] [--watcher-counts 10,1000,10000] [--member-counts 1,3,5]
  *     npm run bench -- --capacity KEYS | --heartbeats KEYS | --lists
  *
@@ -38,6 +38,9 @@ import {
   type Servers,
 } from "./servers.ts";
 import { compareStalls } from "./stalls/compare.ts";
+import { compareTriggers } from "./stalls/compare-triggers.ts";
+import { operations } from "./stalls/operations.ts";
+import { triggers } from "./stalls/triggers.ts";
 
 const { values: options } = parseArgs({
   options: {
@@ -320,14 +323,28 @@ if (options.nodes !== undefined) {
     drive: (job, atEdge) => driveBy("nodes-load.mjs", job, atEdge),
   });
 } else if (options.stalls) {
-  const rows = await compareStalls({
-    contenders: contenders(),
-    root: options.root,
-    folder,
-    only: options.only?.split(","),
-    sizes: numbers(options.sizes),
-    seconds: Number(options.seconds ?? 20),
-  });
+  const groups = { operations: Object.keys(operations), triggers: Object.keys(triggers) };
+  const names = (options.only ?? "operations,triggers")
+    .split(",")
+    .flatMap((name) => (name === "operations" || name === "triggers" ? groups[name] : name));
+  const unknown = names.find((name) => !Object.values(groups).flat().includes(name));
+  if (unknown !== undefined)
+    throw new Error(`unknown row "${unknown}"; choose from ${Object.entries(groups).flat(2).join(",")}`);
+  const common = { contenders: contenders(), root: options.root, folder };
+  const [large, stalled] = [operations, triggers].map((table) => names.filter((name) => name in table));
+  const rows: object[] = [];
+  if (large.length > 0) {
+    rows.push(
+      ...(await compareStalls({
+        ...common,
+        only: large,
+        sizes: numbers(options.sizes),
+        seconds: Number(options.seconds ?? 20),
+      })),
+    );
+  }
+  if (stalled.length > 0)
+    rows.push(...(await compareTriggers({ ...common, only: stalled, seconds: Number(options.seconds ?? 6) })));
   if (options.json !== undefined) writeFileSync(options.json, JSON.stringify(rows, null, 1));
 } else if (options.growth) {
   await growth({

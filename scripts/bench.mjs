@@ -15,6 +15,7 @@ const programs = {
   "production-tracer": "production/tracer.ts",
   "nodes-load": "nodes/load.ts",
   "stalls-probe": "stalls/probe.ts",
+  "stalls-slow-file": "stalls/slow-file-server.ts",
 };
 for (const [name, source] of Object.entries(programs)) {
   buildSync({

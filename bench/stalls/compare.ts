@@ -20,12 +20,12 @@ const settleMs = 500;
 const memorySampleMs = 20;
 const prepareTimeoutSeconds = 60;
 
-interface StallOptions {
+export interface StallOptions {
   readonly contenders: readonly Contender[];
   readonly root: string;
   readonly folder: string;
-  /** Names of operations; undefined runs all. */
-  readonly only: readonly string[] | undefined;
+  /** The names of the rows. */
+  readonly only: readonly string[];
   readonly sizes: readonly number[];
   /** An operation that takes longer is reported as unfinished, with the figures up to then. */
   readonly seconds: number;
@@ -47,13 +47,10 @@ interface StallRow extends Measurement {
 }
 
 export async function compareStalls(options: StallOptions): Promise<StallRow[]> {
-  const known = Object.keys(operations);
-  const unknown = options.only?.find((name) => !known.includes(name));
-  if (unknown !== undefined) throw new Error(`unknown operation "${unknown}"; choose from ${known.join(",")}`);
   const header = ["operation", "items", "server", "took ms", "longest probe ms", "elections", "peak MiB", "outcome"];
   console.log(header.join(", "));
   const rows: StallRow[] = [];
-  for (const operation of options.only ?? known) {
+  for (const operation of options.only) {
     for (const items of options.sizes) {
       for (const contender of options.contenders) {
         const measurement = await runOnCluster(operations[operation], items, contender, options);
@@ -122,14 +119,14 @@ async function caughtUp(port: number): Promise<void> {
 }
 
 /** Among the members that respond; -Infinity when none does. */
-async function highestTerm(cluster: RunningCluster): Promise<number> {
+export async function highestTerm(cluster: RunningCluster): Promise<number> {
   const connections = cluster.ports.map((port) => new Connection(port));
   const statuses = await Promise.allSettled(connections.map((each) => within(5, each.call(methods.status, {}))));
   for (const connection of connections) connection.close();
   return Math.max(...statuses.flatMap((each) => (each.status === "fulfilled" ? Number(each.value().raftTerm) : [])));
 }
 
-function within<Value>(seconds: number, work: Value | Promise<Value>): Promise<Value> {
+export function within<Value>(seconds: number, work: Value | Promise<Value>): Promise<Value> {
   const timeout = sleep(seconds * 1000, undefined, { ref: false });
   return Promise.race([work, timeout.then(() => Promise.reject(new Error(`unfinished after ${seconds} s`)))]);
 }

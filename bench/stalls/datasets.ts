@@ -29,6 +29,12 @@ const datasets = {
   *keys(count: number): Iterable<Row> {
     for (let index = 0; index < count; index++) yield keyRow(index, 0n);
   },
+  /** Values of 4 kB, written in another order than their keys sort in. */
+  *"scattered-values"(count: number): Iterable<Row> {
+    for (let index = 0; index < count; index++) {
+      yield keyRow(index, 0n, { key: keyAt((index * 7919) % count), value: Buffer.alloc(3900, index) });
+    }
+  },
   *"keys-of-one-lease"(count: number): Iterable<Row> {
     yield leaseRow(sharedLease, 3600n);
     for (let index = 0; index < count; index++) yield keyRow(index, sharedLease);
@@ -53,12 +59,12 @@ const datasets = {
 
 export type Dataset = keyof typeof datasets;
 
-function keyRow(index: number, lease: bigint): Row {
+function keyRow(index: number, lease: bigint, changes: Partial<KeyValue> = {}): Row {
   const revision = BigInt(index + 2);
   // Scattered, so that sorting by value has work to do.
   const value = Buffer.from(String(Math.imul(index, 0x9e37_79b1) >>> 0).padStart(20, "0"));
   const pair = { key: keyAt(index), createRevision: revision, modRevision: revision, version: 1n, value, lease };
-  return [buckets.key, encodeRowKey(index + 2, 0, false), KeyValue.encode(pair).finish()];
+  return [buckets.key, encodeRowKey(index + 2, 0, false), KeyValue.encode({ ...pair, ...changes }).finish()];
 }
 
 function leaseRow(id: bigint, ttlSeconds: bigint): Row {
