@@ -8,7 +8,7 @@ import { MemberTable } from "../../membership/member-table.ts";
 import { confChangeContextToJson, type ClusterMember } from "../../membership/member.ts";
 import { Membership } from "../../membership/membership.ts";
 import { Backend } from "../../storage/backend/backend.ts";
-import { type ConfChange, ConfChangeType } from "../../wire/raft/types.ts";
+import { type ConfChange, ConfChangeType, createConfState } from "../../wire/raft/types.ts";
 import { ConfChangeApplier } from "./conf-change.ts";
 
 const learner: ClusterMember = {
@@ -147,26 +147,28 @@ test("after any history, snapshot and learner limit, a replay ends with the conf
         if (index < snapshotIndex) snapshot = new MemberTable(table.list(), table.removedIds());
         else log.push(next);
       }
-      const membership = { member: (id: bigint) => table.get(id), isRemoved: (id: bigint) => table.isRemoved(id) };
+      const membership = {
+        member: (id: bigint) => table.get(id),
+        isRemoved: (id: bigint) => table.isRemoved(id),
+        promote: (id: bigint) => table.get(id),
+      };
       const group = changes(membership as Membership, snapshot.list());
       const rolesOf = (members: MemberTable): Map<bigint, boolean> =>
         new Map(members.list().map(({ id, isLearner }) => [id, isLearner]));
       const roles = rolesOf(snapshot);
       const idsOf = (isLearner: boolean): bigint[] => [...roles.keys()].filter((id) => roles.get(id) === isLearner);
+      const confState = () => ({ ...createConfState(), voters: idsOf(false), learners: idsOf(true) });
+      const take = ({ type, nodeId }: ConfChange): void => {
+        if (type === ConfChangeType.RemoveNode) roles.delete(nodeId);
+        else roles.set(nodeId, type === ConfChangeType.AddLearnerNode);
+        expect(idsOf(false)).not.toEqual([]);
+      };
       for (const replayed of log) {
-        const confState = {
-          voters: idsOf(false),
-          learners: idsOf(true),
-          votersOutgoing: [],
-          learnersNext: [],
-          autoLeave: false,
-        };
-        for (const { type, nodeId } of group.raftChangesFor(replayed, confState)) {
-          if (type === ConfChangeType.RemoveNode) roles.delete(nodeId);
-          else roles.set(nodeId, type === ConfChangeType.AddLearnerNode);
-          expect(idsOf(false)).not.toEqual([]);
-        }
+        if (group.validate(replayed, false) !== undefined) continue;
+        group.replay(replayed);
+        if (group.keepsVoter(replayed, confState())) take(replayed);
       }
+      group.corrections(confState()).forEach(take);
       expect(roles).toEqual(rolesOf(table));
     }),
     { numRuns: 500 },

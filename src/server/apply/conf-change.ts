@@ -4,8 +4,8 @@
  *     new entry           ──► the database is updated                       `added member`, ...
  *     replayed at startup ──► the database already has it, or is repaired   `ignore already added member`, ...
  *
- * A replay cannot repeat the validation exactly, because the learner limit of the time is unknown. Its verdict therefore selects
- * only the log message, and Raft's configuration follows the database.
+ * A replay cannot repeat the validation exactly, because the learner limit of the time is unknown. After the last replayed
+ * change, Raft's configuration is therefore corrected from the database.
  *
  * Source: etcd server/etcdserver/api/membership/cluster.go.
  */
@@ -33,6 +33,7 @@ export class ConfChangeApplier {
   validate(change: ConfChange, isNew: boolean): ConfChangeRefusal | undefined {
     const { membership, replayTable } = this.#group;
     if (isNew) return membership.validate(change);
+    this.#replayedIds.add(change.nodeId);
     // `--max-learners` may have changed since. The database suggests whether the learner was accepted.
     const wasAccepted = membership.member(change.nodeId) !== undefined || membership.isRemoved(change.nodeId);
     return replayTable.validate(change, wasAccepted ? Infinity : 0);
@@ -64,33 +65,28 @@ export class ConfChangeApplier {
     else this.#log.info("ignore already added member", this.#addedFields(change, member));
   }
 
+  /** Whether Raft can take a replayed change that was judged valid. After a wrong verdict it may remove the last voter. */
+  keepsVoter({ type, nodeId }: ConfChange, { voters }: ConfState): boolean {
+    return type !== ConfChangeType.RemoveNode || voters.some((id) => id !== nodeId);
+  }
+
   /**
-   * The changes to Raft's configuration for a replayed change, valid or not: its member gets the role that it has in the database.
-   * Call it after {@link replay}.
-   *
-   * A member may get its role before the entry that assigned it. That is safe: Raft does not campaign until it has applied all
-   * committed changes, and at most one more follows them, so a candidate has the configuration of its commit index or the next.
+   * The changes that give the members of all replayed changes the roles that they have in the database: none, unless a verdict was
+   * wrong. Raft does not campaign before it has applied all committed changes, so a wrong configuration is not used until then.
    */
-  raftChangesFor({ type, nodeId }: ConfChange, { voters, learners }: ConfState): ConfChange[] {
+  corrections({ voters, learners }: ConfState): ConfChange[] {
     const { membership } = this.#group;
-    this.#replayedIds.add(nodeId);
     const additions: ConfChange[] = [];
     const removals: ConfChange[] = [];
     for (const id of this.#replayedIds) {
       const member = membership.member(id);
       const isConfigured = voters.includes(id) || learners.includes(id);
       if (member === undefined) {
-        // A removal is passed on even without effect, because its term decides when a sole voter campaigns.
-        const isDue = isConfigured || (id === nodeId && type === ConfChangeType.RemoveNode);
-        if (isDue && membership.isRemoved(id)) removals.push(raftChange(ConfChangeType.RemoveNode, id));
+        if (isConfigured) removals.push(raftChange(ConfChangeType.RemoveNode, id));
       } else if (!member.isLearner && !voters.includes(id)) additions.unshift(raftChange(ConfChangeType.AddNode, id));
       else if (!isConfigured) additions.push(raftChange(ConfChangeType.AddLearnerNode, id));
     }
-    // Raft needs a voter. If all voters so far are removed later, a later entry adds one.
-    const hasVoter =
-      additions[0]?.type === ConfChangeType.AddNode ||
-      voters.some((id) => !removals.some((removal) => removal.nodeId === id));
-    return hasVoter ? [...additions, ...removals] : [];
+    return [...additions, ...removals];
   }
 
   /**

@@ -167,19 +167,33 @@ export class EntryApplier {
       log.error("Validation on configuration change failed", fields);
       consensus.applyConfChange({ ...change, nodeId: NONE });
       this.#responses.push(() => proposals.settle(sequence, error, undefined));
-    } else if (!isNew) this.#groupChanges.replay(change);
-    if (!isNew) {
-      for (const step of this.#groupChanges.raftChangesFor(change, applied.confState)) {
-        applied.regroup(consensus.applyConfChange(step));
-      }
     }
-    if (refusal !== undefined || !isNew) return;
+    if (!isNew) return this.#replayConfChange(change, refusal === undefined);
+    if (refusal !== undefined) return;
     applied.regroup(consensus.applyConfChange(change));
     consistentIndex.setConfState(applied.confState);
     const member = this.#groupChanges.apply(change);
     this.#responses.push(() => proposals.settle(sequence, undefined, { kind: "confChange" }));
     this.#parts.peers.changed(change, member);
     if (member === undefined && change.nodeId === bootstrapped.memberId) base.lifecycle.removed();
+  }
+
+  #replayConfChange(change: ConfChange, isValid: boolean): void {
+    const { consensus, applied } = this.#parts.base;
+    const changes = this.#groupChanges;
+    if (isValid) changes.replay(change);
+    if (isValid && changes.keepsVoter(change, applied.confState)) applied.regroup(consensus.applyConfChange(change));
+    if (this.#hasLaterReplayedChange()) return;
+    for (const correction of changes.corrections(applied.confState))
+      applied.regroup(consensus.applyConfChange(correction));
+  }
+
+  /** Whether the database contains a ConfChange after the entry that is being applied. */
+  #hasLaterReplayedChange(): boolean {
+    const { base, consistentIndex } = this.#parts;
+    const { storage } = base.bootstrapped;
+    const [from, end] = [base.applied.index + 2, Math.min(consistentIndex.index, storage.lastIndex()) + 1];
+    return from < end && storage.entries(from, end, Infinity)!.some(({ type }) => type === EntryType.ConfChange);
   }
 }
 
