@@ -23,7 +23,7 @@ import type {
 } from "../wire/hot/types.ts";
 import { type FailpointSlots, failpointsOff } from "../base/failpoints.ts";
 import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
-import { attempt, reading, Wait } from "../base/waits.ts";
+import { attempt, reading, type Wait } from "../base/waits.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
 import type { Change } from "./change.ts";
 import { Compaction, type StepResult } from "./compaction.ts";
@@ -228,10 +228,9 @@ export class Store {
     return this.#readKey(request) ?? runAtOnce(this.rangeInSteps(request, Infinity));
   }
 
-  /** The fast path for one key whose row is in memory. @returns undefined if the request needs {@link rangeInSteps}. */
-  readKey(request: RangeRequest): Answer<RangeResponse> | undefined {
-    const answer = attempt(() => this.#readKey(request));
-    return answer instanceof Wait ? undefined : answer;
+  /** The fast path for one key. @returns a wait for its row, or undefined if the request needs {@link rangeInSteps}. */
+  readKey(request: RangeRequest): Answer<RangeResponse> | Wait | undefined {
+    return attempt(() => this.#readKey(request));
   }
 
   #readKey(request: RangeRequest): Answer<RangeResponse> | undefined {

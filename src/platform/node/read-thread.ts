@@ -2,7 +2,7 @@
  * A thread that performs many small reads in one round trip. libuv's pool needs a round trip for each, which costs several times as
  * much as a read from the kernel's page cache.
  *
- * The thread reads one after the other, so it is only for cached pages. It ends a batch after a read that was slow, and a batch is
+ * The thread reads one after the other, so it is only for cached pages. It ends a batch when reads are slow, and a batch is
  * taken away from it if a read hangs. It reads into its own memory, so a late result changes nothing. Its source is a string for
  * the reason given in sync-thread.ts.
  */
@@ -10,12 +10,17 @@ import { Worker } from "node:worker_threads";
 
 export const batchReadsMax = 512;
 export const batchBytesMax = 1 << 20;
-/** A read that takes longer went to the device. */
-const slowReadMs = 0.5;
-const timeoutMs = 20;
+/**
+ * A read that takes longer has probably gone to the device. One such read proves nothing, because the thread may have been
+ * preempted, so each counts for at most two thirds of what ends a batch.
+ */
+const slowReadMs = 0.1;
+const slowMsMax = 3;
+/** The thread is given up when a read lasts from one check to the next. */
+const checkMs = 20;
 
-/** Shared memory: the words, three 64-bit floats per read, the bytes. The thread replaces a read's length with its result. */
-const Word = { turn: 0, count: 1, done: 2 } as const;
+/** Shared memory: the words, the descriptor, position and length of each read as 64-bit floats, the bytes. */
+const Word = { turn: 0, count: 1, done: 2, begunTurn: 3 } as const;
 const tableOffset = 16;
 const bytesOffset = tableOffset + batchReadsMax * 24;
 
@@ -30,14 +35,15 @@ for (let turn = 0; ; ) {
   while (Atomics.load(words, ${Word.turn}) === turn) Atomics.wait(words, ${Word.turn}, turn);
   turn = Atomics.load(words, ${Word.turn});
   try {
+    Atomics.store(words, ${Word.begunTurn}, turn);
     let before = performance.now();
-    for (let at = 0, offset = 0; at < Atomics.load(words, ${Word.count}); at++) {
+    for (let at = 0, offset = 0, slowMs = 0; slowMs < ${slowMsMax} && at < Atomics.load(words, ${Word.count}); at++) {
       const length = table[3 * at + 2];
       if (readSync(table[3 * at], bytes, offset, length, table[3 * at + 1]) !== length) break;
       offset += length;
       Atomics.store(words, ${Word.done}, at + 1);
       const now = performance.now();
-      if (now - before > ${slowReadMs}) break;
+      if (now - before > ${slowReadMs}) slowMs += Math.min(now - before, ${(slowMsMax * 2) / 3});
       before = now;
     }
   } catch {}
@@ -55,6 +61,7 @@ class ReadThread {
   state: "unavailable" | "idle" | "busy" = "unavailable";
   #worker: Worker | undefined;
   #timer: NodeJS.Timeout | undefined;
+  #doneAtCheck = -1;
   #finish: (() => void) | undefined;
   #words: Int32Array = new Int32Array(0);
   #table: Float64Array = new Float64Array(0);
@@ -98,17 +105,26 @@ class ReadThread {
       done(count);
     };
     this.state = "busy";
+    this.#doneAtCheck = -1;
     // It also keeps the process alive.
-    this.#timer = setTimeout(() => this.#enter("unavailable"), timeoutMs);
+    this.#timer = setInterval(this.#check, checkMs);
     Atomics.store(words, Word.done, 0);
     Atomics.store(words, Word.count, reads.length);
     Atomics.add(words, Word.turn, 1);
     Atomics.notify(words, Word.turn);
   }
 
+  readonly #check = (): void => {
+    const words = this.#words;
+    if (Atomics.load(words, Word.begunTurn) !== Atomics.load(words, Word.turn)) return;
+    const done = Atomics.load(words, Word.done);
+    if (done === this.#doneAtCheck) this.#enter("unavailable");
+    this.#doneAtCheck = done;
+  };
+
   #enter(state: "idle" | "unavailable"): void {
     const finish = this.#finish;
-    clearTimeout(this.#timer);
+    clearInterval(this.#timer);
     this.#finish = undefined;
     this.state = state;
     finish?.();

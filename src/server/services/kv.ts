@@ -3,6 +3,8 @@ import type { RowPin } from "../../mvcc/read-view.ts";
 import { copyBriefly, copyBytes } from "../../base/bytes.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
 import type { Steps } from "../../base/steps.ts";
+import { Wait } from "../../base/waits.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { CompactionRequest, CompactionResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import {
@@ -103,13 +105,22 @@ export class KvService {
   }
 
   /** @param startedMs - -1: this one is not timed. */
-  #answerRange(call: UnaryCall, request: RangeRequest, startedMs: number): void {
+  #answerRange(call: UnaryCall, request: RangeRequest, startedMs: number, hasWaited = false): void {
     if (call.cancelled) return;
     if (this.#waitsForConnection(call, request, startedMs)) return;
-    if (request.rangeEnd.length === 0 && this.#answerKey(call, request, startedMs)) return;
+    const outcome = request.rangeEnd.length === 0 && this.#answerKey(call, request, startedMs);
+    if (outcome === true) return;
     request.key = copyBytes(request.key);
     request.rangeEnd = copyBytes(request.rangeEnd);
-    this.#context.attemptInSlices(call, "range", this.#answerInSteps(call, request, startedMs));
+    const context = this.#context;
+    if (outcome === false || hasWaited)
+      return context.attemptInSlices(call, "range", this.#answerInSteps(call, request, startedMs));
+    // One read is nearly always enough, and this costs less than the steps.
+    call.onCancel(() => outcome.release());
+    slicerOf(context.member.platform.clock).after("range", outcome, () => {
+      context.attempt(call, () => this.#answerRange(call, request, startedMs, true));
+      outcome.release();
+    });
   }
 
   #waitsForConnection(call: UnaryCall, request: RangeRequest, startedMs: number): boolean {
@@ -120,15 +131,15 @@ export class KvService {
     return true;
   }
 
-  /** The fast path. @returns false if the request needs {@link #answerInSteps}. */
-  #answerKey(call: UnaryCall, request: RangeRequest, startedMs: number): boolean {
+  /** The fast path. @returns a wait for the row, or false if the request needs {@link #answerInSteps}. */
+  #answerKey(call: UnaryCall, request: RangeRequest, startedMs: number): boolean | Wait {
     const context = this.#context;
     let readMs = -1;
     try {
       context.requireRead(context.callers.of(call), request.key, request.rangeEnd);
       if (startedMs >= 0) readMs = context.member.platform.clock.monotonic();
       const answer = context.member.store.readKey(request);
-      if (answer === undefined) return false;
+      if (answer === undefined || answer instanceof Wait) return answer ?? false;
       respondRange(context, call, answer);
     } catch (error) {
       this.#rangeEnded(startedMs, false, readMs);

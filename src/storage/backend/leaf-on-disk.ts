@@ -4,8 +4,11 @@
  * evict other pages.
  *
  * Rows read for the last time (`RowUse` "last") are read this way from small leaves too. If the cache holds less than
- * is written between two writes of a key, caching each of them would evict a page that is still needed.
+ * is written between two writes of a key, caching each of them would evict a page that is still needed. The same goes
+ * for leaves that a full cache does not admit.
  */
+import { copyBriefly } from "../../base/bytes.ts";
+import { withReadAhead } from "../../base/waits.ts";
 import { bucketElement, elementSize, PageFlag, pageHeaderSize } from "../bbolt/format.ts";
 import type { Tx } from "../bbolt/tx.ts";
 import type { RowUse } from "./bucket.ts";
@@ -13,6 +16,8 @@ import { readRowCounter, rowKeySize, tombstoneKeySize } from "./row-key.ts";
 
 /** A smaller leaf is as fast to read in full. */
 const largePages = 4;
+/** The rest of a run of up to this many pages is read ahead. */
+const smallRunPages = 16;
 
 export class LeafOnDisk {
   readonly #tx: Tx;
@@ -54,9 +59,21 @@ export class LeafOnDisk {
    * @returns undefined if the leaf is small or corrupt and needs the ordinary lookup.
    */
   row(id: number, first: number, main: number, sub: number, use: RowUse): Uint8Array | undefined {
-    if (!this.#find(id, first, main, sub, use === "last" ? 1 : largePages)) return undefined;
+    return withReadAhead(
+      () => this.#row(id, first, main, sub, use),
+      // The search would otherwise wait for one key after the other.
+      (wait) => void (this.#words[3] < smallRunPages && this.#tx.readAhead(wait, id)),
+    );
+  }
+
+  #row(id: number, first: number, main: number, sub: number, use: RowUse): Uint8Array | undefined {
+    const skipsCache = use === "last" || !this.#tx.admitsToCache();
+    if (!this.#find(id, first, main, sub, skipsCache ? 1 : largePages)) return undefined;
     const end = this.#valueAt + this.#valueSize;
-    if (use !== "kept" && end <= this.#head.length) return this.#head.subarray(this.#valueAt, end);
+    if (end <= this.#head.length)
+      return use === "kept"
+        ? copyBriefly(this.#head.subarray(this.#valueAt, end))
+        : this.#head.subarray(this.#valueAt, end);
     const value = this.#memory(this.#valueSize, use !== "kept");
     return this.#tx.readPart(id, this.#valueAt, value) ? value : undefined;
   }

@@ -25,12 +25,6 @@ import { readRowCounter, rowKeySize } from "./row-key.ts";
 const nearPages = 64;
 /** After this many near leaves, the reads are treated as a scan. */
 const scanAfterLeaves = 32;
-/**
- * A reader that has missed the page cache this often probably needs more than the cache holds. From then on only a share of
- * its leaves is cached, and the other rows are read without allocating a page.
- */
-const thrashingAfterMisses = 4096;
-const missesPerAdmission = 16;
 
 export class RowFinder {
   readonly #tx: Tx;
@@ -44,7 +38,6 @@ export class RowFinder {
   /** Branches above every leaf; -1 before the first search. */
   #leafDepth = -1;
   #leafId = 0;
-  #misses = 0;
   /**
    * Count of leaves that were near their predecessor, halved at each one that was not. At most twice
    * {@link scanAfterLeaves}.
@@ -121,7 +114,7 @@ export class RowFinder {
       }
       if (use !== "last") this.#noteLeaf(child);
       const head = scan === undefined ? this.#onDisk.look(child) : undefined;
-      const row = head && this.#onDisk.row(child, first, main, sub, this.#useOnMiss(use));
+      const row = head && this.#onDisk.row(child, first, main, sub, use);
       if (row !== undefined) return row;
       const cached = use === "last" ? this.#tx.cached(child) : undefined;
       page = cached ?? (scan === undefined ? this.#tx.page(child, head) : scan.page(child));
@@ -132,11 +125,6 @@ export class RowFinder {
     this.#leafFirst = first;
     this.#leafNext = next;
     return undefined;
-  }
-
-  #useOnMiss(use: RowUse): RowUse {
-    if (use !== "transient" || ++this.#misses < thrashingAfterMisses) return use;
-    return this.#misses % missesPerAdmission === 0 ? use : "last";
   }
 
   #noteLeaf(id: number): void {

@@ -8,6 +8,7 @@ import { Page } from "./page.ts";
 
 /** Memory overhead of a cached page, in addition to its bytes. */
 const pageOverheadBytes = 400;
+const missesPerAdmission = 16;
 
 export class PageCache {
   readonly #bytesMax: number;
@@ -17,6 +18,7 @@ export class PageCache {
   readonly #emptySlots: number[] = [];
   #hand = 0;
   #bytes = 0;
+  #misses = 0;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
@@ -35,6 +37,14 @@ export class PageCache {
   /** Like `get`, without marking the page as used. */
   peek(id: number): Page | undefined {
     return this.#pages.get(id);
+  }
+
+  /**
+   * Whether to cache a leaf of which one row is read. A full cache takes only a few: a page that is read often gets in soon, and the
+   * others cost no allocation and evict nothing.
+   */
+  admits(): boolean {
+    return this.#bytes < this.#bytesMax * 0.9 || ++this.#misses % missesPerAdmission === 0;
   }
 
   /** Adds a page; one of the same id (whose place in the file was reused) is replaced. */

@@ -270,6 +270,7 @@ export class ReadWait extends Wait {
   #aheadBlocks = 0;
   #resume: (() => void) | undefined;
   #hasBegun = false;
+  #isReleased = false;
 
   constructor(file: StagedFile, position: number, length: number) {
     super();
@@ -292,6 +293,7 @@ export class ReadWait extends Wait {
   }
 
   begin(resume: () => void): void {
+    if (this.#isReleased) return;
     this.#resume = resume;
     if (this.isOver) void Promise.resolve().then(() => this.#notify());
     else if (!this.#hasBegun) this.file.start(this);
@@ -306,6 +308,7 @@ export class ReadWait extends Wait {
   }
 
   release(): void {
+    this.#isReleased = true;
     this.#resume = undefined;
     if (this.#hasBegun) this.file.release(this);
   }

@@ -179,6 +179,11 @@ export class Tx {
     return this.#host.cache.peek(id);
   }
 
+  /** @see PageCache.admits */
+  admitsToCache(): boolean {
+    return this.#host.cache.admits();
+  }
+
   /** Reads raw bytes of a page run, bypassing the cache. @returns false when the file ends before. */
   readPart(id: number, offset: number, target: Uint8Array): boolean {
     return this.#host.reads.readSync(target, id * this.pageSize + offset) === target.length;
