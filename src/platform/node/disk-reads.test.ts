@@ -18,7 +18,7 @@ async function open(): Promise<DiskFile> {
     removeDirectory(directory);
   });
   readThread.start();
-  await eventually(() => expect(readThread.state).toBe("idle"));
+  await eventually("the thread is idle", () => readThread.state === "idle");
   return file;
 }
 
