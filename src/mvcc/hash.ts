@@ -12,6 +12,7 @@
  * cached and returned for exactly those revisions.
  */
 import { assert } from "../base/assert.ts";
+import { emptyBytes } from "../base/bytes.ts";
 import { updateCrc32c } from "../base/crc32c.ts";
 import { runAtOnce, type Steps, type WorkMeter } from "../base/steps.ts";
 import type { Waits } from "../base/waits.ts";
@@ -72,6 +73,16 @@ export class CompactionHashes {
   }
 }
 
+/** Whether a key exists at `revision`. Like etcd, it overlooks one that this revision deleted and then put again. */
+function* keepsAnyKey({ index, ranges }: Core, revision: number): Steps<boolean> {
+  let isFound = false;
+  yield* ranges.scan({ key: emptyBytes, rangeEnd: new Uint8Array(1) }, revision, (slot, main) => {
+    isFound = main < revision || !index.wasDeletedIn(slot, main);
+    return !isFound;
+  });
+  return isFound;
+}
+
 /** HashKV in slices, over the state at its start. */
 export class HashJob {
   readonly #core: Core;
@@ -102,7 +113,7 @@ export class HashJob {
       known?.revision ?? (revision < 0 ? revision : core.readableRevision(revision, core.currentRevision));
     this.#keptRevision = Math.min(this.#revision, this.#compactRevision);
     if (known !== undefined) return;
-    this.#findingKey = core.ranges.hasAnyAt(this.#revision);
+    this.#findingKey = keepsAnyKey(core, this.#revision);
     this.#view = core.rows.pin();
     core.addIndexReader(this.#keptRevision);
   }

@@ -225,6 +225,15 @@ export class KeyIndex {
     return true;
   }
 
+  /** Whether revision `main`, in which the key was put, had deleted it before. */
+  wasDeletedIn(slot: number, main: number): boolean {
+    const page = this.#columns.page(slot);
+    const at = this.#columns.at(slot);
+    const history = page.history[at];
+    const index = this.#pool.lastUpTo(history, main) - (page.main[at] > main ? 1 : 0);
+    return index >= 0 && this.#pool.main(history, index) === main && this.#pool.sub(history, index) >= tombstoneBit;
+  }
+
   /** Whether the key's newest revision is this one. A slot that was given to another key has a later one. */
   isNewest(slot: number, main: number, sub: number): boolean {
     const page = this.#columns.page(slot);

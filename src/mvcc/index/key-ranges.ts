@@ -4,7 +4,6 @@
  * A scan resumes by key, so the index may change between its steps, as long as its revision is not compacted. Counting
  * uses the totals of whole chunks where it can (see sorted-slots.ts): every page of a paginated list reports the count.
  */
-import { emptyBytes } from "../../base/bytes.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
 import type { KeyIndex } from "./key-index.ts";
 import type { OrderPosition } from "./sorted-slots.ts";
@@ -47,11 +46,6 @@ export class KeyRanges {
     const progress = { key, count: 0 };
     while (this.#scanStep(progress, rangeEnd, main, visit)) yield;
     return progress.count;
-  }
-
-  /** Whether any key exists at `main`. */
-  *hasAnyAt(main: number): Steps<boolean> {
-    return (yield* this.scan({ key: emptyBytes, rangeEnd: new Uint8Array(1) }, main, () => false)) > 0;
   }
 
   /** @returns whether keys remain, from `progress.key` on. */
