@@ -67,8 +67,8 @@ export class Backend implements BackendReader {
   readonly #buffers: WriteBuffers;
   readonly #commits: Commits;
   readonly #shrinking: Shrinking;
-  /** The last defragmentation requested; never rejects. */
-  #defragmentation: Promise<void> = Promise.resolve();
+  /** The last requested defragmentation or replacement of the file; never rejects. */
+  #fileChange: Promise<void> = Promise.resolve();
   #closing: Promise<void> | undefined;
   #pins = 0;
 
@@ -298,9 +298,13 @@ export class Backend implements BackendReader {
 
   /** Online defragmentation: copies the data into a new file and switches to it. Rows that are put meanwhile must be the newest. */
   defragment(): Promise<void> {
-    // Serialize concurrent requests.
-    const done = this.#defragmentation.then(() => this.#defragmentNow());
-    this.#defragmentation = done.catch(() => undefined);
+    return this.#changeFile(() => this.#defragmentNow());
+  }
+
+  /** One at a time: a copy of the old file must never be renamed over a file that has replaced it. */
+  #changeFile(change: () => Promise<void>): Promise<void> {
+    const done = this.#fileChange.then(change);
+    this.#fileChange = done.catch(() => undefined);
     return done;
   }
 
@@ -331,14 +335,21 @@ export class Backend implements BackendReader {
    * @throws {CorruptionError} by rejection if the file is not a database, and whatever `prepare` throws. The old file
    *   then stays in use.
    */
-  async replaceBy<T>(
+  replaceBy<T>(
+    path: string,
+    prepare: (reader: BackendReader) => Promise<T>,
+    replaced: (prepared: T) => void,
+  ): Promise<void> {
+    return this.#changeFile(() => this.#replaceNow(path, prepare, replaced));
+  }
+
+  async #replaceNow<T>(
     path: string,
     prepare: (reader: BackendReader) => Promise<T>,
     replaced: (prepared: T) => void,
   ): Promise<void> {
     // An entry that is being applied finishes first.
     if (this.#commits.isPaused) await this.commit();
-    await this.#defragmentation;
     while (this.#commits.activity.kind === "commit") await this.#commits.activity.ended;
     this.#commits.begin({ kind: "replacement" });
     try {
