@@ -17,8 +17,8 @@ import {
   writeFinishedCompact,
   writeScheduledCompact,
 } from "../storage/backend/schema.ts";
-import type { RowPosition, RowVisitor } from "../storage/backend/bucket.ts";
-import { scanRows } from "../storage/backend/scan-bucket.ts";
+import type { PinnedView, RowPosition, RowVisitor } from "../storage/backend/bucket.ts";
+import { type RowScan, scanRows } from "../storage/backend/scan-bucket.ts";
 import type { Core } from "./core.ts";
 import { type CompactionHashes, RowHasher } from "./hash.ts";
 import { PairReader } from "./stored-pair.ts";
@@ -54,6 +54,7 @@ const sliceBytesMax = 256 << 10;
  */
 const batchBytesMax = 2 << 20;
 
+const unpinnedAttemptsMax = 8;
 const rowsCheckedMax = 1_000;
 
 export class Compaction {
@@ -218,11 +219,7 @@ export class Compaction {
       if (this.#counts(job, main, isTombstone, isKept)) this.#hasher.add(main, sub, isTombstone, value);
       return true;
     };
-    yield* scanRows(
-      () => rows,
-      { from: this.#nextRow, to: { main: job.revision + 1, sub: 0 }, mode: "uncached" },
-      visit,
-    );
+    yield* this.#scan({ from: this.#nextRow, to: { main: job.revision + 1, sub: 0 }, mode: "uncached" }, visit);
     for (const { main, sub, isTombstone } of dropped) rows.deleteRow(main, sub, isTombstone);
     this.#core.counters.compactedRows += dropped.length;
     if (isOver) {
@@ -238,6 +235,18 @@ export class Compaction {
     this.#pass("compactBeforeCommitBatch");
     this.#core.commit(() => void this.#pass("compactAfterCommitBatch"));
     return "pause";
+  }
+
+  /** Each commit replaces the root pages, so on a slow disk a scan of the current state might never get past them. */
+  *#scan(scan: RowScan, visit: RowVisitor): Waits<void> {
+    const { rows } = this.#core;
+    let attempts = 0;
+    let view: PinnedView | undefined;
+    try {
+      yield* scanRows(() => (++attempts > unpinnedAttemptsMax ? (view ??= rows.pin()) : rows), scan, visit);
+    } finally {
+      view?.release();
+    }
   }
 
   /** After index compaction, a key's retained row at or below the revision is its oldest. */

@@ -44,6 +44,8 @@ export class FanOut {
   readonly index = new WatchIndex();
   readonly #context: WatchContext;
   readonly #options: FanOutOptions;
+  /** A read of this batch was slow. No further one is awaited, or the delays would add up. */
+  #hasTimedOut = false;
 
   constructor(context: WatchContext, options: FanOutOptions) {
     this.#context = context;
@@ -72,6 +74,7 @@ export class FanOut {
 
   /** Delivers at least one of the revisions `[from, end)`. @returns the first revision that was not delivered. */
   *replay(history: HistoryHold, from: number, end: number): Steps<number> {
+    this.#hasTimedOut = false;
     const batch = new EventBatch(end, (change) => history.previous(change));
     const endsAtLargeRevision = yield* this.#fill(batch, history, from);
     yield* this.#deliver(batch);
@@ -153,8 +156,10 @@ export class FanOut {
       for (;;) {
         const step = read.next();
         if (step.done === true) return step.value;
+        if (this.#hasTimedOut) return undefined;
         yield (limited = this.#context.limit(step.value));
-        if (limited.isOver && !step.value.isOver) return undefined;
+        this.#hasTimedOut = limited.isOver && !step.value.isOver;
+        if (this.#hasTimedOut) return undefined;
       }
     } finally {
       limited?.release();

@@ -191,6 +191,8 @@ describe("while the read of one page hangs", () => {
       await subject.watch({ ...everything, prevKv: true }),
       await subject.watch({ ...stuck, startRevision: 100n }),
     ];
+    // The timeouts of many groups must not add up.
+    for (let at = 0; at < 20; at++) await subject.watch({ ...stuck, rangeEnd: text(`stuck${at}`), prevKv: true });
     const recent = await subject.watch({ key: text("other"), startRevision: 270n });
     const others = [await subject.watch(everything), await subject.watch({ key: text("other"), prevKv: true })];
     const revisions = async (watch: (typeof others)[number], count: number): Promise<number[]> => {

@@ -87,6 +87,15 @@ test("readers of a hung block share one read, and delay no reader of another blo
   expect(requests.filter((first) => first === 7)).toHaveLength(1);
 });
 
+test("a block that is being read ahead together with a hung one is read again when it is needed", async () => {
+  const { scheduler, clock, delay, run, firstByte } = setUp(1 << 20);
+  delay((first, count) => (first <= 12 && 12 < first + count ? 60_000 : 1));
+  await scheduler.run(run(firstByte(10, 4)));
+  const startMs = clock.monotonic();
+  expect(await scheduler.run(run(firstByte(13)))).toBe(13);
+  expect(clock.monotonic() - startMs).toBeLessThan(10);
+});
+
 test("a failed read fails only the readers that need the unreadable block", async () => {
   const { scheduler, delay, run, firstByte } = setUp(1 << 20);
   delay((first, count) => {

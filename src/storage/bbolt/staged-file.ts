@@ -31,6 +31,7 @@ interface Extent {
   /** Undefined once the read has ended. */
   waiting: ReadWait[] | undefined;
   holders: number;
+  readonly isAhead: boolean;
 }
 
 export class StagedFile {
@@ -154,10 +155,10 @@ export class StagedFile {
   /** Makes the wait hold the blocks `[from, to)`, and reads the missing ones. */
   #cover(wait: ReadWait, from: number, to: number, isNeeded: boolean): void {
     for (let block = from; block < to;) {
-      let extent = this.#blocks.get(block);
+      let extent = this.#usable(block, isNeeded);
       if (extent === undefined) {
         let end = block + 1;
-        while (end < to && end - block < extentBlocksMax && !this.#blocks.has(end)) end++;
+        while (end < to && end - block < extentBlocksMax && this.#usable(end, isNeeded) === undefined) end++;
         if (!isNeeded && this.busyBytes + (end - block) * blockBytes > this.#bytesMax) return;
         extent = this.#fetch(block, end - block, isNeeded ? wait : undefined);
       }
@@ -172,9 +173,23 @@ export class StagedFile {
     }
   }
 
+  /** A reader does not wait for read-ahead, which may queue behind hung reads or include a hung block. */
+  #usable(block: number, isNeeded: boolean): Extent | undefined {
+    const extent = this.#blocks.get(block);
+    return isNeeded && extent?.isAhead === true && extent.waiting !== undefined ? undefined : extent;
+  }
+
   /** @param owner - needs every one of the blocks, so an error is its error. Other waits repeat a failed read themselves. */
   #fetch(first: number, count: number, owner: ReadWait | undefined): Extent {
-    const extent: Extent = { first, count, bytes: this.#allocate(count), length: 0, waiting: [], holders: 0 };
+    const extent: Extent = {
+      first,
+      count,
+      bytes: this.#allocate(count),
+      length: 0,
+      waiting: [],
+      holders: 0,
+      isAhead: owner === undefined,
+    };
     for (let block = first; block < first + count; block++) this.#blocks.set(block, extent);
     if (owner !== undefined) this.#neededReads++;
     const { bytes } = extent;
