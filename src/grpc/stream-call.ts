@@ -1,6 +1,6 @@
 /** A server-streaming or bidirectional call. */
 import { assert } from "../base/assert.ts";
-import { copyBytes } from "../base/bytes.ts";
+import { copyBytes, emptyBytes } from "../base/bytes.ts";
 import { frameHeaderSize } from "../http2/frame.ts";
 import { Code } from "../wire/errors.ts";
 import type { BidiHandler, ServerStreamHandler, StreamCall } from "./calls.ts";
@@ -230,6 +230,7 @@ export class ServerStreamServerCall extends StreamingCall {
     }
     this.method.messagesReceived++;
     this.#request = copyBytes(message);
+    this.hold(message.length);
   }
 
   protected override endedByClient(): void {
@@ -238,6 +239,9 @@ export class ServerStreamServerCall extends StreamingCall {
       return;
     }
     super.endedByClient();
-    this.#handler(this, this.#request);
+    const request = this.#request;
+    this.#request = emptyBytes;
+    this.hold(-request.length);
+    if (!this.over) this.#handler(this, request);
   }
 }

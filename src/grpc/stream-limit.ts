@@ -9,8 +9,8 @@ import type { ServerConnection } from "./server-connection.ts";
 const streamBytes = 2048;
 
 /**
- * Evicts the streams above the limit from the connections that have the most, starting with streams that have sent no
- * request. Meanwhile, connections with more than the average open no further streams.
+ * Evicts the streams above the limit: first those that have sent no request, then the newest of the connections that have the most,
+ * down to a common level. Meanwhile, connections with more than the average open no further streams.
  */
 export function* limitStreams(all: Iterable<ServerConnection>, budget: ClientBudget, meter: WorkMeter): Steps<void> {
   const connections = [...all].filter(({ session }) => !session.closing);
@@ -21,10 +21,16 @@ export function* limitStreams(all: Iterable<ServerConnection>, budget: ClientBud
   for (const connection of connections) {
     connection.refusesStreams = connection.session.streamCount >= count / connections.length;
   }
-  for (const { session } of connections) {
-    const streams = excess > 0 ? session.streams.open.all().reverse() : [];
-    for (const sparesRequests of [true, false]) {
-      for (let index = 0; index < streams.length && excess > 0; index++) {
+  for (const sparesRequests of [true, false]) {
+    const level = sparesRequests
+      ? 0
+      : levelFor(
+          connections.map(({ session }) => session.streamCount),
+          excess,
+        );
+    for (const { session } of connections) {
+      const streams = excess > 0 ? session.streams.open.all().reverse() : [];
+      for (let index = 0; index < streams.length - level && excess > 0; index++) {
         const stream = streams[index];
         const isEvicted = !stream.closed && !(sparesRequests && hasRequest(stream));
         if (isEvicted) budget.evict(stream, "streams");
@@ -34,6 +40,18 @@ export function* limitStreams(all: Iterable<ServerConnection>, budget: ClientBud
     }
   }
   for (const connection of connections) connection.refusesStreams = false;
+}
+
+/** The highest level above which the counts add up to `excess`. */
+function levelFor(counts: number[], excess: number): number {
+  counts.sort((a, b) => b - a);
+  let sum = 0;
+  for (const [at, count] of counts.entries()) {
+    sum += count;
+    const level = Math.floor((sum - excess) / (at + 1));
+    if (level >= (counts[at + 1] ?? 0)) return level;
+  }
+  return 0;
 }
 
 function hasRequest(stream: Http2Stream): boolean {

@@ -24,7 +24,7 @@ export class ConnectionBacklog {
     this.#crowdedBytes = Math.min(crowdedBytesMax, budgetBytes / 4);
   }
 
-  /** Watch responses wait. They stop earlier than reads, so that a catch-up does not delay reads. */
+  /** Watch streams with a backlog wait. They stop earlier than reads, so that a catch-up does not delay reads. */
   get isCrowded(): boolean {
     return this.bytes > this.#crowdedBytes;
   }

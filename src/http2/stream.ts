@@ -77,7 +77,7 @@ export abstract class Http2Stream implements Holder {
     const connectionBytes = session.output.takenBytes - this.#takenBytesSeen;
     this.#takenBytesSeen += connectionBytes;
     this.progressBytes = 0;
-    if (this.queuedBytes === 0) return !this.receivedEnd && session.holdsWindow ? Infinity : progressBytes;
+    if (this.queuedBytes === 0) return this.receivedEnd || session.holdsWindow ? Infinity : progressBytes;
     if (this.sendWindow < usefulWindowBytes) return progressBytes;
     // It waits for its turn on the connection, so the connection's progress counts.
     return session.output.blocked || session.sendWindow < usefulWindowBytes ? connectionBytes : Infinity;

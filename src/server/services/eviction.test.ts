@@ -123,6 +123,27 @@ test("half-sent requests are evicted for a watcher that needs their memory", asy
   expect(new Set(ids.map((id) => stalled.status(id)))).toEqual(new Set([Code.Unavailable, undefined]));
 });
 
+test("the request of a server stream is charged until its client has ended it", async () => {
+  const running = await start(32 * MiB);
+  const stream = new TypedStream(running.connect().client, methods.rangeStream);
+  stream.send({ key: Buffer.alloc(MiB, 1) });
+  await pass(running, 500);
+  expect(running.server.budget.bytes).toBeGreaterThanOrEqual(MiB);
+});
+
+test("leaked streams are evicted before the watches of the connection that has the most", async () => {
+  const running = await start(100 * 2048);
+  const { client } = running.connect();
+  for (let count = 0; count < 60; count++) new TypedStream(client, methods.watch).send(watchOf("healthy"));
+  for (let count = 0; count < 8; count++) {
+    const leaking = running.connect().client;
+    for (let streams = 0; streams < 20; streams++) leaking.stream(methods.put.path);
+  }
+  await pass(running, 3_000);
+  expect(running.server.budget.evictions.streams).toBeGreaterThan(100);
+  expect(running.services.hub.streamCount).toBe(60);
+});
+
 const keyCount = 50;
 const value = Buffer.alloc(97_000);
 const all = { key: Buffer.from("k"), rangeEnd: Buffer.from("l") };

@@ -143,7 +143,8 @@ class WatchSession implements WatchSink {
   #admits(bytes: number, backlogBytes: number): boolean {
     const { budget, member } = this.#context;
     const isBulk = member.platform.clock.monotonic() - this.#drainedMs < bulkMs;
-    return !this.#call.isCrowded && budget.admits(bytes, backlogBytes, isBulk);
+    // Reads can keep the connection crowded indefinitely, so a stream may always have one response.
+    return (backlogBytes === 0 || !this.#call.isCrowded) && budget.admits(bytes, backlogBytes, isBulk);
   }
 
   request(bytes: Uint8Array): void {
