@@ -103,6 +103,9 @@ export class PairRun {
   async #restart({ restart }: Restart): Promise<void> {
     await this.#closeStreams();
     await this.#onBoth(async ({ member, session }) => {
+      // A replay makes upstream 3.6 write a transaction that it had rejected (range-checked-by-proposer). Hash forces a commit.
+      if (this.#plan.setup.version === "3.6" && member.program === "upstream")
+        await session.ask(member, "Maintenance/Hash");
       await this.#deployment.stop(member, restart);
       await this.#deployment.launch(member);
       // Which simple tokens survive depends on how much of the WAL is replayed.
