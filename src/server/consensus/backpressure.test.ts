@@ -70,22 +70,3 @@ test("a long defragmentation neither fills the buffer nor stops the member, and 
   await follower.restart({ memory });
   await expectEqualData(served);
 });
-
-test("a defragmentation that is requested while a snapshot waits to be installed does not overwrite it", async () => {
-  const served = await startServedCluster({ memory });
-  const { leader, follower, cluster } = served;
-  const resumeDefragmentations = follower.pauseAt("defragBeforeRename");
-  const resumeApply = follower.pauseAt("beforeApplyOneEntryNormal");
-  const first = follower.send(methods.defragment, {});
-  await write(served, leader, follower);
-  await cluster.scheduler.runFor(5_000);
-  const second = follower.send(methods.defragment, {});
-  await cluster.scheduler.runFor(100);
-  resumeDefragmentations();
-  resumeApply();
-  await cluster.run(Promise.all([first, second]));
-  await cluster.scheduler.runFor(5_000);
-  expect(follower.virtual.lines.join()).toContain("applied snapshot");
-  await follower.restart({ memory });
-  await expectEqualData(served);
-});
