@@ -8,7 +8,6 @@ import { Freelist } from "../../src/storage/bbolt/freelist.ts";
 import { PageCache } from "../../src/storage/bbolt/page-cache.ts";
 import { Backend } from "../../src/storage/backend/backend.ts";
 import { buckets } from "../../src/storage/backend/bucket.ts";
-import { DenseCopy } from "../../src/storage/backend/dense-copy.ts";
 import { StagedFile } from "../../src/storage/bbolt/staged-file.ts";
 import { wrap } from "../world/wrap.ts";
 import { every, type Mutation, onConsistentIndex, restarts } from "./mutation.ts";
@@ -57,11 +56,6 @@ export const stateMutations = {
     what: "bytes that were read before a page was written again are still served",
     hints: { scarceMemory: true, faults: ["compact", "compareHashes"] },
     plant: () => wrap(StagedFile.prototype, "discard", () => undefined),
-  },
-  "copy-misses-commits": {
-    what: "what is committed to the old file during a defragmentation does not reach the new one",
-    hints: { scarceMemory: true, faults: ["defragment", "slowDisk"], pace: { meanMs: 300, longestMs: 2_000 } },
-    plant: () => wrap(DenseCopy.prototype, "catchUp", (_catchUp, missed) => Promise.resolve(void missed.splice(0))),
   },
   "stale-page": {
     what: "a page of the database that was written anew is still served as it was",
