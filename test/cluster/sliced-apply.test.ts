@@ -1,6 +1,7 @@
 /** An entry that takes many iterations to apply is atomic for readers, commits, crashes, shutdown and snapshots. */
 import { expect, test, vi } from "vitest";
 import { runAtOnce } from "../../src/base/steps.ts";
+import { runAtOnce } from "../../src/base/steps.ts";
 import { slicerOf } from "../../src/platform/slicer.ts";
 import type { Member } from "../../src/server/contract/member.ts";
 import { LeaseRevokeRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
@@ -63,7 +64,7 @@ test.each(["deleteRange", "leaseRevoke"] as const)(
     const { cluster, slow, other, before, term } = await halfApplied(kind, "leader");
     expect(observe(slow.member)).toEqual(before);
     const image = await cluster.run(slow.member.backend.snapshot());
-    expect(image.lastRow()).toMatchObject({ main: keyCount + 2, sub: keyCount - 1 });
+    expect(runAtOnce(image.lastRow())).toMatchObject({ main: keyCount + 2, sub: keyCount - 1 });
     image.close();
     await expectToConverge(cluster, slow, other);
     expect(slow.member.raft.term).toBe(term);
