@@ -61,6 +61,10 @@ class HttpOutput implements GatewayOutput {
   }
 
   write(text: string): boolean {
+    // Node.js 26 buffers the chunks that it frames itself, so one framed here would overtake them.
+    if (this.#chunkBytesLeft === 0 && this.#response.chunkedEncoding === true) {
+      this.beginChunk?.(Buffer.byteLength(text));
+    }
     const hasRoom = this.#chunkBytesLeft > 0 ? this.#writeInChunk(text) : this.#response.write(text);
     return hasRoom || this.#response.writableLength < waitingBytesMax;
   }
