@@ -2,6 +2,7 @@
  * Silent corruption combined with repair and recovery. A bit flips in the database file of a running member; then another
  * member needs a copy of the data, or the whole cluster is recovered. No member but the first may ever serve the wrong value.
  */
+import type { VirtualDisk } from "../../src/platform/virtual/disk.ts";
 import { methods } from "../../src/client/methods.ts";
 import { SeededRandom, VirtualClock, VirtualDisk } from "../../src/platform/virtual/index.ts";
 import { flipBit } from "../../test/support/flip-bit.ts";
@@ -125,7 +126,9 @@ class BitFlipRun {
   #check(machines: readonly Machine[]): void {
     for (const { name, member, log } of machines) {
       const wrong =
-        member === undefined ? -1 : this.#values.findIndex((value, number) => get(member, `key-${number}`) !== value);
+        member === undefined
+          ? -1
+          : this.#values.findIndex((value, number) => readValue(member, `key-${number}`) !== value);
       if (member === undefined) this.#violations.push(`${name} does not serve: ${log.lines().slice(-2).join("; ")}`);
       else if (wrong >= 0) this.#violations.push(`${name} serves a wrong value for key-${wrong}`);
     }
@@ -143,5 +146,17 @@ class BitFlipRun {
 
   #disk({ drive }: Machine): VirtualDisk {
     return new VirtualDisk(drive, new VirtualClock(this.#world.scheduler));
+  }
+}
+
+/** The check reads outside of any request, so it may block. */
+function readValue(...args: Parameters<typeof get>): ReturnType<typeof get> {
+  const disk = args[0].platform.disk as VirtualDisk;
+  const { onBlockingRead } = disk;
+  disk.onBlockingRead = undefined;
+  try {
+    return get(...args);
+  } finally {
+    disk.onBlockingRead = onBlockingRead;
   }
 }

@@ -120,7 +120,8 @@ test.skipIf(certificatesMissing !== undefined)("a registry under TLS is trusted 
   const stranger = await start("m1", []);
   found.members.push(stranger);
   expect(await stranger.waitForLine("retry connecting to discovery service")).toBe(true);
-  expect(stranger.lines.join("\n")).toMatch(/x509|certificate/);
+  // An attempt may time out before its handshake has failed.
+  await expect.poll(() => stranger.lines.join("\n"), { timeout: 60_000 }).toMatch(/x509|certificate/);
   const known = await start(
     "m2",
     files.map((flag) => flag.replace("--", "--discovery-")),

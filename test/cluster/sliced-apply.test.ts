@@ -1,7 +1,6 @@
 /** An entry that takes many iterations to apply is atomic for readers, commits, crashes, shutdown and snapshots. */
 import { expect, test, vi } from "vitest";
 import { runAtOnce } from "../../src/base/steps.ts";
-import { runAtOnce } from "../../src/base/steps.ts";
 import { slicerOf } from "../../src/platform/slicer.ts";
 import type { Member } from "../../src/server/contract/member.ts";
 import { LeaseRevokeRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
