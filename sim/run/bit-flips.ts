@@ -2,7 +2,6 @@
  * Silent corruption combined with repair and recovery. A bit flips in the database file of a running member; then another
  * member needs a copy of the data, or the whole cluster is recovered. No member but the first may ever serve the wrong value.
  */
-import type { VirtualDisk } from "../../src/platform/virtual/disk.ts";
 import { methods } from "../../src/client/methods.ts";
 import { SeededRandom, VirtualClock, VirtualDisk } from "../../src/platform/virtual/index.ts";
 import { flipBit } from "../../test/support/flip-bit.ts";
