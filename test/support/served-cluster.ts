@@ -77,6 +77,15 @@ export class ServedMember {
     return call(this.#client, method, fields, token === undefined ? {} : { metadata: { token } });
   }
 
+  /** As {@link send}, and cancels the request when `signal` aborts. */
+  sendUntil<Request extends object, Response>(
+    signal: AbortSignal,
+    method: Method<Request, Response>,
+    fields: object,
+  ): Promise<Response> {
+    return call(this.#client, method, fields, { signal });
+  }
+
   call<Request extends object, Response>(
     method: Method<Request, Response>,
     fields: object,

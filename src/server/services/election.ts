@@ -17,12 +17,11 @@ import {
 import type { KeyValue } from "../../wire/hot/types.ts";
 import { saturate } from "../../wire/hot/words.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
-import type { IdentifiedCall } from "./callers.ts";
-import { CallerGone, createRevisionIs, LocalClient, put, type RecipeCall } from "./local-client.ts";
+import { createRevisionIs, LocalClient, put, type RecipeCall } from "./local-client.ts";
 import { failRecipe, recipe } from "./concurrency-handler.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
-import { confirmPresent, enter, firstOf, leave, queuePrefix, waitForTurn } from "./wait-queue.ts";
+import { enter, firstOf, queuePrefix, waitForTurn } from "./wait-queue.ts";
 
 const sessionTtlSeconds = 60;
 
@@ -63,7 +62,7 @@ export class ElectionService {
     });
   }
 
-  #clientOf(call: IdentifiedCall): LocalClient {
+  #clientOf(call: UnaryCall | StreamCall): LocalClient {
     return new LocalClient(this.#context, this.#hub, call);
   }
 
@@ -82,13 +81,7 @@ export class ElectionService {
     if (place.existing !== undefined && !equalBytes(place.existing.value, value)) {
       await this.#proclaimAs(client, leader, value);
     }
-    try {
-      await waitForTurn(client, prefix, place.createRevision, waiting(call));
-    } catch (error) {
-      if (error instanceof CallerGone) await leave(client, place.key);
-      throw error;
-    }
-    if ((await confirmPresent(client, place)) === undefined) throw new EtcdError("electionNotLeader");
+    if ((await waitForTurn(client, prefix, place, call)) === undefined) throw new EtcdError("electionNotLeader");
     return { header: this.#context.coldHeader(place.revision), leader };
   }
 
@@ -112,9 +105,7 @@ export class ElectionService {
 
   async #resign({ leader }: ResignRequest, call: UnaryCall): Promise<ResignResponse> {
     if (leader === undefined) throw new EtcdError("electionMissingLeader");
-    const { key, rev } = leader;
-    const remove = { kind: "deleteRange", deleteRange: { key, rangeEnd: new Uint8Array(0), prevKv: false } } as const;
-    const { revision } = await this.#clientOf(call).txn([createRevisionIs(key, saturate(rev))], [remove]);
+    const { revision } = await this.#clientOf(call).deleteIfCreatedAt(leader.key, saturate(leader.rev));
     return { header: this.#context.coldHeader(revision) };
   }
 
@@ -139,15 +130,6 @@ export class ElectionService {
       failRecipe(call, error);
     }
   }
-}
-
-function waiting(call: UnaryCall): RecipeCall {
-  return {
-    get cancelled() {
-      return call.cancelled;
-    },
-    onOver: (callback) => call.onCancel(callback),
-  };
 }
 
 /** A stream ends once; the recipe waits many times. */

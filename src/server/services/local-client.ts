@@ -24,9 +24,10 @@ import {
   type RangeRequest,
   type RequestOp,
   type ResponseOp,
+  type TxnRequest,
 } from "../../wire/hot/types.ts";
 import type { ApplyResult, DeleteRangeResult, LeaseGrantResult, TxnResult } from "../contract/apply-result.ts";
-import type { Member, ProposalCallback } from "../contract/member.ts";
+import type { Member, ProposalCallback, RequestOwner } from "../contract/member.ts";
 import type { IdentifiedCall } from "./callers.ts";
 import type { ServiceContext } from "./service-context.ts";
 
@@ -48,22 +49,31 @@ export class LocalClient {
   readonly #context: ServiceContext;
   readonly #member: Member;
   readonly #hub: WatchHub;
-  readonly #call: IdentifiedCall;
+  readonly #call: IdentifiedCall & RequestOwner;
 
-  /** @param call - in whose name everything is asked: its token is looked at with every request. */
-  constructor(context: ServiceContext, hub: WatchHub, call: IdentifiedCall) {
+  /** @param call - its token is checked with every request. Cancelling it drops queued requests, except deletions. */
+  constructor(context: ServiceContext, hub: WatchHub, call: IdentifiedCall & RequestOwner) {
     this.#context = context;
     this.#member = context.member;
     this.#hub = hub;
     this.#call = call;
   }
 
-  async txn(compare: Compare[], success: RequestOp[], failure: RequestOp[] = []): Promise<TxnOutcome> {
-    if (compare.some(({ key }) => key.length === 0)) throw new EtcdError("recipeEmptyKey");
-    const request = { compare, success, failure };
+  txn(compare: Compare[], success: RequestOp[], failure: RequestOp[] = []): Promise<TxnOutcome> {
+    return this.#txn({ compare, success, failure }, this.#call);
+  }
+
+  /** Leaves a key alone that was deleted and created again. */
+  deleteIfCreatedAt(key: Uint8Array, createRevision: number): Promise<TxnOutcome> {
+    const remove: RequestOp = { kind: "deleteRange", deleteRange: { key, rangeEnd: emptyBytes, prevKv: false } };
+    return this.#txn({ compare: [createRevisionIs(key, createRevision)], success: [remove], failure: [] });
+  }
+
+  async #txn(request: TxnRequest, owner?: RequestOwner): Promise<TxnOutcome> {
+    if (request.compare.some(({ key }) => key.length === 0)) throw new EtcdError("recipeEmptyKey");
     const slicer = slicerOf(this.#member.platform.clock);
     const { revision, response, pin } = await resultOf<TxnResult>((callback, reject) => {
-      const steps = this.#context.proposer.proposeTxn(this.#call, encodeTxnRequest(request), request, callback);
+      const steps = this.#context.proposer.proposeTxn(this.#call, encodeTxnRequest(request), request, callback, owner);
       slicer.start("txn", steps, () => undefined, reject);
     });
     if (pin === undefined) return { revision, ...response };
@@ -89,7 +99,7 @@ export class LocalClient {
 
   /** A linearizable read; owned pairs and the store's revision. */
   async range(request: RangeRequest): Promise<{ kvs: KeyValue[]; revision: number }> {
-    await promised((done) => this.#member.readIndex(done));
+    await promised((done) => this.#member.readIndex(done, this.#call));
     this.#member.auth.requireRead(this.#context.callers.of(this.#call), request.key, request.rangeEnd);
     const { store, platform } = this.#member;
     const { response, revision } = await slicerOf(platform.clock).run("range", store.rangeInSteps(request, Infinity));

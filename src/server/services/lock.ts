@@ -4,11 +4,11 @@ import type { UnaryCall } from "../../grpc/calls.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { LockRequest, LockResponse, UnlockRequest, UnlockResponse } from "../../wire/gen/v3lockpb/v3lock.ts";
-import { CallerGone, LocalClient } from "./local-client.ts";
+import { LocalClient } from "./local-client.ts";
 import { recipe } from "./concurrency-handler.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
-import { confirmPresent, enter, leave, queuePrefix, waitForTurn } from "./wait-queue.ts";
+import { enter, queuePrefix, waitForTurn } from "./wait-queue.ts";
 
 /** TTL of the lease that is granted for a lock request without one. It is never renewed. */
 const sessionTtlSeconds = 60;
@@ -38,20 +38,7 @@ export class LockService {
     const prefix = queuePrefix(name);
     const session = lease === 0n ? await client.grant(sessionTtlSeconds) : lease;
     const place = await enter(client, prefix, { lease: session, value: emptyBytes });
-    const isFirst = place.first === undefined || place.first.createRevision === place.createRevision;
-    if (isFirst) return { header: this.#context.coldHeader(place.revision), key: place.key };
-    try {
-      await waitForTurn(client, prefix, place.createRevision, {
-        get cancelled() {
-          return call.cancelled;
-        },
-        onOver: (callback) => call.onCancel(callback),
-      });
-    } catch (error) {
-      if (error instanceof CallerGone) await leave(client, place.key);
-      throw error;
-    }
-    const revision = await confirmPresent(client, place);
+    const revision = await waitForTurn(client, prefix, place, call);
     if (revision === undefined) throw new EtcdError("mutexSessionExpired");
     return { header: this.#context.coldHeader(revision), key: place.key };
   }

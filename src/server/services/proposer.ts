@@ -54,7 +54,7 @@ export class Proposer {
     owner?: RequestOwner,
   ): void {
     const caller = this.#callers.ofProposal(call);
-    if (this.#peersMaySkipChecks) this.#checkAndPropose(call, kind, request, callback);
+    if (this.#peersMaySkipChecks) this.#checkAndPropose(call, kind, request, callback, owner);
     else this.#member.propose(kind, request, callback, caller, owner);
   }
 
@@ -89,7 +89,7 @@ export class Proposer {
     if (!this.#peersMaySkipChecks && isGuarded && (yield* this.#permitsTopRanges(caller, txn))) {
       this.#member.propose("txn", request, respond, caller, owner);
     } else {
-      this.#checkAndPropose(call, "txn", request, respond);
+      this.#checkAndPropose(call, "txn", request, respond, owner);
     }
   }
 
@@ -144,7 +144,13 @@ export class Proposer {
     }
   }
 
-  #checkAndPropose(call: IdentifiedCall, kind: RequestKind, borrowed: Uint8Array, callback: ProposalCallback): void {
+  #checkAndPropose(
+    call: IdentifiedCall,
+    kind: RequestKind,
+    borrowed: Uint8Array,
+    callback: ProposalCallback,
+    owner: RequestOwner | undefined,
+  ): void {
     const member = this.#member;
     if (borrowed.length > member.config.maxRequestBytes) return fail(callback, new EtcdError("requestTooLarge"));
     if (this.#waitingBytes > waitingBytesMax) return fail(callback, new EtcdError("tooManyRequests"));
@@ -156,12 +162,12 @@ export class Proposer {
     };
     const accepted = (caller: Caller): void => {
       this.#waitingBytes -= request.length;
-      member.propose(kind, request, callback, caller);
+      member.propose(kind, request, callback, caller, owner);
     };
     member.readIndex((error) => {
       if (error !== undefined) rejected(error);
       else this.#slicer.start("request check", this.#check(call, kind, request), accepted, rejected);
-    });
+    }, owner);
   }
 
   /** The checks of applying, top-level ranges included. @returns the caller. @throws {EtcdError} */

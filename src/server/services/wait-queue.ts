@@ -5,6 +5,8 @@
  * @see etcd client/v3/concurrency/{mutex,election,key}.go
  */
 import { prefixEnd } from "../../base/bytes.ts";
+import type { UnaryCall } from "../../grpc/calls.ts";
+import { EtcdError } from "../../wire/errors.ts";
 import { SortOrder, SortTarget, type KeyValue } from "../../wire/hot/types.ts";
 import {
   CallerGone,
@@ -23,6 +25,8 @@ export interface Waiter {
   readonly revision: number;
   /** The waiter's existing pair, if it was already in the queue. */
   readonly existing: KeyValue | undefined;
+  /** No waiter preceded it at `revision`. */
+  readonly isFirst: boolean;
 }
 
 /** `name/`: the prefix of the waiters' keys. */
@@ -45,7 +49,7 @@ export async function enter(
   client: LocalClient,
   prefix: Uint8Array,
   { lease, value }: { lease: bigint; value: Uint8Array },
-): Promise<Waiter & { readonly first: KeyValue | undefined }> {
+): Promise<Waiter> {
   const key = Buffer.concat([prefix, Buffer.from(BigInt.asUintN(64, lease).toString(16))]);
   const first = get(firstOf(prefix));
   const answer = await client.txn(
@@ -54,21 +58,46 @@ export async function enter(
     [get(rangeOf(key)), first],
   );
   const existing = answer.succeeded ? undefined : pairsOf(answer.responses[0])[0];
-  return {
-    key,
-    createRevision: existing?.createRevision ?? answer.revision,
-    revision: answer.revision,
-    existing,
-    first: pairsOf(answer.responses[1])[0],
-  };
+  const createRevision = existing?.createRevision ?? answer.revision;
+  const isFirst = pairsOf(answer.responses[1]).every((kv) => kv.createRevision === createRevision);
+  return { key, createRevision, revision: answer.revision, existing, isFirst };
 }
 
 /**
- * Waits until no waiter precedes `createRevision`.
+ * Waits until the waiter is first. If the wait fails or is cancelled, the waiter leaves the queue, because it would otherwise
+ * acquire without its client knowing. One that entered as the first never leaves: another call with its lease may have succeeded.
  *
- * @throws {CallerGone}
+ * @returns a revision at which it is first; undefined if its key was deleted meanwhile.
  */
 export async function waitForTurn(
+  client: LocalClient,
+  prefix: Uint8Array,
+  { key, createRevision, revision, existing, isFirst }: Waiter,
+  call: UnaryCall,
+): Promise<number | undefined> {
+  if (isFirst) return revision;
+  // The key is that of the client's retry, which overtook this call.
+  if (call.cancelled && existing !== undefined) throw new CallerGone();
+  try {
+    await waitForPredecessors(client, prefix, createRevision, {
+      get cancelled() {
+        return call.cancelled;
+      },
+      onOver: (callback) => call.onCancel(callback),
+    });
+    const read = await client.range(rangeOf(key));
+    if (call.cancelled) throw new CallerGone();
+    return read.kvs[0]?.createRevision === createRevision ? read.revision : undefined;
+  } catch (error) {
+    // Awaited, so that a client's retry comes after it. If it fails, the key ends with its lease.
+    await client.deleteIfCreatedAt(key, createRevision).catch((failure: unknown) => {
+      if (!(failure instanceof EtcdError)) throw failure;
+    });
+    throw error;
+  }
+}
+
+async function waitForPredecessors(
   client: LocalClient,
   prefix: Uint8Array,
   createRevision: number,
@@ -88,18 +117,4 @@ export async function waitForTurn(
     if (createRevision <= 1 || kvs.length === 0) return;
     await client.waitForChange({ key: kvs[0].key, rangeEnd: new Uint8Array(0) }, revision + 1, call);
   }
-}
-
-/** Leaves the queue. */
-export async function leave(client: LocalClient, key: Uint8Array): Promise<void> {
-  await client.delete(key);
-}
-
-/** The revision of a linearizable read that finds the waiter's key; undefined if its lease has ended meanwhile. */
-export async function confirmPresent(
-  client: LocalClient,
-  { key, createRevision }: Waiter,
-): Promise<number | undefined> {
-  const { kvs, revision } = await client.range(rangeOf(key));
-  return kvs[0]?.createRevision === createRevision ? revision : undefined;
 }

@@ -1,0 +1,94 @@
+/** A Lock or Campaign that is cancelled or fails neither acquires nor deletes the key of another call. */
+import { describe, expect, test, vi } from "vitest";
+import { outcomeOf, type ServedCluster, startServedCluster } from "../../../test/support/served-cluster.ts";
+import { type Method, methods } from "../../client/methods.ts";
+import { EtcdError } from "../../wire/errors.ts";
+import { CampaignRequest, CampaignResponse } from "../../wire/gen/v3electionpb/v3election.ts";
+import { LockRequest, LockResponse } from "../../wire/gen/v3lockpb/v3lock.ts";
+
+const name = Buffer.from("q");
+const keyOf = (lease: number): { key: Buffer } => ({ key: Buffer.from(`q/${lease}`) });
+
+async function start(): Promise<ServedCluster> {
+  const served = await startServedCluster();
+  for (const ID of [1n, 2n]) await served.leader.call(methods.leaseGrant, { ID, TTL: 600n });
+  return served;
+}
+
+async function queueOf({ cluster, leader }: ServedCluster): Promise<bigint[]> {
+  await cluster.scheduler.runFor(3000);
+  const { kvs } = await leader.call(methods.range, { key: Buffer.from("q/"), rangeEnd: Buffer.from("q0") });
+  return kvs.map(({ lease }) => lease);
+}
+
+describe.each([
+  { path: "/v3lockpb.Lock/Lock", request: LockRequest, response: LockResponse },
+  { path: "/v3electionpb.Election/Campaign", request: CampaignRequest, response: CampaignResponse },
+])("$path", (codecs) => {
+  const acquire = { ...codecs, repeatable: false } as unknown as Method<object, unknown>;
+
+  test("cancelled while the member has no leader is never proposed", async () => {
+    const served = await start();
+    const { cluster, leader, follower, other } = served;
+    for (const peer of [leader, other]) cluster.internet.cut(follower.virtual.host, peer.virtual.host);
+    await cluster.scheduler.runUntil(() => follower.member.raft.leaderId === 0n);
+    const controller = new AbortController();
+    void outcomeOf(follower.sendUntil(controller.signal, acquire, { name, lease: 1n }));
+    await cluster.scheduler.runFor(100);
+    controller.abort();
+    await cluster.scheduler.runFor(300);
+    cluster.internet.healAll();
+    await cluster.leader();
+    expect(await queueOf(served)).toEqual([]);
+  });
+
+  test.each([
+    ["holds", [2n]],
+    ["waits", [1n, 2n]],
+  ])("cancelled and overtaken by a retry that %s keeps the retry's key", async (_, leases) => {
+    const served = await start();
+    const { cluster, leader, follower } = served;
+    const resume = follower.pauseApply();
+    for (const lease of leases) {
+      void outcomeOf(leader.send(acquire, { name, lease }));
+      await cluster.scheduler.runFor(100);
+    }
+    const controller = new AbortController();
+    void outcomeOf(follower.sendUntil(controller.signal, acquire, { name, lease: 2n }));
+    await cluster.scheduler.runFor(100);
+    controller.abort();
+    await cluster.scheduler.runFor(100);
+    resume();
+    expect(await queueOf(served)).toEqual(leases);
+  });
+
+  test("cancelled after its key was deleted and created again keeps the new key", async () => {
+    const served = await start();
+    const { cluster, leader, follower } = served;
+    await leader.call(acquire, { name, lease: 1n });
+    const controller = new AbortController();
+    void outcomeOf(follower.sendUntil(controller.signal, acquire, { name, lease: 2n }));
+    await cluster.scheduler.runFor(100);
+    await leader.call(methods.deleteRange, keyOf(2));
+    void outcomeOf(leader.send(acquire, { name, lease: 2n }));
+    await cluster.scheduler.runFor(100);
+    controller.abort();
+    expect(await queueOf(served)).toEqual([1n, 2n]);
+  });
+
+  test.each([1, 2])("failing at read %i after its predecessor's release leaves the queue", async (failing) => {
+    const served = await start();
+    const { cluster, leader, follower } = served;
+    await leader.call(acquire, { name, lease: 1n });
+    const waiting = outcomeOf(follower.send(acquire, { name, lease: 2n }));
+    await cluster.scheduler.runFor(100);
+    const readIndex = follower.member.readIndex.bind(follower.member);
+    let reads = 0;
+    vi.spyOn(follower.member, "readIndex").mockImplementation((callback) =>
+      ++reads === failing ? callback(new EtcdError("timeout")) : readIndex(callback),
+    );
+    await leader.call(methods.deleteRange, keyOf(1));
+    expect(await cluster.run(waiting)).toBe("request timed out");
+    expect(await queueOf(served)).toEqual([]);
+  });
+});
