@@ -95,6 +95,19 @@ test("a snapshot that is asked for while another one is saved follows it, also w
   snapshotter.stop();
 });
 
+test("a forced snapshot is saved at an index at which the log was already compacted", async () => {
+  const { snapshotter, storage, apply, snapshots } = snapshotterOver(1);
+  snapshotter.force();
+  apply(1);
+  snapshotter.force();
+  apply(1_000);
+  expect(storage.snapshot().metadata.index).toBe(1_001);
+  await snapshotter.settled();
+  await snapshotter.settled();
+  expect(snapshots()).toBe(2);
+  snapshotter.stop();
+});
+
 test("small entries are kept by their number", async () => {
   const { snapshotter, storage, apply, snapshots } = snapshotterOver(100);
   apply(9_999);

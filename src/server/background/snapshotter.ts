@@ -126,7 +126,11 @@ export class Snapshotter {
       appendedBytes - this.#memoryBytes > raftLogBytes * MEMORY_CUT_SHARE && appliedIndex > this.#memoryIndex;
     if (!toDisk && !isMuch && appliedIndex - this.#memoryIndex < MEMORY_CUT_ENTRIES) return;
     this.#memoryBytes = appendedBytes;
-    const snapshot = storage.createSnapshot(appliedIndex, applied.confState, membership.toOldStore());
+    // The log may have been compacted at this index while the previous snapshot was being saved.
+    const isTaken = appliedIndex === this.#memoryIndex;
+    const snapshot = isTaken
+      ? storage.snapshot()
+      : storage.createSnapshot(appliedIndex, applied.confState, membership.toOldStore());
     this.#memoryIndex = appliedIndex;
     this.#cutMemory(appliedIndex, raftLogBytes);
     if (!toDisk) return;
