@@ -45,6 +45,8 @@ interface Link {
   failedAtMs: number;
   /** Number of checks begun. A scheduled check is skipped if another has begun since. */
   checks: number;
+  /** The current request to the peer. Abandoning it yields no verdict. */
+  attempt: { readonly startedMs: number; readonly abandon: () => void } | undefined;
   queue: { readonly message: Message; readonly isIncoming: boolean }[];
   queuedBytes: number;
 }
@@ -84,6 +86,11 @@ export class PeerGate {
     const link = this.#linkOf(peerId);
     this.close(peerId);
     link.isRunning = true;
+    // A check that began during a partition would otherwise delay the peer until its request times out.
+    if (link.attempt !== undefined && this.#parts.clock.monotonic() - link.attempt.startedMs >= RETRY_MS) {
+      link.attempt.abandon();
+      this.#release(link, false);
+    }
     void this.#check(peerId, link);
   }
 
@@ -114,6 +121,7 @@ export class PeerGate {
         isRunning: false,
         failedAtMs: -Infinity,
         checks: 0,
+        attempt: undefined,
         queue: [],
         queuedBytes: 0,
       };
@@ -124,7 +132,7 @@ export class PeerGate {
 
   async #check(peerId: bigint, link: Link, retryMs = RETRY_MS): Promise<void> {
     if (link.isChecking) return;
-    const { clock, after, check, release } = this.#parts;
+    const { clock, after, check } = this.#parts;
     let admission: Admission;
     link.isChecking = true;
     const checks = ++link.checks;
@@ -132,9 +140,13 @@ export class PeerGate {
     do {
       const { isRunning, state } = link;
       link.isRunning = false;
-      admission = await check({ peerId, isRunning, wasIsolated: state === "isolated" });
+      admission = await new Promise<Admission>((resolve, reject) => {
+        link.attempt = { startedMs: clock.monotonic(), abandon: () => resolve("unreachable") };
+        check({ peerId, isRunning, wasIsolated: state === "isolated" }).then(resolve, reject);
+      });
       if (state !== "isolated" && link.state === "isolated") admission = "isolated";
     } while (admission === "unreachable" && link.isRunning);
+    link.attempt = undefined;
     link.isChecking = false;
     link.isRunning = false;
     if (admission === "unreachable") link.failedAtMs = clock.monotonic();
@@ -145,7 +157,11 @@ export class PeerGate {
         if (link.checks === checks) void this.#check(peerId, link, Math.min(2 * retryMs, RECHECK_MS_MAX));
       });
     }
+    this.#release(link, admission === "open");
+  }
+
+  #release(link: Link, isAdmitted: boolean): void {
     link.queuedBytes = 0;
-    for (const { message, isIncoming } of link.queue.splice(0)) release(message, isIncoming, admission === "open");
+    for (const { message, isIncoming } of link.queue.splice(0)) this.#parts.release(message, isIncoming, isAdmitted);
   }
 }
