@@ -99,6 +99,10 @@ async function alter({ dataDir }: ClusterMember): Promise<void> {
   db.close();
 }
 
+function countLines({ lines }: ClusterMember, text: string): number {
+  return lines.filter((line) => line.includes(text)).length;
+}
+
 interface Scene {
   readonly kinds: readonly Kind[];
   readonly flags: readonly string[];
@@ -112,7 +116,8 @@ async function alteredCluster({
   isLeaderAltered,
 }: Scene): Promise<{ leader: ClusterMember; altered: ClusterMember }> {
   cluster = await TestCluster.found(kinds.map(commandOf), flags);
-  const [leader, follower] = cluster.members;
+  const { members } = cluster;
+  const [leader, follower] = members;
   const altered = isLeaderAltered ? leader : follower;
   await withClient(leader.endpoint, async (client) => {
     const caller = patient(client);
@@ -120,6 +125,10 @@ async function alteredCluster({
     for (let index = 0; index < 10; index++) await put(caller, `k/${index}`, "right");
   });
   await cluster.hashes();
+  // A difference in the first comparison with an upstream peer counts as another history, and the peer is isolated.
+  await eventually("the first comparisons have ended", () =>
+    members.every((member) => countLines(member, "started comparing") === countLines(member, "stopped comparing")),
+  );
   await altered.stop();
   await alter(altered);
   await cluster.start(altered, commandOf(kinds[isLeaderAltered ? 0 : 1]));

@@ -301,6 +301,7 @@ export class HistoryCheck {
       });
     const pending = { mayLackOwnHistory, resetBackoff };
     this.#pending.set(peerId, pending);
+    this.#logger.info("started comparing the data of a peer", { "remote-peer-id": formatId(peerId) });
     for (;;) {
       await pause();
       // While requests are withheld, an attempt needs no hash, and a long delay would be an outage.
@@ -320,6 +321,7 @@ export class HistoryCheck {
       }
     }
     this.#pending.delete(peerId);
+    this.#logger.info("stopped comparing the data of a peer", { "remote-peer-id": formatId(peerId) });
   }
 
   /** The peer has a different history. If this member served in it too, the local cluster may be the second one. */
