@@ -9,7 +9,11 @@ import { NodeNetwork } from "../../src/platform/node/network.ts";
 import type { CertificateCase } from "./certificate-matrix.ts";
 
 const network = new NodeNetwork();
-const log = { warn() {} } as unknown as Logger;
+
+/** Dials with one logger share their last usable files, so an unusable CA file would be replaced by the previous case's. */
+function newLogger(): Logger {
+  return { warn() {} } as unknown as Logger;
+}
 
 /** @param folder - has `server.crt` and `server.key`. @returns why the certificate is refused; empty when it is taken. */
 export async function handshakeWith(each: CertificateCase, folder: string): Promise<string> {
@@ -35,7 +39,7 @@ async function dial({ host }: CertificateCase, caFile: string, shown: SecureCont
   server.on("secureConnection", (socket) => socket.on("error", () => undefined));
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const { port } = server.address() as AddressInfo;
-  const tls = { caFile, serverName: host, verifiesServer: true, alpn: [], log };
+  const tls = { caFile, serverName: host, verifiesServer: true, alpn: [], log: newLogger() };
   try {
     const connection = await network.connect({ host: "127.0.0.1", port }, { timeoutMs: 10_000, tls });
     connection.destroy();
@@ -61,7 +65,7 @@ async function listen(
         requiresClientCertificate: true,
         checksClientAddress: role === "peer",
         offersHttp2: true,
-        log,
+        log: newLogger(),
         rejected: (_remote: unknown, error: Error) => resolve(error.message),
       };
       const accepted = network.listen(
