@@ -109,4 +109,5 @@ export const withUpstreamEtcdctl: readonly string[] = [
   "TestCtlV3AuthCertCNWithWithConcurrentOperation",
   "TestCtlV3AuthFromKeyPerm",
   "TestEtcdHealthyWithTinySnapshotCatchupEntries",
+  "TestV3LearnerMetricRecover",
 ];
