@@ -145,6 +145,7 @@ test("each pipelined response is closed once when the client leaves", async () =
   await eventually("all are served", () => openResponses === 3);
   caller.leave();
   await eventually("the connection is closed", () => caller.isCutOff() && openResponses <= 0);
+  await new Promise(setImmediate);
   expect(openResponses).toBe(0);
 });
 
