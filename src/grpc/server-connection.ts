@@ -118,6 +118,7 @@ export class ServerConnection implements SessionOwner {
       sharedSending: shared.sending,
       inputBudget: shared.inputBudget,
     });
+    if (connection.slot !== undefined) connection.slot.hasRequests = () => this.session.streamCount > 0;
   }
 
   // ---- For the calls ---------------------------------------------------------------------------------------------

@@ -61,9 +61,14 @@ export class ConnectionHolder implements Holder {
     this.responses.set(response, objectBytes + (headBytes > unchargedHeadBytesMax ? headBytes : 0));
   }
 
-  takeProgress(): number {
+  /** The bytes that the client has sent and taken. */
+  get transferredBytes(): number {
     const { bytesRead = 0, bytesWritten = 0, writableLength } = this.#socket;
-    const bytes = bytesRead + bytesWritten - writableLength - this.#transferredBytesSeen;
+    return bytesRead + bytesWritten - writableLength;
+  }
+
+  takeProgress(): number {
+    const bytes = this.transferredBytes - this.#transferredBytesSeen;
     this.#transferredBytesSeen += bytes;
     return bytes;
   }

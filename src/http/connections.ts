@@ -27,7 +27,7 @@ interface Place {
    * When the head that is awaited began; undefined while a request is in flight or nothing of the next one has come.
    */
   awaitingSinceMs: number | undefined;
-  /** What had been read at the last check. */
+  /** The bytes that the client had sent and taken at the last check. */
   checkedBytes: number;
 }
 
@@ -59,7 +59,9 @@ export class HttpConnections {
       return;
     }
     const holder = new ConnectionHolder(socket);
-    this.#places.set(socket, { holder, slot, awaitingSinceMs, checkedBytes: 0 });
+    const place = { holder, slot, awaitingSinceMs, checkedBytes: 0 };
+    this.#places.set(socket, place);
+    if (slot !== undefined) slot.hasRequests = () => isBusy(place);
     this.budget?.update(holder);
     socket.once("close", () => this.#remove(socket, holder));
     const periodMs = Math.min(checkPeriodMaxMs, this.#headTimeoutMs / checksPerTimeout);
@@ -123,14 +125,15 @@ export class HttpConnections {
     const nowMs = this.#clock.monotonic();
     for (const [socket, place] of this.#places) {
       this.budget?.update(place.holder);
+      const { transferredBytes } = place.holder;
       if (isBusy(place)) {
-        if (bytesRead(socket) > place.checkedBytes) place.slot?.touch();
+        if (transferredBytes > place.checkedBytes) place.slot?.touch();
       } else if (place.awaitingSinceMs === undefined) {
         if (place.holder.partialHeadBytes > 0) place.awaitingSinceMs = nowMs;
       } else if (nowMs - place.awaitingSinceMs > this.#headTimeoutMs) {
         socket.destroy();
       }
-      place.checkedBytes = bytesRead(socket);
+      place.checkedBytes = transferredBytes;
     }
   }
 }

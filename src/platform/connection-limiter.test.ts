@@ -75,3 +75,16 @@ test("an exempt connection is never evicted", () => {
   clock.advance(3_600_000);
   expect([take("a"), take("b")]).toEqual([undefined, undefined]);
 });
+
+test("a quiet watch is evicted only when no inactive connection is without requests", () => {
+  const { clock, evicted, take, fill } = limiterOf(4);
+  fill("a", 2);
+  take("a", "watch")!.hasRequests = () => true;
+  clock.advance(5000);
+  take("a", "leaked");
+  clock.advance(1000);
+  take("a");
+  expect(evicted).toEqual(["leaked"]);
+  take("a");
+  expect(evicted).toEqual(["leaked", "watch"]);
+});

@@ -30,6 +30,8 @@ export class ConnectionSlot {
   close: () => void;
   /** Set for connections whose number has another bound, and that receive nothing while they work. */
   isExempt = false;
+  /** Whether a request is in progress, such as a watch. The owner of the socket replaces it if it can tell. */
+  hasRequests: () => boolean = () => false;
   activeMs: number;
   /** Returns the slot. Further calls have no effect. */
   readonly release: () => void;
@@ -42,7 +44,7 @@ export class ConnectionSlot {
     this.release = release;
   }
 
-  /** Records activity of the client. */
+  /** Records that the client has sent or taken bytes. */
   touch(): void {
     this.activeMs = this.#clock.monotonic();
   }
@@ -112,7 +114,10 @@ export class ConnectionLimiter {
   }
 }
 
-/** The slot with the longest weighted inactivity, if that is at least `minMs`. */
+/**
+ * The slot with the longest weighted inactivity, if that is at least `minMs`. An inactive connection without requests is
+ * preferred, because its client loses nothing.
+ */
 function leastActive(
   hosts: readonly ReadonlySet<ConnectionSlot>[],
   nowMs: number,
@@ -120,11 +125,15 @@ function leastActive(
 ): ConnectionSlot | undefined {
   let found: ConnectionSlot | undefined;
   let longestMs = minMs;
+  let foundIdle = false;
   for (const slots of hosts) {
     let established = slots.size >> 1;
     for (const slot of slots) {
       const inactiveMs = (nowMs - slot.activeMs) * (established-- > 0 ? establishedWeight : 1);
-      if (slot.isExempt || inactiveMs < longestMs) continue;
+      if (slot.isExempt) continue;
+      const isIdle = inactiveMs >= inactiveMsMin && !slot.hasRequests();
+      if (isIdle === foundIdle ? inactiveMs < longestMs : foundIdle) continue;
+      foundIdle = isIdle;
       found = slot;
       longestMs = inactiveMs;
     }

@@ -4,6 +4,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { text } from "node:stream/consumers";
 import { expect, onTestFinished, test } from "vitest";
 import { GrpcServer } from "../../grpc/server.ts";
+import { ConnectionSlot } from "../../platform/connection-limiter.ts";
 import { VirtualClock } from "../../platform/virtual/clock.ts";
 import { Scheduler } from "../../platform/virtual/scheduler.ts";
 import { WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
@@ -20,7 +21,15 @@ async function openWatch() {
   const calls: StreamCall[] = [];
   grpc.bidi("/etcdserverpb.Watch/Watch", (call) => void calls.push(call));
   const http = new HttpServer({ clock, pages: new Map(), prefixes: [["/v3/", gatewayHandler({ grpc, clock })]] });
-  const listener = createServer((socket) => http.handleSocket(socket)).listen(0, "127.0.0.1");
+  const slot = new ConnectionSlot(
+    clock,
+    () => undefined,
+    () => undefined,
+  );
+  const listener = createServer((socket) => http.handleSocket(socket, undefined, { tls: undefined, slot })).listen(
+    0,
+    "127.0.0.1",
+  );
   onTestFinished(() => {
     http.destroy();
     listener.close();
@@ -30,7 +39,7 @@ async function openWatch() {
   const client = request({ host: "127.0.0.1", port, method: "POST", path: "/v3/watch", agent: false });
   client.on("error", () => undefined).end();
   await eventually("the watch is open", () => calls.length > 0);
-  return { scheduler, grpc, client, call: calls[0] };
+  return { scheduler, grpc, slot, client, call: calls[0] };
 }
 
 function eventOf(valueBytes: number): Uint8Array {
@@ -51,4 +60,15 @@ test("small and large messages that are written in one tick arrive in order", as
     .split("\n")
     .map((line) => /"value":"(A*)"/.exec(line)?.[1] ?? "");
   expect(values.map((value) => Buffer.byteLength(value, "base64"))).toEqual(sizes);
+});
+
+test("a watch that only receives keeps its connection active", async () => {
+  const { scheduler, slot, client, call } = await openWatch();
+  await scheduler.runFor(5000);
+  const { activeMs } = slot;
+  call.send(eventOf(3));
+  await once(client, "response");
+  await scheduler.runFor(1000);
+  expect(slot.activeMs).toBeGreaterThan(activeMs);
+  expect(slot.hasRequests()).toBe(true);
 });

@@ -1,6 +1,8 @@
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
+import { ManualClock } from "../../../test/support/manual-clock.ts";
+import { ConnectionSlot } from "../connection-limiter.ts";
 import { NodeConnection } from "./connection.ts";
 
 test("a write that fails just before the move to the shared read buffer closes the connection", async () => {
@@ -24,4 +26,28 @@ test("a write that fails just before the move to the shared read buffer closes t
     connection.resume();
   });
   expect(socket.destroyed).toBe(true);
+});
+
+test("a client that only receives is active until its socket takes no more", async () => {
+  const listener = createServer().listen(0, "127.0.0.1");
+  await once(listener, "listening");
+  const client = connect((listener.address() as AddressInfo).port, "127.0.0.1").on("error", () => undefined);
+  const [socket] = (await once(listener, "connection")) as [Socket];
+  onTestFinished(() => {
+    client.destroy();
+    socket.destroy();
+    listener.close();
+  });
+  const clock = new ManualClock();
+  const slot = new ConnectionSlot(
+    clock,
+    () => undefined,
+    () => undefined,
+  );
+  const connection = new NodeConnection(socket, true, undefined, slot);
+  clock.advance(1000);
+  while (connection.write(new Uint8Array(1 << 20)));
+  clock.advance(1000);
+  connection.write(new Uint8Array(1));
+  expect(slot.activeMs).toBe(1000);
 });

@@ -96,6 +96,8 @@ export class NodeConnection implements Connection {
   write(bytes: Uint8Array): boolean {
     const socket = this.#socket;
     if (socket.destroyed || socket.writableEnded) return true; // `closed` notifies the owner; nothing will drain
+    // The earlier writes have been taken, so a client that only receives is active.
+    if (socket.writableLength === 0) this.slot?.touch();
     // With TLS the write is always asynchronous, so the owner of the bytes must be notified when it completes.
     if (this.tls === undefined) socket.write(bytes);
     else socket.write(bytes, this.#onWritten);
