@@ -9,8 +9,8 @@ import type { ServerConnection } from "./server-connection.ts";
 const streamBytes = 2048;
 
 /**
- * Evicts the streams above the limit: first those that have sent no request, then the newest of the connections that have the most,
- * down to a common level. Meanwhile, connections with more than the average open no further streams.
+ * Evicts the streams above the limit from the connections that have more than a common level: first the streams that have sent no
+ * request, then the newest, down to that level. Meanwhile, connections with more than the average open no further streams.
  */
 export function* limitStreams(all: Iterable<ServerConnection>, budget: ClientBudget, meter: WorkMeter): Steps<void> {
   const connections = [...all].filter(({ session }) => !session.closing);
@@ -22,15 +22,12 @@ export function* limitStreams(all: Iterable<ServerConnection>, budget: ClientBud
     connection.refusesStreams = connection.session.streamCount >= count / connections.length;
   }
   for (const sparesRequests of [true, false]) {
-    const level = sparesRequests
-      ? 0
-      : levelFor(
-          connections.map(({ session }) => session.streamCount),
-          excess,
-        );
+    const counts = connections.map(({ session }) => session.streamCount);
+    const level = levelFor(counts, excess);
+    const kept = sparesRequests ? 0 : level;
     for (const { session } of connections) {
-      const streams = excess > 0 ? session.streams.open.all().reverse() : [];
-      for (let index = 0; index < streams.length - level && excess > 0; index++) {
+      const streams = excess > 0 && session.streamCount > level ? session.streams.open.all().reverse() : [];
+      for (let index = 0; index < streams.length - kept && excess > 0; index++) {
         const stream = streams[index];
         const isEvicted = !stream.closed && !(sparesRequests && hasRequest(stream));
         if (isEvicted) budget.evict(stream, "streams");

@@ -144,6 +144,16 @@ test("leaked streams are evicted before the watches of the connection that has t
   expect(running.services.hub.streamCount).toBe(60);
 });
 
+test("a client that leaks watches does not evict the incomplete request of another connection", async () => {
+  const running = await start(100 * 2048);
+  const uploading = new StalledClient(running);
+  const id = uploading.open(methods.put, { key: Buffer.from("k"), value: Buffer.alloc(1000) }, 0.5);
+  const { client } = running.connect();
+  for (let count = 0; count < 150; count++) new TypedStream(client, methods.watch).send(watchOf("leaked"));
+  await pass(running, 3_000);
+  expect([uploading.status(id), running.services.hub.streamCount]).toEqual([undefined, 99]);
+});
+
 const keyCount = 50;
 const value = Buffer.alloc(97_000);
 const all = { key: Buffer.from("k"), rangeEnd: Buffer.from("l") };
