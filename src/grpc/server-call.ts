@@ -178,8 +178,6 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
 
   #afterCollecting(reader: MessageReader): void {
     this.#holdPartial(this.over ? 0 : reader.heldBytes);
-    // A request that does not arrive in time is over too, not only one that is not answered.
-    if (!this.over && this.deadlineMs !== 0 && this.deadlineSlot < 0) this.connection.watchDeadline(this);
   }
 
   /** Accounts for the memory of an incomplete message. */

@@ -199,9 +199,9 @@ export class ServerConnection implements SessionOwner {
     let call: ServerCall;
     switch (route.type) {
       case "unary":
-        // Its deadline is watched only if the handler does not answer before it returns.
         call = new UnaryServerCall(start, route.handler);
         this.session.register(call);
+        if (start.deadlineMs !== 0) this.watchDeadline(call);
         break;
       case "server_stream":
         call = new ServerStreamServerCall(start, route.handler);

@@ -133,7 +133,6 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
     this.method.started++;
     this.method.messagesReceived++;
     this.#handler(this, message);
-    if (this.deadlineMs !== 0 && !this.closed && this.deadlineSlot < 0) this.connection.watchDeadline(this);
   }
 
   protected endedByClient(): void {

@@ -12,6 +12,7 @@ import {
   uint32,
 } from "../../test/support/raw-http2.ts";
 import { connectionPair } from "../../test/support/memory-connection.ts";
+import { Code } from "../wire/errors.ts";
 import { ErrorCode } from "./error-code.ts";
 import { Flag, FrameType } from "./frame.ts";
 
@@ -490,4 +491,15 @@ test("a window that is held is given back when it is released", async () => {
   peer.server.holdWindows(false);
   await peer.clock.settle();
   expect(ofConnection(peer.heard())).toBe(1);
+});
+
+test("a unary call that sends only its headers ends at its deadline", async () => {
+  const peer = new RawPeer();
+  const block = peer.headerBlock(requestFields("/t.S/Echo", ["grpc-timeout", "100m"]));
+  await peer.open(frame(headers, Flag.endHeaders, 1, block));
+  await peer.clock.advance(99);
+  expect(peer.heard()).toEqual([]);
+  await peer.clock.advance(50);
+  expect(resetCodes(peer.heard(), 1)).toEqual([ErrorCode.noError]);
+  expect(peer.server.methods[0].handled[Code.DeadlineExceeded]).toBe(1);
 });
