@@ -58,7 +58,7 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
       output.position += message.length;
     } else {
       this.queuePrefix(message.length);
-      this.session.enqueue(this, message);
+      this.session.enqueueWhole(this, message);
     }
     this.#answered(message.length);
   }

@@ -83,6 +83,8 @@ export class ClientBudget {
   readonly #references = new Map<Uint8Array, number>();
   /** The part of `bytes` in socket buffers. Each connection has its own limit, so the ceiling excludes it. */
   #connectionBytes = 0;
+  /** See {@link exempt}. */
+  #exempt: { readonly holder: Holder; readonly bytes: number } | undefined;
   #fullChecks = 0;
   #ticker: Timer | undefined;
   #isChecking = false;
@@ -128,6 +130,14 @@ export class ClientBudget {
   }
 
   /**
+   * Excludes a queued response of more than half the limit from all levels, until its stream ends or stalls. Its memory is
+   * already allocated, and it could otherwise never be delivered. Only one response is exempt at a time.
+   */
+  exempt(holder: Holder, bytes: number): void {
+    if (bytes > this.limitBytes * crowdedShare) this.#exempt ??= { holder, bytes };
+  }
+
+  /**
    * Call when a holder has grown; a decrease is also noticed without a call. Unless the holder is a connection, any
    * stream, this one included, may be terminated before this returns.
    */
@@ -144,6 +154,7 @@ export class ClientBudget {
 
   /** The holder has ended. */
   remove(holder: Holder): void {
+    if (this.#exempt?.holder === holder) this.#exempt = undefined;
     const account = this.#accounts.get(holder);
     if (account === undefined) return;
     this.#charge(holder, account, 0);
@@ -162,12 +173,16 @@ export class ClientBudget {
     this.remove(holder);
   }
 
+  get #countedBytes(): number {
+    return this.bytes - (this.#exempt?.bytes ?? 0);
+  }
+
   #exceeds(share: number): boolean {
-    return this.bytes > this.limitBytes * share;
+    return this.#countedBytes > this.limitBytes * share;
   }
 
   get #exceedsCeiling(): boolean {
-    return this.bytes - this.#connectionBytes > this.#ceilingBytes;
+    return this.#countedBytes - this.#connectionBytes > this.#ceilingBytes;
   }
 
   #charge(holder: Holder, account: Account, bytes: number): void {
@@ -194,6 +209,7 @@ export class ClientBudget {
     for (const holder of Array.from(this.#accounts.keys())) {
       this.#sample(holder);
       if (this.stalledMs(holder) >= stallMs) {
+        if (this.#exempt?.holder === holder) this.#exempt = undefined;
         stalled.push(holder);
         stalledBytes += sizeOf(holder);
       }
@@ -236,7 +252,7 @@ export class ClientBudget {
     if (this.#isEnforcing) return;
     this.#isEnforcing = true;
     // Evicting others could not make it fit.
-    if (sizeOf(grown) > this.#ceilingBytes) this.evict(grown, "memory");
+    if (sizeOf(grown) > this.#ceilingBytes && grown !== this.#exempt?.holder) this.evict(grown, "memory");
     if (this.#victims.length === 0) {
       for (const [holder, account] of this.#accounts) this.#charge(holder, account, holder.heldBytes);
       this.#victims = this.#ranked(this.#accounts.keys()).reverse();
@@ -255,6 +271,7 @@ export class ClientBudget {
   #ranked(holders: Iterable<Holder>): Holder[] {
     const ranks = new Map<number, Holder[]>();
     for (const holder of holders) {
+      if (holder === this.#exempt?.holder) continue;
       const bytes = sizeOf(holder);
       const untilStalledMs = Math.max(0, stallMs - this.stalledMs(holder));
       const group = (untilStalledMs > 0 ? 3 : 0) + (isReserved(bytes) ? 2 : Number(holder.path === undefined));

@@ -503,3 +503,24 @@ test("a unary call that sends only its headers ends at its deadline", async () =
   expect(resetCodes(peer.heard(), 1)).toEqual([ErrorCode.noError]);
   expect(peer.server.methods[0].handled[Code.DeadlineExceeded]).toBe(1);
 });
+
+test("one response above the budget is delivered to a client that reads, but not a second at the same time", async () => {
+  const peer = new RawPeer({ maxHeldBytes: 200_000 });
+  const ask = (id: number): Uint8Array[] => [
+    peer.headers(id, "/t.S/Big"),
+    frame(data, 1, id, message(new Uint8Array(0))),
+  ];
+  const { handled } = peer.server.route("/t.S/Big")!.stats;
+  await peer.open(frame(windowUpdate, 0, 0, uint32(1 << 30)), ...ask(1), ...ask(3));
+  for (let count = 0; count < 10; count++) {
+    await peer.clock.advance(500);
+    await peer.say(frame(windowUpdate, 0, 1, uint32(100_000)));
+  }
+  expect([handled[Code.OK], handled[Code.Unavailable], peer.server.budget.bytes]).toEqual([1, 1, 0]);
+  // This response is never read.
+  await peer.say(...ask(5));
+  await peer.clock.advance(500);
+  expect(handled[Code.Unavailable]).toBe(1);
+  await peer.clock.advance(1000);
+  expect([handled[Code.Unavailable], peer.server.budget.bytes]).toEqual([2, 0]);
+});

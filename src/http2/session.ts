@@ -261,6 +261,12 @@ export class Http2Session {
     if (piece.length > 0 && !stream.closed) this.scheduler.enqueue(stream, piece);
   }
 
+  /** As {@link enqueue}, for the only message of a stream. @see ClientBudget.exempt */
+  enqueueWhole(stream: Http2Stream, message: Uint8Array): void {
+    this.enqueue(stream, message);
+    if (!stream.closed) this.#budget?.exempt(stream, message.length);
+  }
+
   /** Sends of a stream's queue what may go at once; the rest follows as windows and socket allow. */
   pumpStream(stream: Http2Stream): void {
     if (this.#budget === undefined && this.scheduler.queuedBytes > this.#limits.maxQueuedBytes) {
