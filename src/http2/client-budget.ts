@@ -29,6 +29,8 @@ export interface Holder {
   readonly queuedBytes: number;
   /** @returns the bytes that the client has read or sent since the last call; Infinity if it is waiting for the server. */
   takeProgress(): number;
+  /** For how long {@link takeProgress} can report nothing although the client reads steadily. Default 0. */
+  readonly progressDelayMs?: number;
   /** Drops what it holds and ends with an error after which clients retry. */
   terminate(): void;
 }
@@ -161,14 +163,19 @@ export class ClientBudget {
     this.#accounts.delete(holder);
   }
 
-  /** For how long the holder has held memory without enough progress. */
+  /** For how long the holder is known to have held memory without enough progress. */
   stalledMs(holder: Holder): number {
+    return Math.max(0, this.#idleMs(holder) - (holder.progressDelayMs ?? 0));
+  }
+
+  /** For how long too little progress has been seen. Other clients wait for memory, so its eviction allows for no delay. */
+  #idleMs(holder: Holder): number {
     return (this.#accounts.get(holder)?.idleChecks ?? 0) * checkPeriodMs;
   }
 
   evict(holder: Holder, reason: EvictionReason): void {
     this.evictions[reason]++;
-    this.onEvicted?.(holder, reason, sizeOf(holder), this.stalledMs(holder));
+    this.onEvicted?.(holder, reason, sizeOf(holder), this.#idleMs(holder));
     holder.terminate();
     this.remove(holder);
   }
@@ -208,7 +215,7 @@ export class ClientBudget {
     let stalledBytes = 0;
     for (const holder of Array.from(this.#accounts.keys())) {
       this.#sample(holder);
-      if (this.stalledMs(holder) >= stallMs) {
+      if (this.#idleMs(holder) >= stallMs) {
         if (this.#exempt?.holder === holder) this.#exempt = undefined;
         stalled.push(holder);
         stalledBytes += sizeOf(holder);
@@ -273,7 +280,7 @@ export class ClientBudget {
     for (const holder of holders) {
       if (holder === this.#exempt?.holder) continue;
       const bytes = sizeOf(holder);
-      const untilStalledMs = Math.max(0, stallMs - this.stalledMs(holder));
+      const untilStalledMs = Math.max(0, stallMs - this.#idleMs(holder));
       const group = (untilStalledMs > 0 ? 3 : 0) + (isReserved(bytes) ? 2 : Number(holder.path === undefined));
       const rank = (group * 2 * stallMs + untilStalledMs) * 64 + Math.clz32(bytes);
       const equals = ranks.get(rank);

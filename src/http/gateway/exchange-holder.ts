@@ -2,7 +2,15 @@
 import type { ClientBudget, Holder } from "../../http2/client-budget.ts";
 import type { Address } from "../../platform/address.ts";
 
+/**
+ * Linux reports a socket as writable when a third of its send buffer of up to 4 MiB is free. A client that reads at the
+ * minimum rate of 64 KiB per second needs this long for that.
+ */
+const socketProgressDelayMs = 22_000;
+
 export interface HeldExchange {
+  /** Without HTTP/2's flow control, only the socket shows that the client reads. */
+  readonly isHttp1: boolean;
   readonly remote: Address;
   readonly path: string;
   /** The incomplete part of the request. */
@@ -37,6 +45,10 @@ export class ExchangeHolder implements Holder {
   get heldBytes(): number {
     const exchange = this.#exchange;
     return this.#handlerBytes + exchange.requestBytes() + exchange.unencodedBytes() + exchange.unsentBytes();
+  }
+
+  get progressDelayMs(): number {
+    return this.#exchange.isHttp1 ? socketProgressDelayMs : 0;
   }
 
   /** Counts bytes that were received or written. */

@@ -50,6 +50,8 @@ export interface GatewayRequest {
   /** Names in lower case. */
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
   readonly remote: Address;
+  /** True for HTTP/1 and WebSocket. */
+  readonly isHttp1?: boolean;
   /** Paused while earlier parts of the body are being decoded. */
   readonly body: Pausable;
   /** Received bytes that have not been passed on yet. */
@@ -109,6 +111,7 @@ export class GatewayExchange {
     const holder = (this.#holder = new ExchangeHolder(grpc.budget, {
       remote: request.remote,
       path: request.path,
+      isHttp1: request.isHttp1 ?? false,
       requestBytes: () => this.#splitter.heldBytes + (request.pendingBytes?.() ?? 0),
       unencodedBytes: () => this.#writer.queuedBytes,
       unsentBytes: () => output.bufferedBytes,

@@ -72,3 +72,15 @@ test("a watch that only receives keeps its connection active", async () => {
   expect(slot.activeMs).toBeGreaterThan(activeMs);
   expect(slot.hasRequests()).toBe(true);
 });
+
+test("a download does not count as stalled while its socket buffer can hide a steady reader", async () => {
+  const { scheduler, grpc, client, call } = await openWatch();
+  client.on("response", (response) => response.pause().on("error", () => undefined));
+  // More than the buffers of both sockets take.
+  call.send(eventOf(12 << 20));
+  await scheduler.runFor(20_000);
+  expect(grpc.budget.bytes).toBeGreaterThan(0);
+  expect(grpc.budget.stalledMs(call.holder)).toBe(0);
+  await scheduler.runFor(60_000);
+  expect(grpc.budget.stalledMs(call.holder)).toBeGreaterThan(0);
+});

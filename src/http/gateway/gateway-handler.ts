@@ -18,6 +18,7 @@ export function gatewayHandler(context: GatewayContext): Handler {
         path: url.pathname,
         headers: request.headers,
         remote: remoteOf(request),
+        isHttp1: request.httpVersion !== undefined,
         body: request,
       },
       output,

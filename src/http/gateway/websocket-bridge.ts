@@ -69,7 +69,7 @@ function serve(context: GatewayContext, { request, socket, head, path }: Opened)
   const { read, pendingBytes } = frameReceiver(context, socket, () => exchange);
   const exchange: GatewayExchange = new GatewayExchange(
     context,
-    { method: "POST", path, headers, remote: remoteOf(request), body: socket, pendingBytes },
+    { method: "POST", path, headers, remote: remoteOf(request), isHttp1: true, body: socket, pendingBytes },
     new FrameOutput(socket),
   );
   socket.on("data", read);
