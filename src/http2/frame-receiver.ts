@@ -221,6 +221,9 @@ export class FrameReceiver implements FrameSink {
   #headerBlock(bytes: Uint8Array, start: number, end: number, id: number, endStream: boolean): void {
     // Decoded even when the stream is refused: both sides' tables must stay equal.
     const list = this.#decoder.decode(bytes, start, end);
+    if (list.truncated) {
+      this.meters.oversizedHeaders(this.#session.now, this.#decoder.listSize / this.#limits.maxHeaderListSize);
+    }
     const selfDependent = this.#blockSelfDependent;
     this.#blockSelfDependent = false;
     const stream = this.#streams.open.get(id);

@@ -45,6 +45,11 @@ export class HpackDecoder implements HeaderList {
     this.#maxListSize = options.maxListSize;
   }
 
+  /** The size of the last list in HPACK's count, including the fields that were dropped. */
+  get listSize(): number {
+    return this.#listSize;
+  }
+
   /**
    * Decodes one complete block, `source[start, end)`, borrowed.
    *

@@ -43,6 +43,14 @@ export class FrameRateLimits {
     count(this.#resets, nowMs, message);
   }
 
+  /**
+   * Counts one more reset for each further multiple of the limit that a header list has. Otherwise a slow server could not
+   * decode HPACK bombs fast enough for them to exceed the rate.
+   */
+  oversizedHeaders(nowMs: number, multiple: number): void {
+    for (let counted = 2; counted <= multiple; counted++) this.reset(nowMs, "too many oversized header lists");
+  }
+
   settings(nowMs: number): void {
     count(this.#settings, nowMs, "too many SETTINGS frames");
   }

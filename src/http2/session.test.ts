@@ -378,6 +378,19 @@ test("a header list above the limit resets its stream only", async () => {
   expect(goAwayCode(said)).toBeUndefined();
 });
 
+test("HPACK bombs end the connection even if only 20 are decoded per second", async () => {
+  const peer = new RawPeer();
+  const first = peer.headerBlock(requestFields("/t.S/Hang", ["x-bomb", "b".repeat(2000)]));
+  const said = await peer.open(frame(headers, 4, 1, first));
+  // Index 62 is the newest entry of the table.
+  const bomb = new Uint8Array(16_000).fill(0x80 | 62);
+  for (let id = 3; id < 200 && goAwayCode(said) === undefined; id += 2) {
+    await peer.clock.advance(50);
+    said.push(...(await peer.say(frame(headers, 4, id, bomb))));
+  }
+  expect(goAwayCode(said)).toBe(calm);
+});
+
 test("a client that sends no preface, or stops inside a frame or header block, is dropped", async () => {
   const silent = new RawPeer();
   await silent.clock.advance(25_000);

@@ -168,9 +168,10 @@ describe("cut off with ENHANCE_YOUR_CALM", () => {
     expectCutOff(outcome);
   });
 
-  test("an HPACK bomb: 4 KiB in the table, named sixteen thousand times by each stream", async () => {
+  test("an HPACK bomb: 2 KiB in the table, named sixteen thousand times by each stream", async () => {
     const peer = new Requests();
-    const big: HeaderPair = ["x-bomb", "b".repeat(4000)];
+    // The encoder indexes no field above half of the table's size.
+    const big: HeaderPair = ["x-bomb", "b".repeat(2000)];
     const first = peer.headers(1, "/etcdserverpb.KV/Put", END_HEADERS, big);
     // Index 62 is the newest entry of the table: the last field of the first block.
     const bomb = new Uint8Array(16_000).fill(0x80 | 62);
