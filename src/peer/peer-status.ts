@@ -7,6 +7,7 @@ import type { PeerCounters } from "./metrics.ts";
 export class PeerStatus {
   /** Monotonic time since which the peer is active; undefined while it is not. */
   activeSinceMs: number | undefined;
+  onActivated: (() => void) | undefined = undefined;
   onDeactivated: (() => void) | undefined = undefined;
   readonly #peerId: bigint;
   readonly #clock: Clock;
@@ -29,6 +30,7 @@ export class PeerStatus {
     this.#log.info("peer became active", { "peer-id": formatId(this.#peerId) });
     this.activeSinceMs = this.#clock.monotonic();
     this.#counters.active = 1;
+    this.onActivated?.();
   }
 
   /** @param action - what failed, as in `dial`; `source` - on which channel. */

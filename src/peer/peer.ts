@@ -79,6 +79,7 @@ export class Peer {
     this.#picker = new UrlPicker(parts.urls);
     this.#causes = new RateLimitedLogger(dialer.clock);
     this.status = new PeerStatus({ peerId, clock: dialer.clock, log, counters });
+    this.status.onActivated = () => handlers.becameReachable?.(peerId);
     this.status.onDeactivated = () => handlers.connectionChanged?.(peerId, false);
     const posting = {
       local,

@@ -26,6 +26,8 @@ export interface PeerHandlers {
   receive(message: Message): boolean;
   /** A peer has dialed a stream, or has become unreachable. It may have restarted. */
   connectionChanged?(memberId: bigint, isConnected: boolean): void;
+  /** A stream or request in either direction has succeeded after a failure, or for the first time. */
+  becameReachable?(memberId: bigint): void;
   /** A peer that is not in the membership has requested a stream. It repeats the request until it is accepted. */
   unknownPeerDialed?(memberId: bigint): void;
   /** True for a member that was removed from the cluster. */

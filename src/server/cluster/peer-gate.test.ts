@@ -21,23 +21,26 @@ function startGate() {
   return { scheduler, gate, checks, released, send };
 }
 
-test("a peer that reconnects does not wait for a check that hangs, whose verdict is then ignored", async () => {
-  const { scheduler, gate, checks, released, send } = startGate();
-  send(1);
-  await scheduler.runFor(1000);
-  gate.connected(peerId);
-  send(2);
-  await scheduler.runFor(1);
-  checks[0]("open");
-  await scheduler.runFor(1);
-  expect(gate.isOpen(peerId)).toBe(false);
-  checks[1]("open");
-  await scheduler.runFor(1);
-  expect(released).toEqual([
-    [1, false],
-    [2, true],
-  ]);
-});
+test.each(["connected", "restartSlowCheck"] as const)(
+  "%s replaces a check that hangs, and ignores its verdict",
+  async (event) => {
+    const { scheduler, gate, checks, released, send } = startGate();
+    send(1);
+    await scheduler.runFor(1000);
+    gate[event](peerId);
+    send(2);
+    await scheduler.runFor(1);
+    checks[0]("open");
+    await scheduler.runFor(1);
+    expect(gate.isOpen(peerId)).toBe(false);
+    checks[1]("open");
+    await scheduler.runFor(1);
+    expect(released).toEqual([
+      [1, false],
+      [2, true],
+    ]);
+  },
+);
 
 test("the second stream of a peer does not restart the check of the first", async () => {
   const { scheduler, gate, checks, released, send } = startGate();

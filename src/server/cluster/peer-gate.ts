@@ -86,12 +86,17 @@ export class PeerGate {
     const link = this.#linkOf(peerId);
     this.close(peerId);
     link.isRunning = true;
-    // A check that began during a partition would otherwise delay the peer until its request times out.
-    if (link.attempt !== undefined && this.#parts.clock.monotonic() - link.attempt.startedMs >= RETRY_MS) {
-      link.attempt.abandon();
-      this.#release(link, false);
-    }
+    this.restartSlowCheck(peerId);
     void this.#check(peerId, link);
+  }
+
+  /** The peer is reachable. A check that began during a partition would keep it out until the check's request times out. */
+  restartSlowCheck(peerId: bigint): void {
+    const link = this.#links.get(peerId);
+    if (link?.attempt === undefined || this.#parts.clock.monotonic() - link.attempt.startedMs < RETRY_MS) return;
+    link.isRunning = true;
+    link.attempt.abandon();
+    this.#release(link, false);
   }
 
   /** Checks a peer that is still unchecked, although it may never send a message. */

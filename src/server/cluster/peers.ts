@@ -69,6 +69,7 @@ export class Peers {
       handlers: {
         ...handlers,
         receive: (message) => this.#receive(message),
+        becameReachable: (id) => filter.gate.restartSlowCheck(id),
         connectionChanged: (id, isConnected) => (isConnected ? filter.gate.connected(id) : filter.gate.close(id)),
         unknownPeerDialed: (id) => filter.gate.checkIfDue(id),
       },
