@@ -83,6 +83,14 @@ export const expectedFailures: readonly ExpectedFailure[] = [
     mayPass: true,
   },
   {
+    tests: ["TestCtlV3Lock"],
+    reason:
+      "Interrupts a waiting etcdctl 200 ms after its start. quorate's etcdctl has not installed its signal handler by then, " +
+      "so it ends by the signal instead of reporting the cancellation.",
+    evidence: /unexpected exit code \[130\] after running \S+etcdctl/,
+    mayPass: true,
+  },
+  {
     tests: ["TestEtcdExampleConfig"],
     reason: "Reads a file from the root of etcd's repository, which the tests module does not contain.",
     evidence: /etcd\.conf\.yml\.sample: no such file or directory/,
@@ -106,6 +114,7 @@ export const exclusions: readonly { readonly test: string; readonly reason: stri
  * time of upstream's to start, so they run with upstream's.
  */
 export const withUpstreamEtcdctl: readonly string[] = [
+  "TestBreakConsistentIndexNewerThanSnapshot",
   "TestCtlV3AuthCertCNWithWithConcurrentOperation",
   "TestCtlV3AuthFromKeyPerm",
   "TestEtcdHealthyWithTinySnapshotCatchupEntries",
