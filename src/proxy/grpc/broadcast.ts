@@ -58,6 +58,8 @@ export class Broadcast implements MemberWatch {
   /** All below has been told; 0 until it is known where "now" is. */
   nextRevision: bigint;
   #header: ResponseHeader | undefined;
+  /** It has reached the member's revision. A replay of history would delay receivers that are ahead of it. */
+  #isCurrent = false;
 
   /** @param range - as the members know it. */
   constructor(
@@ -86,7 +88,7 @@ export class Broadcast implements MemberWatch {
   /** Whether a receiver would miss nothing here. One that begins now may join only before it is known where that is. */
   fits({ nextRevision }: Receiver): boolean {
     if (nextRevision === 0n || this.nextRevision === 0n) return nextRevision === this.nextRevision;
-    return this.nextRevision <= nextRevision;
+    return this.#isCurrent ? this.nextRevision <= nextRevision : this.nextRevision === nextRevision;
   }
 
   /** Takes a receiver that {@link fits}; it is told at once that it is created, unless the member will say so. */
@@ -98,7 +100,7 @@ export class Broadcast implements MemberWatch {
 
   /** Whether all receivers of `other` can go on here. */
   mayTakeOver(other: Broadcast): boolean {
-    return other !== this && this.isCreated && other.isCreated && other.nextRevision >= this.nextRevision;
+    return other !== this && this.#isCurrent && other.isCreated && other.nextRevision >= this.nextRevision;
   }
 
   leave(receiver: Receiver): void {
@@ -122,25 +124,34 @@ export class Broadcast implements MemberWatch {
       if (current > this.nextRevision) this.nextRevision = current;
     }
     this.#header = header ?? emptyHeader;
+    this.#isCurrent ||= this.nextRevision >= current;
     if (this.receivers.size > 1) this.#listener.coalesced(this.receivers.size - 1);
     if (!response.canceled) {
       this.#broadcast(response, current);
       this.#listener.advanced(this);
       return;
     }
-    const orphans = response.compactRevision === 0n ? this.#takeOrphans() : [];
+    const { compactRevision } = response;
+    const orphans =
+      compactRevision === 0n
+        ? this.#takeOtherUsers()
+        : this.#take(({ nextRevision }) => nextRevision >= compactRevision);
     this.#broadcast({ ...response, created: response.created && isFirst }, current);
     this.#listener.ended(this, orphans);
   }
 
   failed(error: GrpcError): void {
-    const orphans = this.#takeOrphans();
+    const orphans = this.#takeOtherUsers();
     for (const receiver of this.receivers) receiver.failed(error);
     this.#listener.ended(this, orphans);
   }
 
-  #takeOrphans(): Receiver[] {
-    const orphans = [...this.receivers].filter(({ caller }) => callerKey(caller) !== this.user);
+  #takeOtherUsers(): Receiver[] {
+    return this.#take(({ caller }) => callerKey(caller) !== this.user);
+  }
+
+  #take(isOrphan: (receiver: Receiver) => boolean): Receiver[] {
+    const orphans = [...this.receivers].filter(isOrphan);
     for (const orphan of orphans) this.receivers.delete(orphan);
     return orphans;
   }

@@ -1,0 +1,59 @@
+import { expect, test } from "vitest";
+import { emptyBytes } from "../../base/bytes.ts";
+import { WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { Broadcast, type Receiver } from "./broadcast.ts";
+import { nobody } from "./upstream.ts";
+import type { WatchUpstream } from "./watch-upstream.ts";
+
+const range = { key: Buffer.from("k"), rangeEnd: emptyBytes };
+
+function receiverAt(nextRevision: bigint): Receiver & { heads: WatchResponse[] } {
+  const heads: WatchResponse[] = [];
+  const options = { wantsProgress: false, wantsPrevious: false, dropsPuts: false, dropsDeletes: false };
+  const deliver = (head: WatchResponse): void => void heads.push(head);
+  return { ...options, range, caller: nobody, isGone: false, nextRevision, heads, deliver, failed: () => undefined };
+}
+
+/** A broadcast that a member at revision 100 has created. */
+function broadcastFrom(startRevision: bigint): { broadcast: Broadcast; first: Receiver; orphans: Receiver[] } {
+  const orphans: Receiver[] = [];
+  const first = receiverAt(startRevision);
+  const broadcast = new Broadcast(
+    { add: () => undefined } as unknown as WatchUpstream,
+    {
+      advanced: () => undefined,
+      ended: (_, left) => void orphans.push(...left),
+      coalesced: () => undefined,
+      inward: (event) => event,
+    },
+    { range, group: "", first },
+  );
+  respond(broadcast, { created: true });
+  return { broadcast, first, orphans };
+}
+
+function respond(broadcast: Broadcast, fields: object): void {
+  broadcast.response(WatchResponse.fromPartial({ header: { revision: 100n }, ...fields }));
+}
+
+test("a replay of history takes no receiver that is ahead of it until it has caught up", () => {
+  const { broadcast: live } = broadcastFrom(0n);
+  const { broadcast: replay } = broadcastFrom(2n);
+  const takes = (): boolean[] => [replay.mayTakeOver(live), replay.fits(receiverAt(101n))];
+  respond(replay, { events: [{ kv: { modRevision: 50n } }] });
+  expect(takes()).toEqual([false, false]);
+  expect(replay.fits(receiverAt(51n))).toBe(true);
+  expect(live.mayTakeOver(replay)).toBe(false);
+  respond(replay, { events: [{ kv: { modRevision: 100n } }] });
+  expect(takes()).toEqual([true, true]);
+});
+
+test("a compaction ends only the receivers that need the compacted revisions", () => {
+  const { broadcast, first, orphans } = broadcastFrom(0n);
+  const ahead = receiverAt(150n);
+  broadcast.join(ahead);
+  respond(broadcast, { canceled: true, compactRevision: 150n });
+  expect(orphans).toEqual([ahead]);
+  expect([...broadcast.receivers]).toEqual([first]);
+  expect(ahead.heads.some(({ canceled }) => canceled)).toBe(false);
+});
