@@ -17,7 +17,7 @@ import {
 import type { KeyValue } from "../../wire/hot/types.ts";
 import { saturate } from "../../wire/hot/words.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
-import { createRevisionIs, LocalClient, put, type RecipeCall } from "./local-client.ts";
+import { createRevisionIs, deleteIfCreatedAt, LocalClient, put, recipeCall } from "./local-client.ts";
 import { failRecipe, recipe } from "./concurrency-handler.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
@@ -105,14 +105,14 @@ export class ElectionService {
 
   async #resign({ leader }: ResignRequest, call: UnaryCall): Promise<ResignResponse> {
     if (leader === undefined) throw new EtcdError("electionMissingLeader");
-    const { revision } = await this.#clientOf(call).deleteIfCreatedAt(leader.key, saturate(leader.rev));
+    const { revision } = await this.#clientOf(call).release(deleteIfCreatedAt(leader.key, saturate(leader.rev)));
     return { header: this.#context.coldHeader(revision) };
   }
 
   /** The leader of now (or the first one to come), then every change of leader or value. */
   async #observe(prefix: Uint8Array, call: StreamCall): Promise<void> {
     const client = this.#clientOf(call);
-    const over = observing(call);
+    const over = recipeCall(call, (callback) => call.onClose(callback));
     const all = { key: prefix, rangeEnd: prefixEnd(prefix) };
     let shown: KeyValue | undefined;
     try {
@@ -130,20 +130,6 @@ export class ElectionService {
       failRecipe(call, error);
     }
   }
-}
-
-/** A stream ends once; the recipe waits many times. */
-function observing(call: StreamCall): RecipeCall {
-  let onOver: (() => void) | undefined;
-  call.onClose(() => onOver?.());
-  return {
-    get cancelled() {
-      return call.cancelled;
-    },
-    onOver(callback) {
-      onOver = callback;
-    },
-  };
 }
 
 function toMessage(kv: KeyValue): LeaderResponse["kv"] {

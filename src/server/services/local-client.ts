@@ -34,6 +34,23 @@ import type { ServiceContext } from "./service-context.ts";
 /** The caller of a recipe; ends its waiting when it goes away. */
 export type RecipeCall = Pick<UnaryCall | StreamCall, "cancelled"> & { onOver(callback: () => void): void };
 
+/**
+ * @param register - subscribes to the end of the call. It is called once, however often the recipe waits, so that a long
+ *   wait accumulates no callbacks.
+ */
+export function recipeCall(call: RequestOwner, register: (callback: () => void) => void): RecipeCall {
+  let onOver: (() => void) | undefined;
+  register(() => onOver?.());
+  return {
+    get cancelled() {
+      return call.cancelled;
+    },
+    onOver(callback) {
+      onOver = callback;
+    },
+  };
+}
+
 /** The caller went away while a recipe waited. */
 export class CallerGone extends Error {
   override readonly name = "CallerGone";
@@ -51,7 +68,7 @@ export class LocalClient {
   readonly #hub: WatchHub;
   readonly #call: IdentifiedCall & RequestOwner;
 
-  /** @param call - its token is checked with every request. Cancelling it drops queued requests, except deletions. */
+  /** @param call - its token is checked with every request. Cancelling it drops queued requests, except releases. */
   constructor(context: ServiceContext, hub: WatchHub, call: IdentifiedCall & RequestOwner) {
     this.#context = context;
     this.#member = context.member;
@@ -63,10 +80,9 @@ export class LocalClient {
     return this.#txn({ compare, success, failure }, this.#call);
   }
 
-  /** Leaves a key alone that was deleted and created again. */
-  deleteIfCreatedAt(key: Uint8Array, createRevision: number): Promise<TxnOutcome> {
-    const remove: RequestOp = { kind: "deleteRange", deleteRange: { key, rangeEnd: emptyBytes, prevKv: false } };
-    return this.#txn({ compare: [createRevisionIs(key, createRevision)], success: [remove], failure: [] });
+  /** A transaction that is proposed even if the call has been cancelled. */
+  release(request: TxnRequest): Promise<TxnOutcome> {
+    return this.#txn(request);
   }
 
   async #txn(request: TxnRequest, owner?: RequestOwner): Promise<TxnOutcome> {
@@ -204,6 +220,12 @@ export function get(range: RangeRequest): RequestOp {
 
 export function put(key: Uint8Array, value: Uint8Array, lease: bigint): RequestOp {
   return { kind: "put", put: { key, value, lease, prevKv: false, ignoreValue: false, ignoreLease: false } };
+}
+
+/** Leaves a key alone that was deleted and created again. */
+export function deleteIfCreatedAt(key: Uint8Array, createRevision: number): TxnRequest {
+  const remove: RequestOp = { kind: "deleteRange", deleteRange: { key, rangeEnd: emptyBytes, prevKv: false } };
+  return { compare: [createRevisionIs(key, createRevision)], success: [remove], failure: [] };
 }
 
 /** Pairs of a range response inside a transaction. */

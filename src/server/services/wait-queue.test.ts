@@ -1,7 +1,8 @@
 /** A Lock or Campaign that is cancelled or fails neither acquires nor deletes the key of another call. */
-import { describe, expect, test, vi } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { outcomeOf, type ServedCluster, startServedCluster } from "../../../test/support/served-cluster.ts";
 import { type Method, methods } from "../../client/methods.ts";
+import { UnaryServerCall } from "../../grpc/unary-call.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { CampaignRequest, CampaignResponse } from "../../wire/gen/v3electionpb/v3election.ts";
 import { LockRequest, LockResponse } from "../../wire/gen/v3lockpb/v3lock.ts";
@@ -74,6 +75,36 @@ describe.each([
     await cluster.scheduler.runFor(100);
     controller.abort();
     expect(await queueOf(served)).toEqual([1n, 2n]);
+  });
+
+  test("cancelled after its retry on another member has acquired keeps the key", async () => {
+    const served = await start();
+    const { cluster, leader, follower } = served;
+    await leader.call(acquire, { name, lease: 1n });
+    const controller = new AbortController();
+    void outcomeOf(follower.sendUntil(controller.signal, acquire, { name, lease: 2n }));
+    await cluster.scheduler.runFor(100);
+    const resume = follower.pauseApply();
+    await leader.call(methods.deleteRange, keyOf(1));
+    await leader.call(acquire, { name, lease: 2n });
+    controller.abort();
+    await cluster.scheduler.runFor(100);
+    resume();
+    expect(await queueOf(served)).toEqual([2n]);
+  });
+
+  test("subscribes to its cancellation once, however often its predecessor changes", async () => {
+    const { cluster, leader } = await start();
+    await leader.call(acquire, { name, lease: 1n });
+    const onCancel = vi.spyOn(UnaryServerCall.prototype, "onCancel");
+    onTestFinished(() => onCancel.mockRestore());
+    void outcomeOf(leader.send(acquire, { name, lease: 2n }));
+    for (let change = 0; change < 5; change++) {
+      await cluster.scheduler.runFor(100);
+      await leader.call(methods.put, { ...keyOf(1), lease: 1n });
+    }
+    const paths = onCancel.mock.contexts.map((call) => (call as UnaryServerCall).path);
+    expect(paths.filter((path) => path === codecs.path)).toHaveLength(1);
   });
 
   test.each([1, 2])("failing at read %i after its predecessor's release leaves the queue", async (failing) => {

@@ -7,14 +7,16 @@
 import { prefixEnd } from "../../base/bytes.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
 import { EtcdError } from "../../wire/errors.ts";
-import { SortOrder, SortTarget, type KeyValue } from "../../wire/hot/types.ts";
+import { CompareResult, SortOrder, SortTarget, type KeyValue, type TxnRequest } from "../../wire/hot/types.ts";
 import {
   CallerGone,
   createRevisionIs,
+  deleteIfCreatedAt,
   get,
   pairsOf,
   put,
   rangeOf,
+  recipeCall,
   type LocalClient,
   type RecipeCall,
 } from "./local-client.ts";
@@ -65,7 +67,7 @@ export async function enter(
 
 /**
  * Waits until the waiter is first. If the wait fails or is cancelled, the waiter leaves the queue, because it would otherwise
- * acquire without its client knowing. One that entered as the first never leaves: another call with its lease may have succeeded.
+ * acquire without its client knowing.
  *
  * @returns a revision at which it is first; undefined if its key was deleted meanwhile.
  */
@@ -76,25 +78,33 @@ export async function waitForTurn(
   call: UnaryCall,
 ): Promise<number | undefined> {
   if (isFirst) return revision;
-  // The key is that of the client's retry, which overtook this call.
+  // The key belongs to the client's retry, which overtook this call.
   if (call.cancelled && existing !== undefined) throw new CallerGone();
   try {
-    await waitForPredecessors(client, prefix, createRevision, {
-      get cancelled() {
-        return call.cancelled;
-      },
-      onOver: (callback) => call.onCancel(callback),
-    });
+    const waiting = recipeCall(call, (callback) => call.onCancel(callback));
+    await waitForPredecessors(client, prefix, createRevision, waiting);
     const read = await client.range(rangeOf(key));
-    if (call.cancelled) throw new CallerGone();
     return read.kvs[0]?.createRevision === createRevision ? read.revision : undefined;
   } catch (error) {
     // Awaited, so that a client's retry comes after it. If it fails, the key ends with its lease.
-    await client.deleteIfCreatedAt(key, createRevision).catch((failure: unknown) => {
-      if (!(failure instanceof EtcdError)) throw failure;
-    });
+    const leave = deleteIfCreatedAt(key, createRevision);
+    await client
+      .release(call.cancelled ? unlessFirst(prefix, createRevision, leave) : leave)
+      .catch((failure: unknown) => {
+        if (!(failure instanceof EtcdError)) throw failure;
+      });
     throw error;
   }
+}
+
+/** The client of a cancelled call may have retried on another member. If the key is first, that retry may hold the lock. */
+function unlessFirst(prefix: Uint8Array, createRevision: number, txn: TxnRequest): TxnRequest {
+  const noneIsOlder = {
+    ...createRevisionIs(prefix, createRevision - 1),
+    rangeEnd: prefixEnd(prefix),
+    result: CompareResult.Greater,
+  };
+  return { compare: [noneIsOlder], success: [], failure: [{ kind: "txn", txn }] };
 }
 
 async function waitForPredecessors(
