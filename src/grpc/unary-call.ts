@@ -104,7 +104,10 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
   #pull(): boolean {
     const source = this.#source;
     if (source === undefined || source.left === 0 || source.isWaiting) return true;
-    const piece = source.next(Math.min(pieceBytes, source.left), () => this.#resume(source));
+    const resume = (): void => this.#resume(source);
+    // A large value is loaded only now, so the connection may have filled since the read was admitted.
+    if (this.heldBytes < pieceBytes && this.waitForConnection(resume)) return (source.isWaiting = true);
+    const piece = source.next(Math.min(pieceBytes, source.left), resume);
     if (piece === "later") return (source.isWaiting = true);
     if (piece === undefined || piece.length === 0 || piece.length > source.left) {
       // The size is already out, so the client must not take what it has for an answer.

@@ -53,7 +53,7 @@ const progressBytesMin = 64 * 1024;
 // Shares of the limit.
 const crowdedShare = 1 / 2;
 const evictedToShare = 5 / 8;
-const pressureShare = 3 / 4;
+export const pressureShare = 3 / 4;
 const fullShare = 7 / 8;
 /** Evicting the last stalled holders would not help anyone. */
 const harmlessShare = 1 / 16;

@@ -4,16 +4,22 @@
  */
 import type { Steps } from "../base/steps.ts";
 import type { Slicer } from "../platform/slicer.ts";
+import { pressureShare } from "./client-budget.ts";
 
 const crowdedBytesMax = 16 * 1024 * 1024;
 
 interface CountedStream {
   listedBytes: number;
+  listedHeldBytes: number;
 }
 
 export class ConnectionBacklog {
   /** Queued in streams whose own window is open. A stream that the peer does not read adds nothing. */
   bytes = 0;
+  /** Held by paced responses, whether their window is open or not. */
+  #heldBytes = 0;
+  /** Above this the client budget evicts stalled streams, so reads never wait for those indefinitely. */
+  readonly #heldBytesMax: number;
   readonly #slicer: Slicer;
   readonly #crowdedBytes: number;
   readonly #waiters = new Map<CountedStream, () => void>();
@@ -22,6 +28,7 @@ export class ConnectionBacklog {
   constructor(slicer: Slicer, budgetBytes = Infinity) {
     this.#slicer = slicer;
     this.#crowdedBytes = Math.min(crowdedBytesMax, budgetBytes / 4);
+    this.#heldBytesMax = budgetBytes * pressureShare;
   }
 
   /** Watch streams with a backlog wait. They stop earlier than reads, so that a catch-up does not delay reads. */
@@ -30,11 +37,13 @@ export class ConnectionBacklog {
   }
 
   get #isFull(): boolean {
-    return this.bytes > 2 * this.#crowdedBytes;
+    return this.bytes > 2 * this.#crowdedBytes || this.#heldBytes > this.#heldBytesMax;
   }
 
   /** Sets a stream's part of the backlog. */
-  count(stream: CountedStream, bytes: number): void {
+  count(stream: CountedStream, bytes: number, heldBytes: number): void {
+    this.#heldBytes += heldBytes - stream.listedHeldBytes;
+    stream.listedHeldBytes = heldBytes;
     this.bytes += bytes - stream.listedBytes;
     stream.listedBytes = bytes;
   }
@@ -57,7 +66,7 @@ export class ConnectionBacklog {
 
   remove(stream: CountedStream): void {
     if (this.#waiters.size > 0) this.#waiters.delete(stream);
-    this.count(stream, 0);
+    this.count(stream, 0, 0);
   }
 
   /** One per step, so that its response is counted before the next is woken. */

@@ -66,8 +66,10 @@ export class SendScheduler {
 
   /** Lets a stream stand in line if it has something to send and may. */
   line(stream: Http2Stream): void {
-    // A piece stays in memory until all of it is sent.
-    this.backlog.count(stream, stream.sendWindow > 0 ? stream.queuedBytes + stream.queueOffset : 0);
+    // A piece stays in memory until all of it is sent, and a paced response holds the value from which it is cut.
+    const heldBytes = stream.queuedBytes > 0 ? stream.heldBytes : 0;
+    const bytes = stream.sendWindow > 0 ? stream.queuedBytes + stream.queueOffset + heldBytes : 0;
+    this.backlog.count(stream, bytes, heldBytes);
     if (stream.listed || stream.listedBytes === 0) return;
     stream.listed = true;
     this.#line.push(stream);

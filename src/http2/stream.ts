@@ -47,6 +47,7 @@ export abstract class Http2Stream implements Holder {
   listed = false;
   /** What it adds to its connection's backlog. */
   listedBytes = 0;
+  listedHeldBytes = 0;
   /** Memory outside the queue: see {@link Http2Session.hold}. */
   heldBytes = 0;
   /** Sent from the queue and received, since {@link takeProgress}. */

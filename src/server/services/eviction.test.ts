@@ -285,6 +285,15 @@ test.each<[string, (client: GrpcClient) => Promise<unknown>]>([
   },
 );
 
+test("concurrent reads of a value that is sent in pieces wait for their connection and are not evicted", async () => {
+  const running = await start(16 * MiB);
+  const { client } = running.connect();
+  await running.run(put(client, "k", Buffer.alloc(MiB)));
+  const read = (): Promise<unknown> => call(client, methods.range, { key: Buffer.from("k") });
+  await running.run(Promise.all(Array.from({ length: 60 }, read)));
+  expect(running.server.budget.evictions.memory).toBe(0);
+});
+
 test("the waiting reads of a frozen connection do not replace its evicted responses", async () => {
   const running = await start(MiB);
   await running.run(put(running.connect().client, "k", value));
