@@ -44,7 +44,7 @@ import { watchContext } from "./watch-jobs.ts";
 import { WatchOutbox } from "./watch-outbox.ts";
 
 /** For this long after a backlog, a stream yields memory to the streams without one. */
-const bulkMs = 5000;
+const bulkMs = 500;
 /** Shortest pause between progress notifications. */
 const progressIntervalMinMs = 100;
 
