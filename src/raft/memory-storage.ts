@@ -68,6 +68,7 @@ export class MemoryStorage implements Storage {
    * The lowest index whose log suffix holds at most `bytesMax` of data; `lastIndex + 1` if the last entry exceeds it.
    */
   firstWithin(bytesMax: number): number {
+    if (bytesMax === Infinity) return this.firstIndex();
     const archived = this.#archive.length;
     let first = archived + this.#entries.length;
     for (let bytes = 0; first > 0; first--) {

@@ -1,4 +1,4 @@
-import { mkdirSync, readdirSync } from "node:fs";
+import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../../test/support/fixture.ts";
@@ -19,10 +19,10 @@ afterEach(() => {
 });
 
 /** A snapshotter over a log whose entries share one piece of data, so that gigabytes of it cost nothing. */
-function snapshotterOver(dataBytes: number) {
+function snapshotterOver(dataBytes: number, { holdsLog = false, memory = memoryBudget(undefined) } = {}) {
   const directory = temporaryDirectory();
   directories.push(directory);
-  const config = memberConfig({ dataDir: directory });
+  const config = memberConfig({ dataDir: directory, memory });
   const dirs = { snapDir: join(directory, "snap"), walDir: join(directory, "wal") };
   mkdirSync(dirs.snapDir, { recursive: true });
   const lines: string[] = [];
@@ -51,7 +51,7 @@ function snapshotterOver(dataBytes: number) {
     },
     membership: { toOldStore: () => emptyBytes },
     consistentIndex: { index: 0 },
-    holdsLog: () => false,
+    holdsLog: () => holdsLog,
     failpoints: {},
     fatal: (error: Error) => {
       throw error;
@@ -105,6 +105,34 @@ test("a forced snapshot is saved at an index at which the log was already compac
   await snapshotter.settled();
   await snapshotter.settled();
   expect(snapshots()).toBe(2);
+  snapshotter.stop();
+});
+
+test("a log that is held for a follower's snapshot is bounded only under a memory limit", async () => {
+  const keptMiB = async (limitBytes: number | undefined): Promise<number> => {
+    const { snapshotter, storage, apply } = snapshotterOver(1 << 20, {
+      holdsLog: true,
+      memory: memoryBudget(limitBytes),
+    });
+    apply(200);
+    await snapshotter.settled();
+    snapshotter.stop();
+    return storage.lastIndex() - storage.firstIndex() + 1;
+  };
+  expect(await keptMiB(undefined)).toBe(200);
+  const limited = await keptMiB(256 << 20);
+  expect(limited).toBeGreaterThan(40);
+  expect(limited).toBeLessThan(60);
+});
+
+test("the database of a snapshot that is being installed is not purged", async () => {
+  const { snapshotter, snapDir, purge } = snapshotterOver(1);
+  const names = [1, 2, 3, 4, 5, 6, 7].map((index) => `${index.toString(16).padStart(16, "0")}.snap.db`);
+  for (const name of names) writeFileSync(join(snapDir, name), "");
+  snapshotter.accepted(1);
+  purge();
+  await eventually("the second is purged", () => !readdirSync(snapDir).includes(names[1]));
+  expect(readdirSync(snapDir)).toEqual(names.toSpliced(1, 1));
   snapshotter.stop();
 });
 
