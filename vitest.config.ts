@@ -35,7 +35,7 @@ const suites = [
     // Replays each command of the transcripts in its own process.
     env: { QUORATE_TEST_ETCDCTL: program("etcdctl"), QUORATE_TEST_ETCDUTL: program("etcdutl") },
   },
-  { ...common, name: "interop", maxWorkers: availableParallelism(), include: ["test/interop/**/*.test.ts"] },
+  { ...common, name: "interop", include: ["test/interop/**/*.test.ts"] },
   {
     ...common,
     name: "installation",
