@@ -1,5 +1,5 @@
 /** Clients that stop reading or sending, beside a healthy client. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { call, put, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
 import { StalledClient } from "../../../test/support/stalled-client.ts";
 import { methods } from "../../client/methods.ts";
@@ -292,6 +292,16 @@ test("concurrent reads of a value that is sent in pieces wait for their connecti
   const read = (): Promise<unknown> => call(client, methods.range, { key: Buffer.from("k") });
   await running.run(Promise.all(Array.from({ length: 60 }, read)));
   expect(running.server.budget.evictions.memory).toBe(0);
+});
+
+test("clients that progress and hold four fifths of the budget delay a watcher of large values by less than a second", async () => {
+  const running = await start(16 * MiB);
+  const eventDelay = await healthyWatcher(running);
+  const terminate = vi.fn<() => void>();
+  const client = { remote: { host: "10.0.0.2", port: 1 }, tls: undefined, path: "/reads", queuedBytes: 0 };
+  running.server.budget.update({ ...client, heldBytes: 12.8 * MiB, takeProgress: () => Infinity, terminate });
+  for (let event = 0; event < 5; event++) expect(await eventDelay(500_000)).toBeLessThan(1000);
+  expect(terminate).not.toHaveBeenCalled();
 });
 
 test("the waiting reads of a frozen connection do not replace its evicted responses", async () => {
