@@ -75,6 +75,11 @@ export class RawNode {
     return this.#raft.lead;
   }
 
+  /** Follows a snapshot as soon as that is accepted, before it is installed. */
+  get firstIndex(): number {
+    return this.#raft.log.firstIndex();
+  }
+
   /** Includes entries that are not in the WAL yet. */
   get lastIndex(): number {
     return this.#raft.log.lastIndex();

@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { memoryBudget } from "../../src/server/contract/memory-budget.ts";
 import { put } from "../support/member.ts";
+import { startServedCluster } from "../support/served-cluster.ts";
 import { VirtualCluster } from "../support/virtual-cluster.ts";
 
 const memory = { ...memoryBudget(undefined), raftLogBytes: 200_000, walReplayBytes: 250_000 };
@@ -22,4 +23,26 @@ test.each([
   await cluster.scheduler.runUntil(() => follower.member.store.keyCount === entries);
   const saved = leader.member.counters.snapshotsSaved - savedBefore;
   expect({ needsSnapshot: follower.said('"applying snapshot"'), saved }).toEqual(expected);
+});
+
+test("a follower accepts no further snapshot during a slow installation, and catches up afterwards", async () => {
+  const { cluster, leader, follower } = await startServedCluster({ memory: { ...memory, heldRaftLogBytes: 200_000 } });
+  const write = async (round: number): Promise<void> => {
+    for (let index = 0; index < 40; index++)
+      await cluster.run(put(leader.member, `${round}/${index}`, "x".repeat(10_000)));
+    await cluster.scheduler.runFor(2000);
+  };
+  const resume = follower.pauseAt("applyBeforeOpenSnapshot");
+  cluster.crash(follower.virtual);
+  await write(0);
+  await cluster.run(cluster.start(follower.virtual));
+  await cluster.scheduler.runUntil(() => follower.virtual.said('"applying snapshot"'));
+  for (let round = 1; round < 10; round++) await write(round);
+  await cluster.scheduler.runFor(30_000);
+  const rejections = follower.virtual.lines.filter((line) => line.includes("an earlier snapshot is being installed"));
+  expect(rejections).toHaveLength(1);
+  const { disk } = follower.virtual.platform;
+  expect(disk.list("/data/member/snap").filter((name) => name.endsWith(".snap.db"))).toHaveLength(1);
+  resume();
+  await cluster.scheduler.runUntil(() => follower.member.store.keyCount === 400);
 });

@@ -125,14 +125,16 @@ test("a log that is held for a follower's snapshot is bounded only under a memor
   expect(limited).toBeLessThan(60);
 });
 
-test("the database of a snapshot that is being installed is not purged", async () => {
-  const { snapshotter, snapDir, purge } = snapshotterOver(1);
-  const names = [1, 2, 3, 4, 5, 6, 7].map((index) => `${index.toString(16).padStart(16, "0")}.snap.db`);
+test("the databases of snapshots that are not yet installed are not purged", async () => {
+  const { snapshotter, apply, snapDir, purge } = snapshotterOver(1);
+  const names = [1, 2, 3, 4, 5, 6, 7, 8].map((index) => `${index.toString(16).padStart(16, "0")}.snap.db`);
   for (const name of names) writeFileSync(join(snapDir, name), "");
-  snapshotter.accepted(1);
-  purge();
-  await eventually("the second is purged", () => !readdirSync(snapDir).includes(names[1]));
-  expect(readdirSync(snapDir)).toEqual(names.toSpliced(1, 1));
+  apply(1);
+  await eventually("a purge has ended and the next has begun", () => {
+    purge();
+    return !readdirSync(snapDir).includes(names[0]);
+  });
+  expect(readdirSync(snapDir)).toEqual(names.slice(1));
   snapshotter.stop();
 });
 

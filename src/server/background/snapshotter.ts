@@ -24,7 +24,7 @@ import { type Disk, DiskError } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
-import { removeOrphanedDatabases, saveSnapshot, snapshotDatabaseName } from "../../storage/snap/snap-files.ts";
+import { parseSnapshotDatabaseName, removeOrphanedDatabases, saveSnapshot } from "../../storage/snap/snap-files.ts";
 import { SnapMetrics } from "../../storage/snap/snap-metrics.ts";
 import type { Wal } from "../../storage/wal/wal.ts";
 import type { Snapshot } from "../../wire/raft/types.ts";
@@ -67,7 +67,6 @@ export interface SnapshotterParts {
 export class Snapshotter {
   readonly #parts: SnapshotterParts;
   readonly #purgeTimer: Timer;
-  readonly #acceptedNames = new Set<string>();
   #diskIndex: number;
   #memoryIndex: number;
   /** The Raft log's `appendedBytes` at the last disk snapshot, in-memory compaction and purge. */
@@ -103,14 +102,8 @@ export class Snapshotter {
     return this.#isForced || this.#saving !== undefined;
   }
 
-  /** Call before a received snapshot is recorded in the WAL. From then on a restart needs its database, so that is not purged. */
-  accepted(index: number): void {
-    this.#acceptedNames.add(snapshotDatabaseName(index));
-  }
-
   /** Call when a received snapshot, which is already on disk, has been installed. */
   installed(index: number): void {
-    this.#acceptedNames.delete(snapshotDatabaseName(index));
     this.#diskIndex = index;
     this.#memoryIndex = index;
     this.#diskBytes = this.#memoryBytes = this.#parts.storage.appendedBytes;
@@ -210,7 +203,7 @@ export class Snapshotter {
   }
 
   async #purge(): Promise<void> {
-    const { config, dirs, disk, log, wal } = this.#parts;
+    const { config, dirs, disk, log, wal, applied } = this.#parts;
     // On a hung disk, purges must not pile up.
     if (this.#isPurging) return;
     this.#isPurging = true;
@@ -222,7 +215,8 @@ export class Snapshotter {
       for (const suffix of [".snap", ".snap.db"]) {
         const names = (await disk.listAsync(dirs.snapDir)).filter((name) => name.endsWith(suffix));
         for (const name of names.slice(0, Math.max(0, names.length - config.maxSnapshots))) {
-          if (this.#acceptedNames.has(name)) continue;
+          // Raft may have accepted that snapshot, whose installation then needs the file.
+          if ((parseSnapshotDatabaseName(name) ?? 0) > applied.index) continue;
           const path = join(dirs.snapDir, name);
           if (await tryRemoveAsync(disk, path, log)) log.info("purged", { path });
         }

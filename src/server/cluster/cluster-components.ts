@@ -22,6 +22,7 @@ import { Reconfiguration } from "./reconfiguration.ts";
 import { peerDial } from "./peer-dial.ts";
 import { peerServices } from "./peer-services.ts";
 import { OwnVersion } from "./own-version.ts";
+import { waitForInstallation } from "./installation-wait.ts";
 import { Peers, peerDialTimeoutMs } from "./peers.ts";
 import { serverVersionsOf } from "./server-versions.ts";
 import { SnapshotSource } from "./snapshot-source.ts";
@@ -80,7 +81,10 @@ export class ClusterComponents {
       clusterId,
       membership,
       snapshotDirectory: bootstrapped.dirs.snapDir,
-      checkDatabase: (path, index, senderId) => this.#verifier.verifyReceived(path, index, senderId),
+      checkDatabase: async (path, index, senderId) => {
+        await waitForInstallation(parts.base);
+        return this.#verifier.verifyReceived(path, index, senderId);
+      },
       ownVersion: () => this.ownVersion.current,
       snapshots: this.snapshots,
       handlers: {

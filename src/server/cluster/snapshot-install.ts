@@ -65,7 +65,6 @@ export class SnapshotInstall {
     const { disk, failpoints = failpointsOff } = platform;
     const { dirs, wal } = bootstrapped;
     const { index, term, confState } = snapshot.metadata;
-    this.#parts.snapshotter.accepted(index);
     await failpoints.raftBeforeSaveSnap?.pass();
     await saveSnapshot(disk, dirs.snapDir, snapshot);
     await failpoints.raftBeforeWALSaveSnaphot?.pass();

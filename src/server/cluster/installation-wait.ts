@@ -1,0 +1,25 @@
+/**
+ * Keeps a received snapshot from Raft while an earlier one is being installed. Raft would accept and queue every one, so a
+ * member that waits for its disk would fill it with databases.
+ */
+import type { MemberContext } from "../consensus/member-context.ts";
+
+/** The leader sends the database again as soon as it is rejected, so this also paces the transfers. */
+const WAIT_MS_MAX = 30_000;
+
+/** @throws {Error} by rejection, if the installation takes too long or the member stops. */
+export async function waitForInstallation({
+  consensus,
+  applied,
+  platform,
+  config,
+  lifecycle,
+}: MemberContext): Promise<void> {
+  const { clock } = platform;
+  const deadlineMs = clock.monotonic() + WAIT_MS_MAX;
+  while (consensus.node.firstIndex > applied.index + 1) {
+    if (lifecycle.isStopping || clock.monotonic() >= deadlineMs)
+      throw new Error("an earlier snapshot is being installed");
+    await new Promise<void>((resolve) => void clock.setTimer(resolve, config.heartbeatIntervalMs));
+  }
+}
