@@ -11,7 +11,7 @@ import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Client } from "../src/client/client.ts";
+import type { Client } from "../src/client/tools/client.ts";
 import { methods } from "../src/client/methods.ts";
 import { awsEnvironment, bucket, startS3Server } from "../test/s3/servers.ts";
 import { RunningCluster } from "./cluster.ts";

@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import type { Client } from "../src/client/client.ts";
+import type { Client } from "../src/client/tools/client.ts";
 import { methods } from "../src/client/methods.ts";
 import { connect } from "./connect.ts";
 import { type Contender, type Servers, freePorts, type Place, RunningServer, type TlsFiles } from "./servers.ts";

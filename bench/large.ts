@@ -10,7 +10,7 @@ import { mkdirSync, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import type { Client } from "../src/client/client.ts";
+import type { Client } from "../src/client/tools/client.ts";
 import { ClientError } from "../src/client/client-error.ts";
 import { methods } from "../src/client/methods.ts";
 import { connect } from "./connect.ts";

@@ -69,11 +69,11 @@ async function bundleS3(target) {
   return metafile;
 }
 
-/** The web console's files, in the form that src/console/server/assets.ts reads. */
+/** The web console's files, in the form that src/tools/console/server/assets.ts reads. */
 async function bundleConsolePage(target) {
   const { outputFiles, metafile } = await build({
     absWorkingDir: root,
-    entryPoints: ["index.html", "icon.svg", "style.css", "main.tsx"].map((name) => `src/console/page/${name}`),
+    entryPoints: ["index.html", "icon.svg", "style.css", "main.tsx"].map((name) => `src/tools/console/page/${name}`),
     loader: { ".html": "copy", ".svg": "copy" },
     outdir: "console",
     write: false,

@@ -18,9 +18,9 @@ const host = [
   "embed/",
   "testing/",
   // Runs in a browser, or serves it.
-  "console/page/",
-  "console/server/http-server.ts",
-  "console/server/assets.ts",
+  "tools/console/page/",
+  "tools/console/server/http-server.ts",
+  "tools/console/server/assets.ts",
   "client/api/connect.ts",
   // Starts child processes and reads key files and free space.
   "backup/backup-scheduler.ts",
@@ -32,22 +32,22 @@ const host = [
   "backup/store/open-store.ts",
   "backup/store/s3-store.ts",
   // Runs SSH and changes file owners.
-  "recovery/copy-remote.ts",
-  "recovery/file-owner.ts",
-  "recovery/subprocess.ts",
+  "tools/recovery/copy-remote.ts",
+  "tools/recovery/file-owner.ts",
+  "tools/recovery/subprocess.ts",
   // Reports on the process itself.
-  "http/debug-vars.ts",
-  "http/metrics/member-metrics.ts",
-  "http/metrics/runtime-metrics.ts",
-  "http/pprof/",
+  "http-api/debug-vars.ts",
+  "http-api/metrics/member-metrics.ts",
+  "http-api/metrics/runtime-metrics.ts",
+  "http-api/pprof/",
   // Uses the HTTP/1 parser of node:http on connections that the platform accepted.
-  "http/server.ts",
+  "http-api/server.ts",
   // Hashes passwords on a worker thread.
   "server/auth/passwords.ts",
   // Seeds a hash table; the result does not depend on the seed.
-  "inspect/live-rows.ts",
+  "offline/inspect/live-rows.ts",
   // Loads node:crypto on demand, for SHA-256 only.
-  "client/snapshot-download.ts",
+  "client/tools/snapshot-download.ts",
   // Waits for pending promises between simulated events.
   "platform/virtual/scheduler.ts",
   // Finds WebAssembly on globalThis.
@@ -109,10 +109,10 @@ const protocols = ["base", "platform", "wire", "http2", "grpc"];
 const formats = ["storage/bbolt", "storage/wal", "storage/snap", "storage/backend"];
 const replicated = ["mvcc", "lease", "auth", "alarm", "membership"];
 const member = [...protocols, "http1", "raft", ...formats, ...replicated, "peer"];
-const rooms = "contract auth consensus apply background cluster space bootstrap statistics services"
+const serverModules = "contract auth consensus apply background cluster space bootstrap statistics services"
   .split(" ")
-  .map((room) => `server/${room}`);
-const around = [...member, "server", ...rooms, "http", "client", "discovery", "backup", "repair"];
+  .map((name) => `server/${name}`);
+const belowEmbed = [...member, "server", ...serverModules, "http-api", "client", "discovery", "backup", "repair"];
 
 /** Layer (longest folder prefix below src/) → the layers it may import besides itself. */
 const allowed = {
@@ -145,38 +145,51 @@ const allowed = {
   "server/bootstrap": [...member, "server/contract", "server/consensus", "server/apply", "server/cluster"],
   "server/statistics": [...member, "server/contract"],
   "server/services": [...member, "server/contract", "server/apply", "server/statistics"],
-  server: [...member, ...rooms],
-  http: [...protocols, "http1", "alarm", "membership", "server", ...rooms],
+  server: [...member, ...serverModules],
+  "http-api": [...protocols, "http1", "alarm", "membership", "server", ...serverModules],
   client: protocols,
   discovery: ["base", "platform", "wire", "http1", "membership", "peer", "client"],
-  proxy: [...protocols, "http1", "client", "discovery", "http"],
-  backup: [...protocols, ...formats, ...replicated, "server", ...rooms],
-  repair: [...member, "client", "server", ...rooms],
-  inspect: ["base", "wire", ...formats, "mvcc"],
-  kubernetes: ["base", "wire"],
-  history: [...member, "client", "inspect", "backup", "restore", "kubernetes"],
-  undelete: ["base", "platform", "wire", "client", "kubernetes", "history"],
-  migrate: [...member, ...rooms],
-  restore: [...member, ...rooms, "backup", "inspect"],
-  recovery: [...member, ...rooms, "backup", "repair", "inspect", "restore"],
-  diagnosis: [...member, "client", "server/contract", "server/statistics"],
-  console: ["base", "diagnosis"],
-  "console/page": ["base", "diagnosis", "console"],
-  "console/server": ["base", "platform", "wire", "mvcc", "client", "diagnosis", "kubernetes", "history", "console"],
-  embed: around,
+  proxy: [...protocols, "http1", "client", "discovery", "http-api"],
+  backup: [...protocols, ...formats, ...replicated, "server", ...serverModules],
+  repair: [...member, "client", "server", ...serverModules],
+  "offline/inspect": ["base", "wire", ...formats, "mvcc"],
+  "tools/kubernetes": ["base", "wire"],
+  "tools/history": [...member, "client", "offline/inspect", "backup", "offline/restore", "tools/kubernetes"],
+  "tools/undelete": ["base", "platform", "wire", "client", "tools/kubernetes", "tools/history"],
+  "offline/migrate": [...member, ...serverModules],
+  "offline/restore": [...member, ...serverModules, "backup", "offline/inspect"],
+  "tools/recovery": [...member, ...serverModules, "backup", "repair", "offline/inspect", "offline/restore"],
+  "tools/diagnosis": [...member, "client", "server/contract", "server/statistics"],
+  "tools/console": ["base", "tools/diagnosis"],
+  "tools/console/page": ["base", "tools/diagnosis", "tools/console"],
+  "tools/console/server": [
+    "base",
+    "platform",
+    "wire",
+    "mvcc",
+    "client",
+    "tools/diagnosis",
+    "tools/kubernetes",
+    "tools/history",
+    "tools/console",
+  ],
+  embed: belowEmbed,
+  // Reads a member's flags from its unit file or manifest.
+  "tools/recovery/launch": ["base", "embed"],
   cli: [
-    ...around,
-    "diagnosis",
-    "console/server",
+    ...belowEmbed,
+    "tools/diagnosis",
+    "tools/console/server",
     "proxy",
     "embed",
-    "inspect",
-    "migrate",
-    "restore",
-    "recovery",
-    "kubernetes",
-    "history",
-    "undelete",
+    "offline/inspect",
+    "offline/migrate",
+    "offline/restore",
+    "tools/recovery",
+    "tools/recovery/launch",
+    "tools/kubernetes",
+    "tools/history",
+    "tools/undelete",
   ],
   testing: ["base", "platform", "wire", "client", "embed"],
 };
@@ -189,9 +202,8 @@ const problems = [];
 
 function layerOf(file) {
   const parts = file.split("/");
-  const two = parts.slice(0, 2).join("/");
-  if (two in allowed) return two;
-  return parts[0];
+  const prefixes = parts.map((_, index) => parts.slice(0, index + 1).join("/"));
+  return prefixes.findLast((prefix) => prefix in allowed) ?? parts[0];
 }
 
 const isTest = (file) => /\.(test|bench)\.tsx?$/.test(file);

@@ -10,7 +10,7 @@ const checks = [
   ["format", bin("oxfmt"), ["--check"]],
   ["lint", bin("oxlint"), ["--type-aware", "--deny-warnings"]],
   ["types", bin("tsc"), ["--noEmit"]],
-  ["types of the console's page", bin("tsc"), ["--noEmit", "--project", "src/console/page"]],
+  ["types of the console's page", bin("tsc"), ["--noEmit", "--project", "src/tools/console/page"]],
   ["layers", process.execPath, [join(root, "scripts", "check-layers.mjs")]],
   ["documentation", process.execPath, [join(root, "scripts", "run-ts.mjs"), "scripts/docs/main.ts", "--check"]],
   ["unused code", bin("knip"), []],

@@ -1,7 +1,7 @@
 /** `quorate space` against a built member. */
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { Client } from "../src/client/client.ts";
+import type { Client } from "../src/client/tools/client.ts";
 import { methods } from "../src/client/methods.ts";
 import { put, withClient } from "./support/client.ts";
 import { type Finished, program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "./support/process.ts";

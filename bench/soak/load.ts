@@ -3,8 +3,8 @@
  * done often: watches opened and closed, leases that expire, connections that come and go, tokens.
  */
 import { messageOf } from "../../src/base/errors.ts";
-import type { Client } from "../../src/client/client.ts";
-import { LeaseKeeper } from "../../src/client/lease-keeper.ts";
+import type { Client } from "../../src/client/tools/client.ts";
+import { LeaseKeeper } from "../../src/client/tools/lease-keeper.ts";
 import { methods } from "../../src/client/methods.ts";
 import {
   Compare_CompareResult,

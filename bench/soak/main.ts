@@ -14,7 +14,7 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { Client } from "../../src/client/client.ts";
+import { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { Permission_Type } from "../../src/wire/gen/authpb/auth.ts";

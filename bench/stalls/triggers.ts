@@ -2,7 +2,7 @@
 import { setMaxListeners } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../src/client/api/index.ts";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { type Crowd, misbehave } from "../../test/stalls/misbehaving-clients.ts";
 import { dial, untilEvent } from "../../test/stalls/target.ts";

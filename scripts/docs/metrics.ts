@@ -1,6 +1,6 @@
 /** docs/reference/metrics.md: every metric that a member registers. */
-import { MetricsHandler } from "../../src/http/metrics/metrics-handler.ts";
-import type { MetricDefinition, Sample } from "../../src/http/metrics/registry.ts";
+import { MetricsHandler } from "../../src/http-api/metrics/metrics-handler.ts";
+import type { MetricDefinition, Sample } from "../../src/http-api/metrics/registry.ts";
 import { code, page, plain, table } from "./markdown.ts";
 import { placeholder } from "./placeholder.ts";
 
@@ -57,7 +57,7 @@ export function metricsPage(): string {
     const members = metrics.filter(({ name }) => groups.find(([, pattern]) => pattern.test(name)) === group);
     return [`## ${group[0]}`, table(["Name", "Type", "Labels", "Description"], members.map(metricRow))];
   });
-  return page("Metrics", "src/http/metrics", [introduction, ...tables]);
+  return page("Metrics", "src/http-api/metrics", [introduction, ...tables]);
 }
 
 function metricRow(metric: MetricDefinition): string[] {

@@ -2,9 +2,9 @@
  * A client that writes down what it does: carries out requests of a history over etcd's API and records call, return and
  * outcome. It works on any {@link Client}: on the virtual network, or on sockets to real processes.
  */
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
-import type { Watch, Watches } from "../../src/client/watches.ts";
+import type { Watch, Watches } from "../../src/client/tools/watches.ts";
 import type { WatchRequest, WatchResponse } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import type { KeyRange, Operation, Outcome, Request, Result, WatchMessage, WatchRecord } from "./history.ts";
 import {

@@ -1,7 +1,7 @@
 /** Bugs of the client library: what it asks members for, and whom it gives the answers. */
 import type { ClientError } from "../../src/client/client-error.ts";
-import { ReopenedStream } from "../../src/client/reopened-stream.ts";
-import { type StreamWatch, WatchStream } from "../../src/client/watch-stream.ts";
+import { ReopenedStream } from "../../src/client/tools/reopened-stream.ts";
+import { type StreamWatch, WatchStream } from "../../src/client/tools/watch-stream.ts";
 import type { WatchResponse } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { wrap } from "../world/wrap.ts";
 import type { Mutation } from "./mutation.ts";

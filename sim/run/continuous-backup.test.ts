@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { listStartedTimelines } from "../../src/backup/repository/timeline.ts";
 import { methods } from "../../src/client/methods.ts";
-import type { RestoreTarget } from "../../src/restore/restore-plan.ts";
+import type { RestoreTarget } from "../../src/offline/restore/restore-plan.ts";
 import { runPlan } from "../cli/run-seed.ts";
 import { drawPlan } from "../plan/draw.ts";
 import type { Machine } from "../world/machine.ts";

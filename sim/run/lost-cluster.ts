@@ -6,7 +6,7 @@
  * `--force-new-cluster`, and what it holds of the answered writes has to be in the new cluster too.
  */
 import { methods } from "../../src/client/methods.ts";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { SeededRandom, VirtualDrive } from "../../src/platform/virtual/index.ts";
 import { copyContents } from "../../test/support/copied-drive.ts";
 import { dataDir, type Machine } from "../world/machine.ts";

@@ -4,7 +4,7 @@
  */
 import { messageOf } from "../../src/base/errors.ts";
 import { methods } from "../../src/client/methods.ts";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import {
   AlarmType,
   DowngradeRequest_DowngradeAction,

@@ -1,5 +1,5 @@
 /** `quorate recover` for simulated machines. */
-import { executeRecovery, prepare } from "../../src/recovery/prepare.ts";
+import { executeRecovery, prepare } from "../../src/tools/recovery/prepare.ts";
 import { DirectoryInode } from "../../src/platform/virtual/drive.ts";
 import { createVirtualPlatform, VirtualDrive } from "../../src/platform/virtual/index.ts";
 import { copyContents } from "../../test/support/copied-drive.ts";

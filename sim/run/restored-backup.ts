@@ -3,7 +3,7 @@
  * it is done: the files must be sound, and hold a state that the cluster really had.
  */
 import { join } from "node:path";
-import { restoreSnapshot } from "../../src/restore/restore.ts";
+import { restoreSnapshot } from "../../src/offline/restore/restore.ts";
 import { Store } from "../../src/mvcc/store.ts";
 import { type Scheduler, VirtualClock, VirtualDisk, VirtualDrive } from "../../src/platform/virtual/index.ts";
 import { Backend } from "../../src/storage/backend/backend.ts";

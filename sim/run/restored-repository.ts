@@ -9,9 +9,9 @@ import {
   VirtualDrive,
   type VirtualPlatform,
 } from "../../src/platform/virtual/index.ts";
-import { planRestore, type RestoreTarget } from "../../src/restore/restore-plan.ts";
-import { restorePoint } from "../../src/restore/restore-point.ts";
-import { verifyTimeline } from "../../src/restore/verify-repository.ts";
+import { planRestore, type RestoreTarget } from "../../src/offline/restore/restore-plan.ts";
+import { restorePoint } from "../../src/offline/restore/restore-point.ts";
+import { verifyTimeline } from "../../src/offline/restore/verify-repository.ts";
 import type { RangeResult } from "../history/history.ts";
 import { dataDir } from "../world/machine.ts";
 import { SimLog } from "../world/sim-log.ts";

@@ -2,8 +2,8 @@
  * A program that uses the client library's own watches and leases, and changes its mind: it gives up what it has just asked
  * for, and asks for the next. Other workloads open streams themselves.
  */
-import { LeaseKeeper } from "../../src/client/lease-keeper.ts";
-import { Watches } from "../../src/client/watches.ts";
+import { LeaseKeeper } from "../../src/client/tools/lease-keeper.ts";
+import { Watches } from "../../src/client/tools/watches.ts";
 import type { SeededRandom } from "../../src/platform/virtual/index.ts";
 import type { KeyRange } from "../history/history.ts";
 import type { RecordingClient } from "../history/recorder.ts";

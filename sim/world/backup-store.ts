@@ -7,8 +7,8 @@ import { MissingObjectError, type ObjectStore } from "../../src/backup/store/obj
 import { gzip } from "../../src/platform/gzip.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import { SeededRandom } from "../../src/platform/virtual/index.ts";
-import { drill } from "../../src/restore/drill.ts";
-import { verifyTimeline } from "../../src/restore/verify-repository.ts";
+import { drill } from "../../src/offline/restore/drill.ts";
+import { verifyTimeline } from "../../src/offline/restore/verify-repository.ts";
 
 /**
  * - `down`: every request fails.

@@ -3,7 +3,7 @@
  * for the same run. What enters it: the moment of every event, every byte that arrives somewhere, every operation
  * of a drive.
  */
-import { Client } from "../../src/client/client.ts";
+import { Client } from "../../src/client/tools/client.ts";
 import { updateCrc32c } from "../../src/base/crc32c.ts";
 import {
   createVirtualPlatform,

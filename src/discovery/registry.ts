@@ -11,9 +11,9 @@
 import { posix } from "node:path";
 import { asError } from "../base/errors.ts";
 import { asBuffer, prefixEnd } from "../base/bytes.ts";
-import { Client, type ClientOptions } from "../client/client.ts";
+import { Client, type ClientOptions } from "../client/tools/client.ts";
 import { methods } from "../client/methods.ts";
-import { Watches } from "../client/watches.ts";
+import { Watches } from "../client/tools/watches.ts";
 import { formatUrlsMap, type NamedUrls, parseUrlsMap } from "../membership/peer-urls.ts";
 import type { Logger } from "../platform/logger.ts";
 import { DiscoveryError } from "./discovery-error.ts";

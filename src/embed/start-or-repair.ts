@@ -2,7 +2,7 @@
 import { AlarmType } from "../alarm/alarm-store.ts";
 import { CorruptionError } from "../base/corruption.ts";
 import { asError } from "../base/errors.ts";
-import { Client } from "../client/client.ts";
+import { Client } from "../client/tools/client.ts";
 import { formatId } from "../membership/member.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";

@@ -1,6 +1,6 @@
 /** Who the members are and how they do, asked with ordinary requests at their client ports. */
 import { quorumSize } from "../base/quorum.ts";
-import type { Client } from "../client/client.ts";
+import type { Client } from "../client/tools/client.ts";
 import { methods } from "../client/methods.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Member, StatusResponse } from "../wire/gen/etcdserverpb/rpc.ts";

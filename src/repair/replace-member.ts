@@ -4,7 +4,7 @@
  */
 import { messageOf } from "../base/errors.ts";
 import { ClientError } from "../client/client-error.ts";
-import type { Client } from "../client/client.ts";
+import type { Client } from "../client/tools/client.ts";
 import { methods } from "../client/methods.ts";
 import { formatId, isPublished } from "../membership/member.ts";
 import { Code, reasons } from "../wire/errors.ts";

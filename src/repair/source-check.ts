@@ -2,7 +2,7 @@
 import { sourceVerdict } from "../base/corruption-verdicts.ts";
 import { messageOf } from "../base/errors.ts";
 import { ClientError } from "../client/client-error.ts";
-import { hashAtRevision } from "../client/hash-kv.ts";
+import { hashAtRevision } from "../client/tools/hash-kv.ts";
 import { Code } from "../wire/errors.ts";
 import { HealthRequest, HealthResponse } from "../wire/gen/quoratepb/statistics.ts";
 import { type ClusterAccess, lookAtCluster, type MemberReport, pause, withMembers } from "./cluster-health.ts";

@@ -5,7 +5,7 @@
 import { join } from "node:path";
 import { messageOf } from "../base/errors.ts";
 import { methods } from "../client/methods.ts";
-import { downloadSnapshot } from "../client/snapshot-download.ts";
+import { downloadSnapshot } from "../client/tools/snapshot-download.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
 import { tryRemove } from "../platform/try-remove.ts";

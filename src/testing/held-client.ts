@@ -6,7 +6,13 @@
  * only as long as news can come of what the test did: shortly after each call, and until a short lease is over.
  */
 import type { ChannelOptions } from "../client/channel.ts";
-import { type CallOptions, Client, type Fields, type MessageStream, type StreamOpener } from "../client/client.ts";
+import {
+  type CallOptions,
+  Client,
+  type Fields,
+  type MessageStream,
+  type StreamOpener,
+} from "../client/tools/client.ts";
 import type { Method } from "../client/methods.ts";
 import type { ProcessHold } from "../platform/node/index.ts";
 

@@ -1,9 +1,9 @@
 /** The few calls that tests make all the time, with strings in and out. Beyond them: {@link TestClient.call}. */
 import { prefixEnd } from "../base/bytes.ts";
-import type { Client, Fields } from "../client/client.ts";
-import { LeaseKeeper } from "../client/lease-keeper.ts";
+import type { Client, Fields } from "../client/tools/client.ts";
+import { LeaseKeeper } from "../client/tools/lease-keeper.ts";
 import { type Method, methods } from "../client/methods.ts";
-import { Watches } from "../client/watches.ts";
+import { Watches } from "../client/tools/watches.ts";
 import type { ProcessHold } from "../platform/node/index.ts";
 import type { Platform } from "../platform/platform.ts";
 import {

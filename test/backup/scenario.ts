@@ -12,7 +12,7 @@ import { openStore } from "../../src/backup/store/open-store.ts";
 import { bytesBody, getBytes } from "../../src/backup/store/transfer.ts";
 import { program } from "../../src/cli/quorate/program.ts";
 import { gzip } from "../../src/platform/gzip.ts";
-import { drill } from "../../src/restore/drill.ts";
+import { drill } from "../../src/offline/restore/drill.ts";
 import type { MemberConfig } from "../../src/server/contract/config.ts";
 import type { Member } from "../../src/server/contract/member.ts";
 import { decodeKeyValue } from "../../src/wire/hot/key-value.ts";

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { prune } from "../../src/backup/repository/retention.ts";
 import { listTimelineIds, listTimelines, writeTimeline } from "../../src/backup/repository/timeline.ts";
 import { putJson } from "../../src/backup/store/transfer.ts";
-import { planRestore } from "../../src/restore/restore-plan.ts";
+import { planRestore } from "../../src/offline/restore/restore-plan.ts";
 import { put } from "../support/member.ts";
 import { Scenario } from "./scenario.ts";
 

@@ -1,7 +1,7 @@
 /** Helpers for the tests of `quorate/client`. */
 import { once } from "node:events";
 import { prefixEnd } from "../../src/base/bytes.ts";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { Permission_Type } from "../../src/wire/gen/authpb/auth.ts";
 

@@ -3,9 +3,9 @@
  * and watches of all of them from the beginning. No update is lost or made twice, no event is missed, repeated or late.
  */
 import { afterEach, expect, test } from "vitest";
-import { Client } from "../../src/client/client.ts";
+import { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
-import { Watches } from "../../src/client/watches.ts";
+import { Watches } from "../../src/client/tools/watches.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import {
   Compare_CompareResult as Result,

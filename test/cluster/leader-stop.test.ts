@@ -1,9 +1,9 @@
 /** An orderly stop of the leader: it hands over first, so that clients who are sent away find a cluster that has a leader. */
 import { setTimeout } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { LeaseKeeper } from "../../src/client/lease-keeper.ts";
+import { LeaseKeeper } from "../../src/client/tools/lease-keeper.ts";
 import { methods } from "../../src/client/methods.ts";
-import { Watches } from "../../src/client/watches.ts";
+import { Watches } from "../../src/client/tools/watches.ts";
 import { startCluster } from "../../src/testing/index.ts";
 import { WatchCreateRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { bytes, connect, put } from "../support/client.ts";

@@ -1,6 +1,6 @@
 /** The space reserve under pressure, in virtual time. It holds six requests of the maximum size, as by default. */
 import { afterEach, expect, test } from "vitest";
-import { askMember } from "../../src/diagnosis/space.ts";
+import { askMember } from "../../src/tools/diagnosis/space.ts";
 import { spaceText } from "../../src/cli/quorate/space/text.ts";
 import { methods } from "../../src/client/methods.ts";
 import { startCluster, type TestCluster } from "../../src/testing/index.ts";

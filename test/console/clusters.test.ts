@@ -1,7 +1,7 @@
 /** All screens in Chromium, against clusters that are healthy, failing, restricted or upstream. */
 import type { Browser, Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { GrpcClient } from "../../src/grpc/client.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";

@@ -1,7 +1,7 @@
 /** The Keys screen in Chromium, against one member. */
 import type { Browser, Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { bytes, connect, get, put } from "../support/client.ts";
 import { TestCluster } from "../support/cluster.ts";

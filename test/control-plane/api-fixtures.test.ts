@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { viewValue } from "../../src/kubernetes/view.ts";
+import { viewValue } from "../../src/tools/kubernetes/view.ts";
 import { downloadGoModule } from "../support/go-module.ts";
 
 function fixtures(version: string): { name: string; json: object; yaml: string; view: ReturnType<typeof viewValue> }[] {

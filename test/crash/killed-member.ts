@@ -7,7 +7,7 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import type { FailpointName } from "../../src/base/failpoints.ts";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { connect, get, put } from "../support/client.ts";
 import { TestCluster } from "../support/cluster.ts";

@@ -5,7 +5,7 @@
  */
 import { expect, test } from "vitest";
 import { parseTarget } from "../../src/cli/etcdutl/commands/migrate.ts";
-import { migrate } from "../../src/migrate/migrate.ts";
+import { migrate } from "../../src/offline/migrate/migrate.ts";
 import type { VirtualPlatform } from "../../src/platform/virtual/index.ts";
 import { memberConfig } from "../../src/server/contract/config.ts";
 import type { Member } from "../../src/server/contract/member.ts";

@@ -3,13 +3,13 @@
  * damage. What clients have an answer for, and is on any disk, is in the new cluster; revisions do not go back.
  */
 import { beforeAll, expect, test } from "vitest";
-import { resumeRecovery } from "../../src/recovery/create-members.ts";
-import { formatDiskDescriptor, parseDiskDescriptor } from "../../src/recovery/disk-descriptor.ts";
-import { unfinishedPlan } from "../../src/recovery/plan.ts";
-import { readDataDir } from "../../src/recovery/read-source.ts";
-import { executeRecovery, prepare, type Prepared, type RecoveryOptions } from "../../src/recovery/prepare.ts";
+import { resumeRecovery } from "../../src/tools/recovery/create-members.ts";
+import { formatDiskDescriptor, parseDiskDescriptor } from "../../src/tools/recovery/disk-descriptor.ts";
+import { unfinishedPlan } from "../../src/tools/recovery/plan.ts";
+import { readDataDir } from "../../src/tools/recovery/read-source.ts";
+import { executeRecovery, prepare, type Prepared, type RecoveryOptions } from "../../src/tools/recovery/prepare.ts";
 import { describeDisks } from "../../src/cli/quorate/recover/report.ts";
-import { CopyStrategy, spareBytes } from "../../src/recovery/disk-space.ts";
+import { CopyStrategy, spareBytes } from "../../src/tools/recovery/disk-space.ts";
 import { createStderrLogger } from "../../src/platform/node/stderr-logger.ts";
 import { createVirtualPlatform, VirtualDrive, type VirtualPlatform } from "../../src/platform/virtual/index.ts";
 import { DirectoryInode } from "../../src/platform/virtual/drive.ts";

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { program } from "../../src/cli/quorate/program.ts";
 import { httpGet } from "../../src/cli/shared/http-get.ts";
 import { methods } from "../../src/client/methods.ts";
-import { Inspector } from "../../src/diagnosis/inspector.ts";
+import { Inspector } from "../../src/tools/diagnosis/inspector.ts";
 import { NodeClock } from "../../src/platform/node/clock.ts";
 import { bytes, connect, put, withClient } from "../support/client.ts";
 import { program as programPath, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";

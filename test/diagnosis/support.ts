@@ -4,7 +4,7 @@ import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:h
 import { expect } from "vitest";
 import { program } from "../../src/cli/quorate/program.ts";
 import type { Method } from "../../src/client/methods.ts";
-import type { CheckName, Diagnosis, Finding, LoadReport } from "../../src/diagnosis/types.ts";
+import type { CheckName, Diagnosis, Finding, LoadReport } from "../../src/tools/diagnosis/types.ts";
 import { runHere } from "../support/command-line.ts";
 import { eventually } from "../support/eventually.ts";
 

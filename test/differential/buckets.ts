@@ -1,6 +1,6 @@
 /** The rows of a member's database, read from its snapshot. */
 import { writeFileSync } from "node:fs";
-import { bucketNames, inTransaction, scanBucket } from "../../src/inspect/database.ts";
+import { bucketNames, inTransaction, scanBucket } from "../../src/offline/inspect/database.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { BoltDb } from "../../src/storage/bbolt/db.ts";
 import type { Member } from "./deployment.ts";

@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { expect, test } from "vitest";
-import { restoreSnapshot } from "../../src/restore/restore.ts";
+import { restoreSnapshot } from "../../src/offline/restore/restore.ts";
 import { DiskError } from "../../src/platform/disk.ts";
 import type { VirtualPlatform } from "../../src/platform/virtual/index.ts";
 import { memberConfig } from "../../src/server/contract/config.ts";

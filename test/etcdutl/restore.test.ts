@@ -15,8 +15,8 @@ import {
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { hashKeyValues } from "../../src/inspect/hash-kv.ts";
-import { inTransaction } from "../../src/inspect/database.ts";
+import { hashKeyValues } from "../../src/offline/inspect/hash-kv.ts";
+import { inTransaction } from "../../src/offline/inspect/database.ts";
 import { BoltDb } from "../../src/storage/bbolt/db.ts";
 import { checkDatabase } from "../../src/storage/bbolt/check.ts";
 import { fixtureText, removeDirectory, temporaryDirectory } from "../support/fixture.ts";

@@ -7,7 +7,7 @@
  * operator does.
  */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { DowngradeRequest_DowngradeAction as Action } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { put, withClient } from "../support/client.ts";

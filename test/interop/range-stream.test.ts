@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { ClientError } from "../../src/client/client-error.ts";
 import { methods } from "../../src/client/methods.ts";
 import type { RangeRequest, RangeResponse } from "../../src/wire/gen/etcdserverpb/rpc.ts";

@@ -1,5 +1,5 @@
 /** Writes of every kind, the same for the same seed number. */
-import type { Client, Fields } from "../../src/client/client.ts";
+import type { Client, Fields } from "../../src/client/tools/client.ts";
 import { ClientError } from "../../src/client/client-error.ts";
 import { methods, type Method } from "../../src/client/methods.ts";
 import { Code, reasons } from "../../src/wire/errors.ts";

@@ -1,9 +1,9 @@
 /** The console's API against a real member. test/console drives the page in a browser. */
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
-import type { Entry, Listing, ListRequest } from "../../src/console/api.ts";
+import type { Entry, Listing, ListRequest } from "../../src/tools/console/api.ts";
 import { RequestOp } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { bytes, connect, get, put } from "../support/client.ts";
 import { TestCluster } from "../support/cluster.ts";

@@ -6,7 +6,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { connect, get, put } from "../support/client.ts";
 import { patienceMs, program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";

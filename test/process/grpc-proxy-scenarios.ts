@@ -1,7 +1,7 @@
 /** A member behind `etcd grpc-proxy`, and the scenarios that the interoperability suite repeats with upstream's programs. */
 import { spawn, type ChildProcess } from "node:child_process";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { WatchCreateRequest, type WatchResponse } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";

@@ -15,8 +15,8 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { copyRemote } from "../../src/recovery/copy-remote.ts";
-import { sendRemote } from "../../src/recovery/send-remote.ts";
+import { copyRemote } from "../../src/tools/recovery/copy-remote.ts";
+import { sendRemote } from "../../src/tools/recovery/send-remote.ts";
 import { get, put, withClient } from "../support/client.ts";
 import {
   type Finished,

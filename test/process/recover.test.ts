@@ -3,9 +3,9 @@ import { cpSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs"
 import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
-import { Watches } from "../../src/client/watches.ts";
+import { Watches } from "../../src/client/tools/watches.ts";
 import { connect, get, put, withClient } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
 import {

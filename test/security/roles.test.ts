@@ -5,7 +5,7 @@
  * ann may read and write `ann/…`, write `drop`, and read the one key `single`. The rest is root's.
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { Permission_Type } from "../../src/wire/gen/authpb/auth.ts";
 import { AuthRoleGrantPermissionRequest, TxnRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";

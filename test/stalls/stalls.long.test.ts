@@ -7,7 +7,7 @@
  */
 import type { Socket } from "node:net";
 import { expect, test } from "vitest";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { LockRequest, LockResponse } from "../../src/wire/gen/v3lockpb/v3lock.ts";
 import { put } from "../support/client.ts";

@@ -2,7 +2,7 @@
  * What a Kubernetes API server does to a small database: it rewrites, deletes and makes objects at a steady pace, renews a
  * lock, and compacts, all with the transactions that Kubernetes uses. The compactor first writes `compact_rev_key`.
  */
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { ClientError } from "../../src/client/client-error.ts";
 import { Code } from "../../src/wire/errors.ts";

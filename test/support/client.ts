@@ -1,5 +1,5 @@
 /** A client of ours to a running server, for tests that load it and look at what it holds. */
-import { Client, type Credentials } from "../../src/client/client.ts";
+import { Client, type Credentials } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { patienceMs } from "./process.ts";

@@ -1,5 +1,5 @@
 /** Data for the tests of the console. */
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { Permission_Type } from "../../src/wire/gen/authpb/auth.ts";
 import { bytes } from "./client.ts";

@@ -9,7 +9,7 @@ import {
 } from "node:http";
 import { request as httpsRequest, type RequestOptions } from "node:https";
 import { text } from "node:stream/consumers";
-import type { Api, Failure } from "../../src/console/api.ts";
+import type { Api, Failure } from "../../src/tools/console/api.ts";
 import { program } from "./process.ts";
 
 export interface HttpResult {

@@ -1,12 +1,12 @@
 /** Steps shared by the tests of lost volumes and second clusters, on a virtual fleet. */
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
 import { asError } from "../../src/base/errors.ts";
-import { Inspector } from "../../src/diagnosis/inspector.ts";
-import { diagnose } from "../../src/diagnosis/diagnose.ts";
-import type { Finding } from "../../src/diagnosis/types.ts";
+import { Inspector } from "../../src/tools/diagnosis/inspector.ts";
+import { diagnose } from "../../src/tools/diagnosis/diagnose.ts";
+import type { Finding } from "../../src/tools/diagnosis/types.ts";
 import { createStderrLogger } from "../../src/platform/node/index.ts";
 import { VirtualClock } from "../../src/platform/virtual/index.ts";
-import { restoreSnapshot } from "../../src/restore/restore.ts";
+import { restoreSnapshot } from "../../src/offline/restore/restore.ts";
 import type { Member } from "../../src/server/contract/member.ts";
 import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { get, propose, put, readIndex } from "./member.ts";

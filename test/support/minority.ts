@@ -1,7 +1,7 @@
 /** What a member on the minority side tells probes and clients: the same questions to members of ours and of Go. */
 import { messageOf } from "../../src/base/errors.ts";
 import { methods } from "../../src/client/methods.ts";
-import type { Client, MessageStream } from "../../src/client/client.ts";
+import type { Client, MessageStream } from "../../src/client/tools/client.ts";
 import { WatchCreateRequest, type WatchRequest, type WatchResponse } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { bytes, connect, put, withClient } from "./client.ts";
 import { type ClusterMember, eventually, TestCluster } from "./cluster.ts";

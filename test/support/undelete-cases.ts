@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 import { prefixEnd } from "../../src/base/bytes.ts";
 import { closeClients } from "../../src/cli/etcdctl/connect.ts";
 import { program as quorateProgram } from "../../src/cli/quorate/program.ts";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { bytes, connect, get, put } from "./client.ts";
 import { runHere } from "./command-line.ts";

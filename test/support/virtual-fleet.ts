@@ -2,7 +2,7 @@
 import { runMember, type RunningMember } from "../../src/embed/run-member.ts";
 import { parseArguments } from "../../src/embed/settings/parse.ts";
 import { resolveSettings } from "../../src/embed/settings/settings.ts";
-import { Client } from "../../src/client/client.ts";
+import { Client } from "../../src/client/tools/client.ts";
 import { createStderrLogger } from "../../src/platform/node/index.ts";
 import {
   createVirtualPlatform,

@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { expect } from "vitest";
-import { Watches } from "../../src/client/watches.ts";
+import { Watches } from "../../src/client/tools/watches.ts";
 import { bytes, connect, put, withClient } from "./client.ts";
 import { eventually, type TestCluster } from "./cluster.ts";
 

@@ -1,6 +1,6 @@
 /** A write load that goes on whatever happens to single members, and remembers what was acknowledged. */
 import { expect } from "vitest";
-import type { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { bytes, connect, withClient } from "./client.ts";
 import { eventually } from "./cluster.ts";

@@ -3,7 +3,7 @@ import { messageOf } from "../../base/errors.ts";
 import { redactVariable } from "../../base/redact.ts";
 import type { ClientSecurity } from "../../client/channel.ts";
 import { ClientError } from "../../client/client-error.ts";
-import { Client, type ClientOptions, type Credentials } from "../../client/client.ts";
+import { Client, type ClientOptions, type Credentials } from "../../client/tools/client.ts";
 import { wholeEndpoints } from "../../client/endpoint.ts";
 import { methods } from "../../client/methods.ts";
 import { endpointsBySrv } from "../../discovery/dns-srv.ts";
@@ -229,7 +229,7 @@ function serverNameOf(flags: FlagSet): string | undefined {
 const nowhere: Sink = { write: () => undefined };
 
 function clientLog(sink: Sink, logger = "etcd-client"): ToolLogger {
-  return new ToolLogger(sink, { logger, caller: "client/client.ts" });
+  return new ToolLogger(sink, { logger, caller: "client/tools/client.ts" });
 }
 
 /** A user without a password is none: the request goes without a token, and the server says what it thinks of that. */

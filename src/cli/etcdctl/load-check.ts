@@ -2,7 +2,7 @@
  * Puts by many clients at a limited rate, measured: the engine of `etcdctl check`. Source: etcdctl/ctlv3/command/check.go.
  */
 import { messageOf } from "../../base/errors.ts";
-import type { Client } from "../../client/client.ts";
+import type { Client } from "../../client/tools/client.ts";
 import { methods } from "../../client/methods.ts";
 import type { Clock } from "../../platform/clock.ts";
 

@@ -4,10 +4,10 @@
  * Source: etcdctl/ctlv3/command/make_mirror_command.go, client/v3/mirror/syncer.go.
  */
 import { prefixEnd } from "../../base/bytes.ts";
-import type { Client, Fields } from "../../client/client.ts";
+import type { Client, Fields } from "../../client/tools/client.ts";
 import { ClientError } from "../../client/client-error.ts";
 import { methods } from "../../client/methods.ts";
-import { type Watch, Watches } from "../../client/watches.ts";
+import { type Watch, Watches } from "../../client/tools/watches.ts";
 import { reasons } from "../../wire/errors.ts";
 import {
   type RangeRequest,

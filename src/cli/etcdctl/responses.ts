@@ -37,7 +37,7 @@ import type {
   TxnResponse,
   WatchResponse,
 } from "../../wire/gen/etcdserverpb/rpc.ts";
-import type { EncodedRange } from "../../client/encoded-range.ts";
+import type { EncodedRange } from "../../client/tools/encoded-range.ts";
 
 export interface Plain<Response> {
   readonly response: Response;

@@ -4,8 +4,8 @@ import { humanSize } from "../../base/human-size.ts";
 import type { Terminal } from "../shared/terminal.ts";
 import { renderTable } from "../shared/text-table.ts";
 import { hasNewForms } from "../shared/version.ts";
-import type { FileHash } from "../../inspect/hash-kv.ts";
-import type { SnapshotStatus } from "../../inspect/snapshot-status.ts";
+import type { FileHash } from "../../offline/inspect/hash-kv.ts";
+import type { SnapshotStatus } from "../../offline/inspect/snapshot-status.ts";
 
 /** One answer in every form. */
 interface Page {

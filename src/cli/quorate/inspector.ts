@@ -1,7 +1,7 @@
 /** Connects the diagnosis library to the cluster that the connection flags name. */
-import type { Client } from "../../client/client.ts";
+import type { Client } from "../../client/tools/client.ts";
 import { parseEndpoint, usesTls } from "../../client/endpoint.ts";
-import { Inspector } from "../../diagnosis/inspector.ts";
+import { Inspector } from "../../tools/diagnosis/inspector.ts";
 import { servedExpiry } from "../../platform/node/certificate-expiry.ts";
 import { NodeClock } from "../../platform/node/clock.ts";
 import type { Context } from "../etcdctl/connect.ts";

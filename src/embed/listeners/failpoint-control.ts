@@ -1,7 +1,7 @@
 /** `GOFAIL_HTTP=host:port`: the HTTP listener through which a test controls the failpoints of this process. */
 import type { Failpoints } from "../../base/failpoints.ts";
-import { failpointsHandler } from "../../http/failpoints-handler.ts";
-import { HttpServer } from "../../http/server.ts";
+import { failpointsHandler } from "../../http-api/failpoints-handler.ts";
+import { HttpServer } from "../../http-api/server.ts";
 import { ConnectionLimiter } from "../../platform/connection-limiter.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { Listeners } from "./listeners.ts";

@@ -1,5 +1,5 @@
 /** Warns when file descriptors run low. Source: etcd server/etcdserver/metrics.go. */
-import { openDescriptors, openFileLimit } from "../../http/metrics/runtime-metrics.ts";
+import { openDescriptors, openFileLimit } from "../../http-api/metrics/runtime-metrics.ts";
 import type { Timer } from "../../platform/clock.ts";
 import type { Platform } from "../../platform/platform.ts";
 

@@ -7,18 +7,18 @@
  * same routes.
  */
 import type { GrpcServer } from "../../grpc/server.ts";
-import type { AccessRules } from "../../http/access.ts";
-import { debugVarsHandler } from "../../http/debug-vars.ts";
-import { gatewayHandler } from "../../http/gateway/gateway-handler.ts";
-import { gatewayUpgrade } from "../../http/gateway/websocket-bridge.ts";
-import { HealthCounters, healthHandlers, type HealthSource } from "../../http/health.ts";
-import { healthBeforeStart, memberHealth } from "../../http/member-health.ts";
+import type { AccessRules } from "../../http-api/access.ts";
+import { debugVarsHandler } from "../../http-api/debug-vars.ts";
+import { gatewayHandler } from "../../http-api/gateway/gateway-handler.ts";
+import { gatewayUpgrade } from "../../http-api/gateway/websocket-bridge.ts";
+import { HealthCounters, healthHandlers, type HealthSource } from "../../http-api/health.ts";
+import { healthBeforeStart, memberHealth } from "../../http-api/member-health.ts";
 import type { BackupCounters } from "../../server/contract/backup-counters.ts";
-import { MetricsHandler } from "../../http/metrics/metrics-handler.ts";
-import type { Handler } from "../../http/handler.ts";
-import { pprofPrefix } from "../../http/pprof/pprof-handlers.ts";
-import { HttpServer, type Site } from "../../http/server.ts";
-import { versionHandler } from "../../http/version.ts";
+import { MetricsHandler } from "../../http-api/metrics/metrics-handler.ts";
+import type { Handler } from "../../http-api/handler.ts";
+import { pprofPrefix } from "../../http-api/pprof/pprof-handlers.ts";
+import { HttpServer, type Site } from "../../http-api/server.ts";
+import { versionHandler } from "../../http-api/version.ts";
 import { formatVersion } from "../../membership/version.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
@@ -45,7 +45,7 @@ export class HttpRoutes {
   /** @param pprof - the handler for `/debug/pprof/`, if anything. */
   constructor(settings: Settings, { clock, disk, log }: Platform, pprof: Handler | undefined) {
     this.#settings = settings;
-    this.#log = log.withCaller("http/health.ts");
+    this.#log = log.withCaller("http-api/health.ts");
     this.#startedAt = clock.now() - process.uptime() * 1000;
     this.#prefixes = pprof === undefined ? [] : [[pprofPrefix, pprof]];
     this.#features = shownGates(settings.gates, settings.values["feature-gates"]);

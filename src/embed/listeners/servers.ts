@@ -1,7 +1,7 @@
 /** The listeners of a member and the servers on them: gRPC, client HTTP, metrics and peers. */
 import type { GrpcServer } from "../../grpc/server.ts";
-import { openFileLimit } from "../../http/metrics/runtime-metrics.ts";
-import type { HttpServer } from "../../http/server.ts";
+import { openFileLimit } from "../../http-api/metrics/runtime-metrics.ts";
+import type { HttpServer } from "../../http-api/server.ts";
 import { PeerServer } from "../../peer/server.ts";
 import type { Timer } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";

@@ -3,7 +3,7 @@
  * case-insensitive, and unknown fields are ignored.
  */
 import { oddCharacterHint } from "../../base/odd-characters.ts";
-import { JsonSplitter, JsonSyntaxError } from "../../http/gateway/json-splitter.ts";
+import { JsonSplitter, JsonSyntaxError } from "../../http-api/gateway/json-splitter.ts";
 
 export interface LogRotation {
   /** A file that would grow beyond this is put aside. */

@@ -5,7 +5,7 @@
  * @see etcd server/proxy/grpcproxy
  */
 import type { ChannelOptions } from "../../client/channel.ts";
-import { Client } from "../../client/client.ts";
+import { Client } from "../../client/tools/client.ts";
 import { methods } from "../../client/methods.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { Timer } from "../../platform/clock.ts";

@@ -4,12 +4,12 @@
  *
  * @see etcd server/proxy/grpcproxy/health.go, metrics.go
  */
-import type { GrpcCounters } from "../../http/metrics/grpc-metrics.ts";
-import { registerGrpcMetrics } from "../../http/metrics/grpc-metrics.ts";
-import { contentType, MetricsRegistry } from "../../http/metrics/registry.ts";
-import { registerRuntimeMetrics } from "../../http/metrics/runtime-metrics.ts";
-import type { Handler } from "../../http/handler.ts";
-import { onlyGet, sendError, sendText } from "../../http/responses.ts";
+import type { GrpcCounters } from "../../http-api/metrics/grpc-metrics.ts";
+import { registerGrpcMetrics } from "../../http-api/metrics/grpc-metrics.ts";
+import { contentType, MetricsRegistry } from "../../http-api/metrics/registry.ts";
+import { registerRuntimeMetrics } from "../../http-api/metrics/runtime-metrics.ts";
+import type { Handler } from "../../http-api/handler.ts";
+import { onlyGet, sendError, sendText } from "../../http-api/responses.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { GrpcProxy } from "./grpc-proxy.ts";
 

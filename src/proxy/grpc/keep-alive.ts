@@ -7,7 +7,7 @@
 import type { ClientError } from "../../client/client-error.ts";
 import { messageStream } from "../../client/message-stream.ts";
 import { methods } from "../../client/methods.ts";
-import { ReopenedStream } from "../../client/reopened-stream.ts";
+import { ReopenedStream } from "../../client/tools/reopened-stream.ts";
 import type { StreamCall } from "../../grpc/calls.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import { GrpcError } from "../../grpc/status.ts";

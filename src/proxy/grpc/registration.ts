@@ -7,10 +7,10 @@
  * @see etcd server/proxy/grpcproxy/register.go, cluster.go
  */
 import { prefixEnd } from "../../base/bytes.ts";
-import type { Client } from "../../client/client.ts";
-import { LeaseKeeper } from "../../client/lease-keeper.ts";
+import type { Client } from "../../client/tools/client.ts";
+import { LeaseKeeper } from "../../client/tools/lease-keeper.ts";
 import { methods } from "../../client/methods.ts";
-import { Watches } from "../../client/watches.ts";
+import { Watches } from "../../client/tools/watches.ts";
 import type { Timer } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { type Event, Event_EventType, type KeyValue } from "../../wire/gen/mvccpb/kv.ts";

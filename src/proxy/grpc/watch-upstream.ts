@@ -2,7 +2,7 @@
 import type { ClientError } from "../../client/client-error.ts";
 import { messageStream } from "../../client/message-stream.ts";
 import { methods } from "../../client/methods.ts";
-import { type StreamWatch, WatchStream } from "../../client/watch-stream.ts";
+import { type StreamWatch, WatchStream } from "../../client/tools/watch-stream.ts";
 import type { GrpcError } from "../../grpc/status.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { ResponseHeader, WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";

@@ -4,7 +4,7 @@
  * @see etcd server/proxy/grpcproxy/watch.go
  */
 import { copyBytes } from "../../base/bytes.ts";
-import { allWatches } from "../../client/watch-stream.ts";
+import { allWatches } from "../../client/tools/watch-stream.ts";
 import type { StreamCall } from "../../grpc/calls.ts";
 import { GrpcError } from "../../grpc/status.ts";
 import type { GrpcServer } from "../../grpc/server.ts";

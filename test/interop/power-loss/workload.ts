@@ -1,6 +1,6 @@
 /** Runs the shipped programs under the recorder, through every kind of file change that a single member makes. */
 import { createHash } from "node:crypto";
-import type { Client } from "../../../src/client/client.ts";
+import type { Client } from "../../../src/client/tools/client.ts";
 import { methods } from "../../../src/client/methods.ts";
 import { Compare, Compare_CompareResult, PutRequest } from "../../../src/wire/gen/etcdserverpb/rpc.ts";
 import { bytes, put, withClient } from "../../support/client.ts";

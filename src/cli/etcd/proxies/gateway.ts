@@ -8,7 +8,7 @@ import { isHostPort, splitHostPort } from "../../../base/host-port.ts";
 import { quote } from "../../../base/quote.ts";
 import { Url } from "../../../base/url.ts";
 import { parseEndpoint, wholeEndpoints } from "../../../client/endpoint.ts";
-import { openFileLimit } from "../../../http/metrics/runtime-metrics.ts";
+import { openFileLimit } from "../../../http-api/metrics/runtime-metrics.ts";
 import { ConnectionLimiter } from "../../../platform/connection-limiter.ts";
 import type { Address } from "../../../platform/address.ts";
 import type { Platform } from "../../../platform/platform.ts";

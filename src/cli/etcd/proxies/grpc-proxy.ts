@@ -6,7 +6,7 @@
 import { hostname } from "node:os";
 import { messageOf } from "../../../base/errors.ts";
 import type { ChannelOptions, ClientSecurity } from "../../../client/channel.ts";
-import { Client } from "../../../client/client.ts";
+import { Client } from "../../../client/tools/client.ts";
 import { wholeEndpoints } from "../../../client/endpoint.ts";
 import { methods } from "../../../client/methods.ts";
 import { codeName } from "../../../wire/errors.ts";
@@ -14,10 +14,10 @@ import { WatchCreateRequest } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import type { HandledListener } from "../../../grpc/calls.ts";
 import { evictionLog } from "../../../grpc/eviction-log.ts";
 import { GrpcServer } from "../../../grpc/server.ts";
-import { openFileLimit } from "../../../http/metrics/runtime-metrics.ts";
-import { pprofHandler, pprofPrefix } from "../../../http/pprof/pprof-handlers.ts";
-import type { Handler } from "../../../http/handler.ts";
-import { HttpServer } from "../../../http/server.ts";
+import { openFileLimit } from "../../../http-api/metrics/runtime-metrics.ts";
+import { pprofHandler, pprofPrefix } from "../../../http-api/pprof/pprof-handlers.ts";
+import type { Handler } from "../../../http-api/handler.ts";
+import { HttpServer } from "../../../http-api/server.ts";
 import { clientLimits } from "../../../embed/listeners/connection-limits.ts";
 import type { Platform } from "../../../platform/platform.ts";
 import type { ServerTls } from "../../../platform/tls.ts";
@@ -254,7 +254,7 @@ class OwnDoor {
       network,
       clock,
       random,
-      log: log.withCaller("client/client.ts"),
+      log: log.withCaller("client/tools/client.ts"),
       endpoints: [advertised],
       security: tls === undefined ? undefined : ownSecurity(tls, isSelfMade),
       dialTimeoutMs,

@@ -1,6 +1,6 @@
 /** `etcdctl auth`. */
 import { isClientError } from "../../../client/client-error.ts";
-import type { Client } from "../../../client/client.ts";
+import type { Client } from "../../../client/tools/client.ts";
 import { methods } from "../../../client/methods.ts";
 import { reasons } from "../../../wire/errors.ts";
 import type { Command, Invocation } from "../../shared/command.ts";

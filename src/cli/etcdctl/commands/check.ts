@@ -1,7 +1,7 @@
 /** `etcdctl check`: whether a cluster takes a load of writes in time, and what memory a number of keys needs. */
 import { messageOf } from "../../../base/errors.ts";
 import { prefixEnd } from "../../../base/bytes.ts";
-import type { Client } from "../../../client/client.ts";
+import type { Client } from "../../../client/tools/client.ts";
 import { methods } from "../../../client/methods.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";

@@ -1,5 +1,5 @@
 /** `etcdctl elect`: takes part in an election, or watches one with `--listen`. */
-import { Election, Session, sessionTtlSeconds } from "../../../client/concurrency.ts";
+import { Election, Session, sessionTtlSeconds } from "../../../client/tools/concurrency.ts";
 import { methods } from "../../../client/methods.ts";
 import { bytesOf } from "../../shared/argument-bytes.ts";
 import type { Command } from "../../shared/command.ts";

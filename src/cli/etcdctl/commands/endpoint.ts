@@ -1,7 +1,7 @@
 /** `etcdctl endpoint`: each endpoint is asked by itself. */
 import { messageOf } from "../../../base/errors.ts";
 import { formatDuration } from "../../../base/duration.ts";
-import type { Client } from "../../../client/client.ts";
+import type { Client } from "../../../client/tools/client.ts";
 import { methods } from "../../../client/methods.ts";
 import {
   AlarmRequest_AlarmAction as AlarmAction,

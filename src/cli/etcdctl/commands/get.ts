@@ -8,7 +8,7 @@ import type { Command } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
 import { openContext, request } from "../connect.ts";
-import { fetchRange, fetchStreamedRange } from "../../../client/encoded-range.ts";
+import { fetchRange, fetchStreamedRange } from "../../../client/tools/encoded-range.ts";
 import { checkRangeFlags, keyRange } from "./key-range.ts";
 
 export const getCommand: Command = {

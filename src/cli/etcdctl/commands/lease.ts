@@ -1,7 +1,7 @@
 /** `etcdctl lease`. */
 import { hex16 } from "../../../base/hex.ts";
 import { messageOf } from "../../../base/errors.ts";
-import { keepAliveOnce, LeaseKeeper } from "../../../client/lease-keeper.ts";
+import { keepAliveOnce, LeaseKeeper } from "../../../client/tools/lease-keeper.ts";
 import { methods } from "../../../client/methods.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { badArguments, ExitCode } from "../../shared/failure.ts";

@@ -1,5 +1,5 @@
 /** `etcdctl lock`: holds a lock until a signal, or as long as a command runs. */
-import { Mutex, Session, sessionTtlSeconds } from "../../../client/concurrency.ts";
+import { Mutex, Session, sessionTtlSeconds } from "../../../client/tools/concurrency.ts";
 import { methods } from "../../../client/methods.ts";
 import { bytesOf, textOf } from "../../shared/argument-bytes.ts";
 import type { Command, Invocation } from "../../shared/command.ts";

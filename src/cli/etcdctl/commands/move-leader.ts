@@ -1,6 +1,6 @@
 /** `etcdctl move-leader`: the request must reach the leader, so its endpoint is looked for first. */
 import { messageOf } from "../../../base/errors.ts";
-import type { Client } from "../../../client/client.ts";
+import type { Client } from "../../../client/tools/client.ts";
 import { methods } from "../../../client/methods.ts";
 import type { Command } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";

@@ -13,7 +13,7 @@ import { openContext } from "../connect.ts";
 import { checkNameOfFile, writeNewFile } from "../../shared/new-file.ts";
 import { ProgressBar } from "../../shared/progress-bar.ts";
 import type { Sink } from "../../shared/terminal.ts";
-import { downloadSnapshot, type Progress } from "../../../client/snapshot-download.ts";
+import { downloadSnapshot, type Progress } from "../../../client/tools/snapshot-download.ts";
 
 const example = `  # Save snapshot to a given file
   etcdctl snapshot save /backup/etcd-snapshot.db

@@ -2,7 +2,7 @@
 import { messageOf } from "../../../base/errors.ts";
 import { prefixEnd } from "../../../base/bytes.ts";
 import type { ClientError } from "../../../client/client-error.ts";
-import { Watches } from "../../../client/watches.ts";
+import { Watches } from "../../../client/tools/watches.ts";
 import type { WatchCreateRequest, WatchResponse } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { Event_EventType, type Event } from "../../../wire/gen/mvccpb/kv.ts";
 import { bytesOf } from "../../shared/argument-bytes.ts";

@@ -20,7 +20,7 @@ import {
 } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { ResponseKind, Responses } from "../responses.ts";
-import type { EncodedRange } from "../../../client/encoded-range.ts";
+import type { EncodedRange } from "../../../client/tools/encoded-range.ts";
 import type { PrinterOutput } from "./output.ts";
 
 type Encoder = (response: never) => Uint8Array | Iterable<Uint8Array>;

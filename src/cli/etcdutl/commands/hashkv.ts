@@ -2,8 +2,8 @@
 import type { Command } from "../../shared/command.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { readDatabase } from "../read-database.ts";
-import { inTransaction, storageVersion } from "../../../inspect/database.ts";
-import { hashKeyValues } from "../../../inspect/hash-kv.ts";
+import { inTransaction, storageVersion } from "../../../offline/inspect/database.ts";
+import { hashKeyValues } from "../../../offline/inspect/hash-kv.ts";
 import { createPrinter, hashPage } from "../printer.ts";
 
 export const hashKvCommand: Command = {

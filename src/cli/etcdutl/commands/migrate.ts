@@ -6,7 +6,7 @@ import type { Command } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { parseInt64 } from "../../shared/go-number.ts";
-import { migrate, oldestTarget } from "../../../migrate/migrate.ts";
+import { migrate, oldestTarget } from "../../../offline/migrate/migrate.ts";
 import { openStoppedMember } from "../stopped-member.ts";
 
 export const migrateCommand: Command = {

@@ -76,9 +76,9 @@ export const restoreCommand: Command = {
         import("../../shared/console-logger.ts"),
         import("../../../server/bootstrap/initial-cluster.ts"),
         import("../../../membership/peer-urls.ts"),
-        import("../../../restore/restore.ts"),
+        import("../../../offline/restore/restore.ts"),
       ]);
-    const log = new ConsoleLogger(terminal.error, "restore/restore.ts");
+    const log = new ConsoleLogger(terminal.error, "offline/restore/restore.ts");
     const name = flags.text("name");
     const host = { disk: new NodeDisk(log), clock: new NodeClock(), log };
     const said = {
@@ -113,7 +113,7 @@ The items in the lists are hash, revision, total keys, total size.
     const [{ readDatabase }, { createPrinter, statusPage }, { snapshotStatus }] = await Promise.all([
       import("../read-database.ts"),
       import("../printer.ts"),
-      import("../../../inspect/snapshot-status.ts"),
+      import("../../../offline/inspect/snapshot-status.ts"),
     ]);
     const status = readDatabase(args[0], terminal, snapshotStatus);
     createPrinter(flags.text("write-out"), terminal)(statusPage(status));

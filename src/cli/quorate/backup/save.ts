@@ -7,17 +7,17 @@
  */
 import { quorumSize } from "../../../base/quorum.ts";
 import { join } from "node:path";
-import type { Client } from "../../../client/client.ts";
-import { hashAtRevision } from "../../../client/hash-kv.ts";
+import type { Client } from "../../../client/tools/client.ts";
+import { hashAtRevision } from "../../../client/tools/hash-kv.ts";
 import { methods } from "../../../client/methods.ts";
 import type { Member } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { formatTimestamp } from "../../../platform/node/stderr-logger.ts";
 import { tryRemove } from "../../../platform/try-remove.ts";
-import type { RestoreHost } from "../../../restore/restore.ts";
-import { downloadSnapshot } from "../../../client/snapshot-download.ts";
+import type { RestoreHost } from "../../../offline/restore/restore.ts";
+import { downloadSnapshot } from "../../../client/tools/snapshot-download.ts";
 import { cleaningUp } from "../../shared/clean-up.ts";
 import { hex } from "../../shared/go-number.ts";
-import type { FileHash } from "../../../inspect/hash-kv.ts";
+import type { FileHash } from "../../../offline/inspect/hash-kv.ts";
 import {
   backupName,
   type BackupFacts,
@@ -26,7 +26,7 @@ import {
   removeRemains,
   writeFacts,
 } from "../../../backup/catalog.ts";
-import { drill } from "../../../restore/drill.ts";
+import { drill } from "../../../offline/restore/drill.ts";
 import { createEncrypter, digestFile, encryptFile } from "../../../backup/encrypt.ts";
 
 export interface SaveOptions {

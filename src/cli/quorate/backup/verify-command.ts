@@ -11,7 +11,7 @@ import type { VerifyOutput } from "../../../backup/backup-tool.ts";
 import { readFacts, writeFacts } from "../../../backup/catalog.ts";
 import { getFacts } from "../../../backup/repository/snapshots.ts";
 import { writeChunks } from "../../../backup/store/transfer.ts";
-import { drill } from "../../../restore/drill.ts";
+import { drill } from "../../../offline/restore/drill.ts";
 import { decryptFile } from "../../../backup/encrypt.ts";
 import { directoryFlag } from "./list-command.ts";
 import { readLines } from "./recipients.ts";

@@ -9,8 +9,12 @@ import { terminalText } from "../../../base/terminal-text.ts";
 import { createNodePlatform } from "../../../platform/node/index.ts";
 import type { Platform } from "../../../platform/platform.ts";
 import { quiet } from "../../../platform/quiet-logger.ts";
-import { verifiedSnapshots } from "../../../restore/restore-plan.ts";
-import { type TimelineVerification, verifySnapshot, verifyTimeline } from "../../../restore/verify-repository.ts";
+import { verifiedSnapshots } from "../../../offline/restore/restore-plan.ts";
+import {
+  type TimelineVerification,
+  verifySnapshot,
+  verifyTimeline,
+} from "../../../offline/restore/verify-repository.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";

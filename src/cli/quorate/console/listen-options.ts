@@ -1,8 +1,8 @@
 /** Where the console listens, from its flags. */
 import { messageOf } from "../../../base/errors.ts";
 import { splitHostPort } from "../../../base/host-port.ts";
-import { isLoopback } from "../../../console/server/guards.ts";
-import type { ListenOptions } from "../../../console/server/http-server.ts";
+import { isLoopback } from "../../../tools/console/server/guards.ts";
+import type { ListenOptions } from "../../../tools/console/server/http-server.ts";
 import { readKeyPair } from "../../../platform/node/certificate-files.ts";
 import { badArguments } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";

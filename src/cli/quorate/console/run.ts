@@ -1,12 +1,12 @@
 /** Runs the console until SIGINT or SIGTERM. */
 import { X509Certificate } from "node:crypto";
 import { messageOf } from "../../../base/errors.ts";
-import type { Client } from "../../../client/client.ts";
-import { apiErrorOf } from "../../../console/server/api-error.ts";
-import { loadAssets } from "../../../console/server/assets.ts";
-import type { Connection } from "../../../console/server/connection.ts";
-import { createHandlers } from "../../../console/server/handlers.ts";
-import { listen } from "../../../console/server/http-server.ts";
+import type { Client } from "../../../client/tools/client.ts";
+import { apiErrorOf } from "../../../tools/console/server/api-error.ts";
+import { loadAssets } from "../../../tools/console/server/assets.ts";
+import type { Connection } from "../../../tools/console/server/connection.ts";
+import { createHandlers } from "../../../tools/console/server/handlers.ts";
+import { listen } from "../../../tools/console/server/http-server.ts";
 import { readKeyPair } from "../../../platform/node/certificate-files.ts";
 import { type Context, openContext } from "../../etcdctl/connect.ts";
 import { aborted, untilSignal } from "../../etcdctl/until-signal.ts";

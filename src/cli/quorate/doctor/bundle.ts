@@ -2,9 +2,9 @@
 import { gzipSync } from "node:zlib";
 import { createTar } from "nanotar";
 import { redactUrls } from "../../../base/redact.ts";
-import type { Inspector } from "../../../diagnosis/inspector.ts";
-import type { Observation, ObservedMember } from "../../../diagnosis/observation.ts";
-import type { Diagnosis } from "../../../diagnosis/types.ts";
+import type { Inspector } from "../../../tools/diagnosis/inspector.ts";
+import type { Observation, ObservedMember } from "../../../tools/diagnosis/observation.ts";
+import type { Diagnosis } from "../../../tools/diagnosis/types.ts";
 import { quorateVersion } from "../../../embed/version.ts";
 import { diagnosisText } from "./text.ts";
 

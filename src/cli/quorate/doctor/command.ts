@@ -1,11 +1,11 @@
 /** `quorate doctor`: checks a cluster and prints findings. The exit codes are those of a Nagios plugin. */
 import { messageOf } from "../../../base/errors.ts";
-import { defaultBackupAgeMs } from "../../../diagnosis/checks/backups.ts";
-import { defaultCertificateValidityMs } from "../../../diagnosis/checks/certificates.ts";
-import { diagnose } from "../../../diagnosis/diagnose.ts";
-import { defaultWindowSeconds } from "../../../diagnosis/inspector.ts";
-import { clusterIdOf } from "../../../diagnosis/observation.ts";
-import type { Severity } from "../../../diagnosis/types.ts";
+import { defaultBackupAgeMs } from "../../../tools/diagnosis/checks/backups.ts";
+import { defaultCertificateValidityMs } from "../../../tools/diagnosis/checks/certificates.ts";
+import { diagnose } from "../../../tools/diagnosis/diagnose.ts";
+import { defaultWindowSeconds } from "../../../tools/diagnosis/inspector.ts";
+import { clusterIdOf } from "../../../tools/diagnosis/observation.ts";
+import type { Severity } from "../../../tools/diagnosis/types.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import { openContext, request } from "../../etcdctl/connect.ts";
 import type { Command, Invocation } from "../../shared/command.ts";

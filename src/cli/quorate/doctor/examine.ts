@@ -1,10 +1,10 @@
 /** Gathers what `doctor` and `preflight` check: two observations of the cluster, and the local files that the user names. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { listBackups } from "../../../backup/catalog.ts";
-import type { BackupDirectory } from "../../../diagnosis/checks/backups.ts";
-import type { CertificateUse } from "../../../diagnosis/checks/certificates.ts";
-import type { Inspector, WindowOption } from "../../../diagnosis/inspector.ts";
-import { isRunning, type Observation } from "../../../diagnosis/observation.ts";
+import type { BackupDirectory } from "../../../tools/diagnosis/checks/backups.ts";
+import type { CertificateUse } from "../../../tools/diagnosis/checks/certificates.ts";
+import type { Inspector, WindowOption } from "../../../tools/diagnosis/inspector.ts";
+import { isRunning, type Observation } from "../../../tools/diagnosis/observation.ts";
 import type { Disk } from "../../../platform/disk.ts";
 import { readExpiry } from "../../../platform/node/certificate-expiry.ts";
 import type { Context } from "../../etcdctl/connect.ts";

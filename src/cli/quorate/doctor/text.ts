@@ -1,6 +1,6 @@
 /** A diagnosis for people: the verdict, the findings, then the members. */
-import { counted, size } from "../../../diagnosis/text.ts";
-import type { Diagnosis, Finding, MemberSummary, Severity } from "../../../diagnosis/types.ts";
+import { counted, size } from "../../../tools/diagnosis/text.ts";
+import type { Diagnosis, Finding, MemberSummary, Severity } from "../../../tools/diagnosis/types.ts";
 import { columns } from "../columns.ts";
 
 const labelWidth = 10;

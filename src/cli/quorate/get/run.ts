@@ -1,10 +1,10 @@
 /** Reads and prints the keys of `quorate get`, one at a time. */
 import { emptyBytes } from "../../../base/bytes.ts";
 import { terminalText } from "../../../base/terminal-text.ts";
-import { ClusterHistory } from "../../../history/cluster-history.ts";
-import { type History, type KeyRange, prefixRange } from "../../../history/history.ts";
-import { jsonText } from "../../../kubernetes/json.ts";
-import { type ValueView, viewValue } from "../../../kubernetes/view.ts";
+import { ClusterHistory } from "../../../tools/history/cluster-history.ts";
+import { type History, type KeyRange, prefixRange } from "../../../tools/history/history.ts";
+import { jsonText } from "../../../tools/kubernetes/json.ts";
+import { type ValueView, viewValue } from "../../../tools/kubernetes/view.ts";
 import type { KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
 import { openContext } from "../../etcdctl/connect.ts";
 import { bytesOf } from "../../shared/argument-bytes.ts";

@@ -1,8 +1,8 @@
 /** Opens a snapshot or database file as a history. */
 import { closeSync, openSync, readSync } from "node:fs";
 import { messageOf } from "../../../base/errors.ts";
-import { FileHistory } from "../../../history/file-history.ts";
-import type { History } from "../../../history/history.ts";
+import { FileHistory } from "../../../tools/history/file-history.ts";
+import type { History } from "../../../tools/history/history.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import { BoltDb } from "../../../storage/bbolt/db.ts";
 import type { Terminal } from "../../shared/terminal.ts";

@@ -1,7 +1,7 @@
 /** Flags and output shared by the commands that show stored keys and values. */
 import { asBuffer } from "../../../base/bytes.ts";
 import { printableKey } from "../../../base/printable-key.ts";
-import type { ViewOptions } from "../../../kubernetes/view.ts";
+import type { ViewOptions } from "../../../tools/kubernetes/view.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSet, FlagSpec } from "../../shared/flags.ts";
 

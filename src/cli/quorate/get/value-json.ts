@@ -1,6 +1,6 @@
 /** One version of a key in JSON output. */
 import { asBuffer } from "../../../base/bytes.ts";
-import type { ValueView } from "../../../kubernetes/view.ts";
+import type { ValueView } from "../../../tools/kubernetes/view.ts";
 import type { KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
 
 export function valueFields({ createRevision, modRevision, version, lease }: KeyValue, view: ValueView): object {

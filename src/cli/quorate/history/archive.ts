@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { terminalText } from "../../../base/terminal-text.ts";
-import { RepositoryArchive } from "../../../history/repository-archive.ts";
+import { RepositoryArchive } from "../../../tools/history/repository-archive.ts";
 import { createNodePlatform } from "../../../platform/node/index.ts";
 import { mute } from "../../../platform/quiet-logger.ts";
 import { cleaningUp } from "../../shared/clean-up.ts";

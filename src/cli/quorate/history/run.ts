@@ -1,9 +1,14 @@
 /** Reads and prints the versions of `quorate history`. */
 import { terminalText } from "../../../base/terminal-text.ts";
-import { extendKeyHistory, type KeyHistory, type KeyVersion, readKeyHistory } from "../../../history/key-history.ts";
-import { diffValues, formatDiff } from "../../../kubernetes/diff.ts";
-import { jsonText } from "../../../kubernetes/json.ts";
-import { type ViewOptions, viewValue } from "../../../kubernetes/view.ts";
+import {
+  extendKeyHistory,
+  type KeyHistory,
+  type KeyVersion,
+  readKeyHistory,
+} from "../../../tools/history/key-history.ts";
+import { diffValues, formatDiff } from "../../../tools/kubernetes/diff.ts";
+import { jsonText } from "../../../tools/kubernetes/json.ts";
+import { type ViewOptions, viewValue } from "../../../tools/kubernetes/view.ts";
 import { openContext } from "../../etcdctl/connect.ts";
 import { bytesOf } from "../../shared/argument-bytes.ts";
 import type { Invocation } from "../../shared/command.ts";

@@ -6,11 +6,11 @@ import { messageOf } from "../../../base/errors.ts";
 import { printableText } from "../../../base/printable-text.ts";
 import { formatDuration } from "../../../base/duration.ts";
 import { methods } from "../../../client/methods.ts";
-import { defaultBackupAgeMs } from "../../../diagnosis/checks/backups.ts";
-import { lagEntriesMax } from "../../../diagnosis/checks/members.ts";
-import { quotaShareMax } from "../../../diagnosis/checks/space.ts";
-import { diagnose } from "../../../diagnosis/diagnose.ts";
-import type { CheckName } from "../../../diagnosis/types.ts";
+import { defaultBackupAgeMs } from "../../../tools/diagnosis/checks/backups.ts";
+import { lagEntriesMax } from "../../../tools/diagnosis/checks/members.ts";
+import { quotaShareMax } from "../../../tools/diagnosis/checks/space.ts";
+import { diagnose } from "../../../tools/diagnosis/diagnose.ts";
+import type { CheckName } from "../../../tools/diagnosis/types.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import {

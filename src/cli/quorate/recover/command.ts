@@ -18,25 +18,25 @@ import type { FlagSet } from "../../shared/flags.ts";
 import { quiet } from "../../../platform/quiet-logger.ts";
 import { readLines } from "../backup/recipients.ts";
 import { openRepository, s3Flags, timelineFlag } from "../backup/repository-flags.ts";
-import { fetchRepository, isRepository } from "../../../recovery/fetch-repository.ts";
-import { copyOwner, copyPermissions } from "../../../recovery/file-owner.ts";
-import { type Adopt, resumeRecovery } from "../../../recovery/create-members.ts";
-import { fetchSources } from "../../../recovery/fetch-sources.ts";
+import { fetchRepository, isRepository } from "../../../tools/recovery/fetch-repository.ts";
+import { copyOwner, copyPermissions } from "../../../tools/recovery/file-owner.ts";
+import { type Adopt, resumeRecovery } from "../../../tools/recovery/create-members.ts";
+import { fetchSources } from "../../../tools/recovery/fetch-sources.ts";
 import { describeNext } from "./next-commands.ts";
-import { type FetchedSource, openSources, type Sources, walDirsOf } from "../../../recovery/open-sources.ts";
-import { formatDiskDescriptor, isDiskDescriptor } from "../../../recovery/disk-descriptor.ts";
-import { outputDirName, unfinishedPlan } from "../../../recovery/plan.ts";
-import { executeRecovery, prepare, type RecoveryOptions } from "../../../recovery/prepare.ts";
+import { type FetchedSource, openSources, type Sources, walDirsOf } from "../../../tools/recovery/open-sources.ts";
+import { formatDiskDescriptor, isDiskDescriptor } from "../../../tools/recovery/disk-descriptor.ts";
+import { outputDirName, unfinishedPlan } from "../../../tools/recovery/plan.ts";
+import { executeRecovery, prepare, type RecoveryOptions } from "../../../tools/recovery/prepare.ts";
 import { describeDisks, describePlan } from "./report.ts";
-import { dedicatedWalOf } from "../../../recovery/read-source.ts";
-import { defaultSshOptions } from "../../../recovery/ssh-options.ts";
+import { dedicatedWalOf } from "../../../tools/recovery/read-source.ts";
+import { defaultSshOptions } from "../../../tools/recovery/ssh-options.ts";
 import { sshFlags, sshOptionsOf } from "./ssh-flags.ts";
-import { parseRemotePath } from "../../../recovery/remote-path.ts";
+import { parseRemotePath } from "../../../tools/recovery/remote-path.ts";
 import { findingsToJson, planToJson } from "./report-json.ts";
 import { sendCommand } from "./send-command.ts";
 import { readTlsFlags } from "./tls-flags.ts";
-import { lockSource } from "../../../recovery/read-source.ts";
-import { Workspace } from "../../../recovery/workspace.ts";
+import { lockSource } from "../../../tools/recovery/read-source.ts";
+import { Workspace } from "../../../tools/recovery/workspace.ts";
 
 export const recoverCommand: Command = {
   name: "recover",

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { nextCommands } from "./next-commands.ts";
-import type { NewMember, Plan } from "../../../recovery/plan.ts";
+import type { NewMember, Plan } from "../../../tools/recovery/plan.ts";
 
 function planOf(...members: readonly Partial<NewMember>[]): Plan {
   return {

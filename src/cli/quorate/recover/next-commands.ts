@@ -2,12 +2,12 @@
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { Url } from "../../../base/url.ts";
-import { previousWalName, previousMemberName, type NewMember, type Plan } from "../../../recovery/plan.ts";
-import { defaultSshOptions } from "../../../recovery/ssh-options.ts";
+import { previousWalName, previousMemberName, type NewMember, type Plan } from "../../../tools/recovery/plan.ts";
+import { defaultSshOptions } from "../../../tools/recovery/ssh-options.ts";
 import { formatSshFlags } from "./ssh-flags.ts";
-import { formatRemotePath } from "../../../recovery/remote-path.ts";
-import { quoted } from "../../../recovery/shell-quote.ts";
-import type { RemoteLocation } from "../../../recovery/source.ts";
+import { formatRemotePath } from "../../../tools/recovery/remote-path.ts";
+import { quoted } from "../../../tools/recovery/shell-quote.ts";
+import type { RemoteLocation } from "../../../tools/recovery/source.ts";
 import { tlsPlaceholders } from "./tls-flags.ts";
 
 /** Where nothing says where a machine has its data. */

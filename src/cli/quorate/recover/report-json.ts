@@ -1,9 +1,9 @@
 /** The report for scripts (`-w json`): ids in hex, as everywhere in etcd's texts. */
 import { formatId } from "../../../membership/member.ts";
-import { nameOf } from "../../../recovery/new-cluster-members.ts";
+import { nameOf } from "../../../tools/recovery/new-cluster-members.ts";
 import { nextCommands } from "./next-commands.ts";
-import type { Plan } from "../../../recovery/plan.ts";
-import type { Findings, Work } from "../../../recovery/prepare.ts";
+import type { Plan } from "../../../tools/recovery/plan.ts";
+import type { Findings, Work } from "../../../tools/recovery/prepare.ts";
 
 export interface Outcome {
   readonly work: Work | undefined;

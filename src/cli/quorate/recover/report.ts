@@ -1,13 +1,13 @@
 /** What a person reads before anything happens: every disk, what it would cost to rely on it alone, and what comes next. */
 import { formatDuration } from "../../../base/duration.ts";
 import { type ClusterMember, formatId } from "../../../membership/member.ts";
-import type { SourceComparison } from "../../../recovery/compare-sources.ts";
-import { nameOf } from "../../../recovery/new-cluster-members.ts";
-import { previousMemberName, type Plan } from "../../../recovery/plan.ts";
-import type { Findings } from "../../../recovery/prepare.ts";
-import type { Assessment, State } from "../../../recovery/select-source.ts";
-import { CopyStrategy } from "../../../recovery/disk-space.ts";
-import { absentVoters, isEveryWriteHere, type Source } from "../../../recovery/source.ts";
+import type { SourceComparison } from "../../../tools/recovery/compare-sources.ts";
+import { nameOf } from "../../../tools/recovery/new-cluster-members.ts";
+import { previousMemberName, type Plan } from "../../../tools/recovery/plan.ts";
+import type { Findings } from "../../../tools/recovery/prepare.ts";
+import type { Assessment, State } from "../../../tools/recovery/select-source.ts";
+import { CopyStrategy } from "../../../tools/recovery/disk-space.ts";
+import { absentVoters, isEveryWriteHere, type Source } from "../../../tools/recovery/source.ts";
 
 export function describeDisks({ clusterId, members, selection, nowMs, probes }: Findings): string {
   const { assessments, best } = selection;

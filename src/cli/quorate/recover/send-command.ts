@@ -6,11 +6,11 @@ import { NodeDisk } from "../../../platform/node/disk.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
-import { previousWalName, previousMemberName } from "../../../recovery/plan.ts";
-import { readDataDir } from "../../../recovery/read-source.ts";
+import { previousWalName, previousMemberName } from "../../../tools/recovery/plan.ts";
+import { readDataDir } from "../../../tools/recovery/read-source.ts";
 import { sshFlags, sshOptionsOf } from "./ssh-flags.ts";
-import { formatRemotePath, parseRemotePath } from "../../../recovery/remote-path.ts";
-import { sendRemote } from "../../../recovery/send-remote.ts";
+import { formatRemotePath, parseRemotePath } from "../../../tools/recovery/remote-path.ts";
+import { sendRemote } from "../../../tools/recovery/send-remote.ts";
 
 export const sendCommand: Command = {
   name: "send",

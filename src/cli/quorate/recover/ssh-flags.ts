@@ -1,7 +1,7 @@
 /** How other machines are reached, as the user says it. */
 import type { FlagSet, FlagSpec } from "../../shared/flags.ts";
-import type { SshOptions } from "../../../recovery/ssh-options.ts";
-import { quoted } from "../../../recovery/shell-quote.ts";
+import type { SshOptions } from "../../../tools/recovery/ssh-options.ts";
+import { quoted } from "../../../tools/recovery/shell-quote.ts";
 
 export const sshFlags: readonly FlagSpec[] = [
   {

@@ -1,6 +1,6 @@
 /** The TLS flags for the printed start commands. */
 import { existsSync } from "node:fs";
-import { readLaunchFlags } from "../../../embed/launch/launch-file.ts";
+import { readLaunchFlags } from "../../../tools/recovery/launch/launch-file.ts";
 import { flagNames, flags } from "../../../embed/settings/flags.ts";
 import { readUserText } from "../../../platform/node/user-file.ts";
 

@@ -4,10 +4,10 @@ import { humanSize } from "../../../base/human-size.ts";
 import type { UserTime } from "../../../base/user-time.ts";
 import { formatId } from "../../../membership/member.ts";
 import type { Clock } from "../../../platform/clock.ts";
-import type { RestoreProgress } from "../../../restore/materialize.ts";
-import type { RestorePlan } from "../../../restore/restore-plan.ts";
-import type { MemberOptions, RestoredPoint } from "../../../restore/restore-point.ts";
-import { describeTarget } from "../../../restore/restore-target.ts";
+import type { RestoreProgress } from "../../../offline/restore/materialize.ts";
+import type { RestorePlan } from "../../../offline/restore/restore-plan.ts";
+import type { MemberOptions, RestoredPoint } from "../../../offline/restore/restore-point.ts";
+import { describeTarget } from "../../../offline/restore/restore-target.ts";
 import type { Sink } from "../../shared/terminal.ts";
 import { pointJson } from "../backup/list-command.ts";
 

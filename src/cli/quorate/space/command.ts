@@ -4,8 +4,8 @@ import { clusterFlag } from "../../etcdctl/commands/endpoint.ts";
 import { type Context, openContext } from "../../etcdctl/connect.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
-import { spaceReport } from "../../../diagnosis/space-report.ts";
-import { askMember, type MemberSpace } from "../../../diagnosis/space.ts";
+import { spaceReport } from "../../../tools/diagnosis/space-report.ts";
+import { askMember, type MemberSpace } from "../../../tools/diagnosis/space.ts";
 import { wantsJson } from "../output-format.ts";
 import { spaceText } from "./text.ts";
 

@@ -3,8 +3,8 @@ import { humanSize } from "../../../base/human-size.ts";
 import { printableKey } from "../../../base/printable-key.ts";
 import { describeUsage, describeMinutes } from "../../../mvcc/usage/summary.ts";
 import type { UsageResponse } from "../../../wire/gen/quoratepb/space.ts";
-import { bytesOfRows, type MemberSpace, numberOf } from "../../../diagnosis/space.ts";
-import type { KeyCounts } from "../../../diagnosis/count-keys.ts";
+import { bytesOfRows, type MemberSpace, numberOf } from "../../../tools/diagnosis/space.ts";
+import type { KeyCounts } from "../../../tools/diagnosis/count-keys.ts";
 import { columns } from "../columns.ts";
 
 const keyWidth = 60;

@@ -1,7 +1,7 @@
 /** `quorate top`: the cluster's load by client, method and prefix. Live on a terminal, one report otherwise. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { isatty } from "node:tty";
-import type { LoadOrder, LoadReport } from "../../../diagnosis/types.ts";
+import type { LoadOrder, LoadReport } from "../../../tools/diagnosis/types.ts";
 import { isLoadOrder, loadOrders } from "../../../server/contract/load-order.ts";
 import { openContext } from "../../etcdctl/connect.ts";
 import type { Command, Invocation } from "../../shared/command.ts";

@@ -1,6 +1,6 @@
 /** The full-screen mode of `quorate top`: redraws with every report, and reads single keys. */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { LoadOrder, LoadReport } from "../../../diagnosis/types.ts";
+import type { LoadOrder, LoadReport } from "../../../tools/diagnosis/types.ts";
 import { loadOrders } from "../../../server/contract/load-order.ts";
 import { aborted, untilSignal } from "../../etcdctl/until-signal.ts";
 import type { Terminal } from "../../shared/terminal.ts";

@@ -1,5 +1,5 @@
 /** Fits a load report into a terminal of a given size. */
-import type { LoadReport } from "../../../diagnosis/types.ts";
+import type { LoadReport } from "../../../tools/diagnosis/types.ts";
 import { columns } from "../columns.ts";
 import { headline, type Table, tableOf, type View } from "./text.ts";
 

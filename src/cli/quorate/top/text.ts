@@ -1,6 +1,6 @@
 /** A load report as tables. */
-import { counted, describeClient, duration, percent, size, utcTime } from "../../../diagnosis/text.ts";
-import type { LoadReport, LoadRow, SlowRequest, WatcherGroup } from "../../../diagnosis/types.ts";
+import { counted, describeClient, duration, percent, size, utcTime } from "../../../tools/diagnosis/text.ts";
+import type { LoadReport, LoadRow, SlowRequest, WatcherGroup } from "../../../tools/diagnosis/types.ts";
 import { columns } from "../columns.ts";
 
 export const views = ["clients", "methods", "prefixes", "requests", "watchers", "slow"] as const;

@@ -1,6 +1,6 @@
 /** The plan and the outcome of an undelete, as JSON. It contains no values. */
-import type { Deletion } from "../../../undelete/deletions.ts";
-import { keyBytes } from "../../../undelete/scope.ts";
+import type { Deletion } from "../../../tools/undelete/deletions.ts";
+import { keyBytes } from "../../../tools/undelete/scope.ts";
 import { keyFields } from "../get/value-flags.ts";
 import { type Outcome, type Report, restartStep } from "./report.ts";
 

@@ -1,12 +1,12 @@
 /** The plan and the outcome of an undelete, as text. */
 import { terminalText } from "../../../base/terminal-text.ts";
-import type { Warning } from "../../../undelete/advice.ts";
-import type { Batches } from "../../../undelete/batches.ts";
-import type { Candidate } from "../../../undelete/candidates.ts";
-import type { Choice } from "../../../undelete/choose-revision.ts";
-import type { Deletion } from "../../../undelete/deletions.ts";
-import type { Plan, Skipped, SkipReason } from "../../../undelete/plan.ts";
-import { keyBytes, type Scope } from "../../../undelete/scope.ts";
+import type { Warning } from "../../../tools/undelete/advice.ts";
+import type { Batches } from "../../../tools/undelete/batches.ts";
+import type { Candidate } from "../../../tools/undelete/candidates.ts";
+import type { Choice } from "../../../tools/undelete/choose-revision.ts";
+import type { Deletion } from "../../../tools/undelete/deletions.ts";
+import type { Plan, Skipped, SkipReason } from "../../../tools/undelete/plan.ts";
+import { keyBytes, type Scope } from "../../../tools/undelete/scope.ts";
 import { counted, shownKey } from "../get/value-flags.ts";
 
 export interface Report {

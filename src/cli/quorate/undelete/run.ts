@@ -1,16 +1,16 @@
 /** The steps of `quorate undelete`: choose a revision, plan, ask, write. */
 import { messageOf } from "../../../base/errors.ts";
 import { parseUserTime } from "../../../base/user-time.ts";
-import type { Client } from "../../../client/client.ts";
-import { ClusterHistory, isCompacted } from "../../../history/cluster-history.ts";
-import { jsonText } from "../../../kubernetes/json.ts";
-import { normalizeEtcdPrefix } from "../../../kubernetes/registry-key.ts";
-import { needsControllerRestart, warningsOf } from "../../../undelete/advice.ts";
-import { defaultLimits, makeBatches } from "../../../undelete/batches.ts";
-import { type Candidate, readCandidates } from "../../../undelete/candidates.ts";
-import { type Choice, chooseRevision, givenRevision, terminating } from "../../../undelete/choose-revision.ts";
-import { type LiveState, readLiveState } from "../../../undelete/live-state.ts";
-import { makePlan } from "../../../undelete/plan.ts";
+import type { Client } from "../../../client/tools/client.ts";
+import { ClusterHistory, isCompacted } from "../../../tools/history/cluster-history.ts";
+import { jsonText } from "../../../tools/kubernetes/json.ts";
+import { normalizeEtcdPrefix } from "../../../tools/kubernetes/registry-key.ts";
+import { needsControllerRestart, warningsOf } from "../../../tools/undelete/advice.ts";
+import { defaultLimits, makeBatches } from "../../../tools/undelete/batches.ts";
+import { type Candidate, readCandidates } from "../../../tools/undelete/candidates.ts";
+import { type Choice, chooseRevision, givenRevision, terminating } from "../../../tools/undelete/choose-revision.ts";
+import { type LiveState, readLiveState } from "../../../tools/undelete/live-state.ts";
+import { makePlan } from "../../../tools/undelete/plan.ts";
 import {
   etcdPrefixAbove,
   findEtcdPrefix,
@@ -18,8 +18,8 @@ import {
   namespaceScope,
   prefixScope,
   type Scope,
-} from "../../../undelete/scope.ts";
-import { Writer } from "../../../undelete/write.ts";
+} from "../../../tools/undelete/scope.ts";
+import { Writer } from "../../../tools/undelete/write.ts";
 import { openContext } from "../../etcdctl/connect.ts";
 import { bytesOf } from "../../shared/argument-bytes.ts";
 import type { Invocation } from "../../shared/command.ts";

@@ -1,0 +1,314 @@
+/** Watches and leases on streams that are late, lost, refused or given up, at a scripted member in virtual time. */
+import { beforeEach, expect, test } from "vitest";
+import type { StreamCall } from "../../grpc/calls.ts";
+import { GrpcServer } from "../../grpc/server.ts";
+import { createStderrLogger } from "../../platform/node/stderr-logger.ts";
+import { Scheduler, VirtualClock, VirtualInternet } from "../../platform/virtual/index.ts";
+import { Code, reasons, statusText } from "../../wire/errors.ts";
+import {
+  AuthenticateResponse,
+  LeaseKeepAliveRequest,
+  LeaseKeepAliveResponse,
+  type ResponseHeader,
+  WatchRequest,
+  WatchResponse,
+} from "../../wire/gen/etcdserverpb/rpc.ts";
+import type { Event } from "../../wire/gen/mvccpb/kv.ts";
+import { Client, type Credentials, type Fields } from "./client.ts";
+import { LeaseKeeper } from "./lease-keeper.ts";
+import { methods } from "../methods.ts";
+import { Watches, type WatchesOptions, type WatchHandlers } from "./watches.ts";
+
+let scheduler: Scheduler;
+let internet: VirtualInternet;
+let server: GrpcServer;
+/** What the member was told on watch streams, in order: `create k`, `cancel 1`, `progress`, `gone`. */
+let told: string[];
+
+beforeEach(async () => {
+  scheduler = new Scheduler();
+  internet = new VirtualInternet();
+  told = [];
+  const clock = new VirtualClock(scheduler);
+  server = new GrpcServer({ clock });
+  await internet
+    .join("member", clock)
+    .listen({ host: "member", port: 2379 }, (connection) => server.handleConnection(connection));
+});
+
+function connect(credentials?: Credentials): Client {
+  const clock = new VirtualClock(scheduler);
+  return new Client({
+    network: internet.join("client", clock),
+    clock,
+    random: { float: () => 0.5 },
+    log: createStderrLogger("fatal"),
+    endpoints: ["member:2379"],
+    dialTimeoutMs: 2_000,
+    keepaliveTimeMs: 0,
+    keepaliveTimeoutMs: 0,
+    maxSendBytes: 0,
+    maxReceiveBytes: 0,
+    credentials,
+  });
+}
+
+const header = (revision: bigint): ResponseHeader => ({ clusterId: 1n, memberId: 1n, revision, raftTerm: 1n });
+const key = (text: string): Uint8Array => Buffer.from(text);
+const event = (name: string, modRevision: bigint): Event => ({
+  type: 0,
+  kv: { key: key(name), createRevision: 1n, modRevision, version: 1n, value: key("v"), lease: 0n },
+  prevKv: undefined,
+});
+
+/** One watch stream as the member sees it. */
+interface MemberStream {
+  readonly call: StreamCall;
+  readonly number: number;
+  send(response: Fields<WatchResponse>): void;
+}
+
+/** Serves watches; `answer` gets every creation with the id that it is to have, counted over all streams. */
+function serveWatches(
+  answer: (stream: MemberStream, name: string, watchId: bigint, startRevision: bigint) => void,
+): void {
+  let streams = 0;
+  let watches = 0n;
+  server.bidi(methods.watch.path, (call) => {
+    const stream: MemberStream = {
+      call,
+      number: ++streams,
+      send: (response) =>
+        void call.send(WatchResponse.encode({ ...WatchResponse.create(), header: header(10n), ...response }).finish()),
+    };
+    call.onClose(() => told.push("gone"));
+    call.onMessage((bytes) => {
+      const { createRequest, cancelRequest, progressRequest } = WatchRequest.decode(bytes);
+      if (createRequest !== undefined) {
+        const name = Buffer.from(createRequest.key).toString();
+        told.push(`create ${name} ${createRequest.startRevision}`);
+        answer(stream, name, ++watches, createRequest.startRevision);
+      } else if (cancelRequest !== undefined) told.push(`cancel ${cancelRequest.watchId}`);
+      else if (progressRequest !== undefined) {
+        told.push("progress");
+        stream.send({ watchId: -1n });
+      }
+    });
+  });
+}
+
+const created = (stream: MemberStream, _name: string, watchId: bigint): void => stream.send({ created: true, watchId });
+
+/** What one watch was given: revisions of events, `progress R`, `cancelled`, and why it is over. */
+function recorder(): { readonly seen: string[]; readonly handlers: WatchHandlers } {
+  const seen: string[] = [];
+  return {
+    seen,
+    handlers: {
+      response({ events, canceled, header: head }) {
+        if (canceled) seen.push("cancelled");
+        else if (events.length === 0) seen.push(`progress ${head?.revision}`);
+        else seen.push(...events.map(({ kv }) => `${Buffer.from(kv?.key ?? []).toString()}@${kv?.modRevision}`));
+      },
+      closed: (error) => void seen.push(`closed: ${error?.message ?? "by us"}`),
+    },
+  };
+}
+
+function watch(watcher: Watches, name: string, startRevision = 0n) {
+  const { seen, handlers } = recorder();
+  return { seen, ...watcher.watch({ key: key(name), startRevision }, handlers) };
+}
+
+test("a watcher that is closed before its stream is open leaves nothing at the member", async () => {
+  serveWatches(created);
+  const watcher = new Watches(connect());
+  const { seen } = watch(watcher, "k");
+  watcher.close();
+  await scheduler.runFor(1_000);
+  expect(told.filter((word) => word !== "gone")).toEqual([]);
+  expect(seen).toEqual([]);
+});
+
+test("a lease that is given up before its stream is open is not renewed", async () => {
+  let renewals = 0;
+  server.bidi(methods.leaseKeepAlive.path, (call) => {
+    call.onMessage((bytes) => {
+      renewals++;
+      const { ID } = LeaseKeepAliveRequest.decode(bytes);
+      call.send(LeaseKeepAliveResponse.encode({ header: undefined, ID, TTL: 3n }).finish());
+    });
+  });
+  const client = connect();
+  let ended = 0;
+  const keep = () => LeaseKeeper.start(client, 7n, { response: () => undefined, ended: () => void ended++ });
+  keep().stop();
+  await scheduler.runFor(10_000);
+  expect([renewals, ended]).toEqual([0, 1]);
+  const keeper = keep();
+  await scheduler.runFor(3_500);
+  keeper.stop();
+  await scheduler.runFor(10_000);
+  expect([renewals, ended]).toEqual([4, 2]);
+});
+
+test("a renewal that is not answered is sent again; without any answer the lease is over with its time", async () => {
+  let requests = 0;
+  server.bidi(methods.leaseKeepAlive.path, (call) => {
+    call.onMessage(() => {
+      requests++;
+      if (requests === 2) call.send(LeaseKeepAliveResponse.encode({ header: undefined, ID: 7n, TTL: 4n }).finish());
+    });
+  });
+  const client = connect();
+  const start = scheduler.nowMs;
+  await scheduler.run(
+    new Promise<void>((resolve) => void LeaseKeeper.start(client, 7n, { response: () => undefined, ended: resolve })),
+  );
+  expect(requests).toBeGreaterThan(3);
+  expect(scheduler.nowMs - start).toBeGreaterThan(4_000);
+  expect(scheduler.nowMs - start).toBeLessThan(5_000);
+});
+
+test("the answer to a watch that was cancelled meanwhile is not taken for the next one's", async () => {
+  serveWatches((stream, name, watchId) => {
+    stream.send({ created: true, watchId });
+    stream.send({ watchId, events: [event(name, 11n)] });
+  });
+  const watcher = new Watches(connect());
+  watch(watcher, "ready");
+  await scheduler.runFor(100);
+  const first = watch(watcher, "first");
+  first.cancel();
+  const second = watch(watcher, "second");
+  await scheduler.runFor(1_000);
+  expect(first.seen).toEqual(["closed: by us"]);
+  expect(second.seen).toEqual(["second@11"]);
+  expect(told).toEqual(["create ready 0", "create first 0", "cancel 2", "create second 0"]);
+});
+
+test("a watch that is asked for from the answer to another one is asked for once", async () => {
+  serveWatches((stream, name, watchId) => {
+    if (name === "refused") stream.send({ created: true, canceled: true, watchId: -1n, cancelReason: "no" });
+    else stream.send({ created: true, watchId });
+  });
+  const watcher = new Watches(connect());
+  watcher.watch({ key: key("refused") }, { response: () => undefined, closed: () => void watch(watcher, "again") });
+  await scheduler.runFor(1_000);
+  expect(told).toEqual(["create refused 0", "create again 0"]);
+});
+
+test("progress that is asked for right behind watches is told to all of them", async () => {
+  serveWatches(created);
+  const watcher = new Watches(connect());
+  const watches = [watch(watcher, "a"), watch(watcher, "b")];
+  await watcher.requestProgress();
+  await scheduler.runFor(1_000);
+  expect(told).toEqual(["create a 0", "create b 0", "progress"]);
+  for (const { seen } of watches) expect(seen).toEqual(["progress 10"]);
+});
+
+test.each<[string, WatchesOptions, readonly string[]]>([
+  ["ends when it is to do so", { endsWithoutLeader: true }, ["cancelled", "closed: etcdserver: no leader"]],
+  ["otherwise goes on once there is one", {}, ["k@12"]],
+])("a watch at a member without a leader %s", async (_, options, expected) => {
+  const leaderAt = scheduler.nowMs + 3_000;
+  serveWatches((stream, name, watchId) => {
+    if (scheduler.nowMs < leaderAt) {
+      stream.call.fail(Code.Unavailable, reasons.noLeader.message);
+      return;
+    }
+    stream.send({ created: true, watchId });
+    stream.send({ watchId, events: [event(name, 12n)] });
+  });
+  const { seen } = watch(new Watches(connect(), options), "k");
+  await scheduler.runFor(6_000);
+  expect(seen).toEqual(expected);
+});
+
+test("behind a lost stream a watch waits for an election, and not for ever", async () => {
+  let streams = 0;
+  let elected = false;
+  serveWatches((stream, _name, watchId) => {
+    streams++;
+    if (streams > 1 && !elected) stream.call.fail(Code.Unavailable, reasons.noLeader.message);
+    else stream.send({ created: true, watchId });
+    if (elected || streams === 1) {
+      elected = false;
+      new VirtualClock(scheduler).setTimer(() => stream.call.fail(Code.Unavailable, "connection lost"), 1_000);
+    }
+  });
+  const { seen } = watch(new Watches(connect(), { endsWithoutLeader: true }), "k");
+  await scheduler.runFor(3_000);
+  expect(seen).toEqual([]);
+  elected = true;
+  await scheduler.runFor(3_000);
+  expect(seen).toEqual([]);
+  await scheduler.runFor(20_000);
+  expect(seen).toEqual(["cancelled", "closed: etcdserver: no leader"]);
+});
+
+test("a revision whose parts were cut off by a loss comes whole", async () => {
+  serveWatches((stream, _name, watchId) => {
+    stream.send({ created: true, watchId });
+    stream.send({ watchId, fragment: true, events: [event("a", 11n)] });
+    if (stream.number === 1) stream.call.fail(Code.Unavailable, "connection lost");
+    else stream.send({ watchId, events: [event("b", 11n)] });
+  });
+  const { seen } = watch(new Watches(connect()), "k");
+  await scheduler.runFor(1_000);
+  expect(seen).toEqual(["a@11", "b@11"]);
+  expect(told).toContain("create k 11");
+});
+
+test("a watch whose place is compacted while its stream is lost ends with the reason", async () => {
+  serveWatches((stream, name, watchId) => {
+    stream.send({ created: true, watchId });
+    if (stream.number === 1) {
+      stream.send({ watchId, events: [event(name, 11n)] });
+      stream.call.fail(Code.Unavailable, "connection lost");
+    } else stream.send({ watchId, canceled: true, compactRevision: 20n });
+  });
+  const { seen } = watch(new Watches(connect()), "k", 5n);
+  await scheduler.runFor(1_000);
+  expect(seen).toEqual(["k@11", "cancelled", "closed: etcdserver: mvcc: required revision has been compacted"]);
+  expect(told).toContain("create k 12");
+});
+
+/** Gives a new token each time, slowly; `used` gets the token of every watch stream. */
+function serveTokens(used: (string | undefined)[]): { readonly given: () => number } {
+  let given = 0;
+  server.unary(methods.authenticate.path, (call) => {
+    const token = `token-${++given}`;
+    const respond = (): void => call.respond(AuthenticateResponse.encode({ header: undefined, token }).finish());
+    new VirtualClock(scheduler).setTimer(respond, 50);
+  });
+  serveWatches((stream, _name, watchId) => {
+    used.push(stream.call.metadata("token"));
+    // Users were changed when the second stream asked for its watches.
+    const isStale = stream.number === 2;
+    const cancelReason = statusText(reasons.authOldRevision.code, reasons.authOldRevision.message);
+    stream.send(isStale ? { created: true, canceled: true, watchId: -1n, cancelReason } : { created: true, watchId });
+    if (stream.number === 1) stream.call.fail(Code.Unavailable, "connection lost");
+  });
+  return { given: () => given };
+}
+
+test("each stream begins with a new token, and one that is refused for its token begins again", async () => {
+  const used: (string | undefined)[] = [];
+  serveTokens(used);
+  const client = connect({ user: "root", password: "pw" });
+  await scheduler.run(client.authenticate(2_000));
+  const { seen } = watch(new Watches(client), "k");
+  await scheduler.runFor(2_000);
+  expect(used).toEqual(["token-2", "token-3", "token-4"]);
+  expect(seen).toEqual([]);
+});
+
+test("streams that are opened at once ask for one token", async () => {
+  const { given } = serveTokens([]);
+  const client = connect({ user: "root", password: "pw" });
+  const streams = Array.from({ length: 20 }, () => client.open(methods.watch));
+  await scheduler.run(Promise.all(streams));
+  expect(given()).toBe(1);
+});

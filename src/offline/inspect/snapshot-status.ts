@@ -1,0 +1,44 @@
+/** Computes the result of `etcdutl snapshot status`. */
+import { updateCrc32c } from "../../base/crc32c.ts";
+import { checkDatabase } from "../../storage/bbolt/check.ts";
+import type { BoltDb } from "../../storage/bbolt/db.ts";
+import type { Tx } from "../../storage/bbolt/tx.ts";
+import { bucketNames, inTransaction, newestRevision, scanBucket, storageVersion } from "./database.ts";
+import { liveRows } from "./live-rows.ts";
+
+export interface SnapshotStatus {
+  /** CRC-32C over the name and all pairs of every bucket, in order. */
+  readonly hash: number;
+  /** The revision of the newest row. */
+  readonly revision: number;
+  /** Keys whose newest row is not a tombstone. */
+  readonly totalKey: number;
+  /** The database size, excluding trailing bytes of the file. */
+  readonly totalSize: number;
+  /** Empty before 3.6. */
+  readonly version: string;
+}
+
+/** @throws {Error} when the file is corrupt. */
+export function snapshotStatus(db: BoltDb): SnapshotStatus {
+  const faults = checkDatabase(db);
+  if (faults.length > 0) {
+    const head = `snapshot file integrity check failed. ${faults.length} errors found.`;
+    throw new Error([head, ...faults].join("\n"));
+  }
+  return inTransaction(db, statusOf);
+}
+
+function statusOf(tx: Tx): SnapshotStatus {
+  let hash = 0;
+  const add = (key: Uint8Array, value: Uint8Array): boolean => {
+    hash = updateCrc32c(updateCrc32c(hash, key), value);
+    return true;
+  };
+  for (const name of bucketNames(tx)) {
+    hash = updateCrc32c(hash, name);
+    scanBucket(tx, name, add);
+  }
+  const revision = newestRevision(tx);
+  return { hash, revision, totalKey: liveRows(tx, revision).size, totalSize: tx.size, version: storageVersion(tx) };
+}

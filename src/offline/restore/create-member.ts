@@ -1,0 +1,105 @@
+/** Builds a member in `member.restoring` under the data directory's lock, and renames it after fsync. */
+import { dirname, join, resolve } from "node:path";
+import type { Disk } from "../../platform/disk.ts";
+import { describingFailure } from "../../platform/file-error.ts";
+import { tryRemove } from "../../platform/try-remove.ts";
+import { DataDirLock, DataDirLockedError } from "../../server/bootstrap/data-dir-lock.ts";
+import { nameRestoredLog } from "../../server/bootstrap/interrupted-restore.ts";
+import { verifyPersistedState } from "../../server/bootstrap/persisted-state.ts";
+import type { NewCluster } from "./new-cluster.ts";
+import { type RestoreHost, writeWal } from "./new-member.ts";
+import { checkRestorePaths, type RestorePaths } from "./paths.ts";
+
+export interface StagedMember {
+  readonly memberDir: string;
+  readonly databasePath: string;
+}
+
+interface Filled {
+  readonly cluster: NewCluster;
+}
+
+/** Durable when the promise resolves; a failure leaves nothing. @param fill - writes the database, without fsync. */
+export async function createMember<Result extends Filled>(
+  host: RestoreHost,
+  options: { readonly dataDir: string; readonly walDir: string | undefined },
+  fill: (staged: StagedMember) => Promise<Result>,
+): Promise<Result> {
+  const { disk, log } = host;
+  const { dataDir, walDir } = checkRestorePaths(disk, options);
+  const made = makeDirectories(disk, [dataDir]);
+  let lock: DataDirLock | undefined;
+  try {
+    lock = await DataDirLock.tryAcquire(disk, { dataDir, walDir });
+    if (lock === undefined) throw new DataDirLockedError(options.dataDir);
+    // Checked again: another process may have filled the directory before it was locked.
+    const result = await installMember(host, fill, checkRestorePaths(disk, options), made);
+    verifyPersistedState({ disk, log, dataDir, walDir, isExact: true });
+    lock.release();
+    return result;
+  } catch (error) {
+    lock?.release();
+    for (const directory of error instanceof DataDirLockedError ? [] : made.reverse()) {
+      if (disk.exists(directory) && disk.list(directory).length === 0)
+        tryRemove(disk, directory, log, { recursive: true });
+    }
+    throw error;
+  }
+}
+
+/** @param made - the directories that this restore has created; extended here. */
+async function installMember<Result extends Filled>(
+  host: RestoreHost,
+  fill: (staged: StagedMember) => Promise<Result>,
+  { dataDir, memberDir, newWalDir, walDir, isWalSeparate }: RestorePaths,
+  made: string[],
+): Promise<Result> {
+  const { disk, log } = host;
+  if (isWalSeparate) made.push(...makeDirectories(disk, [dirname(walDir)]));
+  const unfinished = [memberDir, newWalDir];
+  const stopInheriting = disk.inheritOwner(dataDir, [newWalDir]);
+  let result: Result;
+  try {
+    for (const remains of unfinished) disk.remove(remains, { recursive: true });
+    const snapDir = join(memberDir, "snap");
+    const inner = makeDirectories(disk, [snapDir, dirname(newWalDir)]);
+    const databasePath = join(snapDir, "db");
+    result = await fill({ memberDir, databasePath });
+    await syncFile(disk, databasePath);
+    await writeWal(host, result.cluster, { walDir: newWalDir, snapDir });
+    for (const directory of inner.reverse()) await disk.syncDirectory(directory);
+    for (const directory of made) await disk.syncDirectory(dirname(directory));
+    if (isWalSeparate) await disk.syncDirectory(dirname(walDir));
+    disk.rename(memberDir, join(dataDir, "member"));
+  } catch (error) {
+    for (const remains of unfinished) tryRemove(disk, remains, log, { recursive: true });
+    throw error;
+  } finally {
+    stopInheriting();
+  }
+  // The member exists after this fsync.
+  await disk.syncDirectory(dataDir);
+  if (isWalSeparate) await nameRestoredLog(disk, walDir);
+  return result;
+}
+
+/** @returns those that were missing, parents first. */
+function makeDirectories(disk: Disk, paths: readonly string[]): string[] {
+  const made: string[] = [];
+  for (const path of paths) {
+    const missing: string[] = [];
+    for (let at = resolve(path); !disk.exists(at); at = dirname(at)) missing.unshift(at);
+    describingFailure("mkdir", path, () => disk.makeDirectory(path));
+    made.push(...missing);
+  }
+  return made;
+}
+
+async function syncFile(disk: Disk, path: string): Promise<void> {
+  const file = disk.open(path, "write");
+  try {
+    await file.sync();
+  } finally {
+    file.close();
+  }
+}

@@ -1,0 +1,40 @@
+/** The restore drill: restores a snapshot into a scratch directory, and returns what the restored keys hash to. */
+import { join } from "node:path";
+import { tryRemove } from "../../platform/try-remove.ts";
+import { BoltDb } from "../../storage/bbolt/db.ts";
+import { inTransaction } from "../inspect/database.ts";
+import { type FileHash, hashKeyValues } from "../inspect/hash-kv.ts";
+import { quiet } from "../../platform/quiet-logger.ts";
+import { type RestoreHost, restoreSnapshot } from "./restore.ts";
+
+/**
+ * @param scratch - a path where nothing is; nothing is left there.
+ * @throws {Error} when the snapshot cannot be restored.
+ */
+export async function drill(host: RestoreHost, snapshotPath: string, scratch: string): Promise<FileHash> {
+  const { disk } = host;
+  try {
+    await restoreSnapshot(
+      { ...host, log: quiet(host.log) },
+      {
+        snapshotPath,
+        dataDir: scratch,
+        walDir: undefined,
+        name: "drill",
+        initialCluster: "drill=http://localhost:2380",
+        initialClusterToken: "drill",
+        skipHashCheck: false,
+        bumpRevision: 0,
+        initialMmapSize: 0n,
+      },
+    );
+    const db = BoltDb.open(disk, join(scratch, "member", "snap", "db"), { readOnly: true });
+    try {
+      return inTransaction(db, (tx) => hashKeyValues(tx, 0));
+    } finally {
+      db.close();
+    }
+  } finally {
+    tryRemove(disk, scratch, host.log, { recursive: true });
+  }
+}

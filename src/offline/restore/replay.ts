@@ -1,0 +1,145 @@
+/** Applies a timeline's entries to a downloaded base, and compares the result with what the uploader recorded. */
+import type { Point } from "../../backup/repository/repository.ts";
+import type { KeyValueHash } from "../../mvcc/hash.ts";
+import type { Platform } from "../../platform/platform.ts";
+import { OfflineApplier } from "../../server/apply/offline-applier.ts";
+import { Backend } from "../../storage/backend/backend.ts";
+import { buckets } from "../../storage/backend/bucket.ts";
+import { metaKeys, readScheduledCompact, writeScheduledCompact } from "../../storage/backend/schema.ts";
+import type { ChainLink } from "./segment-chain.ts";
+
+const backendOptions = { batchIntervalMs: 3_600_000, batchLimit: Infinity, noSync: true, pageCacheBytes: 16 << 20 };
+const uncommittedMax = { bytes: 8 << 20, entries: 20_000 };
+const rowsPerStep = 100_000;
+
+export interface ReplayOptions {
+  /** Leaves the revisions that compactions after the base would remove. */
+  readonly keepHistory?: boolean | undefined;
+  /** Compares the HashKV values in the segments; see {@link Replay.checkRecordedHash}. */
+  readonly checksHashes?: boolean | undefined;
+}
+
+/** Where a replay stops inside a segment. */
+export interface ReplayLimit {
+  readonly index: number;
+  readonly revision: number;
+}
+
+export class Replay {
+  /** The recorded hashes that were compared and found equal. */
+  readonly checkedHashes: KeyValueHash[] = [];
+  readonly #backend: Backend;
+  readonly #applier: OfflineApplier;
+  readonly #options: ReplayOptions;
+  readonly #baseCompactRevision: number | undefined;
+  #timeMs: number;
+  #uncommitted = 0;
+  #recorded: { readonly hash: KeyValueHash; readonly source: string } | undefined;
+
+  private constructor(platform: Platform, backend: Backend, timeMs: number, options: ReplayOptions) {
+    this.#backend = backend;
+    this.#baseCompactRevision = readScheduledCompact(backend);
+    this.#applier = new OfflineApplier(platform, backend);
+    this.#applier.beforeCompaction = () => this.checkRecordedHash();
+    this.#timeMs = timeMs;
+    this.#options = options;
+  }
+
+  /** @param timeMs - when the base was taken. */
+  static async open(platform: Platform, path: string, timeMs: number, options: ReplayOptions): Promise<Replay> {
+    const backend = await Backend.open(platform.disk, platform.clock, platform.log, path, backendOptions);
+    try {
+      return new Replay(platform, backend, timeMs, options);
+    } catch (error) {
+      await backend.close();
+      throw error;
+    }
+  }
+
+  /** Index and revision come from the database itself. */
+  get point(): Point {
+    return { index: this.#applier.index, revision: this.#applier.store.currentRevision, timeMs: this.#timeMs };
+  }
+
+  /** Applies the entries that follow {@link point}, up to `limit`. @throws {Error} if a revision differs from the recorded one. */
+  async apply({ entries, marks, hash, segment }: ChainLink, limit: ReplayLimit): Promise<void> {
+    const applier = this.#applier;
+    const { store } = applier;
+    let at = 0;
+    for (const entry of entries) {
+      if (entry.index <= applier.index) continue;
+      if (entry.index > limit.index || store.currentRevision >= limit.revision) break;
+      if (hash?.revision === store.currentRevision) this.#note(hash, segment.key);
+      applier.apply(entry);
+      while (marks[at]?.index < entry.index) at++;
+      const mark = marks.at(at);
+      this.#timeMs = mark?.timeMs ?? segment.timeMs;
+      if (mark?.index === entry.index && mark.revision !== store.currentRevision) {
+        throw new Error(
+          `replaying entry ${entry.index} of ${segment.key} gives revision ${store.currentRevision}, but the member had ${mark.revision}`,
+        );
+      }
+      const isFull =
+        ++this.#uncommitted >= uncommittedMax.entries || this.#backend.bufferedBytes >= uncommittedMax.bytes;
+      if (isFull) await this.#commit();
+    }
+    if (hash !== null && hash.revision <= store.currentRevision) this.#note(hash, segment.key);
+  }
+
+  /** HashKV at the current revision. */
+  hash(): KeyValueHash {
+    return this.#hashAt(0);
+  }
+
+  /**
+   * Compares the newest HashKV that the segments recorded. It covers every uncompacted revision before it, so one
+   * comparison before each compaction and at the end is enough.
+   */
+  checkRecordedHash(): void {
+    if (this.#recorded === undefined) return;
+    const { hash: expected, source } = this.#recorded;
+    const { currentRevision, compactRevision } = this.#applier.store;
+    this.#recorded = undefined;
+    const isCurrent = expected.revision === currentRevision;
+    if (expected.compactRevision !== compactRevision || (!isCurrent && expected.revision <= compactRevision)) return;
+    const { hash } = this.#hashAt(isCurrent ? 0 : expected.revision);
+    if (hash !== expected.hash)
+      throw new Error(
+        `the replay has HashKV ${hash} at revision ${expected.revision}, but ${source} records ${expected.hash}`,
+      );
+    this.checkedHashes.push(expected);
+  }
+
+  /** Commits everything, without fsync. */
+  async finish(): Promise<void> {
+    await this.#commit();
+    if (this.#options.keepHistory !== true) return;
+    // The compactions were applied, because later transactions can depend on them, but their rows were not deleted.
+    if (this.#baseCompactRevision === undefined) this.#backend.delete(buckets.meta, metaKeys.scheduledCompactRevision);
+    else writeScheduledCompact(this.#backend, this.#baseCompactRevision);
+    await this.#backend.commit();
+  }
+
+  async close(): Promise<void> {
+    await this.#applier.close();
+    await this.#backend.close();
+  }
+
+  #note(hash: KeyValueHash, source: string): void {
+    if (this.#options.checksHashes === true && this.checkedHashes.at(-1) !== hash) this.#recorded = { hash, source };
+  }
+
+  #hashAt(revision: number): KeyValueHash {
+    const job = this.#applier.store.hashKv(revision);
+    while (!job.step(rowsPerStep));
+    return job.result;
+  }
+
+  async #commit(): Promise<void> {
+    const { store } = this.#applier;
+    this.#uncommitted = 0;
+    await this.#backend.commit();
+    if (this.#options.keepHistory === true) return;
+    while (store.pendingCompactions > 0) if (store.stepCompaction(rowsPerStep) !== "more") await this.#backend.commit();
+  }
+}

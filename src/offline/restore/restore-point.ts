@@ -1,0 +1,102 @@
+/** `quorate restore`: creates a member of a new cluster at a restore point. */
+import { createHash } from "node:crypto";
+import { writeOrigin } from "../../backup/repository/origin.ts";
+import type { Point, Repository } from "../../backup/repository/repository.ts";
+import { clearCheckpoints } from "../../lease/lease-rows.ts";
+import type { Platform } from "../../platform/platform.ts";
+import { Backend } from "../../storage/backend/backend.ts";
+import { buckets } from "../../storage/backend/bucket.ts";
+import { readScheduledCompact, writeConfState } from "../../storage/backend/schema.ts";
+import { createMember } from "./create-member.ts";
+import { materialize, type MaterializeOptions } from "./materialize.ts";
+import { type ClusterFlags, type NewCluster, newCluster } from "./new-cluster.ts";
+import { addMembers, bumpRevision, clearBucket, trimMembers } from "./new-member.ts";
+import type { RestorePlan } from "./restore-plan.ts";
+
+export interface MemberOptions extends ClusterFlags {
+  readonly dataDir: string;
+  /** Undefined: inside the data directory. */
+  readonly walDir: string | undefined;
+}
+
+export interface RestorePointOptions extends MemberOptions, Pick<MaterializeOptions, "onProgress" | "onWarning"> {
+  /** 0 keeps the revision and the MVCC history. */
+  readonly bumpRevision: number;
+}
+
+export interface RestoredPoint {
+  readonly point: Point;
+  readonly startRevision: number;
+  readonly clusterId: bigint;
+  readonly memberCount: number;
+}
+
+/** The bump that etcd recommends for Kubernetes. */
+const bumpStep = 1_000_000_000;
+
+/** A multiple of the step that also passes the revisions of earlier restores, which clients may have seen. */
+export function defaultBump(revision: number, highestRevision: number): number {
+  return bumpStep * (1 + Math.round(Math.max(0, highestRevision - revision) / bumpStep));
+}
+
+/** Durable when the promise resolves. A failure leaves no member, and the restore can be repeated. */
+export async function restorePoint(
+  platform: Platform,
+  repository: Repository,
+  plan: RestorePlan,
+  options: RestorePointOptions,
+): Promise<RestoredPoint> {
+  const { cluster, point } = await createMember(platform, options, async ({ memberDir, databasePath: path }) => {
+    const point = await materialize(platform, repository, plan, { ...options, path });
+    if (plan.timeline !== undefined) {
+      const { index, revision } = point;
+      await writeOrigin(platform.disk, memberDir, { timeline: plan.timeline.id, index, revision, reason: "restore" });
+    }
+    return {
+      cluster: await replaceCluster(platform, path, { ...options, point, source: plan.timeline?.id ?? plan.base.key }),
+      point,
+    };
+  });
+  const startRevision = point.revision + options.bumpRevision;
+  return { point, startRevision, clusterId: cluster.clusterId, memberCount: cluster.members.length };
+}
+
+async function replaceCluster(
+  { disk, clock, log }: Platform,
+  path: string,
+  options: RestorePointOptions & { readonly point: Point; readonly source: string },
+): Promise<NewCluster> {
+  const { point, source } = options;
+  const backend = await Backend.open(disk, clock, log, path, { batchIntervalMs: 3_600_000, noSync: true });
+  try {
+    trimMembers(backend, log);
+    // The alarms name old members. New members raise their own.
+    clearBucket(backend, buckets.alarm);
+    clearCheckpoints(backend);
+    if (options.bumpRevision > 0)
+      bumpRevision(backend, point.revision + options.bumpRevision - (backend.lastRow()?.main ?? 0), log);
+    const state = stateDigest(backend, `${source} ${point.revision}`);
+    const cluster = newCluster({ ...options, initialClusterToken: `${options.initialClusterToken}-${state}` });
+    addMembers(backend, cluster, log);
+    writeConfState(backend, cluster.confState);
+    await backend.commit();
+    return cluster;
+  } finally {
+    await backend.close();
+  }
+}
+
+/**
+ * Becomes part of the cluster token. Each machine restores by itself, and "20m ago" selects a different point on each:
+ * such members get different cluster IDs and reject each other, instead of serving different data.
+ */
+function stateDigest(backend: Backend, keysOrigin: string): string {
+  const hash = createHash("sha256").update(`${keysOrigin} ${readScheduledCompact(backend)}`);
+  for (const bucket of [buckets.lease, buckets.auth, buckets.authUsers, buckets.authRoles]) {
+    backend.range(bucket, new Uint8Array(0), undefined, 0, (key, value) => {
+      hash.update(key).update(value);
+      return true;
+    });
+  }
+  return hash.digest("hex").slice(0, 16);
+}

@@ -1,0 +1,154 @@
+/** One key: its metadata, value, history and diffs. Every value passes through `viewValue`, which masks Secrets. */
+import { hex16 } from "../../../base/hex.ts";
+import { asBuffer } from "../../../base/bytes.ts";
+import { terminalText } from "../../../base/terminal-text.ts";
+import { type KeyVersion, readKeyHistory } from "../../history/key-history.ts";
+import { type DiffHunk, diffValues } from "../../kubernetes/diff.ts";
+import { hexDump, type StoredValue, type ValueView, viewValue } from "../../kubernetes/view.ts";
+import type { KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
+import type { ByteString, Diff, Draft, History, KeyState, Value, ViewOptions } from "../api.ts";
+import { ApiError } from "./api-error.ts";
+import { nameOf, toBytes } from "./byte-string.ts";
+import { readLease } from "./leases.ts";
+import type { Reader } from "./reader.ts";
+
+const versionsPerPage = 25;
+const textCharactersMax = 2_000_000;
+const rawBytesMax = 64 << 10;
+const diffLinesMax = 5_000;
+
+export async function readKeyState(reader: Reader, key: ByteString): Promise<KeyState> {
+  const kv = (await reader.range({ key: toBytes(key), keysOnly: true })).kvs.at(0);
+  const state = { name: nameOf(key), isStale: reader.isStale };
+  if (kv === undefined) return state;
+  const current = {
+    createRevision: Number(kv.createRevision),
+    modRevision: Number(kv.modRevision),
+    version: Number(kv.version),
+  };
+  if (kv.lease === 0n) return { ...state, current };
+  // Only the leader knows the remaining time.
+  const lease = reader.isStale ? undefined : await readLease(reader, kv.lease);
+  return { ...state, current: { ...current, leaseId: hex16(kv.lease), lease } };
+}
+
+export async function readValue(
+  reader: Reader,
+  { key, revision, isRaw, ...options }: { key: ByteString; revision: number; isRaw: boolean } & ViewOptions,
+): Promise<Value> {
+  const view = viewValue(await existingVersion(reader, key, revision), options);
+  const { format, label, kind, isMasked, problem, raw, size } = view;
+  const text = isRaw ? (raw === undefined ? "" : hexDump(raw.subarray(0, rawBytesMax))) : view.text;
+  return {
+    label: terminalText(label),
+    syntax: isRaw ? "plain" : kind === undefined ? (format === "json" ? "json" : "plain") : "yaml",
+    text: terminalText(text.slice(0, textCharactersMax).replaceAll("\r\n", "\n")),
+    isTruncated: isRaw ? raw !== undefined && size > rawBytesMax : text.length > textCharactersMax,
+    isKubernetes: kind !== undefined,
+    isMasked,
+    isEditable: isEditable(view),
+    isEncrypted: format === "encrypted",
+    problem: problem && terminalText(problem),
+  };
+}
+
+/** The value as the editor shows it. @throws {ApiError} when it cannot be edited, or is masked. */
+export async function readDraft(
+  reader: Reader,
+  { key, revision, ...options }: { key: ByteString; revision: number } & ViewOptions,
+): Promise<Draft> {
+  const view = viewValue(await existingVersion(reader, key, revision), options);
+  if (!isEditable(view)) throw new ApiError("invalid", "This value can be edited only through the API server.");
+  if (view.raw === undefined) throw new ApiError("invalid", "Reveal the value before editing it.");
+  return draftOf(view.raw);
+}
+
+function isEditable({ format, isCompressed }: ValueView): boolean {
+  return !isCompressed && (format === "text" || format === "json" || format === "binary");
+}
+
+/** A text area turns every line ending into LF and cannot hold invalid UTF-8. The encoding restores the other bytes. */
+function draftOf(raw: Uint8Array): Draft {
+  const bytes = asBuffer(raw);
+  const text = bytes.toString().replaceAll("\r\n", "\n");
+  const encoding = (["text", "text-crlf"] as const).find((each) =>
+    bytes.equals(bytesOfDraft({ encoding: each, text })),
+  );
+  if (encoding !== undefined && !/[\0\r]/.test(text)) return { encoding, text };
+  return { encoding: "base64", text: bytes.toString("base64") };
+}
+
+/** @throws {ApiError} for invalid base64 or unpaired surrogates. */
+export function bytesOfDraft({ encoding, text }: Draft): Uint8Array {
+  if (encoding !== "base64") {
+    if (/\p{Surrogate}/u.test(text)) throw new ApiError("invalid", "The value is not valid Unicode.");
+    return Buffer.from(encoding === "text-crlf" ? text.replaceAll("\n", "\r\n") : text);
+  }
+  const digits = text.replaceAll(/\s/g, "");
+  const bytes = Buffer.from(digits, "base64");
+  if (bytes.toString("base64") !== digits) throw new ApiError("invalid", "The value is not valid base64.");
+  return bytes;
+}
+
+/** @param before - only revisions below it; 0 for the newest versions. */
+export async function readHistory(reader: Reader, key: ByteString, before: number): Promise<History> {
+  const { versions, more, compactRevision } = await findVersions(reader, key, versionsPerPage, before);
+  return {
+    versions: versions.map(({ revision, kv }) => ({
+      revision: Number(revision),
+      version: Number(kv?.version ?? 0),
+      bytes: kv?.value.length ?? 0,
+    })),
+    hasMore: more,
+    compactRevision: Number(compactRevision),
+  };
+}
+
+/** What the change at `revision` did. */
+export async function readDiff(
+  reader: Reader,
+  { key, revision, ...options }: { key: ByteString; revision: number } & ViewOptions,
+): Promise<Diff & { isPreviousCompacted: boolean }> {
+  const versions = await versionsFrom(reader, key, revision, 2);
+  const [after, before] = [versions[0].kv, versions.at(1)?.kv];
+  return { ...diffOf(before, after, options), isPreviousCompacted: before === undefined && after?.version !== 1n };
+}
+
+export function diffOf(before: StoredValue | undefined, after: StoredValue | undefined, options: ViewOptions): Diff {
+  const hunks: DiffHunk[] = [];
+  let linesLeft = diffLinesMax;
+  for (const hunk of diffValues(before, after, options)) {
+    const lines = hunk.lines.slice(0, Math.max(0, linesLeft));
+    linesLeft -= hunk.lines.length;
+    if (lines.length === 0) break;
+    hunks.push({ ...hunk, lines: lines.map(({ type, text }) => ({ type, text: terminalText(text) })) });
+  }
+  const isMasked = [before, after].some((side) => side !== undefined && viewValue(side, options).isMasked);
+  return { hunks, isMasked, isTruncated: linesLeft < 0 };
+}
+
+/** The value that was written at `revision`. @throws {ApiError} */
+export async function existingVersion(reader: Reader, key: ByteString, revision: number): Promise<KeyValue> {
+  // Unlike the history, the current value is also readable without a quorum.
+  const current = (await reader.range({ key: toBytes(key) })).kvs.at(0);
+  if (current?.modRevision === BigInt(revision)) return current;
+  const [{ kv }] = await versionsFrom(reader, key, revision, 1);
+  if (kv === undefined) throw new ApiError("not-found", `The key was deleted at revision ${revision}.`);
+  return kv;
+}
+
+/** The version written at `revision`, followed by older ones. @throws {ApiError} if there is none. */
+async function versionsFrom(reader: Reader, key: ByteString, revision: number, limit: number): Promise<KeyVersion[]> {
+  let history = await findVersions(reader, key, limit, revision + 1);
+  const isCompacted = history.compactRevision > revision;
+  // A compaction keeps the version that was current at its revision, however old that version is.
+  if (isCompacted) history = await findVersions(reader, key, limit, Number(history.compactRevision) + 1);
+  if (history.versions.at(0)?.revision === BigInt(revision)) return history.versions;
+  if (isCompacted) throw new ApiError("compacted", `Revision ${revision} of the key has been compacted.`);
+  throw new ApiError("not-found", `The key was not written at revision ${revision}.`);
+}
+
+function findVersions({ client, options }: Reader, key: ByteString, limit: number, before: number) {
+  const page = before === 0 ? {} : { before: BigInt(before) };
+  return readKeyHistory(client, toBytes(key), { limit, timeoutMs: options.timeoutMs, ...page });
+}

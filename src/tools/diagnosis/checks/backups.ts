@@ -1,0 +1,111 @@
+/** Backups that are too old or failing: continuous ones, scheduled snapshots, and those in a directory that the user names. */
+import { printableText } from "../../../base/printable-text.ts";
+import { isRunning, nowOf, type Observation, type ObservedMember, startedAtOf } from "../observation.ts";
+import { counted, duration, listNames, shellWord, utcTime } from "../text.ts";
+import type { Finding } from "../types.ts";
+
+export const defaultBackupAgeMs = 86_400_000;
+const uploadLagMaxSeconds = 60;
+/** A daily backup is a little older than a day while the next one is taken. */
+const scheduleSlack = 1.1;
+
+export interface BackupDirectory {
+  readonly path: string;
+  /** The newest verified backup of this cluster. */
+  readonly newest: { readonly name: string; readonly createdAt: number } | undefined;
+}
+
+export interface BackupOptions {
+  readonly maxBackupAgeMs?: number;
+  readonly backupDirectory?: BackupDirectory | undefined;
+}
+
+const stale = { check: "stale-backup", severity: "warning" } as const;
+
+export function checkBackups(observation: Observation, options: BackupOptions): Finding[] {
+  const { maxBackupAgeMs = defaultBackupAgeMs, backupDirectory } = options;
+  const reporting = (name: string): ObservedMember[] =>
+    observation.members.filter((member) => gauge(member, name) !== undefined);
+  const continuous = reporting("lag_seconds");
+  const scheduled = reporting("last_success_timestamp_seconds");
+  if (continuous.length + scheduled.length === 0 && backupDirectory === undefined) {
+    if (!observation.members.every(isRunning)) return [];
+    const advice =
+      "No member takes backups. If another tool does, ignore this; pass --dir to check a backup directory.";
+    const commands = ["quorate backup save --dir BACKUP_DIR"];
+    return [{ ...stale, severity: "info", summary: "No backup is known", members: [], evidence: [], advice, commands }];
+  }
+  return [
+    ...checkContinuous(continuous, maxBackupAgeMs),
+    ...scheduled.flatMap((member) => checkScheduled(member, nowOf(member, observation), maxBackupAgeMs)),
+    ...(backupDirectory === undefined ? [] : checkDirectory(backupDirectory, observation.at, maxBackupAgeMs)),
+  ];
+}
+
+function checkContinuous(members: readonly ObservedMember[], ageMaxMs: number): Finding[] {
+  if (members.length === 0) return [];
+  const uploaders = members.filter((member) => gauge(member, "uploader") === 1);
+  const names = (uploaders.length > 0 ? uploaders : members).map(({ name }) => name);
+  const evidence = members.map(
+    (member) => `${member.name}: ${counted(gauge(member, "failures_total") ?? 0, "failed operation")} since its start`,
+  );
+  const advice = `Check the repository's availability, free space and credentials. The server log of ${listNames(names)} has the cause.`;
+  const finding = { ...stale, members: names, evidence, advice, commands: ["quorate backup save --dir BACKUP_DIR"] };
+  const lagSeconds = Math.min(...members.map((member) => gauge(member, "lag_seconds")!));
+  if (lagSeconds > Math.min(uploadLagMaxSeconds, ageMaxMs / 1000)) {
+    return [
+      { ...finding, summary: `The continuous backup lacks the writes of the last ${duration(lagSeconds * 1000)}` },
+    ];
+  }
+  const latest = (name: string): number => Math.max(...members.map((member) => gauge(member, name) ?? 0));
+  if (latest("verification_last_timestamp_seconds") > latest("verification_last_success_timestamp_seconds")) {
+    return [{ ...finding, summary: "The last verification of the continuous backup failed" }];
+  }
+  const isEmpty = latest("window_end_timestamp_seconds") === 0 && latest("failures_total") > 0;
+  return isEmpty ? [{ ...finding, summary: "The continuous backup has nothing to restore" }] : [];
+}
+
+function checkScheduled(member: ObservedMember, now: number, ageMaxMs: number): Finding[] {
+  const { name, metrics } = member;
+  const lastAt = 1000 * gauge(member, "last_success_timestamp_seconds")!;
+  const failures = metrics?.value("quorate_backup_runs_total", { result: "failure" }) ?? 0;
+  const ageMs = now - (lastAt || (startedAtOf(member) ?? now));
+  if (ageMs <= ageMaxMs * scheduleSlack && (lastAt > 0 || failures === 0)) return [];
+  return [
+    {
+      ...stale,
+      summary:
+        lastAt > 0
+          ? `The newest scheduled backup of ${name} is ${duration(ageMs)} old`
+          : `${name} has not completed a scheduled backup`,
+      members: [name],
+      evidence: [
+        `${counted(failures, "run")} failed since its start`,
+        `the next one is due at ${utcTime(1000 * (gauge(member, "next_timestamp_seconds") ?? 0))}`,
+      ],
+      advice: `Take a backup now. Check --quorate-backup-schedule and the server log of ${name}.`,
+      commands: ["quorate backup save --dir BACKUP_DIR"],
+    },
+  ];
+}
+
+function checkDirectory({ path, newest }: BackupDirectory, now: number, ageMaxMs: number): Finding[] {
+  if (newest !== undefined && now - newest.createdAt <= ageMaxMs) return [];
+  const directory = printableText(path);
+  return [
+    {
+      ...stale,
+      summary: newest
+        ? `The newest verified backup in ${directory} is ${duration(now - newest.createdAt)} old`
+        : `${directory} has no verified backup of this cluster`,
+      members: [],
+      evidence: newest ? [`${printableText(newest.name)}; the limit is ${duration(ageMaxMs)}`] : [],
+      advice: "Take a backup now, and check the job that should have taken one.",
+      commands: [`quorate backup save --dir ${shellWord(directory)}`],
+    },
+  ];
+}
+
+function gauge({ metrics }: ObservedMember, name: string): number | undefined {
+  return metrics?.value(`quorate_backup_${name}`);
+}

@@ -1,0 +1,72 @@
+/** Links between members whose round trip takes longer than a heartbeat interval. */
+import { meanOf } from "../../../base/distribution.ts";
+import type { Observation, ObservedMember } from "../observation.ts";
+import { duration } from "../text.ts";
+import type { Finding } from "../types.ts";
+import { moveLeaderCommands } from "./remedies.ts";
+
+/** Upstream members do not report theirs. */
+const defaultHeartbeatMs = 100;
+const probesMin = 2;
+
+interface Link {
+  readonly from: ObservedMember;
+  readonly to: ObservedMember;
+  readonly roundTripMs: number;
+  readonly heartbeatMs: number;
+}
+
+export function checkLinks(observation: Observation): Finding[] {
+  const { members } = observation;
+  let slow = members
+    .flatMap((from) => members.flatMap((to) => linkOf(from, to) ?? []))
+    .filter(({ roundTripMs, heartbeatMs }) => roundTripMs > heartbeatMs);
+  const findings: Finding[] = [];
+  while (slow.length > 0) {
+    const peersOf = (member: ObservedMember): Set<ObservedMember> =>
+      new Set(slow.flatMap(({ from, to }) => (from === member ? [to] : to === member ? [from] : [])));
+    const worst = members.reduce((most, member) => (peersOf(member).size > peersOf(most).size ? member : most));
+    const peers = [...peersOf(worst)];
+    const links = slow.filter(({ from, to }) => from === worst || to === worst);
+    // One slow link does not show which end is at fault.
+    findings.push(findingOf(peers.length === 1 ? [worst, peers[0]] : [worst], links, observation));
+    slow = slow.filter((link) => !links.includes(link));
+  }
+  return findings;
+}
+
+function findingOf(ends: readonly ObservedMember[], links: readonly Link[], observation: Observation): Finding {
+  const names = ends.map(({ name }) => name);
+  const heartbeatMs = Math.ceil(Math.max(...links.map(({ roundTripMs }) => roundTripMs)) / 50) * 50;
+  return {
+    check: "slow-link",
+    severity: "warning",
+    summary:
+      names.length === 1 ? `The links of ${names[0]} are slow` : `The link between ${names[0]} and ${names[1]} is slow`,
+    members: names,
+    evidence: links.map(
+      (link) =>
+        `${link.from.name} to ${link.to.name}: round trip ${duration(link.roundTripMs)}, ` +
+        `heartbeat interval ${duration(link.heartbeatMs)}`,
+    ),
+    advice: "Fix the network path. If the distance is intended, restart every member with longer timeouts.",
+    commands: [
+      ...ends.flatMap((member) => moveLeaderCommands(member, observation, ends)),
+      `etcd --heartbeat-interval=${heartbeatMs} --election-timeout=${10 * heartbeatMs} ...`,
+    ],
+  };
+}
+
+/** The fastest recent probe counts: a busy process delays some probes, a slow link all of them. */
+function linkOf(from: ObservedMember, to: ObservedMember): Link | undefined {
+  const { health, metrics } = from;
+  if (from === to) return undefined;
+  if (health === undefined) {
+    const probes = metrics?.distribution("etcd_network_peer_round_trip_time_seconds", { To: to.id });
+    const roundTripMs = probes && meanOf(probes, 1000);
+    return roundTripMs === undefined ? undefined : { from, to, roundTripMs, heartbeatMs: defaultHeartbeatMs };
+  }
+  const link = health.links.find(({ peer }) => peer === to.id);
+  if (link?.isActive !== true || link.roundTripsMs.length < probesMin) return undefined;
+  return { from, to, roundTripMs: Math.min(...link.roundTripsMs), heartbeatMs: health.heartbeatIntervalMs };
+}

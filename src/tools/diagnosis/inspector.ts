@@ -1,0 +1,196 @@
+/**
+ * The library behind `quorate doctor`, `quorate top` and the console. It reads `quoratepb.Statistics` where a member has it and
+ * permits it, and `/metrics` elsewhere. Nothing here needs a quorum or writes to the cluster.
+ */
+import { methods } from "../../client/methods.ts";
+import { type ClusterAccess, Connections, isDenied } from "./connections.ts";
+import { compareMembers, type Consistency } from "./consistency.ts";
+import { type CheckOptions, diagnose } from "./diagnose.ts";
+import { mergeHeat } from "./heat-map.ts";
+import { type LoadSelection, type MemberLoad, mergeLoad } from "./load.ts";
+import { differingMemberLists } from "./member-lists.ts";
+import { Metrics } from "./metrics.ts";
+import { commitIndexOf, type EarlierState, type Observation, type ObservedMember } from "./observation.ts";
+import { Scraper } from "./scraper.ts";
+import { askMember, type MemberSpace } from "./space.ts";
+import { accessLimitations, callStatistics, statisticsMethods } from "./statistics-methods.ts";
+import { isTimeout, type SurveyedMember, Surveyor } from "./survey.ts";
+import { printableEndpoint } from "./text.ts";
+import type { Diagnosis, History, LoadReport, MemberHistory } from "./types.ts";
+
+export const defaultWindowSeconds = 300;
+const loadWindowSeconds = 60;
+const hourSeconds = 3600;
+/** A row that is large in the cluster may be small on one member, so each member sends more rows than the report has. */
+const rowsPerReportedRow = 3;
+const earlierMinMs = 1_000;
+const earlierMaxMs = 60_000;
+
+export interface WindowOption {
+  readonly windowSeconds?: number;
+}
+
+export class Inspector {
+  readonly #access: ClusterAccess;
+  readonly #connections: Connections;
+  readonly #surveyor: Surveyor;
+  readonly #scraper: Scraper;
+  /** Oldest first. */
+  #states: (Omit<EarlierState, "ageMs"> & { readonly monotonicMs: number })[] = [];
+
+  constructor(access: ClusterAccess) {
+    this.#access = access;
+    this.#connections = new Connections(access);
+    this.#surveyor = new Surveyor(this.#connections);
+    this.#scraper = new Scraper(access);
+  }
+
+  /** Lag and the rates of upstream members are measured against an earlier call. @throws only for wrong credentials. */
+  async diagnose(options: WindowOption & CheckOptions = {}): Promise<Diagnosis> {
+    return diagnose(await this.observe(options), options);
+  }
+
+  /** The input of {@link diagnose}. */
+  async observe({ windowSeconds = defaultWindowSeconds }: WindowOption = {}): Promise<Observation> {
+    const { clock } = this.#access;
+    const startedMs = clock.monotonic();
+    const survey = await this.#surveyor.survey();
+    const members = await Promise.all(survey.members.map((member) => this.#observeMember(member, windowSeconds)));
+    const selection = { limit: 100, order: "bytes" } as const;
+    const seconds = Math.min(windowSeconds, loadWindowSeconds);
+    const loads = await Promise.all(members.map((member) => this.#loadOf(member, seconds, selection, member)));
+    const at = clock.now();
+    const earlier = this.#remember(members, startedMs);
+    const { loginError } = this.#connections;
+    return { ...survey, at, windowSeconds, members, load: mergeLoad(loads, at, selection), earlier, loginError };
+  }
+
+  /** Every voter reads its whole database for this, so {@link diagnose} does not include it. */
+  async compare({ members }: Observation): Promise<Consistency> {
+    const [data, memberLists] = await Promise.all([
+      compareMembers(this.#connections, members),
+      this.#surveyor.votersWithLeader().then((voters) => differingMemberLists(this.#connections, voters)),
+    ]);
+    return { ...data, memberLists };
+  }
+
+  async load(options: WindowOption & Partial<LoadSelection> = {}): Promise<LoadReport> {
+    const { windowSeconds = loadWindowSeconds, limit = 20, order = "time" } = options;
+    const { members } = await this.#surveyor.survey();
+    const loads = await Promise.all(members.map((member) => this.#loadOf(member, windowSeconds, { limit, order })));
+    return mergeLoad(loads, this.#access.clock.now(), { limit, order });
+  }
+
+  async history(): Promise<History> {
+    const { members } = await this.#surveyor.survey();
+    const results = await Promise.all(
+      members.map(async (member) => {
+        const { name } = member;
+        const [{ access, response }, heat] = await Promise.all([
+          callStatistics(this.#connections, member, statisticsMethods.health, { historySeconds: hourSeconds }),
+          callStatistics(this.#connections, member, statisticsMethods.heat, {}),
+        ]);
+        if (response === undefined) await this.#scraper.scrape(member);
+        const history: MemberHistory = response
+          ? { name, source: "member", points: response.history }
+          : { name, source: "sampled", points: this.#scraper.points(member, hourSeconds) };
+        return { name, access, history, minutes: heat.response?.minutes ?? [] };
+      }),
+    );
+    return {
+      members: results.map(({ history }) => history),
+      heatMap: mergeHeat(results.flatMap(({ minutes }) => minutes)),
+      limitations: accessLimitations(results, "history is sampled from now on, without latency or prefixes"),
+    };
+  }
+
+  /** Each member walks its key index for this. @throws the first member's error if none responds. */
+  async space({ limit = 10 }: { readonly limit?: number } = {}): Promise<MemberSpace[]> {
+    const { members } = await this.#surveyor.survey();
+    const { timeoutMs } = this.#access;
+    const results = await Promise.allSettled(
+      members.map(async ({ endpoint, status, error }) => {
+        if (endpoint === undefined || status === undefined)
+          throw error instanceof Error ? error : new Error(String(error));
+        const client = { call: this.#connections.call.bind(this.#connections, endpoint) } as Parameters<
+          typeof askMember
+        >[0];
+        return askMember(client, { endpoint: printableEndpoint(endpoint), limit, timeoutMs });
+      }),
+    );
+    const found = results.flatMap((result) => (result.status === "fulfilled" ? [result.value] : []));
+    if (found.length === 0 && results[0]?.status === "rejected") throw results[0].reason;
+    return found;
+  }
+
+  close(): void {
+    this.#connections.close();
+  }
+
+  async #observeMember(member: SurveyedMember, historySeconds: number): Promise<ObservedMember> {
+    const { clock } = this.#access;
+    const probe = this.#probeQuorum(member);
+    const [sentAt, sentMs] = [clock.now(), clock.monotonic()];
+    const result = await callStatistics(this.#connections, member, statisticsMethods.health, { historySeconds });
+    const { access, response: health } = result;
+    if (health !== undefined) {
+      const errorMs = (clock.monotonic() - sentMs) / 2;
+      const clockOffset = { ms: health.now - sentAt - errorMs, errorMs };
+      const known = { access, health, metrics: new Metrics(health.metrics), points: health.history, clockOffset };
+      return { ...member, ...known, servedCertificate: undefined, hasQuorum: await probe };
+    }
+    const [scrape, servedCertificate] = await Promise.all([
+      this.#scraper.scrape(member),
+      member.endpoint === undefined || isTimeout(member.error)
+        ? undefined
+        : this.#access.serverCertificate(member.endpoint),
+    ]);
+    const metrics = scrape?.metrics;
+    return {
+      ...member,
+      id: member.id || (metrics?.samples("etcd_server_id")[0]?.labels["server_id"]?.replace(/[^\da-f]/g, "") ?? ""),
+      isLearner: member.isLearner || metrics?.value("etcd_server_is_learner") === 1,
+      access,
+      health,
+      metrics,
+      points: this.#scraper.points(member, historySeconds),
+      clockOffset: scrape?.clockOffset,
+      servedCertificate,
+      hasQuorum: member.status === undefined ? metrics?.value("etcd_server_has_leader") === 1 : await probe,
+    };
+  }
+
+  /** A member checks permissions after the read index, so a denied read proves a quorum too. A learner serves no such read. */
+  async #probeQuorum({ endpoint, status }: SurveyedMember): Promise<boolean> {
+    if (endpoint === undefined || status === undefined || status.leader === 0n) return false;
+    if (status.isLearner) return true;
+    const request = { key: Buffer.from("health"), countOnly: true };
+    return this.#connections.call(endpoint, methods.range, request).then(() => true, isDenied);
+  }
+
+  /** @param observed - saves a second scrape. */
+  async #loadOf(
+    member: SurveyedMember,
+    windowSeconds: number,
+    { limit, order }: LoadSelection,
+    observed?: ObservedMember,
+  ): Promise<MemberLoad> {
+    const { name } = member;
+    const request = { windowSeconds: Math.ceil(windowSeconds), limit: limit * rowsPerReportedRow, order };
+    const result = await callStatistics(this.#connections, member, statisticsMethods.load, request);
+    if (result.response !== undefined) return { name, ...result, increase: undefined, metrics: undefined };
+    const metrics = (observed ?? (await this.#scraper.scrape(member)))?.metrics;
+    return { name, ...result, increase: metrics && this.#scraper.increase(member, windowSeconds), metrics };
+  }
+
+  /** @returns the latest state that was complete a second before `startedMs`. */
+  #remember(members: readonly ObservedMember[], startedMs: number): EarlierState | undefined {
+    const slow = members.filter(({ metrics }) => (metrics?.value("etcd_debugging_mvcc_slow_watcher_total") ?? 0) > 0);
+    const monotonicMs = this.#access.clock.monotonic();
+    this.#states = this.#states.filter((state) => startedMs - state.monotonicMs <= earlierMaxMs);
+    const earlier = this.#states.findLast((state) => startedMs - state.monotonicMs >= earlierMinMs);
+    const withSlowWatchers = new Set(slow.map(({ name }) => name));
+    this.#states.push({ monotonicMs, commitIndex: commitIndexOf(members), withSlowWatchers });
+    return earlier && { ...earlier, ageMs: startedMs - earlier.monotonicMs };
+  }
+}

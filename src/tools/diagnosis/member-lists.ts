@@ -1,0 +1,40 @@
+/** Compares the member lists of the voters. They are read linearizably, so only separate clusters can differ for long. */
+import { printableText } from "../../base/printable-text.ts";
+import { methods } from "../../client/methods.ts";
+import { formatId } from "../../membership/member.ts";
+import type { Connections } from "./connections.ts";
+import type { Contact } from "./survey.ts";
+import { printableEndpoint } from "./text.ts";
+
+export interface MemberList {
+  /** The member that returned the list. */
+  readonly name: string;
+  /** `name (ID)`, sorted. */
+  readonly members: readonly string[];
+}
+
+/** @returns the lists of all voters that have a quorum, if voters with one cluster ID disagree; otherwise none. */
+export async function differingMemberLists(
+  connections: Connections,
+  voters: readonly Contact[],
+): Promise<MemberList[]> {
+  if (new Set(voters.map(({ status }) => status.header?.clusterId)).size > 1) return [];
+  const listOf = async ({ endpoint, status }: Contact) => {
+    const response = await connections
+      .call(endpoint, methods.memberList, { linearizable: true })
+      .catch(() => undefined);
+    if (response === undefined) return [];
+    const own = response.members.find(({ ID }) => ID === status.header?.memberId);
+    const members = response.members.map(({ ID, name }) => `${printableText(name)} (${formatId(ID)})`.trim()).sort();
+    const ids = response.members
+      .map(({ ID }) => formatId(ID))
+      .sort()
+      .join();
+    return [{ name: printableText(own?.name ?? "") || printableEndpoint(endpoint), members, ids }];
+  };
+  const read = async () => (await Promise.all(voters.map(listOf))).flat();
+  const lists = await read();
+  if (lists.every(({ ids }) => ids === lists[0].ids)) return [];
+  // A concurrent membership change does not repeat.
+  return JSON.stringify(await read()) === JSON.stringify(lists) ? lists : [];
+}

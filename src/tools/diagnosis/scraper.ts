@@ -1,0 +1,179 @@
+/** Derives rates from successive reads of `/metrics`, for members that provide no statistics of their own. */
+import { countAbove, type Distribution, meanOf, observedSince, quantileOf } from "../../base/distribution.ts";
+import { printableText } from "../../base/printable-text.ts";
+import { slowFsyncSeconds } from "../../server/statistics/metric-history.ts";
+import { operationKind } from "../../server/statistics/operations.ts";
+import type { ClusterAccess } from "./connections.ts";
+import { Metrics } from "./metrics.ts";
+import { mayServeHttp, type SurveyedMember } from "./survey.ts";
+import type { HistoryPoint } from "./types.ts";
+
+const sampleIntervalMinMs = 1_000;
+const keptMs = 3_600_000;
+/** `Date` is truncated to whole seconds, and Go's server may format it a moment early. */
+const dateErrorMs = 500;
+
+/** The member's clock minus the local clock. */
+export interface ClockOffset {
+  readonly ms: number;
+  readonly errorMs: number;
+}
+
+export interface Scrape {
+  readonly metrics: Metrics;
+  readonly clockOffset: ClockOffset | undefined;
+}
+
+export interface MethodCount {
+  readonly requests: number;
+  readonly errors: number;
+}
+
+/** The increase of a member's counters. */
+export interface Increase {
+  readonly seconds: number;
+  readonly methods: ReadonlyMap<string, MethodCount>;
+  readonly receivedBytes: number;
+  readonly sentBytes: number;
+}
+
+interface Counters extends Omit<Increase, "seconds"> {
+  readonly monotonicMs: number;
+  readonly startedAt: number | undefined;
+  readonly fsyncSeconds: Distribution;
+  readonly cpuSeconds: number;
+  /** Covers the time since the sample before. */
+  point?: HistoryPoint;
+}
+
+export class Scraper {
+  readonly #access: ClusterAccess;
+  /** By {@link sampleKey}, oldest first. */
+  readonly #samples = new Map<string, Counters[]>();
+
+  constructor(access: ClusterAccess) {
+    this.#access = access;
+  }
+
+  /** Resolves to undefined if the member's client URL does not serve `/metrics`. */
+  async scrape(member: SurveyedMember): Promise<Scrape | undefined> {
+    if (!mayServeHttp(member)) return undefined;
+    const { clock } = this.#access;
+    const [sentAt, sentMs] = [clock.now(), clock.monotonic()];
+    const response = await this.#access.httpGet(member.endpoint!, "/metrics").catch(() => undefined);
+    if (response?.head.status !== 200) return undefined;
+    const halfMs = (clock.monotonic() - sentMs) / 2;
+    const metrics = new Metrics(Buffer.from(response.body).toString());
+    if (metrics.value("etcd_server_has_leader") === undefined) return undefined;
+    this.#record(sampleKey(member), metrics);
+    const ms = Date.parse(response.head.fields.get("date") ?? "") + dateErrorMs - (sentAt + halfMs);
+    return { metrics, clockOffset: Number.isNaN(ms) ? undefined : { ms, errorMs: halfMs + dateErrorMs } };
+  }
+
+  /** Oldest first. */
+  points(member: SurveyedMember, seconds: number): HistoryPoint[] {
+    return this.#covering(member, seconds)
+      .slice(1)
+      .flatMap(({ point }) => point ?? []);
+  }
+
+  /** Undefined before the second sample. */
+  increase(member: SurveyedMember, seconds: number): Increase | undefined {
+    const samples = this.#covering(member, seconds);
+    return samples.length < 2 ? undefined : increaseOf(samples[samples.length - 1], samples[0]);
+  }
+
+  #covering(member: SurveyedMember, seconds: number): Counters[] {
+    const samples = this.#samples.get(sampleKey(member)) ?? [];
+    const startMs = (samples.at(-1)?.monotonicMs ?? 0) - seconds * 1000;
+    return samples.slice(
+      Math.max(
+        0,
+        samples.findLastIndex(({ monotonicMs }) => monotonicMs <= startMs),
+      ),
+    );
+  }
+
+  #record(key: string, metrics: Metrics): void {
+    const { clock } = this.#access;
+    const now = countersOf(metrics, clock.monotonic());
+    const samples = (this.#samples.get(key) ?? []).filter(
+      ({ startedAt, monotonicMs }) => startedAt === now.startedAt && now.monotonicMs - monotonicMs < keptMs,
+    );
+    const last = samples.at(-1);
+    if (last !== undefined && now.monotonicMs - last.monotonicMs < sampleIntervalMinMs) return;
+    if (last !== undefined) now.point = pointOf(now, last, metrics, clock.now());
+    this.#samples.set(key, [...samples, now]);
+  }
+}
+
+/** The endpoint alone would not do: each survey takes whichever of a member's URLs responds first. */
+function sampleKey({ id, endpoint = "" }: SurveyedMember): string {
+  return id || endpoint;
+}
+
+function countersOf(metrics: Metrics, monotonicMs: number): Counters {
+  const methods = new Map<string, MethodCount>();
+  for (const { labels, value } of metrics.samples("grpc_server_handled_total")) {
+    if (value === 0 || labels["grpc_type"] === "bidi_stream") continue;
+    const method = printableText(labels["grpc_method"] ?? "");
+    const { requests, errors } = methods.get(method) ?? { requests: 0, errors: 0 };
+    methods.set(method, { requests: requests + value, errors: errors + (labels["grpc_code"] === "OK" ? 0 : value) });
+  }
+  return {
+    monotonicMs,
+    startedAt: metrics.value("process_start_time_seconds"),
+    methods,
+    receivedBytes: metrics.value("etcd_network_client_grpc_received_bytes_total") ?? 0,
+    sentBytes: metrics.value("etcd_network_client_grpc_sent_bytes_total") ?? 0,
+    fsyncSeconds: metrics.distribution("etcd_disk_wal_fsync_duration_seconds"),
+    cpuSeconds: metrics.value("process_cpu_seconds_total") ?? 0,
+  };
+}
+
+function increaseOf(now: Counters, before: Counters): Increase {
+  const methods = [...now.methods].map(([method, { requests, errors }]): [string, MethodCount] => {
+    const earlier = before.methods.get(method);
+    return [method, { requests: requests - (earlier?.requests ?? 0), errors: errors - (earlier?.errors ?? 0) }];
+  });
+  return {
+    seconds: (now.monotonicMs - before.monotonicMs) / 1000,
+    methods: new Map(methods.filter(([, { requests }]) => requests > 0)),
+    receivedBytes: now.receivedBytes - before.receivedBytes,
+    sentBytes: now.sentBytes - before.sentBytes,
+  };
+}
+
+function pointOf(now: Counters, before: Counters, metrics: Metrics, at: number): HistoryPoint {
+  const { methods, ...increase } = increaseOf(now, before);
+  const counts = { read: 0, write: 0, other: 0, errors: 0 };
+  for (const [method, { requests, errors }] of methods) {
+    counts[operationKind(method)] += requests;
+    counts.errors += errors;
+  }
+  return {
+    at,
+    ...increase,
+    reads: counts.read,
+    writes: counts.write,
+    errors: counts.errors,
+    ...fsyncFigures(observedSince(now.fsyncSeconds, before.fsyncSeconds)),
+    cpuMs: (now.cpuSeconds - before.cpuSeconds) * 1000,
+    residentBytes: metrics.value("process_resident_memory_bytes"),
+    dbBytes: metrics.value("etcd_mvcc_db_total_size_in_bytes") ?? 0,
+    dbBytesInUse: metrics.value("etcd_mvcc_db_total_size_in_use_in_bytes") ?? 0,
+    keys: metrics.value("etcd_debugging_mvcc_keys_total") ?? 0,
+    watchers: metrics.value("etcd_debugging_mvcc_watcher_total") ?? 0,
+  };
+}
+
+export type FsyncFigures = Pick<HistoryPoint, "fsyncs" | "slowFsyncs" | "fsyncMeanMs" | "fsyncP99Ms">;
+
+export function fsyncFigures(seconds: Distribution): FsyncFigures {
+  return {
+    fsyncs: seconds.count,
+    slowFsyncs: countAbove(seconds, slowFsyncSeconds),
+    fsyncMeanMs: meanOf(seconds, 1000),
+    fsyncP99Ms: quantileOf(seconds, 0.99, 1000),
+  };
+}

@@ -1,0 +1,136 @@
+/** The MVCC history of a running cluster. Uses only Range and Watch, so it also works against upstream etcd. */
+import type { Client } from "../../client/tools/client.ts";
+import { ClientError, isClientError } from "../../client/client-error.ts";
+import { methods } from "../../client/methods.ts";
+import { Watches } from "../../client/tools/watches.ts";
+import type { Timer } from "../../platform/clock.ts";
+import { Code, reasons } from "../../wire/errors.ts";
+import type { WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { Event_EventType, type KeyValue } from "../../wire/gen/mvccpb/kv.ts";
+import type { Change, History, KeyRange, ReadOptions } from "./history.ts";
+
+const pageKeys = 200n;
+/** A member ignores a progress request until the watcher has caught up, so the request is repeated. */
+const progressIntervalMs = 50;
+/** A member sends nothing while it scans history that holds no matching event. */
+const silenceMsMin = 60_000;
+
+export class ClusterHistory implements History {
+  readonly oldest: bigint;
+  readonly newest: bigint;
+  /** 0 if the cluster was never compacted. */
+  readonly compactRevision: bigint;
+  readonly clusterId: bigint;
+  readonly #client: Client;
+  readonly #timeoutMs: number;
+
+  private constructor(client: Client, timeoutMs: number, header: WatchResponse["header"], compactRevision: bigint) {
+    this.#client = client;
+    this.#timeoutMs = timeoutMs;
+    this.compactRevision = compactRevision;
+    this.clusterId = header?.clusterId ?? 0n;
+    this.oldest = compactRevision > 0n ? compactRevision : 1n;
+    const revision = header?.revision ?? 1n;
+    this.newest = revision > this.oldest ? revision : this.oldest;
+  }
+
+  /** @param key - any key that the user may read. @throws {ClientError} */
+  static async open(client: Client, key: Uint8Array, timeoutMs: number): Promise<ClusterHistory> {
+    const { header } = await client.call(methods.range, { key, countOnly: true }, { timeoutMs });
+    let compactRevision = 0n;
+    try {
+      await client.call(methods.range, { key, countOnly: true, revision: 1n }, { timeoutMs });
+    } catch (error) {
+      if (!isCompacted(error)) throw error;
+      // Only the cancellation of a watch reports the compaction revision.
+      await watchUntil(client, { key, startRevision: 1n }, timeoutMs, (response) => {
+        compactRevision = response.compactRevision;
+        return compactRevision > 0n;
+      });
+    }
+    return new ClusterHistory(client, timeoutMs, header, compactRevision);
+  }
+
+  async *read(range: KeyRange, revision: bigint, options: ReadOptions = {}): AsyncIterable<KeyValue> {
+    const { filter, keysOnly = false } = options;
+    if (filter === undefined) return yield* this.#pages(range, revision, keysOnly);
+    // Lists the keys, and reads the values of each run of selected keys as one range.
+    let runStart: Uint8Array | undefined;
+    for await (const kv of this.#pages(range, revision, true)) {
+      const isSelected = filter(kv.key);
+      if (isSelected && keysOnly) yield kv;
+      else if (isSelected) runStart ??= kv.key;
+      else if (runStart !== undefined) {
+        yield* this.#pages({ key: runStart, rangeEnd: kv.key }, revision, false);
+        runStart = undefined;
+      }
+    }
+    if (runStart !== undefined) yield* this.#pages({ key: runStart, rangeEnd: range.rangeEnd }, revision, false);
+  }
+
+  async *#pages({ key, rangeEnd }: KeyRange, revision: bigint, keysOnly: boolean): AsyncIterable<KeyValue> {
+    for (let start = key; ;) {
+      const request = { key: start, rangeEnd, revision, keysOnly, limit: keysOnly ? 50n * pageKeys : pageKeys };
+      const { kvs, more } = await this.#client.call(methods.range, request, { timeoutMs: this.#timeoutMs });
+      yield* kvs;
+      if (!more) return;
+      start = Buffer.concat([kvs[kvs.length - 1].key, Uint8Array.of(0)]);
+    }
+  }
+
+  async replay(range: KeyRange, after: bigint, until: bigint, visit: (change: Change) => void): Promise<void> {
+    if (after >= until) return;
+    await watchUntil(this.#client, { ...range, startRevision: after + 1n }, this.#timeoutMs, (response) => {
+      if (response.canceled) return false;
+      for (const { type, kv } of response.events) {
+        if (kv === undefined || kv.modRevision > until) break;
+        visit({ key: kv.key, revision: kv.modRevision, kv: type === Event_EventType.DELETE ? undefined : kv });
+      }
+      return (response.events.at(-1)?.kv?.modRevision ?? response.header?.revision ?? 0n) >= until;
+    });
+  }
+}
+
+export function isCompacted(error: unknown): boolean {
+  return isClientError(error, reasons.compacted.message);
+}
+
+/** Watches until `isDone` returns true for a response, which may be a progress notification or the cancellation. */
+async function watchUntil(
+  client: Client,
+  request: Partial<KeyRange> & { readonly startRevision: bigint },
+  timeoutMs: number,
+  isDone: (response: WatchResponse) => boolean,
+): Promise<void> {
+  const { clock } = client.channel;
+  const watches = new Watches(client, { endsWithoutLeader: true });
+  const silenceMs = Math.max(timeoutMs, silenceMsMin);
+  let timer: Timer | undefined;
+  try {
+    await new Promise<void>((resolve, reject) => {
+      let heardAt = clock.monotonic();
+      let isOver = false;
+      const poll = (): void => {
+        const text = `the member sent no history for ${silenceMs / 1000} s`;
+        if (clock.monotonic() - heardAt > silenceMs) return reject(new ClientError(Code.DeadlineExceeded, text, text));
+        void watches.requestProgress();
+        timer = clock.setTimer(poll, progressIntervalMs);
+      };
+      const response = (each: WatchResponse): void => {
+        heardAt = clock.monotonic();
+        try {
+          isOver ||= isDone(each);
+          if (isOver) resolve();
+        } catch (error) {
+          isOver = true;
+          reject(error);
+        }
+      };
+      watches.watch({ ...request, fragment: true }, { response, closed: reject });
+      poll();
+    });
+  } finally {
+    timer?.cancel();
+    watches.close();
+  }
+}

@@ -1,0 +1,64 @@
+/** A source of past states of the key space: a cluster's MVCC history, or a backup repository. */
+import { compareBytes, equalBytes, prefixEnd } from "../../base/bytes.ts";
+import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
+
+/** The keys in `[key, rangeEnd)`, or the single `key` when `rangeEnd` is empty. */
+export interface KeyRange {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+}
+
+export interface Change {
+  readonly key: Uint8Array;
+  readonly revision: bigint;
+  /** Undefined for a deletion. */
+  readonly kv: KeyValue | undefined;
+}
+
+export interface ReadOptions {
+  /** Selects keys; the values of other keys are not transferred. */
+  readonly filter?: ((key: Uint8Array) => boolean) | undefined;
+  /** Values may be left empty. */
+  readonly keysOnly?: boolean;
+}
+
+export interface History {
+  /** The first and the last revision whose state can be read. */
+  readonly oldest: bigint;
+  readonly newest: bigint;
+  /** The keys that existed at a revision, in key order. */
+  read(range: KeyRange, revision: bigint, options?: ReadOptions): AsyncIterable<KeyValue>;
+  /** Visits the changes with `after < revision <= until` in revision order. Bytes are valid only during the visit. */
+  replay(range: KeyRange, after: bigint, until: bigint, visit: (change: Change) => void): Promise<void>;
+}
+
+/** History that the cluster has compacted. */
+export interface Archive {
+  /**
+   * The history that ends at `revision` or, if the archive has a gap there, at the closest revision before it. It is readable
+   * until the next call.
+   */
+  historyUpTo(revision: bigint): Promise<History | undefined>;
+}
+
+/** A history that begins before `oldest` and ends as close to it as possible. */
+export async function historyBefore(archive: Archive, oldest: bigint): Promise<History | undefined> {
+  if (oldest <= 1n) return undefined;
+  const history = await archive.historyUpTo(oldest);
+  return history === undefined || history.oldest < oldest ? history : archive.historyUpTo(oldest - 1n);
+}
+
+export function prefixRange(prefix: Uint8Array): KeyRange {
+  return { key: prefix.length === 0 ? Uint8Array.of(0) : prefix, rangeEnd: prefixEnd(prefix) };
+}
+
+export function isInRange({ key: start, rangeEnd }: KeyRange, key: Uint8Array): boolean {
+  if (rangeEnd.length === 0) return equalBytes(start, key);
+  const isUnbounded = rangeEnd.length === 1 && rangeEnd[0] === 0;
+  return compareBytes(start, key) <= 0 && (isUnbounded || compareBytes(key, rangeEnd) < 0);
+}
+
+/** A copy that does not keep the response or the page that it came from in memory. */
+export function ownedKeyValue(kv: KeyValue): KeyValue {
+  return { ...kv, key: new Uint8Array(kv.key), value: new Uint8Array(kv.value) };
+}

@@ -1,0 +1,131 @@
+/**
+ * Compares the databases of all sources, so that a recovery does not copy a flipped bit to every new member. WALs that still
+ * start at index 1 are replayed in memory and count as one more source.
+ */
+import { join } from "node:path";
+import { CorruptionError } from "../../base/corruption.ts";
+import type { Disk } from "../../platform/disk.ts";
+import type { Platform } from "../../platform/platform.ts";
+import { VirtualDrive } from "../../platform/virtual/drive.ts";
+import { memoryDisk } from "../../platform/virtual/memory-disk.ts";
+import { CopyVote } from "../../repair/copy-vote.ts";
+import { DatabaseCopy } from "../../repair/database-diff.ts";
+import { replayWal } from "../../repair/wal-replay.ts";
+import { readMarkers } from "../../server/cluster/unverified-marker.ts";
+import { selectSource } from "./select-source.ts";
+import { entriesOf } from "./planner.ts";
+import type { DatabaseFacts, Source } from "./source.ts";
+
+/** The WAL of a larger database is not replayed, because the result is held in memory. */
+const replayBytesMax = 256 << 20;
+
+export interface SourceComparison {
+  /** Databases that cannot be decoded or that a majority contradicts, with the reason. */
+  readonly corrupt: ReadonlyMap<DatabaseFacts, string>;
+  /** Differences for which there is no majority. */
+  readonly disputes: readonly string[];
+  /** Databases whose revisions all match a second source. */
+  readonly verified: ReadonlySet<DatabaseFacts>;
+}
+
+interface Candidate {
+  /** Undefined for the replayed WAL. */
+  readonly database: DatabaseFacts | undefined;
+  readonly copy: DatabaseCopy;
+  readonly origin: string | undefined;
+}
+
+export async function compareSources(platform: Platform, sources: readonly Source[]): Promise<SourceComparison> {
+  const local = sources.filter(({ isHere }) => isHere);
+  const comparer = new Comparer();
+  try {
+    for (const source of local) for (const database of source.databases) comparer.open(platform.disk, source, database);
+    const result = comparer.result();
+    const isDecided = (database: DatabaseFacts): boolean =>
+      result.verified.has(database) || result.corrupt.has(database);
+    if (local.every(({ databases }) => databases.every(isDecided))) return result;
+    const copy = await replay(platform, local).catch((error: unknown) =>
+      platform.log.warn("failed to replay the WAL", { error }),
+    );
+    if (copy !== undefined) comparer.add({ database: undefined, copy, origin: "WAL" });
+    return comparer.result();
+  } finally {
+    comparer.close();
+  }
+}
+
+/** Moves the corrupt databases of `source` to its list of damage. */
+export function withoutCorrupt(source: Source, { corrupt }: SourceComparison): Source {
+  return {
+    ...source,
+    databases: source.databases.filter((database) => !corrupt.has(database)),
+    damage: [...source.damage, ...source.databases.flatMap((database) => corrupt.get(database) ?? [])],
+  };
+}
+
+class Comparer {
+  readonly #vote = new CopyVote();
+  readonly #candidates: Candidate[] = [];
+  readonly #unreadable = new Map<DatabaseFacts, string>();
+
+  open(disk: Disk, source: Source, database: DatabaseFacts): void {
+    const name = database.name ?? database.path;
+    let copy: DatabaseCopy | undefined;
+    try {
+      copy = new DatabaseCopy(disk, database.path, name);
+      copy.checkRows();
+    } catch (error) {
+      copy?.close();
+      if (!(error instanceof CorruptionError)) throw error;
+      this.#unreadable.set(database, `${name}: ${error.message}`);
+      return;
+    }
+    const isDerived = source.kind === "backup" || readMarkers(disk, join(database.path, "..", "..")).length > 0;
+    this.add({ database, copy, origin: isDerived ? undefined : String(source.memberId ?? source.name) });
+  }
+
+  add(candidate: Candidate): void {
+    this.#candidates.push(candidate);
+    this.#vote.add(candidate.copy, candidate.origin);
+  }
+
+  result(): SourceComparison {
+    const vote = this.#vote;
+    const confirmed = this.#candidates.filter(({ copy }) => vote.isConfirmed(copy));
+    const result = {
+      corrupt: new Map(this.#unreadable),
+      disputes: new Array<string>(),
+      verified: new Set<DatabaseFacts>(),
+    };
+    for (const candidate of this.#candidates) {
+      const { database, copy, origin } = candidate;
+      if (database === undefined) continue;
+      const difference = confirmed.includes(candidate) ? undefined : vote.describe(copy);
+      if (difference === undefined) {
+        const covers = (other: Candidate): boolean =>
+          other.origin !== undefined && other.origin !== origin && other.copy.revision >= copy.revision;
+        if (this.#candidates.some(covers)) result.verified.add(database);
+      } else if (confirmed.some((other) => vote.differ(copy, other.copy))) result.corrupt.set(database, difference);
+      else result.disputes.push(difference);
+    }
+    return result;
+  }
+
+  close(): void {
+    for (const { copy } of this.#candidates) copy.close();
+  }
+}
+
+/** Replays up to the newest entry that a database has applied, which is therefore committed. */
+async function replay(platform: Platform, sources: readonly Source[]): Promise<DatabaseCopy | undefined> {
+  const databases = sources.flatMap((source) => source.databases);
+  const fromWal = selectSource(sources.map((source) => ({ ...source, databases: [] })));
+  if (fromWal.best === undefined || databases.some(({ sizeBytes }) => sizeBytes > replayBytesMax)) return undefined;
+  const entries = entriesOf(platform.disk, fromWal.best, fromWal);
+  const applied = databases
+    .map(({ position }) => position)
+    .filter(({ index, term }) => index > 0 && entries.at(index - 1)?.term === term);
+  if (applied.length === 0) return undefined;
+  const disk = memoryDisk(new VirtualDrive({ seed: 0 }), platform.clock);
+  return replayWal({ ...platform, disk }, entries.slice(0, Math.max(...applied.map(({ index }) => index))), "/db");
+}

@@ -1,0 +1,149 @@
+/** Opens the values of `--from`: data directories, snapshot files, backup directories and disk descriptors. */
+import { join } from "node:path";
+import { messageOf } from "../../base/errors.ts";
+import { listBackups } from "../../backup/catalog.ts";
+import { parseId } from "../../membership/member.ts";
+import { type Disk, DiskError } from "../../platform/disk.ts";
+import { walExists } from "../../storage/wal/segment.ts";
+import { isDiskDescriptor, parseDiskDescriptor } from "./disk-descriptor.ts";
+import { type LockedSource, memberPaths, readDataDir, readSnapshot } from "./read-source.ts";
+import type { RemoteLocation, Source } from "./source.ts";
+
+export interface Sources {
+  /** Each value of `--from`. */
+  readonly from: readonly string[];
+  /** `--wal-dir` of each; see {@link walDirsOf}. Default: none. */
+  readonly walDirs?: readonly string[] | undefined;
+  /** Local copies of remote or encrypted sources, by their `--from` value. */
+  readonly fetched?: ReadonlyMap<string, FetchedSource> | undefined;
+}
+
+/** The readable local copy of a source. */
+export interface FetchedSource {
+  readonly path: string;
+  readonly walDir?: string | undefined;
+  /** The path prefix of the copy, and the corresponding prefix of the original. */
+  readonly prefix: { readonly here: string; readonly there: string };
+  /** Taken from the file name of a backup. */
+  readonly clusterId?: bigint | undefined;
+  /** For a decrypted copy: the modification time of the encrypted file. */
+  readonly writtenMs?: number;
+  /** Set for the disk of a remote member. */
+  readonly home?: RemoteLocation;
+}
+
+/** Preserves the order. @throws {Error} for a missing path or a disk in use; no lock is held then. */
+export async function openSources(
+  disk: Disk,
+  { from, walDirs = [], fetched }: Sources,
+): Promise<readonly LockedSource[]> {
+  const held: LockedSource[] = [];
+  try {
+    for (const [at, name] of from.entries()) {
+      const copy = fetched?.get(name);
+      const { source, release } =
+        copy === undefined
+          ? await openSource(disk, name, walDirs[at] || undefined)
+          : await openSource(disk, copy.path, copy.walDir);
+      held.push({ source: copy === undefined ? source : asGiven(source, copy), release });
+    }
+    return held;
+  } catch (error) {
+    for (const { release } of held) release();
+    throw error;
+  }
+}
+
+/** Replaces the paths of the temporary copy with the original paths, for reports. */
+function asGiven(
+  source: Source,
+  { prefix: { here, there }, home, clusterId = source.clusterId, writtenMs = source.writtenMs }: FetchedSource,
+): Source {
+  const shown = (text: string): string => text.replaceAll(here, there);
+  return {
+    ...source,
+    name: shown(source.name),
+    home,
+    clusterId,
+    writtenMs,
+    databases: source.databases.map((database) => ({ ...database, name: shown(database.path) })),
+    damage: source.damage.map(shown),
+  };
+}
+
+/**
+ * `--wal-dir` for each of `--from`: given once for each, or once for all machines, where it counts for a disk without a WAL of its own.
+ *
+ * @throws {Error} when it is not clear which WAL belongs to which disk.
+ */
+export function walDirsOf(
+  disk: Disk,
+  from: readonly string[],
+  given: readonly string[],
+  isAway: (name: string) => boolean,
+): readonly string[] {
+  if (given.length === 0 || given.length === from.length) return given;
+  const lacking = from.filter(
+    (name) => !isAway(name) && disk.exists(join(name, "member")) && !walExists(disk, memberPaths(name).walDir),
+  );
+  if (given.length === 1 && lacking.length < 2) {
+    return from.map((name) => (isAway(name) || lacking.includes(name) ? given[0] : ""));
+  }
+  throw new Error(
+    "cannot tell which WAL belongs to which disk: pass --wal-dir once for each --from, in the same order; " +
+      "for a disk without a dedicated WAL directory, pass its member/wal",
+  );
+}
+
+async function openSource(disk: Disk, name: string, walDir: string | undefined): Promise<LockedSource> {
+  if (isDiskDescriptor(name)) return { source: parseDiskDescriptor(name), release: () => undefined };
+  if (!disk.stat(name).isDirectory) {
+    if (name.endsWith(".age")) throw new Error(`${name} is encrypted: give --identity-file`);
+    return readSnapshot(disk, name, undefined);
+  }
+  if (disk.exists(join(name, "member"))) return readDataDir(disk, name, walDir);
+  const newest = newestBackup(disk, name, { includesEncrypted: false });
+  if (newest !== undefined) return readSnapshot(disk, newest.path, newest.clusterId);
+  if (newestBackup(disk, name, { includesEncrypted: true }) === undefined) return lostDisk(disk, name);
+  throw new Error(`all backups in ${name} are encrypted: give --identity-file`);
+}
+
+/** The newest backup in a directory. Older backups add nothing to it. */
+export function newestBackup(
+  disk: Disk,
+  directory: string,
+  { includesEncrypted }: { readonly includesEncrypted: boolean },
+): { readonly path: string; readonly clusterId: bigint } | undefined {
+  const newest = listBackups(disk, directory)
+    .filter(({ name }) => includesEncrypted || !name.endsWith(".age"))
+    .sort((a, b) => (a.facts?.createdAt ?? a.name).localeCompare(b.facts?.createdAt ?? b.name))
+    .at(-1);
+  return newest && { path: join(directory, newest.name), clusterId: parseId(newest.clusterId) };
+}
+
+/** A directory without data is still reported, because the operator expects data there. */
+function lostDisk(disk: Disk, name: string): LockedSource {
+  let fault = "there is no member/ in it";
+  try {
+    disk.list(name);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    fault = messageOf(error);
+  }
+  return {
+    source: {
+      name,
+      kind: "disk",
+      isHere: true,
+      walDir: "",
+      memberId: undefined,
+      clusterId: undefined,
+      databases: [],
+      stretches: [],
+      hasWholeLog: false,
+      damage: [fault],
+      writtenMs: 0,
+    },
+    release: () => undefined,
+  };
+}

@@ -1,0 +1,133 @@
+/** Builds the recovery plan from the selected state. */
+import { join } from "node:path";
+import { formatId, type ClusterMember } from "../../membership/member.ts";
+import type { Disk } from "../../platform/disk.ts";
+import { deriveClusterId } from "../../server/consensus/ids.ts";
+import { unfinishedMember } from "../../server/bootstrap/interrupted-restore.ts";
+import { readEntries } from "../../storage/wal/salvage.ts";
+import type { Entry } from "../../wire/raft/types.ts";
+import { newCluster } from "../../offline/restore/new-cluster.ts";
+import { type ChosenMember, chooseMembers, membersAfter } from "./new-cluster-members.ts";
+import { outputDirName, initialClusterOf, type NewMember, type Plan } from "./plan.ts";
+import type { Selection, State } from "./select-source.ts";
+import { dedicatedWalOf } from "./read-source.ts";
+import { type RemoteLocation, highestRevision, type Source } from "./source.ts";
+
+/** The revision bump that etcd recommends: more than any client can have seen beyond the sources. */
+const revisionsSkipped = 1_000_000_000;
+
+/** The entries after the state's database. */
+export function entriesOf(disk: Disk, { history }: State, { stretches }: Selection): Entry[] {
+  return history.steps.flatMap(({ stretch: number, after, to }) => {
+    const { source, stretch } = stretches[number];
+    return readEntries(disk, source.walDir, stretch, { after, to });
+  });
+}
+
+/**
+ * The id by which the old cluster is known; where no WAL has it, the one that its members give.
+ *
+ * @throws {Error} when the sources are of several clusters.
+ */
+export function clusterIdOf(sources: readonly Source[], members: readonly ClusterMember[]): bigint {
+  const known = new Map<bigint, string[]>();
+  for (const { clusterId, name } of sources) {
+    if (clusterId !== undefined) known.set(clusterId, [...(known.get(clusterId) ?? []), name]);
+  }
+  if (known.size > 1) {
+    const texts = [...known].map(([id, names]) => `${formatId(id)} (${names.join(", ")})`);
+    throw new Error(`these are disks of different clusters: ${texts.join("; ")}; specify the disks of one cluster`);
+  }
+  return [...known.keys()].at(0) ?? deriveClusterId(members.map(({ id }) => id));
+}
+
+export interface PlanOptions {
+  readonly sources: readonly Source[];
+  readonly state: State;
+  readonly entries: readonly Entry[];
+  /** `--initial-cluster`; empty for the members of before. */
+  readonly initialCluster: string;
+  /** `--to`; empty to put members where their own directories are. */
+  readonly to: string;
+  /** Makes the new ids unlike all others. */
+  readonly token: string;
+}
+
+export function planRecovery(disk: Disk, options: PlanOptions): Plan {
+  const { sources, state, entries, initialCluster, to, token } = options;
+  const old = membersAfter(state.database, entries);
+  const chosen = chooseMembers(old, initialCluster);
+  if (chosen.length === 0) throw new Error("the sources list no voter: name members with --initial-cluster");
+  const places = to === "" ? ownDirectories(sources) : new Map<bigint, Source>();
+  const homes = homesOf(sources);
+  const isAway = ({ old: member }: ChosenMember): boolean => member === undefined || !places.has(member.id);
+  const away = chosen.filter(isAway).map(directoryName);
+  const root = to === "" ? freeDirectory(disk, [...places.values()].at(0)?.name ?? ".", away) : to;
+  const members = chosen.map((member, number): NewMember => {
+    const { name, peerUrls, clientUrls, old: before } = member;
+    const own = before === undefined ? undefined : places.get(before.id);
+    const urls = { name, peerUrls, clientUrls };
+    if (own === undefined) {
+      const home = before && homes.get(before.id);
+      return { ...urls, dataDir: join(root, directoryName(member, number)), isInPlace: false, ...(home && { home }) };
+    }
+    const log = dedicatedWalOf(own);
+    return { ...urls, dataDir: own.name, isInPlace: true, ...(log !== undefined && { walDir: log }) };
+  });
+  // An in-place member comes first, because the other databases are copied from the first.
+  members.sort((a, b) => Number(b.isInPlace) - Number(a.isInPlace) || (a.name < b.name ? -1 : 1));
+  const [{ name }] = members;
+  const cluster = newCluster({
+    name,
+    initialCluster: initialClusterOf({ members }),
+    initialClusterToken: token,
+  });
+  return {
+    version: 1,
+    isReady: true,
+    oldClusterId: formatId(clusterIdOf(sources, old)),
+    newClusterId: formatId(cluster.clusterId),
+    token,
+    members,
+    revision: highestRevision(sources) + entries.length + revisionsSkipped,
+  };
+}
+
+/** The local data directory of each member. Among copies of one disk, the most recently written counts. */
+function ownDirectories(sources: readonly Source[]): Map<bigint, Source> {
+  const disks = sources.filter(({ kind, isHere, home }) => kind === "disk" && isHere && home === undefined);
+  disks.sort((a, b) => a.writtenMs - b.writtenMs);
+  return new Map(disks.flatMap((source) => (source.memberId === undefined ? [] : [[source.memberId, source]])));
+}
+
+/** Where members have their data on other machines. */
+function homesOf(sources: readonly Source[]): Map<bigint, RemoteLocation> {
+  const away = sources.filter(({ home }) => home !== undefined).sort((a, b) => a.writtenMs - b.writtenMs);
+  return new Map(away.flatMap(({ memberId, home }) => (memberId === undefined || !home ? [] : [[memberId, home]])));
+}
+
+/** A member name is arbitrary text, and may be invalid as a directory name. */
+function directoryName({ name }: ChosenMember, number: number): string {
+  return /^[\w-][\w.-]*$/.test(name) ? name : `member-${number + 1}`;
+}
+
+/** Below a data directory, on its file system; what an earlier recovery made there stays. */
+function freeDirectory(disk: Disk, dataDir: string, names: readonly string[]): string {
+  for (let number = 1; ; number++) {
+    const root = join(dataDir, number === 1 ? outputDirName : `${outputDirName}-${number}`);
+    if (names.every((name) => isFree(disk, join(root, name)))) return root;
+  }
+}
+
+/** Nothing is there but what an interrupted recovery has left. */
+function isFree(disk: Disk, path: string): boolean {
+  if (!disk.exists(path)) return true;
+  return disk.stat(path).isDirectory && disk.list(path).every((name) => name === unfinishedMember);
+}
+
+/** @throws {Error} when a new directory is not free. */
+export function checkTargets(disk: Disk, { members }: Plan): void {
+  const taken = members.find(({ dataDir, isInPlace }) => !isInPlace && !isFree(disk, dataDir));
+  if (taken === undefined) return;
+  throw new Error(`${taken.dataDir} is not empty: move it away, or specify another directory with --to`);
+}

@@ -1,0 +1,70 @@
+/** Describes the sources of a recovery as plain data, which may have been read on another machine. */
+import { quorumSize } from "../../base/quorum.ts";
+import type { ClusterMember } from "../../membership/member.ts";
+import type { SshOptions } from "./ssh-options.ts";
+import type { WalPosition, SalvagedRun } from "../../storage/wal/salvage.ts";
+
+export interface Source {
+  /** For reports: a path, or host and path. */
+  readonly name: string;
+  /** `disk`: a member's data directory. `backup`: a snapshot file. */
+  readonly kind: "disk" | "backup";
+  /** False when only the facts are here, and the data is on another machine. */
+  readonly isHere: boolean;
+  /** Where its WAL can be read now; empty for a backup. */
+  readonly walDir: string;
+  /** The origin of a fetched copy; undefined for a local source. */
+  readonly home?: RemoteLocation | undefined;
+  /** Undefined without a readable WAL. */
+  readonly memberId: bigint | undefined;
+  readonly clusterId: bigint | undefined;
+  /** The valid databases, newest first. */
+  readonly databases: readonly DatabaseFacts[];
+  readonly stretches: readonly SalvagedRun[];
+  /** Everything that the member ever acknowledged can be read, unless this is an older copy. */
+  readonly hasWholeLog: boolean;
+  readonly damage: readonly string[];
+  /** Milliseconds since 1970 when something was last written; 0 when nothing is there. */
+  readonly writtenMs: number;
+}
+
+/** A member's directories on another machine. */
+export interface RemoteLocation {
+  /** As ssh takes it. */
+  readonly host: string;
+  readonly reach: SshOptions;
+  readonly dataDir: string;
+  /** Undefined: in the data directory. */
+  readonly walDir: string | undefined;
+}
+
+export interface DatabaseFacts {
+  readonly path: string;
+  /** The original path of a fetched copy. */
+  readonly name?: string;
+  /** The last entry of the WAL whose effect it holds. */
+  readonly position: WalPosition;
+  readonly revision: number;
+  readonly sizeBytes: number;
+  readonly members: readonly ClusterMember[];
+  readonly removedIds: readonly bigint[];
+}
+
+/** The highest revision in any database. Each WAL entry adds at most one. */
+export function highestRevision(sources: readonly Source[]): number {
+  const revisions = sources.flatMap(({ databases }) => databases.map(({ revision }) => revision));
+  return Math.max(0, ...revisions);
+}
+
+/** The voters whose complete WAL is not among the sources. */
+export function absentVoters(members: readonly ClusterMember[], sources: readonly Source[]): readonly ClusterMember[] {
+  const isWhole = (member: ClusterMember): boolean =>
+    sources.some(({ memberId, hasWholeLog }) => memberId === member.id && hasWholeLog);
+  return members.filter((member) => !member.isLearner && !isWhole(member));
+}
+
+/** Every write reached a quorum. If fewer disks than a quorum are missing, a source has it. */
+export function isEveryWriteHere(members: readonly ClusterMember[], sources: readonly Source[]): boolean {
+  const voters = members.filter(({ isLearner }) => !isLearner);
+  return absentVoters(members, sources).length < quorumSize(voters.length);
+}
