@@ -206,7 +206,7 @@ function layerOf(file) {
   return prefixes.findLast((prefix) => prefix in allowed) ?? parts[0];
 }
 
-const isTest = (file) => /\.(test|bench)\.tsx?$/.test(file);
+const isTest = (file) => /\.test\.tsx?$/.test(file);
 const isHost = (file) => host.some((path) => (path.endsWith("/") ? file.startsWith(path) : file === path));
 const isCore = (file) => cores.includes(layerOf(file)) && !asynchronousCoreFiles.includes(file);
 
