@@ -1,4 +1,4 @@
-/** Pages, metrics, gateway and WebSockets of a member in virtual time: they run on the virtual network as on a real one. */
+/** The HTTP handlers, metrics, gateway and WebSockets of a member, in virtual time on the virtual network. */
 import { afterEach, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { VirtualProcess } from "../support/virtual-process.ts";
@@ -27,34 +27,34 @@ test("HTTP handlers, metrics and the gateway respond in the member's virtual tim
   expect((await member.fetch(`${clientUrl}/nowhere`)).status).toBe(404);
 });
 
-test("a watch over a WebSocket hears of a write, and the member of a client that leaves", async () => {
+test("a watch over a WebSocket receives a write, and the member closes the connection when the client does", async () => {
   member = await VirtualProcess.start();
   const connection = await member.run(member.outside.network.connect({ host: "10.0.0.1", port: 2379 }));
-  let heard = "";
+  let received = "";
   let isClosed = false;
   connection.setHandlers({
-    data: (chunk) => void (heard += Buffer.from(chunk).toString("latin1")),
+    data: (chunk) => void (received += Buffer.from(chunk).toString("latin1")),
     end: () => undefined,
     drained: () => undefined,
     closed: () => void (isClosed = true),
   });
-  const head =
+  const upgradeRequest =
     "GET /v3/watch?method=POST HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n" +
     "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n";
-  connection.write(Buffer.from(head));
-  await member.scheduler.runUntil(() => heard.includes("101 Switching Protocols"));
+  connection.write(Buffer.from(upgradeRequest));
+  await member.scheduler.runUntil(() => received.includes("101 Switching Protocols"));
   const text = Buffer.from(JSON.stringify({ createRequest: { key: base64("w") } }));
-  // A frame of text under a mask of zeros.
+  // A text frame with an all-zero mask.
   connection.write(Buffer.concat([Buffer.from([0x81, 0x80 | text.length, 0, 0, 0, 0]), text]));
-  await member.scheduler.runUntil(() => heard.includes('"created":true'));
+  await member.scheduler.runUntil(() => received.includes('"created":true'));
   await member.run(member.client.put("w", "seen"));
-  await member.scheduler.runUntil(() => heard.includes(base64("seen")));
+  await member.scheduler.runUntil(() => received.includes(base64("seen")));
   connection.end();
   await member.scheduler.runUntil(() => isClosed);
 });
 
-/** Everything that a write passes on its way. */
-const onTheWay = [
+/** The failpoints that a write passes. */
+const writePathFailpoints = [
   "raftBeforeSave",
   "walBeforeSync",
   "walAfterSync",
@@ -67,11 +67,11 @@ const onTheWay = [
   "afterIsMemberExist",
 ] as const;
 
-test("a failpoint that sleeps on the way of a write holds the write; reads, HTTP handlers and the control port continue", async () => {
+test("a sleeping failpoint on the write path delays the write, but not reads, HTTP handlers or the control port", async () => {
   member = await VirtualProcess.start();
   const { clientUrl, controlUrl, failpoints, scheduler, client } = member;
   await member.run(client.put("a", "0"));
-  for (const [round, point] of onTheWay.entries()) {
+  for (const [round, point] of writePathFailpoints.entries()) {
     const terms = { method: "PUT", body: Buffer.from("1*sleep(3000)") } as const;
     expect((await member.fetch(`${controlUrl}/${point}`, terms)).status).toBe(204);
     const startedMs = scheduler.nowMs;
@@ -92,7 +92,7 @@ test("a failpoint that sleeps on the way of a write holds the write; reads, HTTP
   }
 });
 
-const besideTheWay = [
+const backgroundFailpoints = [
   "beforeStartDBTxn",
   "afterStartDBTxn",
   "beforeCommit",
@@ -109,7 +109,7 @@ const besideTheWay = [
   "defragBeforeRename",
 ] as const;
 
-test("raftBeforeSave is also passed when there is nothing to save, as in etcd", async () => {
+test("raftBeforeSave is also hit when there is nothing to save, as in etcd", async () => {
   member = await VirtualProcess.start();
   const { failpoints, scheduler, client } = member;
   await scheduler.runFor(1_000);
@@ -118,10 +118,10 @@ test("raftBeforeSave is also passed when there is nothing to save, as in etcd", 
   expect(failpoints.slots.raftBeforeSave?.hits).toBe(1);
 });
 
-test("one that sleeps in a commit, a compaction or a defragmentation holds that, and writes go on", async () => {
+test("a sleeping failpoint in a commit, compaction or defragmentation delays that operation, but not writes", async () => {
   member = await VirtualProcess.start(["--compaction-batch-limit=10"]);
   const { failpoints, scheduler, client } = member;
-  for (const point of besideTheWay) {
+  for (const point of backgroundFailpoints) {
     let revision = 0n;
     for (let write = 0; write < 30; write++) revision = await member.run(client.put("a", `${write}`));
     failpoints.set(point, "1*sleep(3000)");
@@ -142,7 +142,7 @@ test("one that sleeps in a commit, a compaction or a defragmentation holds that,
   }
 });
 
-test("one that sleeps before a watch is told holds that stream, and what it missed comes in order", async () => {
+test("a sleeping beforeSendWatchResponse delays the watch stream, which then delivers the events in order", async () => {
   member = await VirtualProcess.start();
   const { failpoints, scheduler, client } = member;
   const seen: [string, number][] = [];

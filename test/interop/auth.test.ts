@@ -1,8 +1,9 @@
 /**
- * Users and roles beside Go's etcd: the same requests, generated from a seed, go to both; every answer, the rows of users
- * and roles, and HashKV must be the same. Then each starts on the other's directory.
+ * Compares users and roles with upstream etcd. Both servers get the same seeded requests; the responses, the stored
+ * users and roles, and HashKV must be equal. Then each server starts on the other's data directory.
  *
- * Rows hold bcrypt texts with a random salt, so passwords are set as ready-made hashes, which both store as they come.
+ * Stored bcrypt hashes have a random salt, so the generated requests set precomputed hashes, which both store
+ * unchanged.
  */
 import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -21,13 +22,13 @@ const platform = createNodePlatform({ log: createStderrLogger("fatal") });
 const args = ["--bcrypt-cost=4"];
 const seed = 20;
 
-/** A request of a kind, its fields, and whose it is; undefined: nobody's. */
-type Ask = readonly [what: keyof typeof methods, fields: object, caller?: string | undefined];
+/** A method, its request fields, and the calling user (undefined: unauthenticated). */
+type Request = readonly [what: keyof typeof methods, fields: object, caller?: string | undefined];
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
 const name = fc.constantFrom("a", "ab", "b", "ba", "c");
 const rangeEnd = fc.oneof(name, fc.constantFrom("", "\0", "d"));
-// With its end before its key a range holds nothing; whether etcd permits it depends on the shape of its tree.
+// A range that ends before its key is empty; whether etcd permits it depends on the shape of its interval tree.
 const range = fc
   .tuple(name, rangeEnd)
   .filter(([key, end]) => end === "" || end === "\0" || end >= key)
@@ -36,27 +37,27 @@ const role = fc.constantFrom("r1", "r2", "r3", "root");
 const user = fc.constantFrom("u1", "u2", "u3", "u4");
 const hashedPassword = Buffer.from(`$2a$04$${"a".repeat(53)}`).toString("base64");
 
-const change: fc.Arbitrary<Ask> = fc.oneof(
-  user.map((one): Ask => ["userAdd", { name: one, options: { noPassword: true } }]),
-  user.map((one): Ask => ["userChangePassword", { name: one, hashedPassword }]),
-  user.map((one): Ask => ["userDelete", { name: one }]),
-  fc.tuple(user, role).map(([one, held]): Ask => ["userGrantRole", { user: one, role: held }]),
-  fc.tuple(user, role).map(([one, held]): Ask => ["userRevokeRole", { name: one, role: held }]),
-  role.map((one): Ask => ["roleAdd", { name: one }]),
-  role.map((one): Ask => ["roleDelete", { role: one }]),
-  fc.tuple(role, range).map(([one, keys]): Ask => ["roleRevokePermission", { role: one, ...keys }]),
+const authChanges: fc.Arbitrary<Request> = fc.oneof(
+  user.map((id): Request => ["userAdd", { name: id, options: { noPassword: true } }]),
+  user.map((id): Request => ["userChangePassword", { name: id, hashedPassword }]),
+  user.map((id): Request => ["userDelete", { name: id }]),
+  fc.tuple(user, role).map(([id, roleName]): Request => ["userGrantRole", { user: id, role: roleName }]),
+  fc.tuple(user, role).map(([id, roleName]): Request => ["userRevokeRole", { name: id, role: roleName }]),
+  role.map((id): Request => ["roleAdd", { name: id }]),
+  role.map((id): Request => ["roleDelete", { role: id }]),
+  fc.tuple(role, range).map(([id, keys]): Request => ["roleRevokePermission", { role: id, ...keys }]),
   {
     weight: 8,
     arbitrary: fc
       .tuple(role, range, fc.constantFrom(0, 1, 2))
-      .map(([one, keys, permType]): Ask => ["roleGrantPermission", { name: one, perm: { permType, ...keys } }]),
+      .map(([id, keys, permType]): Request => ["roleGrantPermission", { name: id, perm: { permType, ...keys } }]),
   },
-  role.map((one): Ask => ["roleGet", { role: one }]),
-  user.map((one): Ask => ["userGet", { name: one }]),
+  role.map((id): Request => ["roleGet", { role: id }]),
+  user.map((id): Request => ["userGet", { name: id }]),
 );
 
-/** Users with roles that overlap, touch and leave gaps. */
-const setUp: readonly Ask[] = [
+/** Users whose permission ranges overlap, adjoin and leave gaps. */
+const setUp: readonly Request[] = [
   ["userAdd", { name: "root", password: "pw" }],
   ["roleAdd", { name: "root" }],
   ["userGrantRole", { user: "root", role: "root" }],
@@ -88,19 +89,25 @@ const txn = fc.record({
   success: fc.array(op, { maxLength: 2 }),
   failure: fc.array(op, { maxLength: 2 }),
 });
-const who = fc.constantFrom("al", "bo", "root", undefined);
+const callers = fc.constantFrom("al", "bo", "root", undefined);
 
-const use: fc.Arbitrary<Ask> = fc.oneof(
-  fc.tuple(range, who).map(([keys, caller]): Ask => ["range", keys, caller]),
-  fc.tuple(range, who, fc.boolean()).map(([keys, caller, prevKv]): Ask => ["deleteRange", { ...keys, prevKv }, caller]),
+const dataRequests: fc.Arbitrary<Request> = fc.oneof(
+  fc.tuple(range, callers).map(([keys, caller]): Request => ["range", keys, caller]),
   fc
-    .tuple(name, who, fc.boolean(), fc.constantFrom(0n, 7n))
-    .map(([key, caller, prevKv, lease]): Ask => ["put", { key: bytes(key), value: bytes("v"), prevKv, lease }, caller]),
-  fc.tuple(txn, who).map(([request, caller]): Ask => ["txn", request, caller]),
-  fc.tuple(txn, who).map(([inner, caller]): Ask => ["txn", { success: [{ requestTxn: inner }] }, caller]),
-  who.map((caller): Ask => ["leaseTimeToLive", { ID: 7n, keys: true }, caller]),
-  who.map((caller): Ask => ["leaseList", {}, caller]),
-  who.map((caller): Ask => ["userList", {}, caller]),
+    .tuple(range, callers, fc.boolean())
+    .map(([keys, caller, prevKv]): Request => ["deleteRange", { ...keys, prevKv }, caller]),
+  fc
+    .tuple(name, callers, fc.boolean(), fc.constantFrom(0n, 7n))
+    .map(([key, caller, prevKv, lease]): Request => [
+      "put",
+      { key: bytes(key), value: bytes("v"), prevKv, lease },
+      caller,
+    ]),
+  fc.tuple(txn, callers).map(([request, caller]): Request => ["txn", request, caller]),
+  fc.tuple(txn, callers).map(([inner, caller]): Request => ["txn", { success: [{ requestTxn: inner }] }, caller]),
+  callers.map((caller): Request => ["leaseTimeToLive", { ID: 7n, keys: true }, caller]),
+  callers.map((caller): Request => ["leaseList", {}, caller]),
+  callers.map((caller): Request => ["userList", {}, caller]),
 );
 
 let folder: string;
@@ -134,14 +141,14 @@ async function stop({ server, client }: Side): Promise<void> {
   await server.stop();
 }
 
-/** The answer without what differs between any two servers, or the refusal. */
-async function answer({ client, tokens }: Side, [what, fields, caller]: Ask): Promise<unknown> {
+/** The response without the fields that differ between any two servers, or the error. */
+async function responseTo({ client, tokens }: Side, [what, fields, caller]: Request): Promise<unknown> {
   const token = caller === undefined ? undefined : tokens.get(caller);
   const options = { timeoutMs: patienceMs, ...(token === undefined ? {} : { metadata: { token } }) };
   try {
     const response = await call(client, methods[what] as Method<object, object>, fields, options);
     const { header, keys, ...rest } = response as { header?: { revision: bigint }; keys?: Uint8Array[] };
-    // Go's gives the keys of a lease in any order.
+    // Upstream returns the keys of a lease in any order.
     const sorted = keys?.map((key) => Buffer.from(key).toString("hex")).sort();
     return { ...rest, keys: sorted, TTL: undefined, revision: header?.revision };
   } catch (error) {
@@ -151,13 +158,13 @@ async function answer({ client, tokens }: Side, [what, fields, caller]: Ask): Pr
 }
 
 async function logIn(side: Side): Promise<void> {
-  for (const one of ["root", "al", "bo"]) {
-    const { token } = await call(side.client, methods.authenticate, { name: one, password: "pw" });
-    side.tokens.set(one, token);
+  for (const id of ["root", "al", "bo"]) {
+    const { token } = await call(side.client, methods.authenticate, { name: id, password: "pw" });
+    side.tokens.set(id, token);
   }
 }
 
-/** Rows of users and roles; the hashes of generated passwords are left out. */
+/** The stored auth, role and user records, with the salted password hashes masked. */
 function rows(directory: string): string[] {
   const db = BoltDb.open(platform.disk, `${folder}/${directory}/member/snap/db`, { readOnly: true });
   const tx = db.begin(false);
@@ -175,31 +182,38 @@ function rows(directory: string): string[] {
 }
 
 describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "users and roles"), { timeout: 10 * patienceMs }, () => {
-  test("the same requests leave the same users, roles, answers and keys", async () => {
-    const go = await start(theGoEtcd("3.6").etcd, "go");
-    const ours = await start(program("etcd"), "ours");
-    const both = async (ask: Ask): Promise<void> => {
-      expect(await answer(ours, ask), JSON.stringify(ask, printable)).toEqual(await answer(go, ask));
+  test("the same requests produce the same users, roles, responses and keys", async () => {
+    const upstream = await start(theGoEtcd("3.6").etcd, "upstream");
+    const quorate = await start(program("etcd"), "quorate");
+    const expectSame = async (request: Request): Promise<void> => {
+      expect(await responseTo(quorate, request), JSON.stringify(request, printable)).toEqual(
+        await responseTo(upstream, request),
+      );
     };
-    for (const ask of fc.sample(change, { numRuns: 600, seed })) await both(ask);
-    for (const ask of setUp) await both(ask);
-    for (const side of [go, ours]) await logIn(side);
-    await both(["leaseGrant", { ID: 7n, TTL: 1000n }, "root"]);
-    for (const ask of fc.sample(use, { numRuns: 1500, seed })) await both(ask);
-    await both(["hashKv", {}, "root"]);
-    await stop(go);
-    await stop(ours);
-    expect(rows("ours")).toEqual(rows("go"));
+    for (const request of fc.sample(authChanges, { numRuns: 600, seed })) await expectSame(request);
+    for (const request of setUp) await expectSame(request);
+    for (const side of [upstream, quorate]) await logIn(side);
+    await expectSame(["leaseGrant", { ID: 7n, TTL: 1000n }, "root"]);
+    for (const request of fc.sample(dataRequests, { numRuns: 1500, seed })) await expectSame(request);
+    await expectSame(["hashKv", {}, "root"]);
+    await stop(upstream);
+    await stop(quorate);
+    expect(rows("quorate")).toEqual(rows("upstream"));
 
-    // Each takes the other's directory over: passwords, permissions and the switch are what they were.
-    const [goOnOurs, oursOnGo] = [await start(theGoEtcd("3.6").etcd, "ours"), await start(program("etcd"), "go")];
-    for (const side of [goOnOurs, oursOnGo]) await logIn(side);
-    for (const ask of fc.sample(use, { numRuns: 200, seed: seed + 1 })) {
-      expect(await answer(oursOnGo, ask), JSON.stringify(ask, printable)).toEqual(await answer(goOnOurs, ask));
+    // Each server starts on the other's directory: passwords, permissions and the enabled flag are preserved.
+    const [upstreamOnQuorateDir, quorateOnUpstreamDir] = [
+      await start(theGoEtcd("3.6").etcd, "quorate"),
+      await start(program("etcd"), "upstream"),
+    ];
+    for (const side of [upstreamOnQuorateDir, quorateOnUpstreamDir]) await logIn(side);
+    for (const request of fc.sample(dataRequests, { numRuns: 200, seed: seed + 1 })) {
+      expect(await responseTo(quorateOnUpstreamDir, request), JSON.stringify(request, printable)).toEqual(
+        await responseTo(upstreamOnQuorateDir, request),
+      );
     }
   });
 
-  test("hold in a cluster of both, whichever member is asked", async () => {
+  test("permissions are enforced by every member of a mixed cluster", async () => {
     const { etcd } = theGoEtcd("3.6");
     for (const commands of [
       [undefined, etcd, undefined],

@@ -1,4 +1,7 @@
-/** Backups that `quorate backup` or a member's schedule encrypted are opened by stock age, and restored by Go's etcdutl. */
+/**
+ * Encrypted backups from `quorate backup` or a member's schedule can be decrypted by stock age and restored by upstream
+ * etcdutl.
+ */
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -21,11 +24,11 @@ import { mixedLoad } from "./workload.ts";
 const age = peer("age") ?? "age";
 const hasAge = spawnSync(age, ["--version"]).error === undefined;
 const title =
-  "stock age and Go's etcdutl restore an encrypted backup (skipped: needs age in PATH or beside the peers, and Go etcd 3.6)";
+  "stock age and upstream etcdutl restore an encrypted backup (skipped: needs age in PATH or in the peers directory, and upstream etcd 3.6)";
 
 test.skipIf(!hasAge || goEtcd("3.6") === undefined)(title, async () => {
   const folder = temporaryFolder();
-  const go = theGoEtcd("3.6");
+  const upstream = theGoEtcd("3.6");
   let server = await ServerProcess.start({ dataDir: join(folder, "data") });
   try {
     await withClient(server.endpoint, (client) => mixedLoad(client, 1));
@@ -38,10 +41,10 @@ test.skipIf(!hasAge || goEtcd("3.6") === undefined)(title, async () => {
     const name = readdirSync(directory).find((each) => each.endsWith(".age")) ?? "";
     const plain = join(folder, "plain.db");
     expect(runToEnd(age, ["-d", "-i", key, "-o", plain, join(directory, name)])).toMatchObject({ code: 0 });
-    const restored = runToEnd(go.etcdutl, ["snapshot", "restore", plain, `--data-dir=${folder}/restored`]);
+    const restored = runToEnd(upstream.etcdutl, ["snapshot", "restore", plain, `--data-dir=${folder}/restored`]);
     expect(restored.code, restored.stderr).toBe(0);
     await server.stop();
-    server = await ServerProcess.start({ command: go.etcd, dataDir: `${folder}/restored` });
+    server = await ServerProcess.start({ command: upstream.etcd, dataDir: `${folder}/restored` });
     const { hashes } = await readContents(server.endpoint, Object.keys(before.hashes).map(Number));
     expect(hashes).toEqual(before.hashes);
   } finally {
@@ -50,21 +53,22 @@ test.skipIf(!hasAge || goEtcd("3.6") === undefined)(title, async () => {
   }
 });
 
-/** A key file and its public part. */
+/** Generates an age key file and returns its path and public key. */
 function newIdentity(folder: string): { key: string; recipient: string } {
   const key = join(folder, "key.txt");
-  const made = runToEnd(peer("age-keygen") ?? "age-keygen", ["-o", key]);
-  expect(made.code, made.stderr).toBe(0);
+  const result = runToEnd(peer("age-keygen") ?? "age-keygen", ["-o", key]);
+  expect(result.code, result.stderr).toBe(0);
   return { key, recipient: /age1[a-z0-9]+/.exec(readFileSync(key, "utf8"))?.[0] ?? "" };
 }
 
 const scheduledTitle =
-  "a member's own backup restores with age and Go's etcdutl; nothing acknowledged before it is lost";
-const skipped = " (skipped: needs age in PATH or beside the peers, and Go etcd 3.6; waits for a full minute)";
+  "a scheduled backup restores with age and upstream etcdutl, and has every write up to its revision";
+const skipped =
+  " (skipped: needs age in PATH or in the peers directory, and upstream etcd 3.6; waits for a full minute)";
 
 test.skipIf(!hasAge || goEtcd("3.6") === undefined)(scheduledTitle + skipped, { timeout: 6 * patienceMs }, async () => {
   const folder = temporaryFolder();
-  const go = theGoEtcd("3.6");
+  const upstream = theGoEtcd("3.6");
   const { key, recipient } = newIdentity(folder);
   const directory = join(folder, "backups");
   const args = [
@@ -75,7 +79,7 @@ test.skipIf(!hasAge || goEtcd("3.6") === undefined)(scheduledTitle + skipped, { 
   ];
   let server = await ServerProcess.start({ dataDir: join(folder, "data"), args });
   try {
-    /** Revision of each write that was acknowledged → its value. */
+    /** The value of each acknowledged write, by revision. */
     const acknowledged = new Map<number, string>();
     const saved = (): string | undefined => server.lines.find((line) => line.includes("saved a backup"));
     await withClient(server.endpoint, async (client) => {
@@ -90,10 +94,10 @@ test.skipIf(!hasAge || goEtcd("3.6") === undefined)(scheduledTitle + skipped, { 
     expect(metrics).toMatch(/^quorate_backup_drill_last_success_timestamp_seconds [1-9]/m);
     const plain = join(folder, "plain.db");
     expect(runToEnd(age, ["-d", "-i", key, "-o", plain, join(directory, name)])).toMatchObject({ code: 0 });
-    const restored = runToEnd(go.etcdutl, ["snapshot", "restore", plain, `--data-dir=${folder}/restored`]);
+    const restored = runToEnd(upstream.etcdutl, ["snapshot", "restore", plain, `--data-dir=${folder}/restored`]);
     expect(restored.code, restored.stderr).toBe(0);
     await server.stop();
-    server = await ServerProcess.start({ command: go.etcd, dataDir: `${folder}/restored` });
+    server = await ServerProcess.start({ command: upstream.etcd, dataDir: `${folder}/restored` });
     const { hashes } = await readContents(server.endpoint, [revision]);
     expect(hashes).toEqual({ [revision]: hash });
     await withClient(server.endpoint, async (client) => {

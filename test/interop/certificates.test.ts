@@ -1,6 +1,7 @@
 /**
- * What etcd's own TLS code says of some hundred certificates, and what ours says: the same, for clients, servers and peers, in
- * the verifier alone and on sockets. `UPDATE=1` writes Go's verdicts down for the tests that need nothing but npm.
+ * Compares the verdicts of etcd's TLS code and quorate's on several hundred client, server and peer certificates, both
+ * in the verifier alone and in real handshakes. `UPDATE=1` records upstream's verdicts for the tests that run without
+ * Go.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -15,13 +16,13 @@ import { alternativeNames, makeCertificate } from "../support/made-certificates.
 import { patienceMs, removeFolder, runToEnd, temporaryFolder } from "../support/process.ts";
 import { buildGo, buildMs, hasGo } from "./go-build.ts";
 
-const title = `certificates as Go judges them${hasGo ? "" : " (skipped: Go is not here)"}`;
+const title = `certificate verification compared with Go${hasGo ? "" : " (skipped: Go is not installed)"}`;
 
 describe.skipIf(!hasGo)(title, { timeout: 5 * patienceMs }, () => {
   let folder = "";
   let program = "";
   let cases: readonly CertificateCase[] = [];
-  /** Go's; empty for a certificate that is taken. */
+  /** Go's verdicts; empty for an accepted certificate. */
   let verdicts: readonly string[] = [];
 
   beforeAll(() => {
@@ -39,46 +40,46 @@ describe.skipIf(!hasGo)(title, { timeout: 5 * patienceMs }, () => {
       key: chain[0].key.export({ type: "pkcs8", format: "pem" }),
       trusted: trusted.map(({ pem }) => pem).join(""),
     }));
-    verdicts = (ask("judge", "cases.json", described) as string[]).map(comparable);
+    verdicts = (runGoProgram("judge", "cases.json", described) as string[]).map(comparable);
     if (process.env["UPDATE"] !== undefined) writeFileSync(verdictsFile, verdictLines(cases, verdicts));
   }, buildMs);
   afterAll(() => removeFolder(folder));
 
-  function ask(mode: string, file: string, question: unknown): unknown {
-    writeFileSync(join(folder, file), JSON.stringify(question));
+  function runGoProgram(mode: string, file: string, input: unknown): unknown {
+    writeFileSync(join(folder, file), JSON.stringify(input));
     const { code, stdout, stderr } = runToEnd(program, [mode, folder]);
     expect([code, stderr]).toEqual([0, ""]);
     return JSON.parse(stdout);
   }
 
-  test("no certificate of the matrix gets another verdict than from Go, nor another reason", async () => {
-    const ours = await Promise.all(cases.map(judgeCase));
-    expect(verdictLines(cases, ours)).toBe(verdictLines(cases, verdicts));
+  test("every certificate of the matrix gets the same verdict and reason as in Go", async () => {
+    const quorate = await Promise.all(cases.map(judgeCase));
+    expect(verdictLines(cases, quorate)).toBe(verdictLines(cases, verdicts));
   });
 
-  test("nobody gets through on a socket whom Go refuses, and everybody whom Go takes", async () => {
+  test("a handshake succeeds exactly when Go accepts the certificate", async () => {
     const differences: string[] = [];
     for (const [index, each] of cases.entries()) {
-      const refusal = await handshakeWith(each, folder);
-      if ((refusal === "") !== (verdicts[index] === "")) differences.push(`${each.id}: ${refusal || "taken"}`);
+      const rejection = await handshakeWith(each, folder);
+      if ((rejection === "") !== (verdicts[index] === "")) differences.push(`${each.id}: ${rejection || "accepted"}`);
     }
     expect(differences).toEqual([]);
   });
 
-  test("of ten thousand damaged certificates those can be read that Go reads", () => {
+  test("of 10,000 corrupted certificates, the parser accepts exactly those that Go parses", () => {
     const random = new SeededRandom(20_261_218);
-    const whole = cases.flatMap(({ chain }) => chain.slice(0, 2));
-    const damaged = Array.from({ length: 10_000 }, () => {
-      const der = Buffer.from(whole[random.below(whole.length)].der);
+    const intact = cases.flatMap(({ chain }) => chain.slice(0, 2));
+    const corrupted = Array.from({ length: 10_000 }, () => {
+      const der = Buffer.from(intact[random.below(intact.length)].der);
       for (let count = 1 + random.below(2); count > 0; count--) der[random.below(der.length)] = random.uint32() & 0xff;
       return der;
     });
-    const readable = ask(
+    const readable = runGoProgram(
       "parse",
       "certificates.json",
-      damaged.map((der) => der.toString("base64")),
+      corrupted.map((der) => der.toString("base64")),
     ) as boolean[];
-    const differences = damaged.filter((der, index) => canRead(der) !== readable[index]);
+    const differences = corrupted.filter((der, index) => canRead(der) !== readable[index]);
     expect(differences.map((der) => der.toString("base64"))).toEqual([]);
     expect(readable.filter((each) => each).length).toBeGreaterThan(1000);
   });

@@ -11,7 +11,7 @@ const cannotRun = (release: Release): boolean => certificatesMissing !== undefin
 describe.skipIf(cannotRun("3.6"))(titleFor("3.6", "certificates as users"), () => {
   useCertificates();
 
-  test("both members print the same, with either etcdctl", async () => {
+  test("quorate and upstream etcd produce the same output with either etcdctl", async () => {
     const { etcd, etcdctl } = theGoEtcd("3.6");
     const [quorate, upstream] = [await start(program("etcd")), await start(etcd)];
     for (const tool of [etcdctl, program("etcdctl")]) expect(steps(quorate, tool)).toEqual(steps(upstream, tool));

@@ -1,23 +1,23 @@
-/** Go's command line as a client of a cluster of ours that loses members. */
+/** Upstream etcdctl as the client of a quorate cluster that loses members. */
 import { afterEach, describe, expect, test } from "vitest";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { runBeside } from "../support/process.ts";
 import { watchOverLeaderLoss } from "../support/watch-over-loss.ts";
 import { goEtcd, releases, theGoEtcd, titleFor } from "./go-etcd.ts";
 
-describe.each(releases)("Go etcdctl %s", (release) => {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "clients over lost members"), () => {
+describe.each(releases)("upstream etcdctl %s", (release) => {
+  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "etcdctl while members fail"), () => {
     let cluster: TestCluster | undefined;
     afterEach(async () => {
       await cluster?.close();
     });
 
-    test("its watch sees every event once although leaders are killed", async () => {
+    test("a watch receives every event exactly once while leaders are killed", async () => {
       cluster = await TestCluster.found([undefined, undefined, undefined]);
       await watchOverLeaderLoss(cluster, theGoEtcd(release).etcdctl);
     });
 
-    test("it goes to another endpoint when the first is stopped or dead", async () => {
+    test("etcdctl fails over to another endpoint when the first is suspended or killed", async () => {
       cluster = await TestCluster.found([undefined, undefined, undefined]);
       const [first, second] = cluster.members;
       await cluster.moveLeader(second);
@@ -30,7 +30,7 @@ describe.each(releases)("Go etcdctl %s", (release) => {
       }
       first.process?.signal("SIGCONT");
       await first.kill();
-      await eventually("a write is taken", async () => {
+      await eventually("a write succeeds", async () => {
         expect(await etcdctl("put", "k", "w")).toMatchObject({ code: 0 });
       });
     });

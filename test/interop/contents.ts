@@ -1,12 +1,12 @@
-/** What a server holds, in a form that must not change when another program takes over its data directory. */
+/** Reads a server's state in a form that must not change when another implementation starts on its data directory. */
 import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
 import { patienceMs } from "../support/process.ts";
 
-const within = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: patienceMs };
 const everyKey = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
-/** How many revisions are hashed, spread over the history that is there. */
+/** How many revisions are hashed, spread over the uncompacted history. */
 const hashedRevisions = 7;
 
 export interface Contents {
@@ -17,29 +17,30 @@ export interface Contents {
   readonly keys: readonly string[];
   /** Lease → granted seconds and keys. */
   readonly leases: Readonly<Record<string, string>>;
-  /** Ids, names, peer URLs: client URLs are told anew by every start. */
+  /** IDs, names and peer URLs. Client URLs are omitted because every start publishes them again. */
   readonly members: readonly string[];
 }
 
 /**
- * @param hashAt - revisions to hash, default some above the compacted one up to the current one. At the compacted one
- *   itself the hash is no constant: a restart forgets the deletes made there, in etcd (3.5 and 3.6) as in ours.
+ * @param hashAt - revisions to hash; by default several between the compact revision (exclusive) and the current one.
+ * The hash at the compact revision is not stable: a restart drops the tombstones at that revision, in etcd 3.5 and 3.6
+ * as in quorate.
  */
 export function readContents(endpoint: string, hashAt?: readonly number[]): Promise<Contents> {
   return withClient(endpoint, async (client) => {
-    const { kvs, header } = await client.call(methods.range, everyKey, within);
+    const { kvs, header } = await client.call(methods.range, everyKey, callOptions);
     const revision = Number(header?.revision);
-    const { compactRevision } = await client.call(methods.hashKv, {}, within);
+    const { compactRevision } = await client.call(methods.hashKv, {}, callOptions);
     const hashes: Record<number, number> = {};
     for (const at of hashAt ?? spread(Math.max(1, Number(compactRevision) + 1), revision)) {
-      hashes[at] = (await client.call(methods.hashKv, { revision: BigInt(at) }, within)).hash;
+      hashes[at] = (await client.call(methods.hashKv, { revision: BigInt(at) }, callOptions)).hash;
     }
     const leases: Record<string, string> = {};
-    for (const { ID } of (await client.call(methods.leaseList, {}, within)).leases) {
-      const { grantedTTL, keys } = await client.call(methods.leaseTimeToLive, { ID, keys: true }, within);
+    for (const { ID } of (await client.call(methods.leaseList, {}, callOptions)).leases) {
+      const { grantedTTL, keys } = await client.call(methods.leaseTimeToLive, { ID, keys: true }, callOptions);
       leases[ID.toString(16)] = `${grantedTTL} s: ${keys.map(text).sort().join(" ")}`;
     }
-    const { members } = await client.call(methods.memberList, {}, within);
+    const { members } = await client.call(methods.memberList, {}, callOptions);
     return {
       revision,
       compactRevision: Number(compactRevision),

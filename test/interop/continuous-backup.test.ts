@@ -23,7 +23,9 @@ test.skipIf(goEtcd("3.6") === undefined)(
       const [first, second, follower] = cluster.members;
       const gauge = async (name: string): Promise<number> =>
         Number((await metricLines(follower.endpoint, `quorate_backup_${name}`))[0].split(" ")[1]);
-      await eventually("there is a base", async () => (await gauge("window_start_revision")) > 0, { pauseMs: 200 });
+      await eventually("a base snapshot exists", async () => (await gauge("window_start_revision")) > 0, {
+        pauseMs: 200,
+      });
       await cluster.moveLeader(first);
       await withClient(first.endpoint, (client) => mixedLoad(client, 1));
       await cluster.moveLeader(second);

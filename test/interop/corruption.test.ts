@@ -1,6 +1,6 @@
 /**
- * A member whose database was altered on disk, among two that were not: ours and Go's, each as the leader that looks and as
- * the one that is wrong. What the checks say and what follows from it is what a cluster of Go's members alone says.
+ * One of three members has its database altered on disk. quorate and upstream etcd each act as the checking leader and
+ * as the corrupt member. The results of the checks and their effects must equal those in an all-upstream cluster.
  */
 import { afterEach, describe, expect, test } from "vitest";
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
@@ -17,9 +17,9 @@ import { patient } from "./workload.ts";
 
 const { disk } = createNodePlatform({ log: createStderrLogger("fatal") });
 
-const initial = "--feature-gates=InitialCorruptCheck=true";
-const periodic = ["--corrupt-check-time=1s"];
-const ofCompactions = ["--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=1s"];
+const initialCheck = "--feature-gates=InitialCorruptCheck=true";
+const periodicCheck = ["--corrupt-check-time=1s"];
+const compactHashCheck = ["--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=1s"];
 
 const corrupt = "etcdserver: corrupt cluster";
 
@@ -29,14 +29,14 @@ afterEach(async () => {
 });
 
 /**
- * What clients and operators see while the alarm is on, with the member it is about as `ID`. Where the altered member leads, the
- * one that led while it was away may have seen it first: then there are two alarms.
+ * What clients and operators see while the alarm is raised, with the member ID replaced by `ID`. If the altered member
+ * is the leader, the interim leader may have detected the corruption first, so there may be two alarms.
  */
 async function effects({ endpoint }: ClusterMember): Promise<unknown> {
   const { etcdctl } = theGoEtcd("3.6");
   const key = bytes("k");
   return withClient(endpoint, async (client) => {
-    const refusal = async (call: Promise<unknown>): Promise<unknown> => {
+    const outcomeOf = async (call: Promise<unknown>): Promise<unknown> => {
       return call.then(
         () => "done",
         (error: Error) => error.message,
@@ -56,8 +56,8 @@ async function effects({ endpoint }: ClusterMember): Promise<unknown> {
       leaseRevoke: () => client.call(methods.leaseRevoke, { ID: 5n }),
       hashKv: () => client.call(methods.hashKv, {}),
     };
-    const answers: Record<string, unknown> = {};
-    for (const [name, call] of Object.entries(calls)) answers[name] = await refusal(call());
+    const results: Record<string, unknown> = {};
+    for (const [name, call] of Object.entries(calls)) results[name] = await outcomeOf(call());
     for (const path of [
       "health",
       "health?serializable=true",
@@ -66,26 +66,32 @@ async function effects({ endpoint }: ClusterMember): Promise<unknown> {
       "readyz",
       "readyz?verbose",
     ]) {
-      const answer = await fetch(`${endpoint}/${path}`);
-      // Go lists its checks in the order of a map.
-      answers[path] = [answer.status, ...(await answer.text()).split("\n").toSorted()];
+      const response = await fetch(`${endpoint}/${path}`);
+      // Upstream lists its checks in map iteration order.
+      results[path] = [response.status, ...(await response.text()).split("\n").toSorted()];
     }
     const { errors } = await client.call(methods.status, {});
     const list = await runBeside(etcdctl, ["--endpoints", endpoint, "alarm", "list"]);
     const health = await runBeside(etcdctl, ["--endpoints", endpoint, "endpoint", "health"]);
-    const plain = (text: string): string =>
+    const normalize = (text: string): string =>
       text
         .replaceAll(/memberID:\d+/g, "memberID:ID")
         .replaceAll(endpoint, "ENDPOINT")
         .replace(/took = \S+/, "");
-    const alarms = (lines: readonly string[]): string[] => [...new Set(lines.map(plain))];
-    answers["etcdctl"] = [list.code, alarms(list.stdout.split("\n")), list.stderr, health.code, plain(health.stdout)];
-    answers["status"] = alarms(errors);
-    return answers;
+    const alarms = (lines: readonly string[]): string[] => [...new Set(lines.map(normalize))];
+    results["etcdctl"] = [
+      list.code,
+      alarms(list.stdout.split("\n")),
+      list.stderr,
+      health.code,
+      normalize(health.stdout),
+    ];
+    results["status"] = alarms(errors);
+    return results;
   });
 }
 
-/** Changes a letter of a stored value, as a bad disk or a bug may. */
+/** Changes one byte of a stored value, as a faulty disk or a bug might. */
 async function alter({ dataDir }: ClusterMember): Promise<void> {
   const db = BoltDb.open(disk, `${dataDir}/member/snap/db`);
   const tx = db.begin(true);
@@ -103,18 +109,18 @@ function countLines({ lines }: ClusterMember, text: string): number {
   return lines.filter((line) => line.includes(text)).length;
 }
 
-interface Scene {
+interface Scenario {
   readonly kinds: readonly Kind[];
   readonly flags: readonly string[];
   readonly isLeaderAltered: boolean;
 }
 
-/** Three members; the first leads; the first or the second was altered while it was down. */
+/** Starts three members with the first as leader. The first or the second is altered while it is down. */
 async function alteredCluster({
   kinds,
   flags,
   isLeaderAltered,
-}: Scene): Promise<{ leader: ClusterMember; altered: ClusterMember }> {
+}: Scenario): Promise<{ leader: ClusterMember; altered: ClusterMember }> {
   cluster = await TestCluster.found(kinds.map(commandOf), flags);
   const { members } = cluster;
   const [leader, follower] = members;
@@ -125,7 +131,7 @@ async function alteredCluster({
     for (let index = 0; index < 10; index++) await put(caller, `k/${index}`, "right");
   });
   await cluster.hashes();
-  // A difference in the first comparison with an upstream peer counts as another history, and the peer is isolated.
+  // A mismatch in the first comparison with an upstream peer counts as a different history and isolates the peer.
   await eventually("the first comparisons have ended", () =>
     members.every((member) => countLines(member, "started comparing") === countLines(member, "stopped comparing")),
   );
@@ -144,48 +150,48 @@ async function raisedAlarms({ endpoint }: ClusterMember): Promise<bigint[]> {
 }
 
 const mixes: readonly (readonly Kind[])[] = [
-  ["ours", "3.6", "3.6"],
-  ["ours", "3.6", "ours"],
-  ["ours", "ours", "3.6"],
-  ["3.6", "ours", "3.6"],
-  ["3.6", "ours", "ours"],
-  ["3.6", "3.6", "ours"],
+  ["quorate", "3.6", "3.6"],
+  ["quorate", "3.6", "quorate"],
+  ["quorate", "quorate", "3.6"],
+  ["3.6", "quorate", "3.6"],
+  ["3.6", "quorate", "quorate"],
+  ["3.6", "3.6", "quorate"],
 ];
 
-/** Per way of looking: what a cluster of Go's members alone answers. */
-const ofGo = new Map<string, unknown>();
+/** The effects in the all-upstream cluster, which runs first and is the reference for the other clusters. */
+const reference = new Map<string, unknown>();
 
 describe.skipIf(goEtcd("3.6") === undefined)(
   titleFor("3.6", "one member was altered"),
   { timeout: 6 * patienceMs },
   () => {
-    for (const kinds of [["3.6", "3.6", "3.6"] as const, ...mixes, ["ours", "ours", "ours"] as const]) {
+    for (const kinds of [["3.6", "3.6", "3.6"] as const, ...mixes, ["quorate", "quorate", "quorate"] as const]) {
       const title = kinds.join(", ");
       test.each([
-        ["a follower, found by the check of everything", periodic, false],
-        ["the leader, found by the check of everything", periodic, true],
-        ["a follower, found by the hashes of compactions", ofCompactions, false],
-        ["the leader, found by the hashes of compactions", ofCompactions, true],
+        ["a follower, detected by the periodic check", periodicCheck, false],
+        ["the leader, detected by the periodic check", periodicCheck, true],
+        ["a follower, detected by the compact hash check", compactHashCheck, false],
+        ["the leader, detected by the compact hash check", compactHashCheck, true],
       ])(`${title}: %s`, async (_, flags, isLeaderAltered) => {
         const { leader, altered } = await alteredCluster({ kinds, flags, isLeaderAltered });
         const { members } = cluster!;
-        if (flags === ofCompactions)
+        if (flags === compactHashCheck)
           await withClient(leader.endpoint, (client) => patient(client).call(methods.compact, { revision: 6n }));
         const ids = await Promise.all(members.map(async (member) => (await member.status()).memberId));
         // Upstream's periodic check trusts the leader, and blames the follower with the smallest ID.
-        const others = ids.filter((id) => id !== ids[0]).toSorted((a, b) => (a < b ? -1 : 1));
-        const isBlamedOnOthers = isLeaderAltered && flags === periodic && kinds[0] !== "ours";
-        const expected = isBlamedOnOthers ? others[0] : ids[members.indexOf(altered)];
+        const followerIds = ids.filter((id) => id !== ids[0]).toSorted((a, b) => (a < b ? -1 : 1));
+        const blamesFollower = isLeaderAltered && flags === periodicCheck && kinds[0] !== "quorate";
+        const expected = blamesFollower ? followerIds[0] : ids[members.indexOf(altered)];
         for (const member of members) {
-          await cluster!.step(`${member.name} knows the alarm`, () =>
-            eventually("the alarm is there", async () => expect(await raisedAlarms(member)).toContain(expected)),
+          await cluster!.step(`${member.name} reports the alarm`, () =>
+            eventually("the alarm is raised", async () => expect(await raisedAlarms(member)).toContain(expected)),
           );
-          const seen = await effects(member);
-          expect(seen).toMatchObject({ put: corrupt, deleteRange: corrupt, writingTxn: corrupt, compact: corrupt });
-          ofGo.set("effects", ofGo.get("effects") ?? seen);
-          expect(seen).toEqual(ofGo.get("effects"));
+          const observed = await effects(member);
+          expect(observed).toMatchObject({ put: corrupt, deleteRange: corrupt, writingTxn: corrupt, compact: corrupt });
+          reference.set("effects", reference.get("effects") ?? observed);
+          expect(observed).toEqual(reference.get("effects"));
         }
-        // Disarmed as the operator does, by either etcdctl; as long as the data differ the leader raises it again.
+        // Disarm the alarm as an operator would. The leader raises it again as long as the data differs.
         const { code, stdout } = await runBeside(theGoEtcd("3.6").etcdctl, [
           "--endpoints",
           altered.endpoint,
@@ -193,10 +199,12 @@ describe.skipIf(goEtcd("3.6") === undefined)(
           "disarm",
         ]);
         expect([code, stdout]).toEqual([0, expect.stringContaining(`memberID:${expected} alarm:CORRUPT \n`)]);
-        await eventually("it is raised again", async () => expect(await raisedAlarms(leader)).toContain(expected));
+        await eventually("the alarm is raised again", async () =>
+          expect(await raisedAlarms(leader)).toContain(expected),
+        );
       });
 
-      test(`${title}: a member that looks before it serves does not start, or takes the leader's data`, async () => {
+      test(`${title}: with the initial corruption check, an upstream member exits and a quorate member copies the leader's database`, async () => {
         cluster = await TestCluster.found(kinds.map(commandOf));
         const [, member] = cluster.members;
         await withClient(member.endpoint, async (client) => {
@@ -206,7 +214,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(
         await member.stop();
         await alter(member);
         const flags = [
-          initial,
+          initialCheck,
           `--name=${member.name}`,
           `--initial-cluster=${cluster.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",")}`,
         ];
@@ -217,11 +225,11 @@ describe.skipIf(goEtcd("3.6") === undefined)(
           ports: member.ports,
           args: flags,
         });
-        const isOurs = kinds[1] === "ours";
-        expect(await process.becomesReady()).toBe(isOurs);
+        const isQuorate = kinds[1] === "quorate";
+        expect(await process.becomesReady()).toBe(isQuorate);
         const log = process.lines.join("\n");
         expect(log).toContain("found different hash values from remote peer");
-        if (isOurs) {
+        if (isQuorate) {
           expect(log).toContain("replaced the database with a verified copy");
           await cluster.hashes();
           await process.stop();

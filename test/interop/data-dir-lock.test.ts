@@ -48,7 +48,7 @@ async function expectRejected(waiter: ServerProcess): Promise<void> {
 
 describe.each(releases)("%s", (release) => {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "one data directory"), () => {
-    test("a waiting upstream stays out across online and offline defragmentations", async () => {
+    test("a waiting upstream member stays locked out across online and offline defragmentations", async () => {
       const { etcd } = theGoEtcd(release);
       const dataDir = folder();
       const member = await start({ dataDir });
@@ -67,19 +67,19 @@ describe.each(releases)("%s", (release) => {
       );
       const waiter = await launchWaiter(etcd, dataDir);
       expect((await tool).code).toBe(0);
-      // On a slow machine it opens the new file, and may then start.
+      // On a slow machine the waiter opens the new file, and may then start.
       if (await waiter.becomesReady())
         expect(readFileSync(`/proc/${waiter.pid}/maps`, "latin1")).not.toContain("db (deleted)");
       await waiter.kill();
 
-      const again = await start({ dataDir });
-      expect(await withClient(again.endpoint, (client) => get(client, "key"))).toBe("value");
+      const restarted = await start({ dataDir });
+      expect(await withClient(restarted.endpoint, (client) => get(client, "key"))).toBe("value");
     });
   });
 });
 
 describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "one data directory"), () => {
-  test("a waiting upstream stays out when the member installs a snapshot", async () => {
+  test("a waiting upstream member stays locked out when quorate installs a snapshot", async () => {
     const cluster = await TestCluster.found(
       [undefined, undefined, undefined],
       ["--snapshot-count=10", "--snapshot-catchup-entries=1"],
@@ -104,7 +104,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "one data directory
     ).toBe("value");
   });
 
-  test("a waiting quorate stays out while upstream replaces its database, and then reads the final state", async () => {
+  test("a waiting quorate member stays locked out while upstream replaces its database, and then reads the final state", async () => {
     const dataDir = folder();
     const upstream = await start({ command: theGoEtcd("3.6").etcd, dataDir, args: ["--snapshot-count=5"] });
     const waiter = await launch({ dataDir });

@@ -1,13 +1,16 @@
-/** The real etcd-defrag (github.com/ahrtr/etcd-defrag) on a cluster of ours, and its rules beside those of `quorate defrag`. */
+/**
+ * Runs etcd-defrag (github.com/ahrtr/etcd-defrag) on a quorate cluster, and compares its rules with those of `quorate
+ * defrag`.
+ */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { type Finished, patienceMs, peer, program, runToEnd } from "../support/process.ts";
 
-const real = peer("etcd-defrag") ?? "";
+const etcdDefrag = peer("etcd-defrag") ?? "";
 
-/** Both true and false ones; some that only one of the two might take. */
+/** True, false and invalid rules, including some that only one of the two tools might accept. */
 const rules = [
   "dbSize > 0",
   "dbSize < 0",
@@ -38,8 +41,8 @@ const rules = [
   "(dbSize > 1",
 ];
 
-/** Build etcd-defrag from its repository, and put it beside the other peers. */
-const withReal = test.skipIf(real === "");
+/** To run these tests, build etcd-defrag from its repository and put it in the peers directory. */
+const withEtcdDefrag = test.skipIf(etcdDefrag === "");
 
 describe("etcd-defrag", { timeout: 5 * patienceMs }, () => {
   let cluster: TestCluster;
@@ -57,39 +60,41 @@ describe("etcd-defrag", { timeout: 5 * patienceMs }, () => {
 
   afterAll(() => cluster.close());
 
-  function theirs(...args: string[]): Finished {
-    return runToEnd(real, [`--endpoints=${endpoints[0]}`, "--cluster", "--compaction=false", ...args]);
+  function runEtcdDefrag(...args: string[]): Finished {
+    return runToEnd(etcdDefrag, [`--endpoints=${endpoints[0]}`, "--cluster", "--compaction=false", ...args]);
   }
 
-  function ours(...args: string[]): Finished {
+  function runQuorateDefrag(...args: string[]): Finished {
     return runToEnd(program("quorate"), ["defrag", `--endpoints=${endpoints[0]}`, "--cluster", ...args]);
   }
 
-  /** Endpoints that a dry run would defragment, in order; "refused" for a rule that is none. */
-  function picked({ code, stdout, stderr }: Finished): string[] | "refused" {
+  /** The endpoints that a dry run would defragment, in order, or "rejected" for an invalid rule. */
+  function picked({ code, stdout, stderr }: Finished): string[] | "rejected" {
     const text = stdout + stderr;
     if (code !== 0) {
       expect(text).toMatch(/\binvalid\b/);
-      return "refused";
+      return "rejected";
     }
     return [...text.matchAll(/\[Dry run\].*efragmenting endpoint:? "?([^\s"]+)/g)].map(([, endpoint]) => endpoint);
   }
 
-  withReal("both pick the same members by the same rules", () => {
+  withEtcdDefrag("both pick the same members by the same rules", () => {
     for (const rule of rules) {
-      const [real_, own] = [theirs, ours].map((run) => picked(run("--dry-run", `--defrag-rule=${rule}`)));
-      expect([own].flat().sort(), rule).toEqual([real_].flat().sort());
-      if (own.length === 3) expect(own.at(-1), rule).toBe(real_.at(-1));
+      const [expected, actual] = [runEtcdDefrag, runQuorateDefrag].map((run) =>
+        picked(run("--dry-run", `--defrag-rule=${rule}`)),
+      );
+      expect([actual].flat().sort(), rule).toEqual([expected].flat().sort());
+      if (actual.length === 3) expect(actual.at(-1), rule).toBe(expected.at(-1));
     }
   });
 
-  withReal("the real one defragments all of ours, the leader last, and moves it away when told", async () => {
+  withEtcdDefrag("etcd-defrag defragments every member, and transfers leadership with --move-leader", async () => {
     const before = (await (await cluster.leader()).status()).memberId;
     const sizes = await Promise.all(endpoints.map(sizeOf));
-    const done = theirs("--move-leader", "--defrag-rule=dbSizeFree > 0", "--auto-disalarm");
-    expect(done.code, done.stderr).toBe(0);
-    expect(done.stderr).toContain("The defragmentation is successful.");
-    expect(done.stderr.match(/Finished defragmenting etcd endpoint/g)).toHaveLength(3);
+    const result = runEtcdDefrag("--move-leader", "--defrag-rule=dbSizeFree > 0", "--auto-disalarm");
+    expect(result.code, result.stderr).toBe(0);
+    expect(result.stderr).toContain("The defragmentation is successful.");
+    expect(result.stderr.match(/Finished defragmenting etcd endpoint/g)).toHaveLength(3);
     const after = await Promise.all(endpoints.map(sizeOf));
     for (const [index, size] of after.entries()) expect(size).toBeLessThan(sizes[index]);
     expect((await (await cluster.leader()).status()).memberId).not.toBe(before);
@@ -97,14 +102,14 @@ describe("etcd-defrag", { timeout: 5 * patienceMs }, () => {
 
   test("quorate defrag defragments the leader last, after a leadership transfer", async () => {
     const before = (await (await cluster.leader()).status()).memberId;
-    const done = ours("--move-leader", "--wait-between-defrags=10ms");
-    expect(done.code, done.stderr).toBe(0);
-    const order = [...done.stdout.matchAll(/^Defragmenting endpoint: (.*)$/gm)].map(([, endpoint]) => endpoint);
+    const result = runQuorateDefrag("--move-leader", "--wait-between-defrags=10ms");
+    expect(result.code, result.stderr).toBe(0);
+    const order = [...result.stdout.matchAll(/^Defragmenting endpoint: (.*)$/gm)].map(([, endpoint]) => endpoint);
     const ids = await Promise.all(cluster.members.map(async (member) => (await member.status()).memberId));
     expect(order).toHaveLength(3);
     expect(order.at(-1)).toBe(endpoints[ids.indexOf(before)]);
     expect((await (await cluster.leader()).status()).memberId).not.toBe(before);
-    expect(ours("--exclude-localhost").stdout).toContain("0 endpoint(s) need to be defragmented: []");
+    expect(runQuorateDefrag("--exclude-localhost").stdout).toContain("0 endpoint(s) need to be defragmented: []");
   });
 
   async function sizeOf(endpoint: string): Promise<number> {

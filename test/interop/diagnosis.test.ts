@@ -21,7 +21,7 @@ for (const release of releases) {
 
     afterAll(() => cluster.close());
 
-    test("a healthy cluster yields no warning, and the reports say what they lack", async () => {
+    test("a healthy cluster yields no warning, and the reports list their limitations", async () => {
       const { members, limitations } = await expectHealthy(endpoint);
       expect(members).toMatchObject([1, 2, 3].map(() => ({ statistics: "unsupported", quotaBytes: 16_000_000 })));
       expect(limitations).toEqual([expect.stringContaining("m1, m2 and m3 (upstream etcd")]);

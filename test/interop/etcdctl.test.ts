@@ -1,8 +1,8 @@
 /**
- * Go's own etcdctl and etcdutl drive our member through the recorded scenes of daily work, and the same scenes beside
- * it against Go's own server of their release: command for command they print the same and end with the same code.
+ * Upstream etcdctl and etcdutl replay the recorded scenes against quorate and against the upstream server of their
+ * release. Every command must produce the same output and exit code.
  *
- * Environment: QUORATE_TEST_SCENES, comma separated scenes; default all.
+ * Environment: QUORATE_TEST_SCENES, a comma-separated list of scenes; default all.
  */
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
@@ -17,28 +17,30 @@ const everyScene = ["kv", "txn", "watch", "lease", "lease-empty", "endpoint-main
 const scenes = process.env["QUORATE_TEST_SCENES"]?.split(",") ?? everyScene;
 
 describe.each(releases)("%s", (release) => {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "its etcdctl against our member"), () => {
+  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "etcdctl against quorate"), () => {
     test.each(scenes)("scene %s", async (name) => {
       const { etcd, etcdctl, etcdutl } = theGoEtcd(release);
       const transcript = readTranscript(join(fixtures, `${name}.jsonl.gz`));
-      const [ours, theirs] = await Promise.all(
+      const [quorate, upstream] = await Promise.all(
         [{ etcd: program("etcd"), serverFlags: release === "3.7" ? ["--quorate-etcd-version=3.7"] : [] }, { etcd }].map(
-          (server) => replay(transcript, { ...server, etcdctl, etcdutl }, isPlayed),
+          (server) => replay(transcript, { ...server, etcdctl, etcdutl }, shouldReplay),
         ),
       );
-      const differing = ours.flatMap(({ step, observed, variables }, index) => {
-        const ourAnswer = withoutServersOwn(comparable(step, observed, variables));
-        const theirAnswer = withoutServersOwn(comparable(step, theirs[index].observed, theirs[index].variables));
+      const differing = quorate.flatMap(({ step, observed, variables }, index) => {
+        const quorateOutput = normalize(comparable(step, observed, variables));
+        const upstreamOutput = normalize(comparable(step, upstream[index].observed, upstream[index].variables));
         const label = `step ${step.n}: ${(step.argv ?? []).join(" ")}`;
-        return isEqual(ourAnswer, theirAnswer) ? [] : [{ label, ours: ourAnswer, theirs: theirAnswer }];
+        return isEqual(quorateOutput, upstreamOutput)
+          ? []
+          : [{ label, quorate: quorateOutput, upstream: upstreamOutput }];
       });
       expect(differing).toEqual([]);
     });
   });
 });
 
-/** The server's version is its own; and where Go's client panics, its stack names addresses. */
-function withoutServersOwn({ exit, stdout, stderr }: Comparable): Comparable {
+/** Masks the server version, and the stack trace of a Go client panic, which contains addresses. */
+function normalize({ exit, stdout, stderr }: Comparable): Comparable {
   return {
     exit,
     stdout: stdout.replace(/\b3\.[567]\.(\d+\b|<PATCH>)/g, "<VERSION>"),
@@ -46,8 +48,8 @@ function withoutServersOwn({ exit, stdout, stderr }: Comparable): Comparable {
   };
 }
 
-/** Servers that come and go, and membership that changes, belong to clusters. Usage errors (128) never reach a server. */
-function isPlayed({ kind, argv = [], exit }: Step): boolean {
+/** Skips server starts and stops and membership changes, which need a cluster. Usage errors (128) never reach a server. */
+function shouldReplay({ kind, argv = [], exit }: Step): boolean {
   if (kind === "server") return false;
   return argv[0] !== "member" || argv[1] === "list" || exit === 128;
 }

@@ -1,6 +1,6 @@
 /**
- * Every method of the API in every situation that decides how it is answered, beside Go's etcd 3.7: a member alone, a learner, one
- * without a leader, and with authentication on for each kind of caller. Codes, messages and answers are the same.
+ * Compares status codes, messages and responses of every API method with upstream etcd 3.7: on a single member, on a
+ * learner, on a member without a leader, and with authentication enabled for each kind of caller.
  */
 import { afterEach, describe, expect, test } from "vitest";
 import { type Method, methods } from "../../src/client/methods.ts";
@@ -16,9 +16,9 @@ const key = Buffer.from("k");
 const future = 99_999n;
 
 type Name = keyof typeof methods;
-type Ask = readonly [name: Name, fields: object];
+type Request = readonly [name: Name, fields: object];
 
-const keyValues: readonly Ask[] = [
+const kvRequests: readonly Request[] = [
   ["range", { key }],
   ["range", { key, serializable: true }],
   ["range", {}],
@@ -37,7 +37,7 @@ const keyValues: readonly Ask[] = [
   ["compact", { revision: future }],
   ["watch", { createRequest: { key } }],
 ];
-const leases: readonly Ask[] = [
+const leaseRequests: readonly Request[] = [
   ["leaseGrant", { ID: 5n, TTL: 60n }],
   ["leaseGrant", { ID: 5n, TTL: 60n }],
   ["leaseKeepAlive", { ID: 5n }],
@@ -48,7 +48,7 @@ const leases: readonly Ask[] = [
   ["leaseRevoke", { ID: 5n }],
   ["leaseRevoke", { ID: 5n }],
 ];
-const clusters: readonly Ask[] = [
+const clusterRequests: readonly Request[] = [
   ["memberList", {}],
   ["memberList", { linearizable: true }],
   ["memberAdd", {}],
@@ -69,7 +69,7 @@ const clusters: readonly Ask[] = [
   ["downgrade", { action: 0, version: "x" }],
   ["downgrade", { action: 2 }],
 ];
-const users: readonly Ask[] = [
+const authRequests: readonly Request[] = [
   ["authStatus", {}],
   ["authenticate", { name: "root", password: "x" }],
   ["userAdd", { name: "" }],
@@ -86,39 +86,39 @@ const users: readonly Ask[] = [
   ["roleGrantPermission", { name: "no" }],
   ["roleRevokePermission", { role: "no", key }],
 ];
-const asks = [...keyValues, ...leases, ...clusters, ...users];
+const requests = [...kvRequests, ...leaseRequests, ...clusterRequests, ...authRequests];
 
 const streamed: readonly Name[] = ["rangeStream", "watch", "leaseKeepAlive"];
-/** What differs between two clusters, or from one moment to the next. */
-const ids = ["ID", "clusterId", "memberId", "leader", "peerURLs", "clientURLs", "name", "hash", "token"];
-const moments = ["raftTerm", "raftIndex", "raftAppliedIndex", "dbSize", "dbSizeInUse", "storageVersion", "TTL"];
-const own = new Set([...ids, ...moments]);
+/** Fields that differ between two clusters or over time. */
+const identityFields = ["ID", "clusterId", "memberId", "leader", "peerURLs", "clientURLs", "name", "hash", "token"];
+const volatileFields = ["raftTerm", "raftIndex", "raftAppliedIndex", "dbSize", "dbSizeInUse", "storageVersion", "TTL"];
+const maskedFields = new Set([...identityFields, ...volatileFields]);
 
-function shown(answer: unknown): string {
-  return JSON.stringify(answer, (name, value: unknown) => {
-    if (own.has(name)) return Boolean(value);
+function normalize(response: unknown): string {
+  return JSON.stringify(response, (name, value: unknown) => {
+    if (maskedFields.has(name)) return Boolean(value);
     // The upstream build may be an earlier patch release.
     if (name === "version" && typeof value === "string") return value.replace(/^(3\.\d+)\.[1-9]\d*$/, "$1.x");
     return typeof value === "bigint" ? String(value) : value;
   });
 }
 
-async function answerOf(client: GrpcClient, [name, fields]: Ask, metadata: Metadata): Promise<string> {
+async function responseTo(client: GrpcClient, [name, fields]: Request, metadata: Metadata): Promise<string> {
   const method = methods[name] as Method<object, unknown>;
   const options = { metadata, timeoutMs: 2_000 };
   try {
-    if (!streamed.includes(name)) return shown(await call(client, method, fields, options));
+    if (!streamed.includes(name)) return normalize(await call(client, method, fields, options));
     const stream = new TypedStream(client, method, options);
     stream.send(fields);
     if (name === "rangeStream") stream.stream.halfClose();
-    const answer = await stream.next();
+    const response = await stream.next();
     stream.stream.cancel();
-    return shown(answer);
+    return normalize(response);
   } catch (error) {
     if (!(error instanceof GrpcError)) throw error;
-    // Whose clock ends a call that nobody answers is chance.
-    const isLate = error.message === "context deadline exceeded" || error.message.includes("RST_STREAM");
-    return isLate ? "no answer" : `${error.code} ${error.message}`;
+    // For a call without a response, either the client's or the server's deadline may fire first.
+    const isTimeout = error.message === "context deadline exceeded" || error.message.includes("RST_STREAM");
+    return isTimeout ? "no response" : `${error.code} ${error.message}`;
   }
 }
 
@@ -127,29 +127,31 @@ async function connect({ ports }: ClusterMember): Promise<GrpcClient> {
   return new GrpcClient(connection, { clock: platform.clock, authority: "member" });
 }
 
-/** Asks both the same, one thing after the other. @param metadata - of the callers at each. */
+/** Sends the same requests to both members, one at a time. @param metadata - the request metadata for each member. */
 async function compare(
   members: readonly ClusterMember[],
   metadata: readonly Metadata[] = [{}, {}],
-  list: readonly Ask[] = asks,
+  list: readonly Request[] = requests,
 ): Promise<void> {
   const clients = await Promise.all(members.map(connect));
   const differing: object[] = [];
-  for (const ask of list) {
-    const [ours, theirs] = await Promise.all(clients.map((client, at) => answerOf(client, ask, metadata[at])));
-    if (ours !== theirs) differing.push({ name: ask[0], asked: shown(ask[1]), ours, theirs });
+  for (const request of list) {
+    const [quorate, upstream] = await Promise.all(
+      clients.map((client, at) => responseTo(client, request, metadata[at])),
+    );
+    if (quorate !== upstream) differing.push({ name: request[0], request: normalize(request[1]), quorate, upstream });
   }
   for (const client of clients) client.close();
   expect(differing).toEqual([]);
 }
 
-const clustersHere: TestCluster[] = [];
+const openClusters: TestCluster[] = [];
 afterEach(async () => {
-  await Promise.all(clustersHere.splice(0).map((cluster) => cluster.close()));
+  await Promise.all(openClusters.splice(0).map((cluster) => cluster.close()));
 });
 
-/** A cluster of ours that says 3.7, and one of Go's, of so many members. */
-async function found(count: number): Promise<TestCluster[]> {
+/** Starts a quorate cluster in 3.7 mode and an upstream cluster, each of `count` members. */
+async function startClusters(count: number): Promise<TestCluster[]> {
   const { etcd } = theGoEtcd("3.7");
   const flags = (command: string): string[] => [
     "--bcrypt-cost=4",
@@ -163,66 +165,65 @@ async function found(count: number): Promise<TestCluster[]> {
       ),
     ),
   );
-  clustersHere.push(...both);
-  await areOf37(both.flatMap(({ members }) => members));
+  openClusters.push(...both);
+  await waitForVersion37(both.flatMap(({ members }) => members));
   return both;
 }
 
-/** Waits until the members know the version of their cluster, and have brought their storage to it. */
-async function areOf37(members: readonly ClusterMember[]): Promise<void> {
+/** Waits until the members report cluster version and storage version 3.7. */
+async function waitForVersion37(members: readonly ClusterMember[]): Promise<void> {
   for (const { name, endpoint } of members) {
-    await eventually(`${name} is one of 3.7`, async () => {
+    await eventually(`${name} reports version 3.7`, async () => {
       const versions: unknown = await (await fetch(`${endpoint}/version`)).json();
       expect(versions).toMatchObject({ etcdcluster: "3.7.0", storage: "3.7.0" });
     });
   }
 }
 
-const firsts = (clustersOfBoth: readonly TestCluster[]): ClusterMember[] =>
-  clustersOfBoth.map(({ members }) => members[0]);
+const firstMembers = (clusters: readonly TestCluster[]): ClusterMember[] => clusters.map(({ members }) => members[0]);
 
 describe.skipIf(goEtcd("3.7") === undefined)(titleFor("3.7", "every method"), () => {
-  test("a member alone", async () => {
-    const both = firsts(await found(1));
+  test("a single member", async () => {
+    const both = firstMembers(await startClusters(1));
     await compare(both);
-    const odd = { "client-api-version": "\xFF" };
-    await compare(both, [odd, odd]);
+    const invalidVersion = { "client-api-version": "\xFF" };
+    await compare(both, [invalidVersion, invalidVersion]);
   });
 
   test("a learner", async () => {
     const { etcd } = theGoEtcd("3.7");
     const cluster = await TestCluster.found([etcd], ["--max-learners=2"]);
-    clustersHere.push(cluster);
+    openClusters.push(cluster);
     const learners = [
-      await cluster.join("ours", { isLearner: true }),
-      await cluster.join("theirs", { isLearner: true, command: etcd }),
+      await cluster.join("quorate", { isLearner: true }),
+      await cluster.join("upstream", { isLearner: true, command: etcd }),
     ];
-    await areOf37(learners);
+    await waitForVersion37(learners);
     await compare(learners);
   });
 
   test("a member without a leader, for a client that requires one", async () => {
-    const both = await found(2);
+    const both = await startClusters(2);
     await Promise.all(both.map(({ members }) => members[1].kill()));
     await Promise.all(
-      firsts(both).map((member) =>
-        eventually("it knows no leader", async () => (await member.status()).leaderId === 0n),
+      firstMembers(both).map((member) =>
+        eventually("the member has no leader", async () => (await member.status()).leaderId === 0n),
       ),
     );
-    await compare(firsts(both), [{ hasleader: "true" }, { hasleader: "true" }]);
+    await compare(firstMembers(both), [{ hasleader: "true" }, { hasleader: "true" }]);
   });
 
-  test("with authentication on: nobody, a stranger's token, a reader and root", async () => {
-    const both = firsts(await found(1));
+  test("with authentication enabled: no token, an invalid token, a reader and root", async () => {
+    const both = firstMembers(await startClusters(1));
     const tokens = await Promise.all(both.map(setUp));
-    const stranger = { token: "abcdefghijklmnop.4" };
+    const invalidToken = { token: "abcdefghijklmnop.4" };
     await compare(both);
-    await compare(both, [stranger, stranger]);
+    await compare(both, [invalidToken, invalidToken]);
     await compare(
       both,
       tokens.map(({ reader }) => reader),
       [
-        ...asks,
+        ...requests,
         ["leaseKeepAlive", { ID: 9n }],
         ["leaseTimeToLive", { ID: 9n, keys: true }],
         ["leaseTimeToLive", { ID: 9n }],
@@ -238,10 +239,10 @@ describe.skipIf(goEtcd("3.7") === undefined)(titleFor("3.7", "every method"), ()
   });
 });
 
-/** A reader of one key, a lease on another, and root. */
+/** Creates root, a user who may read one key, and a lease on another key. Returns the tokens of both users. */
 async function setUp(member: ClusterMember): Promise<{ reader: Metadata; root: Metadata }> {
   const client = await connect(member);
-  const steps: readonly Ask[] = [
+  const steps: readonly Request[] = [
     ["userAdd", { name: "root", password: "p" }],
     ["roleAdd", { name: "root" }],
     ["userGrantRole", { user: "root", role: "root" }],

@@ -1,6 +1,7 @@
 /**
- * Requests with two faults, sent to a member of ours and to one of Go's over the gateway: both tell the same one. Every fault of a
- * transaction's operation is paired with every other; users, credentials and alarms add theirs.
+ * Requests with two errors are sent through the gateway to quorate and to upstream etcd; both must report the same
+ * error. Every invalid transaction operation is paired with every other, and combined with users, credentials and
+ * alarms.
  */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -12,46 +13,49 @@ const range = (key: string, more = {}) => ({ requestRange: { key: base64(key), .
 const put = (key: string, more = {}) => ({ requestPut: { key: base64(key), ...more } });
 const nested = (...success: object[]) => ({ requestTxn: { success } });
 
-/** al may read and write `a/` only; lease 7 holds a key of somebody else, 99 does not exist; revision 1 is compacted. */
-const faults: Record<string, object> = {
+/**
+ * User al may read and write only `a/`. Lease 7 has a key outside that prefix, lease 99 does not exist, and revision 1
+ * is compacted.
+ */
+const invalidOperations: Record<string, object> = {
   "a put without key": put(""),
   "a range without key": range(""),
-  "a wrong order": range("a/1", { sortOrder: 9 }),
+  "an invalid sort order": range("a/1", { sortOrder: 9 }),
   "a value to be ignored": put("a/2", { ignoreValue: true, value: base64("x") }),
   "a lease to be ignored": put("a/3", { ignoreLease: true, lease: "99" }),
   "a missing key": put("a/4", { ignoreValue: true }),
   "a missing lease": put("a/5", { lease: "99" }),
   "a compacted revision": range("a/1", { revision: "1" }),
   "a future revision": range("a/1", { revision: "99999" }),
-  "a key of others": put("z/1"),
-  "a range of others": range("z/1"),
-  "a lease of others": put("a/6", { lease: "7" }),
+  "a forbidden key": put("z/1"),
+  "a forbidden range": range("z/1"),
+  "a forbidden lease": put("a/6", { lease: "7" }),
   "a large value": put("a/7", { value: base64("x".repeat(3_000)) }),
   "an empty operation": {},
   "a nested missing lease": nested(put("a/8", { lease: "99" })),
   "a nested compacted revision": nested(range("a/1", { revision: "1" })),
-  "a nested range of others": nested(range("z/1")),
+  "a nested forbidden range": nested(range("z/1")),
   "too many nested operations": nested(put("1"), put("2"), put("3"), put("4")),
 };
 
-/** Path and body by what is wrong. */
+/** The path and body of each request, by description. */
 const requests = new Map<string, readonly [string, object]>([
   ["a put that is wrong in each field", ["kv/put", { ignoreValue: true, value: base64("x") }]],
   ["a put of a missing key with a missing lease", ["kv/put", { key: base64("a/9"), ignoreValue: true, lease: "99" }]],
-  ["a compacted range of others", ["kv/range", { key: base64("z"), revision: "1" }]],
-  ["a lease that exists, for too long", ["lease/grant", { ID: "7", TTL: "99999999999" }]],
+  ["a forbidden, compacted range", ["kv/range", { key: base64("z"), revision: "1" }]],
+  ["an existing lease ID with an excessive TTL", ["lease/grant", { ID: "7", TTL: "99999999999" }]],
   ["a member with a bad URL", ["cluster/member/add", { peerURLs: ["bad"] }]],
   ["an unknown member to remove", ["cluster/member/remove", { ID: "12" }]],
-  ["a role for nobody", ["auth/user/grant", { user: "nobody", role: "none" }]],
+  ["a role for an unknown user", ["auth/user/grant", { user: "nobody", role: "none" }]],
   ["a user without name", ["auth/user/add", { password: "x" }]],
   ["an old compaction", ["kv/compaction", { revision: "1", physical: true }]],
 ]);
-for (const [first, one] of Object.entries(faults)) {
-  for (const [second, other] of Object.entries(faults)) {
+for (const [first, one] of Object.entries(invalidOperations)) {
+  for (const [second, other] of Object.entries(invalidOperations)) {
     requests.set(`${first}, ${second}`, ["kv/txn", { success: [one, other] }]);
   }
   const compare = [{ key: base64("z/1"), target: "VERSION", version: "1" }];
-  requests.set(`a compare of others, ${first}`, ["kv/txn", { compare, success: [one] }]);
+  requests.set(`a forbidden compare, ${first}`, ["kv/txn", { compare, success: [one] }]);
 }
 
 async function call(
@@ -70,12 +74,12 @@ async function call(
 }
 
 async function outcomes(server: ServerProcess, token?: string): Promise<Record<string, string>> {
-  const seen: Record<string, string> = {};
-  for (const [what, [path, body]] of requests) {
+  const results: Record<string, string> = {};
+  for (const [description, [path, body]] of requests) {
     const { code, message } = await call(server, path, body, token);
-    seen[what] = code === undefined ? "done" : `${code as number} ${message as string}`;
+    results[description] = code === undefined ? "done" : `${code as number} ${message as string}`;
   }
-  return seen;
+  return results;
 }
 
 async function prepare(server: ServerProcess): Promise<void> {
@@ -95,7 +99,7 @@ async function prepare(server: ServerProcess): Promise<void> {
   await call(server, "auth/role/grant", { name: "some", perm });
 }
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "requests with two faults"), () => {
+describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "requests with two errors"), () => {
   const folder = temporaryFolder();
   let servers: ServerProcess[] = [];
   const args = ["--max-txn-ops=4", "--max-request-bytes=2000", "--bcrypt-cost=4"];
@@ -103,8 +107,8 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "requests with two 
 
   beforeAll(async () => {
     servers = await Promise.all([
-      ServerProcess.start({ command: theGoEtcd("3.6").etcd, dataDir: join(folder, "theirs"), args }),
-      ServerProcess.start({ dataDir: join(folder, "ours"), args }),
+      ServerProcess.start({ command: theGoEtcd("3.6").etcd, dataDir: join(folder, "upstream"), args }),
+      ServerProcess.start({ dataDir: join(folder, "quorate"), args }),
     ]);
     await both(prepare);
   });
@@ -114,9 +118,9 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "requests with two 
   });
 
   test("without authentication", async () => {
-    const [theirs, ours] = await both((server) => outcomes(server));
-    expect(new Set(Object.values(theirs)).size).toBeGreaterThan(10);
-    expect(ours).toEqual(theirs);
+    const [upstream, quorate] = await both((server) => outcomes(server));
+    expect(new Set(Object.values(upstream)).size).toBeGreaterThan(10);
+    expect(quorate).toEqual(upstream);
   });
 
   test.each([undefined, "NOSPACE", "CORRUPT"])("with authentication, alarm %s", async (alarm) => {
@@ -128,12 +132,12 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "requests with two 
       await both(async (server) => call(server, "maintenance/alarm", raise, await tokenOf(server, "root")));
     }
     for (const name of ["al", "root"]) {
-      const [theirs, ours] = await both(async (server) => outcomes(server, await tokenOf(server, name)));
-      expect(ours).toEqual(theirs);
+      const [upstream, quorate] = await both(async (server) => outcomes(server, await tokenOf(server, name)));
+      expect(quorate).toEqual(upstream);
     }
     for (const token of [undefined, "nonsense.1"]) {
-      const [theirs, ours] = await both((server) => outcomes(server, token));
-      expect(ours).toEqual(theirs);
+      const [upstream, quorate] = await both((server) => outcomes(server, token));
+      expect(quorate).toEqual(upstream);
     }
   });
 });

@@ -1,6 +1,7 @@
 /**
- * `--force-new-cluster` on directories of ours and of Go etcd: after `kill -9` under 20 clients nothing is missing that one of them
- * has an answer for, and a database that is ahead of its log is taken over whole. Go etcd goes on with what comes out.
+ * `--force-new-cluster` on directories written by quorate and by upstream etcd. After `kill -9` under 20 clients no
+ * acknowledged write is missing, and a database that is ahead of its WAL is kept in full. Upstream etcd starts on the
+ * result.
  */
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -28,19 +29,19 @@ async function start(command: string, ...more: string[]): Promise<void> {
   running = await ServerProcess.start({ command, dataDir, args: ["--snapshot-count=100", ...more] });
 }
 
-/** So many puts of each client; all at once. @returns the keys that were answered. */
-async function write(prefix: string, count: number, answered: string[] = []): Promise<string[]> {
+/** Each of the concurrent clients does `count` puts. @returns the acknowledged keys. */
+async function write(prefix: string, count: number, acknowledged: string[] = []): Promise<string[]> {
   await withClient(running.endpoint, async (client) => {
     const work = async (_: unknown, number: number): Promise<void> => {
-      for (let turn = 0; turn < count; turn++) {
-        const key = `${prefix}-${number}-${turn}`;
+      for (let index = 0; index < count; index++) {
+        const key = `${prefix}-${number}-${index}`;
         await put(client, key, "stored");
-        answered.push(key);
+        acknowledged.push(key);
       }
     };
     await Promise.all(Array.from({ length: clients }, work));
   });
-  return answered;
+  return acknowledged;
 }
 
 async function expectKeys(keys: readonly string[]): Promise<void> {
@@ -52,40 +53,40 @@ async function expectKeys(keys: readonly string[]): Promise<void> {
   expect(keys.filter((key) => !found.has(key))).toEqual([]);
 }
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "a cluster is given up"), () => {
-  const { etcd: go } = goEtcd("3.6") ?? { etcd: "" };
+describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "--force-new-cluster"), () => {
+  const { etcd: upstream } = goEtcd("3.6") ?? { etcd: "" };
 
   test.each([
-    ["ours", program("etcd")],
-    ["Go's", go],
-  ])("after kill -9 under 20 clients (%s) nothing is missing", async (_whose, command) => {
+    ["quorate", program("etcd")],
+    ["upstream", upstream],
+  ])("after kill -9 under 20 clients no acknowledged write is missing (%s)", async (_name, command) => {
     await start(command);
-    const answered: string[] = [];
-    const writing = write("key", 10_000, answered).catch(() => undefined);
-    while (answered.length < 2_000) await new Promise((resolve) => setTimeout(resolve, 5));
+    const acknowledged: string[] = [];
+    const writing = write("key", 10_000, acknowledged).catch(() => undefined);
+    while (acknowledged.length < 2_000) await new Promise((resolve) => setTimeout(resolve, 5));
     await running.kill();
     await writing;
     await start(program("etcd"), "--force-new-cluster");
-    await expectKeys(answered);
+    await expectKeys(acknowledged);
   });
 
   test.each([
-    ["ours", program("etcd")],
-    ["Go's", go],
-  ])("a database ahead of its log (%s) is taken over whole, and Go goes on with it", async (_whose, command) => {
+    ["quorate", program("etcd")],
+    ["upstream", upstream],
+  ])("a database ahead of its WAL is kept in full, and upstream starts on the result (%s)", async (_name, command) => {
     await start(command);
-    const answered = await write("early", 10);
+    const acknowledged = await write("early", 10);
     const walDir = join(dataDir, "member", "wal");
     cpSync(walDir, `${dataDir}-wal`, { recursive: true });
-    await write("late", 40, answered);
+    await write("late", 40, acknowledged);
     await running.stop();
     rmSync(walDir, { recursive: true });
     cpSync(`${dataDir}-wal`, walDir, { recursive: true });
     await start(program("etcd"), "--force-new-cluster");
-    await expectKeys(answered);
-    await write("after", 10, answered);
+    await expectKeys(acknowledged);
+    await write("after", 10, acknowledged);
     await running.kill();
     await start(theGoEtcd("3.6").etcd);
-    await expectKeys(answered);
+    await expectKeys(acknowledged);
   });
 });

@@ -1,6 +1,6 @@
 /**
- * A program with etcd's own client for Go (clientv3 3.6.17, `go-client/main.go`) against Go etcd and against ours: what
- * kube-apiserver and controllers do comes out the same, line by line.
+ * Runs a clientv3 3.6.17 program (`go-client/main.go`) that does what kube-apiserver and controllers do, against
+ * upstream etcd and against quorate. The output must be identical.
  */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { buildGo, buildMs, hasGo } from "./go-build.ts";
 import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
 
 const isSkipped = goEtcd("3.6") === undefined || !hasGo;
-const title = titleFor("3.6", `its client for Go${hasGo ? "" : " (skipped: Go is not here to build the program)"}`);
+const title = titleFor("3.6", `clientv3${hasGo ? "" : " (skipped: Go is not installed)"}`);
 
 describe.skipIf(isSkipped)(title, { timeout: 5 * patienceMs }, () => {
   let folder = "";
@@ -31,8 +31,8 @@ describe.skipIf(isSkipped)(title, { timeout: 5 * patienceMs }, () => {
   });
   afterAll(() => removeFolder(folder));
 
-  /** What the program prints in a mode, with Go's server and with ours. */
-  async function both(mode: string, args: readonly string[]): Promise<string[][]> {
+  /** The program's output in `mode`, against upstream and against quorate. */
+  async function runAgainstBoth(mode: string, args: readonly string[]): Promise<string[][]> {
     const outcomes = [theGoEtcd("3.6").etcd, undefined].map(async (command, index) => {
       const dataDir = join(folder, `${mode}-${index}`);
       const server = await ServerProcess.start({ dataDir, args, ...(command === undefined ? {} : { command }) });
@@ -44,40 +44,40 @@ describe.skipIf(isSkipped)(title, { timeout: 5 * patienceMs }, () => {
     return Promise.all(outcomes);
   }
 
-  test("objects, lists in pages, compactions, leases, watches, locks, maintenance", async () => {
-    const [go, ours] = await both("plain", ["--watch-progress-notify-interval=2s"]);
-    expect(ours).toEqual(go);
-    expect(ours.join("\n")).toContain("after a while: progress true");
+  test("objects, paginated lists, compactions, leases, watches, locks, maintenance", async () => {
+    const [upstream, quorate] = await runAgainstBoth("plain", ["--watch-progress-notify-interval=2s"]);
+    expect(quorate).toEqual(upstream);
+    expect(quorate.join("\n")).toContain("after a while: progress true");
   });
 
-  test("tokens that run out are asked for again, and permissions hold", async () => {
-    const [go, ours] = await both("auth", ["--auth-token-ttl=2", "--bcrypt-cost=4"]);
-    expect(ours).toEqual(go);
+  test("expired tokens are renewed, and permissions are enforced", async () => {
+    const [upstream, quorate] = await runAgainstBoth("auth", ["--auth-token-ttl=2", "--bcrypt-cost=4"]);
+    expect(quorate).toEqual(upstream);
   });
 
-  test("a member that lost the others tells who wants a leader, and serves who does not", async () => {
+  test("a member without a quorum rejects clients that require a leader, and serves the other clients", async () => {
     const printed: string[][] = [];
     for (const command of [theGoEtcd("3.6").etcd, undefined]) {
       const started = await TestCluster.found([command, command, command]);
       cluster = started;
-      const [left, ...gone] = started.members;
-      const child = spawn(client, ["leader", left.endpoint], { stdio: ["pipe", "pipe", "inherit"] });
+      const [survivor, ...killed] = started.members;
+      const child = spawn(client, ["leader", survivor.endpoint], { stdio: ["pipe", "pipe", "inherit"] });
       let stdout = "";
-      const said = (text: string): Promise<void> =>
+      const waitForOutput = (text: string): Promise<void> =>
         new Promise((resolve, reject) => {
-          const look = (): void => {
+          const check = (): void => {
             if (stdout.includes(text)) resolve();
           };
-          child.stdout.on("data", look);
-          child.once("close", () => reject(new Error(`it ended:\n${stdout}`)));
-          look();
+          child.stdout.on("data", check);
+          child.once("close", () => reject(new Error(`the program exited:\n${stdout}`)));
+          check();
         });
       child.stdout.on("data", (chunk: Buffer) => (stdout += chunk.toString()));
-      await said("ready");
-      for (const member of gone) await member.kill();
+      await waitForOutput("ready");
+      for (const member of killed) await member.kill();
       child.stdin.write("\n");
-      await said("waiting");
-      await Promise.all(gone.map((member) => started.start(member, command)));
+      await waitForOutput("waiting");
+      await Promise.all(killed.map((member) => started.start(member, command)));
       child.stdin.write("\n");
       await new Promise((resolve) => child.once("close", resolve));
       printed.push(stdout.split("\n"));

@@ -1,4 +1,7 @@
-/** Go etcd's programs of a release, to run beside ours; a suite that needs them skips with a message when they are not there. */
+/**
+ * Locates the upstream etcd binaries of a release. A suite that needs them is skipped with a message if they are
+ * missing.
+ */
 import { peer } from "../support/process.ts";
 
 export type Release = "3.5" | "3.6" | "3.7";
@@ -12,7 +15,7 @@ export interface GoEtcd {
   readonly etcdutl: string;
 }
 
-/** Undefined when one of its programs is missing. */
+/** Undefined if one of the binaries is missing. */
 export function goEtcd(release: Release): GoEtcd | undefined {
   const suffix = release.replace(".", "");
   const [etcd, etcdctl, etcdutl] = ["etcd", "etcdctl", "etcdutl"].map((name) => peer(name + suffix));
@@ -20,15 +23,17 @@ export function goEtcd(release: Release): GoEtcd | undefined {
   return { release, etcd, etcdctl, etcdutl };
 }
 
-/** The programs of a release. @throws inside a suite that should have been skipped. */
+/** The binaries of a release. @throws if they are missing, in which case the suite should have been skipped. */
 export function theGoEtcd(release: Release): GoEtcd {
   const found = goEtcd(release);
-  if (found === undefined) throw new Error(`Go etcd ${release} is not here: run node scripts/fetch-peers.mjs`);
+  if (found === undefined)
+    throw new Error(`upstream etcd ${release} is not installed: run node scripts/fetch-peers.mjs`);
   return found;
 }
 
 /** Title of a suite, with the reason when it is skipped. */
 export function titleFor(release: Release, title: string): string {
-  const missing = goEtcd(release) === undefined ? " (skipped: node scripts/fetch-peers.mjs brings Go etcd)" : "";
+  const missing =
+    goEtcd(release) === undefined ? " (skipped: node scripts/fetch-peers.mjs installs upstream etcd)" : "";
   return `Go etcd ${release}: ${title}${missing}`;
 }

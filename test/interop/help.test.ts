@@ -1,4 +1,4 @@
-/** The help of every command, beside that of the real etcdctl and etcdutl. */
+/** Compares the help of every command with that of upstream etcdctl and etcdutl. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
@@ -7,14 +7,14 @@ import { program, runToEnd } from "../support/process.ts";
 import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
 
 describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "help"), () => {
-  test.each(["etcdctl", "etcdutl"] as const)("all help of %s is the real one's", (name) => {
+  test.each(["etcdctl", "etcdutl"] as const)("the help of every %s command matches upstream", (name) => {
     const path = join(import.meta.dirname, "../fixtures/commands", `${name}.json`);
     const table = JSON.parse(readFileSync(path, "utf8")) as object;
     for (const command of Object.keys(table)) {
       if (command.startsWith("completion ") || command === "options") continue;
       const args = [...command.split(" ").filter((word) => word !== ""), "--help"];
-      const ours = runToEnd(program(name), args);
-      expect({ ...ours, stdout: ours.stdout.replace(newerHelp, "") }, command).toEqual(
+      const quorate = runToEnd(program(name), args);
+      expect({ ...quorate, stdout: quorate.stdout.replace(newerHelp, "") }, command).toEqual(
         runToEnd(theGoEtcd("3.6")[name], args),
       );
     }

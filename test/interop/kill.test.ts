@@ -1,6 +1,6 @@
 /**
- * What a real client was told is kept: grpc-js (etcd3) writes as fast as it can, the member is killed at a time of its
- * own, and after the restart every acknowledged write is there, and none that was never sent.
+ * Durability as a real client sees it: etcd3 (grpc-js) writes at full speed and the member is killed at varying times.
+ * After the restart every acknowledged write is present, and no write that was never sent.
  */
 import { Etcd3 } from "etcd3";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -17,14 +17,14 @@ beforeAll(() => {
 
 afterAll(() => removeFolder(folder));
 
-/** What one writer knows of its key: its counter as last acknowledged, and as last sent. */
+/** A writer's key, and the last counter values that were acknowledged and sent. */
 interface Writer {
   readonly key: string;
   acknowledged: number;
   sent: number;
 }
 
-test(`${rounds} times kill -9 under load: every acknowledged write is there`, async () => {
+test(`every acknowledged write survives ${rounds} rounds of kill -9 under load`, async () => {
   const all: Writer[] = Array.from({ length: writers }, (_, index) => ({
     key: `writer/${index}`,
     acknowledged: 0,
@@ -45,8 +45,8 @@ test(`${rounds} times kill -9 under load: every acknowledged write is there`, as
     }
     const before = total(all);
     const loads = all.map((writer) => write(client, writer));
-    // Not at a fixed time, so that no fixed step of the server is always the last one; never before there is load.
-    await reaches(() => total(all) >= before + 100 + round * 37);
+    // Vary the moment so that the kill hits different steps of the server, but always kill under load.
+    await waitUntil(() => total(all) >= before + 100 + round * 37);
     await server.kill();
     await Promise.all(loads);
     client.close();
@@ -57,7 +57,7 @@ function total(all: readonly Writer[]): number {
   return all.reduce((sum, { acknowledged }) => sum + acknowledged, 0);
 }
 
-/** Counts up until the server is gone. */
+/** Increments the counter until the server is killed. */
 async function write(client: Etcd3, writer: Writer): Promise<void> {
   try {
     for (;;) {
@@ -66,10 +66,10 @@ async function write(client: Etcd3, writer: Writer): Promise<void> {
       writer.acknowledged = writer.sent;
     }
   } catch {
-    // The server was killed: what became of this write is unknown, which is what the check allows for.
+    // The server was killed. The outcome of this write is unknown, which the check allows for.
   }
 }
 
-async function reaches(condition: () => boolean): Promise<void> {
+async function waitUntil(condition: () => boolean): Promise<void> {
   while (!condition()) await new Promise((resolve) => setImmediate(resolve));
 }

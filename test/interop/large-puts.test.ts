@@ -1,4 +1,4 @@
-/** Many large writes at once, more than a disk takes: they wait, as with etcd, and nobody is told to come again. */
+/** Concurrent large writes that exceed the disk's throughput wait, as in etcd, and are not rejected. */
 import { afterEach, describe, expect, test } from "vitest";
 import { messageOf } from "../../src/base/errors.ts";
 import { methods } from "../../src/client/methods.ts";
@@ -18,7 +18,7 @@ afterEach(async () => {
   removeFolder(folder);
 });
 
-/** @returns how often each error was the answer. */
+/** @returns the number of occurrences of each error. */
 async function load(endpoint: string): Promise<Map<string, number>> {
   const errors = new Map<string, number>();
   const clients = Array.from({ length: connections }, () => connect(endpoint));
@@ -44,12 +44,12 @@ async function load(endpoint: string): Promise<Map<string, number>> {
 }
 
 describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "large writes"), { timeout: 4 * patienceMs }, () => {
-  test.each(["Go", "ours"] as const)("none of them is refused: %s", async (kind) => {
+  test.each(["upstream", "quorate"] as const)("no write is rejected: %s", async (kind) => {
     folder = temporaryFolder();
-    const command = kind === "Go" ? { command: theGoEtcd("3.6").etcd } : {};
+    const command = kind === "upstream" ? { command: theGoEtcd("3.6").etcd } : {};
     server = await ServerProcess.start({ dataDir: folder, args: ["--quota-backend-bytes=8589934592"], ...command });
     const errors = await load(server.endpoint);
-    // A disk that is too slow for all of them makes them late, with either: that is no refusal.
+    // On a slow disk, writes time out with either server. That is not a rejection.
     errors.delete("etcdserver: request timed out");
     expect([...errors]).toEqual([]);
   });

@@ -1,6 +1,7 @@
 /**
- * Snapshots of hundreds of megabytes between ours and ours, ours and Go's, Go's and ours: both sides hold no more in memory
- * than for a small one. The first member leads and is filled; learners get all of it.
+ * Snapshots of hundreds of megabytes from quorate to quorate, quorate to upstream and upstream to quorate. quorate's
+ * memory use must not grow with the snapshot size. The first member is the leader and is filled with data; learners
+ * receive the snapshot.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { afterEach, describe, expect, test } from "vitest";
@@ -13,12 +14,12 @@ import { patient } from "./workload.ts";
 const valueBytes = 256 << 10;
 const valueCount = 1_200;
 const dataBytes = valueBytes * valueCount;
-const putsAtATime = 8;
+const concurrentPuts = 8;
 
-/** Most that a member may hold more than before, while it sends or receives: far less than the data. */
-const growthMax = 160 << 20;
-/** What a new process of ours holds anyway. */
-const startBytes = 120 << 20;
+/** The maximum memory growth of a member while it sends or receives; far less than the data. */
+const maxGrowthBytes = 160 << 20;
+/** The baseline memory of a new quorate process. */
+const baselineBytes = 120 << 20;
 
 let cluster: TestCluster | undefined;
 afterEach(async () => {
@@ -37,31 +38,31 @@ async function fill({ endpoint }: ClusterMember): Promise<void> {
     const writeNext = async (): Promise<void> => {
       while (next < valueCount) {
         const index = next++;
-        // No two pages alike.
+        // No two pages are equal.
         await put(caller, `large/${index}`, Buffer.alloc(valueBytes, `${index}/`));
       }
     };
-    await Promise.all(Array.from({ length: putsAtATime }, writeNext));
+    await Promise.all(Array.from({ length: concurrentPuts }, writeNext));
   });
 }
 
-/** Resident bytes of a process: now, and the most since {@link forgetPeak}. */
+/** Resident bytes of a process: current, and the peak since {@link resetPeak}. */
 function memoryOf({ process }: ClusterMember): { now: number; peak: number } {
   const status = readFileSync(`/proc/${process?.pid}/status`, "latin1");
   const bytes = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(status)?.[1] ?? 0) * 1024;
   return { now: bytes("VmRSS"), peak: bytes("VmHWM") };
 }
 
-function forgetPeak({ process }: ClusterMember): void {
+function resetPeak({ process }: ClusterMember): void {
   writeFileSync(`/proc/${process?.pid}/clear_refs`, "5");
 }
 
 const megabytes = (bytes: number): number => Math.round(bytes / 1e6);
 
-/** A learner joins and gets everything. @returns growth of the sender, and all that the receiver held. */
+/** Adds a learner and waits for its snapshot. @returns the sender's memory growth and the receiver's peak memory. */
 async function receive(name: string, sender: ClusterMember, command?: string): Promise<[number, number]> {
   const before = memoryOf(sender).now;
-  forgetPeak(sender);
+  resetPeak(sender);
   const started = performance.now();
   const learner = await cluster!.join(name, { command, isLearner: true });
   expect(await learner.process?.waitForLine("applied snapshot")).toBe(true);
@@ -83,34 +84,34 @@ async function promote(learner: ClusterMember): Promise<void> {
 }
 
 describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "large snapshots"), () => {
-  test("hundreds of megabytes from ours to ours, to Go's, and from Go's to ours: memory stays bounded", async () => {
+  test("memory stays bounded while snapshots of hundreds of megabytes are sent to and received from quorate and upstream", async () => {
     cluster = await TestCluster.found([undefined], flags);
     const [first] = cluster.members;
     await cluster.step("the first member is filled", () => fill(first), 300_000);
-    await cluster.step("ours to ours", async () => {
-      const [sent, received] = await receive("ours-to-ours", first);
-      expect(sent).toBeLessThan(growthMax);
-      expect(received).toBeLessThan(startBytes + growthMax);
+    await cluster.step("quorate to quorate", async () => {
+      const [sent, received] = await receive("quorate-to-quorate", first);
+      expect(sent).toBeLessThan(maxGrowthBytes);
+      expect(received).toBeLessThan(baselineBytes + maxGrowthBytes);
     });
-    await cluster.step("ours to Go's", async () => {
+    await cluster.step("quorate to upstream", async () => {
       // One learner at a time is allowed.
       await promote(cluster!.members[1]);
-      const [sent] = await receive("ours-to-go", first, theGoEtcd("3.6").etcd);
-      expect(sent).toBeLessThan(growthMax);
+      const [sent] = await receive("quorate-to-upstream", first, theGoEtcd("3.6").etcd);
+      expect(sent).toBeLessThan(maxGrowthBytes);
     });
     const third = cluster.members[2];
-    await cluster.step("Go's leads", async () => {
+    await cluster.step("upstream becomes the leader", async () => {
       await promote(third);
-      await eventually("it is a voter", async () => expect((await third.status()).isLearner).toBe(false));
+      await eventually("the learner is promoted", async () => expect((await third.status()).isLearner).toBe(false));
       await cluster!.moveLeader(third);
-      // Its log reaches back to where it joined; later snapshots cut it.
+      // Its Raft log reaches back to when it joined; further writes trigger snapshots that compact the log.
       await withClient(third.endpoint, async (client) => {
         for (let index = 0; index < 300; index++) await put(patient(client), "small", `${index}`);
       });
     });
-    await cluster.step("Go's to ours", async () => {
-      const [, received] = await receive("go-to-ours", third);
-      expect(received).toBeLessThan(startBytes + growthMax);
+    await cluster.step("upstream to quorate", async () => {
+      const [, received] = await receive("upstream-to-quorate", third);
+      expect(received).toBeLessThan(baselineBytes + maxGrowthBytes);
     });
     await cluster.step("all have equal data", async () => {
       await promote(cluster!.members[3]);

@@ -1,6 +1,6 @@
 /**
- * Go's etcdctl goes on when the leader that it is connected to is stopped: watches, locks and elections alike. (With Go's
- * members and authentication an observer of an election may end with `leader changed`.)
+ * Upstream etcdctl's watches, locks and elections continue when the leader it is connected to shuts down. (With
+ * upstream members and authentication, an election observer may exit with `leader changed`.)
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { describe, expect, test } from "vitest";
@@ -11,12 +11,12 @@ import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
 
 const root = { user: "root", password: "root" };
 
-class Tool {
+class EtcdctlProcess {
   output = "";
   readonly #child: ChildProcess;
 
-  constructor(endpoints: readonly string[], isKnown: boolean, ...args: string[]) {
-    const user = isKnown ? ["--user=root:root"] : [];
+  constructor(endpoints: readonly string[], withAuth: boolean, ...args: string[]) {
+    const user = withAuth ? ["--user=root:root"] : [];
     const { etcdctl } = theGoEtcd("3.6");
     this.#child = spawn(etcdctl, [`--endpoints=${endpoints.join()}`, ...user, ...args], {
       stdio: ["ignore", "pipe", "pipe"],
@@ -35,30 +35,30 @@ class Tool {
   }
 }
 
-/** @returns what each tool does after the stop. */
-async function observe(isKnown: boolean): Promise<Record<string, string>> {
+/** @returns the state of each etcdctl process after the leader has stopped. */
+async function observe(withAuth: boolean): Promise<Record<string, string>> {
   const cluster = await TestCluster.found([undefined, undefined, undefined]);
-  const tools: Record<string, Tool> = {};
+  const tools: Record<string, EtcdctlProcess> = {};
   try {
     const leader = await cluster.leader();
-    if (isKnown) {
+    if (withAuth) {
       await withClient(leader.endpoint, async (client) => {
         await client.call(methods.userAdd, { name: "root", password: "root" });
         await client.call(methods.userGrantRole, { user: "root", role: "root" });
         await client.call(methods.authEnable, {});
       });
     }
-    const others = cluster.members.filter((member) => member !== leader).map(({ endpoint }) => endpoint);
+    const followers = cluster.members.filter((member) => member !== leader).map(({ endpoint }) => endpoint);
     const write = (key: string): Promise<unknown> =>
-      withClient(others[0], (client) => put(client, key, "v"), isKnown ? root : undefined);
-    const endpoints = [leader.endpoint, ...others];
-    // A member knows a token only a moment after the one that gave it out, so a tool may have to be started again.
+      withClient(followers[0], (client) => put(client, key, "v"), withAuth ? root : undefined);
+    const endpoints = [leader.endpoint, ...followers];
+    // A member accepts a token slightly later than the member that issued it, so etcdctl may have to be restarted.
     const start = (name: string, text: string, ...args: string[]): Promise<void> =>
       eventually(`${name} runs`, async () => {
         tools[name]?.kill();
-        const tool = new Tool(endpoints, isKnown, ...args);
+        const tool = new EtcdctlProcess(endpoints, withAuth, ...args);
         tools[name] = tool;
-        await eventually(`etcdctl says ${text}`, async () => {
+        await eventually(`etcdctl prints ${text}`, async () => {
           if (tool.state === "runs") expect(tool.output).toContain(text);
         });
         expect(tool.state).toBe("runs");
@@ -69,8 +69,8 @@ async function observe(isKnown: boolean): Promise<Record<string, string>> {
     await start("campaign", "office/", "elect", "office", "me");
     await start("observer", "me", "elect", "--listen", "office");
     await leader.stop();
-    await eventually("the others take writes", () => write("w/after"));
-    await eventually("the watch goes on", async () => {
+    await eventually("the remaining members accept writes", () => write("w/after"));
+    await eventually("the watch continues", async () => {
       if (tools["watch"]?.state === "runs") expect(tools["watch"].output).toContain("w/after");
     });
     return Object.fromEntries(Object.entries(tools).map(([name, { state }]) => [name, state]));
@@ -81,8 +81,8 @@ async function observe(isKnown: boolean): Promise<Record<string, string>> {
 }
 
 describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "the leader stops"), () => {
-  test.each([false, true])("with authentication %s", async (isKnown) => {
+  test.each([false, true])("with authentication %s", async (withAuth) => {
     const runs = "runs";
-    expect(await observe(isKnown)).toEqual({ watch: runs, lock: runs, campaign: runs, observer: runs });
+    expect(await observe(withAuth)).toEqual({ watch: runs, lock: runs, campaign: runs, observer: runs });
   });
 });

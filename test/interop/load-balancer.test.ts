@@ -1,6 +1,6 @@
 /**
- * A load balancer in front of a cluster of ours, as on the Kubernetes page: haproxy passes connections on to members that
- * say they are ready. etcdctl and a watch go through it while members are killed one after the other.
+ * A load balancer in front of a quorate cluster, as in the Kubernetes guide: haproxy forwards connections to members
+ * that report ready. etcdctl and a watch use it while the members are killed one at a time.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { writeFileSync } from "node:fs";
@@ -10,7 +10,7 @@ import { eventually, TestCluster } from "../support/cluster.ts";
 import { freePorts, peer, program, runBeside } from "../support/process.ts";
 
 const haproxy = peer("haproxy");
-const skipped = haproxy === undefined ? " (skipped: node scripts/fetch-peers.mjs haproxy brings it)" : "";
+const skipped = haproxy === undefined ? " (skipped: node scripts/fetch-peers.mjs haproxy installs it)" : "";
 
 const children: ChildProcess[] = [];
 let cluster: TestCluster | undefined;
@@ -19,7 +19,7 @@ afterEach(async () => {
   await cluster?.close();
 });
 
-/** Checks what the page's readers would: whether a member is ready, not only whether its port is open. */
+/** The health check uses /readyz, not just an open port. */
 function configuration(port: number, members: TestCluster["members"]): string {
   return [
     "global",
@@ -66,15 +66,15 @@ function watchThrough(endpoint: string, key: string): string[] {
   return lines;
 }
 
-describe.skipIf(haproxy === undefined)(`a load balancer in front${skipped}`, () => {
-  test("etcdctl and a watch go through it while each member is killed once; every event comes once, in order", async () => {
+describe.skipIf(haproxy === undefined)(`behind a load balancer${skipped}`, () => {
+  test("etcdctl works and a watch receives every event once and in order while each member is killed in turn", async () => {
     cluster = await TestCluster.found([undefined, undefined, undefined]);
     const { members, folder } = cluster;
     const endpoint = await startBalancer(members, folder);
     const etcdctl = (...args: string[]) => runBeside(program("etcdctl"), [`--endpoints=${endpoint}`, ...args]);
     const put = (value: string): Promise<void> =>
       eventually(`${value} is written`, async () => {
-        // A put that failed may have been carried out: it is only written when it is not there.
+        // A failed put may have been applied, so write only if the value is absent.
         const { stdout } = await etcdctl("get", "k", "--print-value-only");
         if (stdout === `${value}\n`) return;
         expect(await etcdctl("put", "k", value, "--command-timeout=10s")).toMatchObject({ code: 0, stdout: "OK\n" });
@@ -85,7 +85,7 @@ describe.skipIf(haproxy === undefined)(`a load balancer in front${skipped}`, () 
     const values: string[] = ["0"];
     await cluster.step("the watch begins", () => eventually("an event", async () => expect(lines).toContain("0")));
     for (const member of members) {
-      await cluster.step(`it goes on without ${member.name}`, async () => {
+      await cluster.step(`the cluster works without ${member.name}`, async () => {
         await member.kill();
         for (const value of ["down", "still-down"]) {
           values.push(`${member.name}-${value}`);
@@ -93,13 +93,13 @@ describe.skipIf(haproxy === undefined)(`a load balancer in front${skipped}`, () 
         }
         expect(await etcdctl("endpoint", "health")).toMatchObject({ code: 0 });
       });
-      await cluster.step(`${member.name} comes back`, async () => {
+      await cluster.step(`${member.name} restarts`, async () => {
         await cluster!.start(member);
         values.push(`${member.name}-back`);
         await put(values.at(-1)!);
       });
     }
-    await cluster.step("the watch has seen all", () =>
+    await cluster.step("the watch has received every event", () =>
       eventually("all events", async () => {
         expect(lines.filter((line) => line !== "PUT" && line !== "k")).toEqual(values);
       }),

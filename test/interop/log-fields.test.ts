@@ -1,6 +1,6 @@
 /**
- * The log of a member that founds, writes, compacts, stops and starts again, beside that of Go's etcd 3.7: of each line that both
- * write, ours has all fields.
+ * Compares the log of a member that bootstraps, writes, compacts, stops and restarts with that of upstream etcd 3.7.
+ * Every line that both write must have all of upstream's fields.
  */
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -10,18 +10,21 @@ import { eventually } from "../support/cluster.ts";
 import { program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
 
-/** On every line of a process they would say the same. */
-const identity = new Set(["cluster-id", "local-member-id", "stacktrace", "caller", "ts"]);
+/** Fields that are not compared: process identity, source location and time. */
+const ignoredFields = new Set(["cluster-id", "local-member-id", "stacktrace", "caller", "ts"]);
 
 type Line = Readonly<Record<string, unknown>>;
 
-/** Fields by level and message, ids and numbers in it left out. */
+/** Field names by level and message, with IDs and numbers in the message masked. */
 function fieldsOf(lines: readonly string[]): Map<string, Set<string>> {
   const found = new Map<string, Set<string>>();
   for (const text of lines.filter((line) => line.startsWith("{"))) {
     const { level, msg, ...rest } = JSON.parse(text) as Line;
     const key = `${String(level)}: ${String(msg).replaceAll(/[0-9a-f]{12,16}|\d+/g, "#")}`;
-    found.set(key, new Set([...(found.get(key) ?? []), ...Object.keys(rest).filter((name) => !identity.has(name))]));
+    found.set(
+      key,
+      new Set([...(found.get(key) ?? []), ...Object.keys(rest).filter((name) => !ignoredFields.has(name))]),
+    );
   }
   return found;
 }
@@ -59,13 +62,16 @@ async function session(command: string, ...flags: string[]): Promise<string[]> {
 }
 
 describe.skipIf(goEtcd("3.7") === undefined)(titleFor("3.7", "the log"), () => {
-  test("our lines have the fields of etcd's", async () => {
-    const ours = fieldsOf(await session(program("etcd"), "--quorate-etcd-version=3.7"));
-    const theirs = fieldsOf(await session(theGoEtcd("3.7").etcd));
-    // That about the name `default` has it as a field as well.
-    const shared = [...theirs].filter(([key]) => ours.has(key) && !key.includes("default name"));
+  test("log lines have all the fields of upstream's lines", async () => {
+    const quorate = fieldsOf(await session(program("etcd"), "--quorate-etcd-version=3.7"));
+    const upstream = fieldsOf(await session(theGoEtcd("3.7").etcd));
+    // Excluded: upstream's warning about the name `default`, which repeats the name as a field.
+    const shared = [...upstream].filter(([key]) => quorate.has(key) && !key.includes("default name"));
     expect(shared.length).toBeGreaterThan(30);
-    const missing = shared.map(([key, names]) => [key, [...names].filter((name) => ours.get(key)?.has(name) !== true)]);
+    const missing = shared.map(([key, names]) => [
+      key,
+      [...names].filter((name) => quorate.get(key)?.has(name) !== true),
+    ]);
     expect(missing.filter(([, names]) => names.length > 0)).toEqual([]);
   });
 });

@@ -37,47 +37,48 @@ afterEach(async () => {
   removeFolder(folder);
 });
 
-const endpoint = (at: number): string => `http://127.0.0.1:${ports[2 * at]}`;
-const peerUrl = (at: number): string => `https://127.0.0.1:${ports[2 * at + 1]}`;
-const dataDir = (at: number): string => join(folder, `m${at}`);
-const initialCluster = (): string => all.map((at) => `m${at}=${peerUrl(at)}`).join(",");
+const endpoint = (index: number): string => `http://127.0.0.1:${ports[2 * index]}`;
+const peerUrl = (index: number): string => `https://127.0.0.1:${ports[2 * index + 1]}`;
+const dataDir = (index: number): string => join(folder, `m${index}`);
+const initialCluster = (): string => all.map((index) => `m${index}=${peerUrl(index)}`).join(",");
 
-async function launch(at: number, ...flags: string[]): Promise<TlsMember> {
-  return (members[at] = await TlsMember.launch({
+async function launch(index: number, ...flags: string[]): Promise<TlsMember> {
+  return (members[index] = await TlsMember.launch({
     folder,
-    command: commands[at],
-    name: `m${at}`,
+    command: commands[index],
+    name: `m${index}`,
     clientScheme: "http",
     peerScheme: "https",
-    ports: [ports[2 * at], ports[2 * at + 1]],
-    dataDir: dataDir(at),
+    ports: [ports[2 * index], ports[2 * index + 1]],
+    dataDir: dataDir(index),
     initialCluster: initialCluster(),
     flags: [...tlsFlags, ...flags],
   }));
 }
 
-async function start(...which: number[]): Promise<void> {
-  await Promise.all(which.map(async (at) => (await launch(at)).ready()));
+async function start(...indexes: number[]): Promise<void> {
+  await Promise.all(indexes.map(async (index) => (await launch(index)).ready()));
 }
 
-async function stop(...which: number[]): Promise<void> {
-  await Promise.all(which.map(async (at) => await members[at]?.stop()));
+async function stop(...indexes: number[]): Promise<void> {
+  await Promise.all(indexes.map(async (index) => await members[index]?.stop()));
 }
 
-async function wipe(...which: number[]): Promise<void> {
-  await stop(...which);
-  for (const at of which) removeFolder(dataDir(at));
+async function wipe(...indexes: number[]): Promise<void> {
+  await stop(...indexes);
+  for (const index of indexes) removeFolder(dataDir(index));
 }
 
-const read = (at: number): Promise<string | undefined> => withClient(endpoint(at), (client) => get(client, "key"));
+const read = (index: number): Promise<string | undefined> =>
+  withClient(endpoint(index), (client) => get(client, "key"));
 
 async function write(value: string, count: number, readers: readonly number[]): Promise<void> {
   for (let number = 0; number < count; number++) await withClient(endpoint(0), (client) => put(client, "key", value));
-  for (const at of readers) expect(await read(at)).toBe(value);
+  for (const index of readers) expect(await read(index)).toBe(value);
 }
 
-/** m2 is down with the first history, and the other two have made a second one. */
-async function formTwice(firstWrites: number, secondWrites: number): Promise<void> {
+/** Leaves m2 stopped with the first history, after the other two members have bootstrapped a second one. */
+async function bootstrapTwice(firstWrites: number, secondWrites: number): Promise<void> {
   await start(...all);
   await write("first", firstWrites, all);
   await stop(2);
@@ -101,7 +102,7 @@ function expectAlarm(): Promise<void> {
 
 test("doctor explains the alarm of a second cluster, and its remedy recovers the survivor's data", async () => {
   commands = all.map(() => program("etcd"));
-  await formTwice(3, 3);
+  await bootstrapTwice(3, 3);
   expect(await (await launch(2)).says(isolation)).toBe(true);
   await expectAlarm();
   await expectFindings("alarm", [{ commands: ["quorate recover --from DATA_DIR"] }], endpoint(0));
@@ -110,34 +111,34 @@ test("doctor explains the alarm of a second cluster, and its remedy recovers the
   const to = join(folder, "recovered");
   const args = ["recover", `--from=${dataDir(2)}`, `--to=${to}`, `--yes=${clusterId}`];
   expect(await runBeside(program("quorate"), args)).toMatchObject({ code: 0 });
-  await Promise.all(all.map(async (at) => (await launch(at, `--data-dir=${join(to, `m${at}`)}`)).ready()));
-  for (const at of all) expect(await read(at)).toBe("first");
+  await Promise.all(all.map(async (index) => (await launch(index, `--data-dir=${join(to, `m${index}`)}`)).ready()));
+  for (const index of all) expect(await read(index)).toBe("first");
 });
 
 for (const release of releases) {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "lost volumes"), () => {
     /** @param layout - `q` for quorate and `u` for upstream, per member. */
     function use(layout: string): void {
-      commands = all.map((at) => (layout[at] === "q" ? program("etcd") : theGoEtcd(release).etcd));
+      commands = all.map((index) => (layout[index] === "q" ? program("etcd") : theGoEtcd(release).etcd));
     }
 
-    test("an empty member exits, whether its upstream peers run before or after it, until it is replaced", async () => {
+    test("a member that lost its data exits until it is replaced, whether its upstream peers start before or after it", async () => {
       use("uuq");
       await start(...all);
       await write("first", 1, all);
-      const expectRefused = async (member: TlsMember): Promise<void> => {
+      const expectRejected = async (member: TlsMember): Promise<void> => {
         expect(await member.says(`quorate member replace m2 --with m2=${peerUrl(2)}`)).toBe(true);
         expect(await member.says("ready to serve client requests")).toBe(false);
         expect(member.log()).toContain("has already been bootstrapped");
         await wipe(2);
       };
       await wipe(2);
-      await expectRefused(await launch(2, "--initial-cluster-state=existing"));
+      await expectRejected(await launch(2, "--initial-cluster-state=existing"));
       await stop(0, 1);
       const early = await launch(2);
       await early.says("now serving peer/client/metrics");
       await start(0, 1);
-      await expectRefused(early);
+      await expectRejected(early);
       const args = ["member", "replace", "m2", `--with=m2=${peerUrl(2)}`, `--endpoints=${endpoint(0)}`];
       const replacing = runBeside(program("quorate"), args);
       await eventually("the learner is added", async () => {
@@ -154,7 +155,7 @@ for (const release of releases) {
       { first: 9, second: 2 },
     ])("a survivor with $first writes isolates a second upstream cluster with $second", async ({ first, second }) => {
       use("uuq");
-      await formTwice(first, second);
+      await bootstrapTwice(first, second);
       const survivor = await launch(2);
       await eventually("both are isolated", async () => expect(survivor.log().split(isolation)).toHaveLength(3));
       expect(survivor.log()).not.toContain("ready to serve client requests");
@@ -163,7 +164,7 @@ for (const release of releases) {
 
     test("a second cluster isolates an upstream survivor and raises the alarm", async () => {
       use("qqu");
-      await formTwice(2, 9);
+      await bootstrapTwice(2, 9);
       const survivor = await launch(2);
       await expectAlarm();
       expect(survivor.log()).not.toContain("ready to serve client requests");
@@ -189,9 +190,12 @@ for (const release of releases) {
       expect(findings.map(({ check }) => check)).not.toContain("inconsistent-data");
       await save("new.db");
       await wipe(...all);
-      for (const at of all) {
-        const flags = [`--name=m${at}`, `--data-dir=${dataDir(at)}`, `--initial-cluster=${initialCluster()}`];
-        const args = [join(folder, at === 2 ? "old.db" : "new.db"), `--initial-advertise-peer-urls=${peerUrl(at)}`];
+      for (const index of all) {
+        const flags = [`--name=m${index}`, `--data-dir=${dataDir(index)}`, `--initial-cluster=${initialCluster()}`];
+        const args = [
+          join(folder, index === 2 ? "old.db" : "new.db"),
+          `--initial-advertise-peer-urls=${peerUrl(index)}`,
+        ];
         expect(await runBeside(etcdutl, ["snapshot", "restore", ...args, ...flags])).toMatchObject({ code: 0 });
       }
       await start(...all);

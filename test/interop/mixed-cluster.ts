@@ -1,4 +1,7 @@
-/** Clusters of Go's members and ours: every member looks for differences all the time, and each step ends in equal data. */
+/**
+ * Clusters of upstream and quorate members. Every member runs the corruption checks continuously, and each step must
+ * end with equal data.
+ */
 import { expect } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
@@ -6,15 +9,15 @@ import { type ClusterMember, eventually, TestCluster } from "../support/cluster.
 import { Writer } from "../support/writer.ts";
 import { goEtcd, type Release, theGoEtcd } from "./go-etcd.ts";
 
-/** Whose program a member runs. */
-export type Kind = "ours" | Release;
+/** The implementation that a member runs: quorate or an upstream release. */
+export type Kind = "quorate" | Release;
 
-export const commandOf = (kind: Kind): string | undefined => (kind === "ours" ? undefined : theGoEtcd(kind).etcd);
+export const commandOf = (kind: Kind): string | undefined => (kind === "quorate" ? undefined : theGoEtcd(kind).etcd);
 
-/** The mixes of three that have members of both kinds. */
+/** The three-member clusters that contain both implementations. */
 export const mixes = (release: Release): readonly (readonly Kind[])[] => [
-  ["ours", release, release],
-  ["ours", "ours", release],
+  ["quorate", release, release],
+  ["quorate", "quorate", release],
 ];
 
 const checkSeconds = 2;
@@ -32,12 +35,12 @@ const checks35 = [
   `--experimental-compact-hash-check-time=${checkSeconds}s`,
 ];
 
-/** What a member says, at warn or above, when it finds data that differ. */
-const complaint =
+/** Matches what a member logs, at level warn or above, when it detects inconsistent data. */
+const corruptionLine =
   /"level":"(warn|error|fatal|panic)".*"msg":"[^"]*(hash mismatch|orrupt|different (hash|compact revision) values|hashes must match)/;
 
 export interface MixedOptions {
-  /** For all members; the same in 3.5 and 3.6. */
+  /** Flags for all members; they must exist in both 3.5 and 3.6. */
   readonly flags?: readonly string[];
   readonly catchUpEntries?: number;
 }
@@ -51,35 +54,35 @@ export class MixedCluster {
   }
 
   static async found(kinds: readonly Kind[], { flags = [], catchUpEntries }: MixedOptions = {}): Promise<MixedCluster> {
-    const of = (command: string): string[] => {
+    const flagsFor = (command: string): string[] => {
       const is35 = command === goEtcd("3.5")?.etcd;
       const all = [...(is35 ? checks35 : checks36), ...flags];
       if (catchUpEntries !== undefined)
         all.push(`--${is35 ? "experimental-" : ""}snapshot-catchup-entries=${catchUpEntries}`);
       return all;
     };
-    return new MixedCluster(await TestCluster.found(kinds.map(commandOf), of));
+    return new MixedCluster(await TestCluster.found(kinds.map(commandOf), flagsFor));
   }
 
   get members(): readonly ClusterMember[] {
     return this.cluster.members;
   }
 
-  /** From now on until {@link finish}. */
+  /** Writes in the background until {@link finish}. */
   startWriting(): void {
     this.#writer = new Writer(() => this.cluster.members);
   }
 
-  /** A step that leaves the members with equal data, serving. */
-  async step(what: string, action: () => Promise<unknown>): Promise<void> {
-    await this.cluster.step(what, async () => {
+  /** Runs `action`, then waits until the members have equal data and accept writes. */
+  async step(title: string, action: () => Promise<unknown>): Promise<void> {
+    await this.cluster.step(title, async () => {
       await action();
       await eventually("all members have equal data", () => this.expectEqual());
       await this.#writer?.goesOn();
     });
   }
 
-  /** The member goes on, on its data, as the other program. */
+  /** Restarts the member on its data directory with another implementation. */
   replace(member: ClusterMember, kind: Kind): Promise<void> {
     return this.step(`${member.name} becomes ${kind}`, async () => {
       await member.stop();
@@ -92,18 +95,18 @@ export class MixedCluster {
     for (const other of others) expect(other).toEqual(first);
   }
 
-  /** Ends the load: nothing acknowledged was lost, and nobody found that data differ. */
+  /** Stops the load, and checks that no acknowledged write was lost and no member detected inconsistent data. */
   async finish(): Promise<void> {
-    await this.cluster.step("what was acknowledged is there", async () => {
+    await this.cluster.step("every acknowledged write is present", async () => {
       await this.#writer?.stop();
       for (const member of this.members) await this.#writer?.expectAllThere(member);
       await this.expectEqual();
     });
-    await this.cluster.step("no member complains of data that differ", async () => {
+    await this.cluster.step("no member reports inconsistent data", async () => {
       for (const { endpoint, lines } of this.members) {
         const { alarms } = await withClient(endpoint, (client) => client.call(methods.alarm, {}));
         expect(alarms).toEqual([]);
-        expect(lines.filter((line) => complaint.test(line))).toEqual([]);
+        expect(lines.filter((line) => corruptionLine.test(line))).toEqual([]);
       }
     });
   }
@@ -113,8 +116,8 @@ export class MixedCluster {
   }
 }
 
-/** What `/version` says of a member: its own version, the cluster's, and that of the storage. */
+/** The server and cluster versions that `/version` reports. */
 export async function versionsOf({ endpoint }: ClusterMember): Promise<{ server: string; cluster: string }> {
-  const answer = (await (await fetch(`${endpoint}/version`)).json()) as { etcdserver: string; etcdcluster: string };
-  return { server: answer.etcdserver, cluster: answer.etcdcluster };
+  const body = (await (await fetch(`${endpoint}/version`)).json()) as { etcdserver: string; etcdcluster: string };
+  return { server: body.etcdserver, cluster: body.etcdcluster };
 }

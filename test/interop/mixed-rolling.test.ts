@@ -1,6 +1,6 @@
 /**
- * The way to us and back: members of Go's are replaced one by one by ours on the same data, and the other way round, under
- * load. Between 3.5 and 3.6 lie an upgrade, which happens by itself, and a downgrade, which somebody asks for.
+ * Rolling migration to quorate and back, under load: upstream members are replaced one by one on the same data
+ * directories. Moving from 3.5 upgrades the cluster automatically; moving back needs an explicit downgrade.
  */
 import { afterEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
@@ -19,31 +19,31 @@ afterEach(async () => {
 });
 
 async function expectVersion(members: readonly ClusterMember[], version: string): Promise<void> {
-  await eventually(`the cluster is one of ${version}`, async () => {
+  await eventually(`the cluster version is ${version}`, async () => {
     for (const member of members) {
       const { storageVersion } = await withClient(member.endpoint, (client) => client.call(methods.status, {}));
       const { cluster } = await versionsOf(member);
       expect({ name: member.name, cluster, storageVersion }).toEqual({
         name: member.name,
         cluster: `${version}.0`,
-        // 3.5 knows nothing of storage versions.
+        // 3.5 has no storage version.
         storageVersion: storageVersion === "" ? "" : `${version}.0`,
       });
     }
   });
 }
 
-/** Through the leader, as often as it takes until the cluster has one and has heard from all members. */
+/** Sends the request to the leader, retrying until there is a leader and it knows the versions of all members. */
 function downgrade({ cluster }: MixedCluster, action: Action, version: string): Promise<DowngradeResponse> {
-  return eventually(`the leader takes ${version}`, async () => {
+  return eventually(`the leader accepts ${version}`, async () => {
     const { endpoint } = await cluster.leader();
     return withClient(endpoint, (client) => client.call(methods.downgrade, { action, version }));
   });
 }
 
-/** While a downgrade is under way the storage is that of the target already. */
+/** During a downgrade the storage version is already the target version. */
 async function expectStorage(members: readonly ClusterMember[], version: string): Promise<void> {
-  await eventually(`the storage is that of ${version}`, async () => {
+  await eventually(`the storage version is ${version}`, async () => {
     for (const { endpoint } of members) {
       const { storageVersion } = await withClient(endpoint, (client) => client.call(methods.status, {}));
       expect(storageVersion).toBe(version);
@@ -52,10 +52,10 @@ async function expectStorage(members: readonly ClusterMember[], version: string)
 }
 
 describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "rolling replacement"), () => {
-  test("3.6 becomes ours and 3.6 again", async () => {
+  test("3.6 → quorate → 3.6", async () => {
     mixed = await MixedCluster.found(["3.6", "3.6", "3.6"]);
     mixed.startWriting();
-    for (const kind of ["ours", "3.6"] as const) {
+    for (const kind of ["quorate", "3.6"] as const) {
       for (const member of mixed.members) await mixed.replace(member, kind);
     }
     await mixed.finish();
@@ -63,12 +63,12 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "rolling replacemen
 });
 
 describe.skipIf(goEtcd("3.5") === undefined)(titleFor("3.5", "rolling replacement"), () => {
-  test("3.5 becomes ours, which upgrades the cluster, and 3.5 again after a downgrade", async () => {
+  test("3.5 → quorate, which upgrades the cluster → 3.5 after a downgrade", async () => {
     mixed = await MixedCluster.found(["3.5", "3.5", "3.5"]);
     mixed.startWriting();
     for (const member of mixed.members) {
       await expectVersion(mixed.members, "3.5");
-      await mixed.replace(member, "ours");
+      await mixed.replace(member, "quorate");
     }
     await mixed.cluster.step("the cluster is upgraded", async () => {
       await expectVersion(mixed!.members, "3.6");
@@ -79,7 +79,7 @@ describe.skipIf(goEtcd("3.5") === undefined)(titleFor("3.5", "rolling replacemen
       await expectStorage(mixed!.members, "3.5.0");
     });
     for (const member of mixed.members) await mixed.replace(member, "3.5");
-    await mixed.cluster.step("the cluster is one of 3.5", () => expectVersion(mixed!.members, "3.5"));
+    await mixed.cluster.step("the cluster version is 3.5", () => expectVersion(mixed!.members, "3.5"));
     await mixed.finish();
   });
 });
@@ -87,15 +87,15 @@ describe.skipIf(goEtcd("3.5") === undefined)(titleFor("3.5", "rolling replacemen
 const hasBoth = goEtcd("3.5") !== undefined && goEtcd("3.6") !== undefined;
 
 describe.skipIf(!hasBoth)(titleFor("3.6", "downgrade of a mixed cluster to 3.5"), () => {
-  test.each(["ours", "3.6"] as const)(
-    "%s leads: enabled, cancelled, enabled again, and carried out",
-    async (leading) => {
-      mixed = await MixedCluster.found(["ours", "3.6", leading === "ours" ? "3.6" : "ours"]);
+  test.each(["quorate", "3.6"] as const)(
+    "with %s as leader: enabled, cancelled, enabled again, and completed",
+    async (leaderKind) => {
+      mixed = await MixedCluster.found(["quorate", "3.6", leaderKind === "quorate" ? "3.6" : "quorate"]);
       const { cluster, members } = mixed;
-      const leader = leading === "ours" ? members[0] : members[1];
+      const leader = leaderKind === "quorate" ? members[0] : members[1];
       mixed.startWriting();
       await mixed.step(`${leader.name} leads`, () => cluster.moveLeader(leader));
-      await cluster.step("the cluster is one of 3.6", () => expectVersion(members, "3.6"));
+      await cluster.step("the cluster version is 3.6", () => expectVersion(members, "3.6"));
       await mixed.step("the downgrade is enabled", async () => {
         await downgrade(mixed!, Action.ENABLE, "3.5.0");
         await expectStorage(members, "3.5.0");
@@ -109,7 +109,7 @@ describe.skipIf(!hasBoth)(titleFor("3.6", "downgrade of a mixed cluster to 3.5")
         await expectStorage(members, "3.5.0");
       });
       for (const member of members) await mixed.replace(member, "3.5");
-      await cluster.step("the cluster is one of 3.5", () => expectVersion(members, "3.5"));
+      await cluster.step("the cluster version is 3.5", () => expectVersion(members, "3.5"));
       await mixed.finish();
     },
   );

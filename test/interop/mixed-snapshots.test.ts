@@ -1,4 +1,7 @@
-/** Snapshots between members of Go's and ours, both ways, of a size that has to be streamed; and what a new member gets. */
+/**
+ * Snapshots between upstream and quorate members in both directions, large enough to be streamed, to lagging members
+ * and to new learners.
+ */
 import { afterEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
@@ -12,10 +15,10 @@ afterEach(async () => {
   await mixed?.close();
 });
 
-/** Together 40 MB: the database image is many pieces of the body. */
+/** 40 MB in total, so the database spans many chunks of the request body. */
 const valueBytes = 64 << 10;
 const valueCount = 640;
-const putsAtATime = 8;
+const concurrentPuts = 8;
 
 const options = { flags: ["--snapshot-count=100"], catchUpEntries: 50 };
 
@@ -28,31 +31,31 @@ async function fill({ endpoint }: ClusterMember): Promise<void> {
         await put(caller, `large/${index}`, new Uint8Array(valueBytes).fill(index));
       }
     };
-    await Promise.all(Array.from({ length: putsAtATime }, writeNext));
+    await Promise.all(Array.from({ length: concurrentPuts }, writeNext));
   });
 }
 
 describe.each(releases)("%s", (release) => {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "mixed clusters, snapshots"), () => {
     test.each([
-      ["ours", release],
-      [release, "ours"],
+      ["quorate", release],
+      [release, "quorate"],
     ] as const)("from %s to %s, tens of megabytes", async (from, to) => {
-      mixed = await MixedCluster.found([from, to, "ours"], options);
+      mixed = await MixedCluster.found([from, to, "quorate"], options);
       const { cluster } = mixed;
-      const [leader, behind] = mixed.members;
+      const [leader, lagging] = mixed.members;
       await mixed.step(`${leader.name} leads`, () => cluster.moveLeader(leader));
-      await cluster.step(`${behind.name} falls behind`, async () => {
-        await behind.kill();
+      await cluster.step(`${lagging.name} falls behind`, async () => {
+        await lagging.kill();
         await fill(leader);
       });
-      await mixed.step(`${behind.name} catches up by a snapshot`, async () => {
-        await cluster.start(behind, commandOf(to));
-        expect(await behind.process?.waitForLine("applied snapshot")).toBe(true);
+      await mixed.step(`${lagging.name} catches up from a snapshot`, async () => {
+        await cluster.start(lagging, commandOf(to));
+        expect(await lagging.process?.waitForLine("applied snapshot")).toBe(true);
       });
-      await mixed.step(`${behind.name} starts on what it got`, async () => {
-        await behind.stop();
-        await cluster.start(behind, commandOf(to));
+      await mixed.step(`${lagging.name} restarts on the received snapshot`, async () => {
+        await lagging.stop();
+        await cluster.start(lagging, commandOf(to));
       });
       await mixed.finish();
     });
@@ -61,9 +64,9 @@ describe.each(releases)("%s", (release) => {
       mixed = await MixedCluster.found(kinds, options);
       const { cluster } = mixed;
       mixed.startWriting();
-      await cluster.step("there is more than the log holds", () => fill(mixed!.members[0]));
+      await cluster.step("the Raft log is compacted", () => fill(mixed!.members[0]));
       for (const [kind, leader] of [
-        ["ours", mixed.members[2]],
+        ["quorate", mixed.members[2]],
         [release, mixed.members[0]],
       ] as const) {
         await mixed.step(`${leader.name} leads`, () => cluster.moveLeader(leader));
@@ -72,7 +75,7 @@ describe.each(releases)("%s", (release) => {
           expect((await learner.status()).isLearner).toBe(true);
           expect(await learner.process?.waitForLine("applied snapshot")).toBe(true);
         });
-        await mixed.step(`it is promoted: ${kind}`, async () => {
+        await mixed.step(`the learner is promoted: ${kind}`, async () => {
           const learner = mixed!.members.at(-1)!;
           const { memberId } = await learner.status();
           await eventually("the learner may be promoted", () =>

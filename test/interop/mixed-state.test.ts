@@ -1,4 +1,4 @@
-/** State beside the keys in clusters of Go's members and ours: users and roles, leases, alarms. What one was told all know. */
+/** Users, roles, leases and alarms are replicated to every member of a mixed cluster. */
 import { afterEach, describe, expect, test } from "vitest";
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
 import { methods } from "../../src/client/methods.ts";
@@ -16,19 +16,19 @@ afterEach(async () => {
 });
 
 describe.each(releases)("%s", (release) => {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "mixed clusters, state beside the keys"), () => {
+  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "mixed clusters, auth, leases and alarms"), () => {
     test.each(mixes(release))("%s, %s, %s: users, roles and tokens", async (...kinds) => {
       mixed = await MixedCluster.found(kinds, { flags: ["--bcrypt-cost=4"] });
       const { cluster } = mixed;
       await cluster.step("users", () =>
         checkUsersInCluster(
           cluster,
-          kinds.map((kind) => kind !== "ours"),
+          kinds.map((kind) => kind !== "quorate"),
         ),
       );
     });
 
-    test.each(mixes(release))("%s, %s, %s: leases, whoever leads", async (...kinds) => {
+    test.each(mixes(release))("%s, %s, %s: leases, under every leader", async (...kinds) => {
       mixed = await MixedCluster.found(kinds);
       const { cluster, members } = mixed;
       for (const [position, leader] of members.entries()) {
@@ -37,7 +37,7 @@ describe.each(releases)("%s", (release) => {
         const long = BigInt(100 + position);
         const short = BigInt(200 + position);
         await mixed.step(`${leader.name} leads`, () => cluster.moveLeader(leader));
-        await mixed.step("a lease lives for all, and ends for all", async () => {
+        await mixed.step("leases are granted and expire on all members", async () => {
           await withClient(via.endpoint, async (client) => {
             const caller = patient(client);
             await caller.call(methods.leaseGrant, { ID: long, TTL: 3_600n });
@@ -45,24 +45,24 @@ describe.each(releases)("%s", (release) => {
             await put(caller, `long/${position}`, "v", long);
             await put(caller, `short/${position}`, "v", short);
           });
-          await eventually("the short one has expired", async () => {
+          await eventually("the short lease has expired", async () => {
             const found = await withClient(other.endpoint, (client) => get(client, `short/${position}`));
             expect(found).toBeUndefined();
           });
           for (const { endpoint } of members) {
-            await eventually("the long one is known", async () => {
-              const left = await withClient(endpoint, (client) =>
+            await eventually("the member has the long lease", async () => {
+              const timeToLive = await withClient(endpoint, (client) =>
                 client.call(methods.leaseTimeToLive, { ID: long, keys: true }),
               );
-              expect(Number(left.TTL)).toBeGreaterThan(3_000);
-              expect(left.keys.map((key) => Buffer.from(key).toString())).toEqual([`long/${position}`]);
+              expect(Number(timeToLive.TTL)).toBeGreaterThan(3_000);
+              expect(timeToLive.keys.map((key) => Buffer.from(key).toString())).toEqual([`long/${position}`]);
             });
             const { leases } = await withClient(endpoint, (client) => client.call(methods.leaseList, {}));
             expect(leases.map(({ ID }) => ID)).toContain(long);
             expect(leases.map(({ ID }) => ID)).not.toContain(short);
           }
         });
-        await mixed.step("its end through another member takes the keys away", async () => {
+        await mixed.step("revoking the lease through another member deletes its keys", async () => {
           await withClient(other.endpoint, (client) => patient(client).call(methods.leaseRevoke, { ID: long }));
           for (const { endpoint } of members) {
             expect(await withClient(endpoint, (client) => get(client, `long/${position}`))).toBeUndefined();
@@ -72,18 +72,18 @@ describe.each(releases)("%s", (release) => {
       await mixed.finish();
     });
 
-    test.each(mixes(release))("%s, %s, %s: an alarm of one stops writes at all", async (...kinds) => {
+    test.each(mixes(release))("%s, %s, %s: an alarm for one member blocks writes on all members", async (...kinds) => {
       mixed = await MixedCluster.found(kinds);
       const { members } = mixed;
       for (const [position, member] of members.entries()) {
         const { memberId } = await member.status();
         const alarm = { memberID: memberId, alarm: AlarmType.NoSpace };
-        await mixed.step(`an alarm of ${member.name}`, async () => {
+        await mixed.step(`an alarm for ${member.name}`, async () => {
           await withClient(member.endpoint, (client) =>
             client.call(methods.alarm, { ...alarm, action: AlarmAction.ACTIVATE }),
           );
           for (const { endpoint } of members) {
-            await eventually("all see it", async () => {
+            await eventually("the member reports the alarm", async () => {
               const { alarms } = await withClient(endpoint, (client) => client.call(methods.alarm, {}));
               expect(alarms).toEqual([alarm]);
             });
@@ -93,7 +93,7 @@ describe.each(releases)("%s", (release) => {
             expect((await fetch(`${endpoint}/health`)).status).toBe(503);
           }
         });
-        await mixed.step(`it is disarmed through another than ${member.name}`, async () => {
+        await mixed.step(`the alarm for ${member.name} is disarmed through another member`, async () => {
           const other = members[(position + 1) % 3];
           await withClient(other.endpoint, (client) =>
             client.call(methods.alarm, { ...alarm, action: AlarmAction.DEACTIVATE }),

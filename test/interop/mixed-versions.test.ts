@@ -1,6 +1,6 @@
 /**
- * Clusters that are, become, or were ones of 3.7. Go's members go from 3.6 to 3.7 and back, one by one, beside one of ours
- * that is never stopped and follows; and members of 3.7 become ours.
+ * Mixed clusters and version 3.7. Upstream members are upgraded from 3.6 to 3.7 and downgraded one by one while a
+ * quorate member follows without a restart; and 3.7 members are replaced by quorate.
  */
 import { afterEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
@@ -15,43 +15,43 @@ afterEach(() => mixed?.close());
 
 const hasBoth = goEtcd("3.6") !== undefined && goEtcd("3.7") !== undefined;
 
-describe.skipIf(!hasBoth)(titleFor("3.7", "upgrade and downgrade beside ours"), () => {
-  test.each(["ours", "Go's"])("%s leads", async (leading) => {
-    mixed = await MixedCluster.found(["ours", "3.6", "3.6"]);
+describe.skipIf(!hasBoth)(titleFor("3.7", "upgrade and downgrade with a quorate member"), () => {
+  test.each(["quorate", "upstream"])("%s leads", async (leaderKind) => {
+    mixed = await MixedCluster.found(["quorate", "3.6", "3.6"]);
     const { cluster, members } = mixed;
-    const [own, second, third] = members;
-    /** What ours says of itself, and all of the cluster. */
+    const [quorateMember, second, third] = members;
+    /** Waits until quorate reports server version `server` and all members report cluster version `agreed`. */
     const expectVersions = (server: string, agreed: string): Promise<void> =>
-      eventually(`ours says ${server}, all say ${agreed}`, async () => {
+      eventually(`quorate reports ${server}, and the cluster version is ${agreed}`, async () => {
         const all = await Promise.all(members.map(versionsOf));
         expect(all[0]?.server.startsWith(`${server}.`)).toBe(true);
-        expect(all.map((one) => one.cluster)).toEqual(members.map(() => `${agreed}.0`));
+        expect(all.map((versions) => versions.cluster)).toEqual(members.map(() => `${agreed}.0`));
       });
-    const lead = (): Promise<void> =>
-      mixed!.step(`${leading} leads`, () => cluster.moveLeader(leading === "ours" ? own : third));
+    const moveLeader = (): Promise<void> =>
+      mixed!.step(`${leaderKind} leads`, () => cluster.moveLeader(leaderKind === "quorate" ? quorateMember : third));
 
     mixed.startWriting();
-    await lead();
+    await moveLeader();
     await cluster.step("all are 3.6", () => expectVersions("3.6", "3.6"));
     await mixed.replace(second, "3.7");
-    await cluster.step("a member of 3.6 is left", () => expectVersions("3.7", "3.6"));
+    await cluster.step("one 3.6 member remains", () => expectVersions("3.7", "3.6"));
     await mixed.replace(third, "3.7");
-    await lead();
+    await moveLeader();
     await cluster.step("the cluster is upgraded", () => expectVersions("3.7", "3.7"));
 
     await mixed.step("the downgrade is enabled", () =>
-      eventually("the leader takes it", async () => {
+      eventually("the leader accepts the downgrade", async () => {
         const { endpoint } = await cluster.leader();
         await withClient(endpoint, (client) =>
           client.call(methods.downgrade, { action: Action.ENABLE, version: "3.6.0" }),
         );
       }),
     );
-    await cluster.step("the cluster is one of 3.6 again", () => expectVersions("3.6", "3.6"));
+    await cluster.step("the cluster version is 3.6 again", () => expectVersions("3.6", "3.6"));
     await mixed.replace(second, "3.6");
     await mixed.replace(third, "3.6");
-    await cluster.step("the downgrade is over", () =>
-      eventually("no member knows of it", async () => {
+    await cluster.step("the downgrade is complete", () =>
+      eventually("no member reports a downgrade", async () => {
         for (const { endpoint } of members) {
           const { downgradeInfo } = await withClient(endpoint, (client) => client.call(methods.status, {}));
           expect(downgradeInfo?.enabled ?? false).toBe(false);
@@ -64,11 +64,11 @@ describe.skipIf(!hasBoth)(titleFor("3.7", "upgrade and downgrade beside ours"), 
 });
 
 describe.skipIf(goEtcd("3.7") === undefined)(titleFor("3.7", "joining and replacement"), () => {
-  test("ours joins while a downgrade is under way, as one of 3.6", async () => {
+  test("a quorate member that joins during a downgrade reports 3.6", async () => {
     mixed = await MixedCluster.found(["3.7", "3.7", "3.7"]);
     const { cluster, members } = mixed;
     const expectCluster = (version: string): Promise<void> =>
-      eventually(`the cluster is one of ${version}`, async () => {
+      eventually(`the cluster version is ${version}`, async () => {
         for (const member of members) expect((await versionsOf(member)).cluster).toBe(`${version}.0`);
       });
     await expectCluster("3.7");
@@ -80,10 +80,10 @@ describe.skipIf(goEtcd("3.7") === undefined)(titleFor("3.7", "joining and replac
     await eventually("all members have equal data", () => mixed!.expectEqual());
   });
 
-  test("3.7 becomes ours and 3.7 again", async () => {
+  test("3.7 → quorate → 3.7", async () => {
     mixed = await MixedCluster.found(["3.7", "3.7", "3.7"]);
     mixed.startWriting();
-    for (const kind of ["ours", "3.7"] as const) {
+    for (const kind of ["quorate", "3.7"] as const) {
       for (const member of mixed.members) await mixed.replace(member, kind);
       for (const member of mixed.members) expect((await versionsOf(member)).cluster).toBe("3.7.0");
     }

@@ -1,4 +1,4 @@
-/** A log that an earlier version of ours has written over, and that a start has mended, is one that Go etcd goes on with. */
+/** Upstream etcd starts on a WAL that an earlier quorate release overwrote, after quorate has repaired it at startup. */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, test } from "vitest";
@@ -17,14 +17,14 @@ afterEach(async () => {
 });
 
 describe.each(releases)("%s", (release) => {
-  test.skipIf(goEtcd(release) === undefined)(titleFor(release, "takes over a mended log"), async () => {
+  test.skipIf(goEtcd(release) === undefined)(titleFor(release, "starts on a repaired WAL"), async () => {
     const { etcd } = theGoEtcd(release);
     cluster = await TestCluster.found([etcd, etcd, undefined]);
-    const [first, , ours] = cluster.members;
-    const { memberId } = await ours.status();
+    const [first, , member] = cluster.members;
+    const { memberId } = await member.status();
     await withClient(first.endpoint, (client) => manyPuts(client, 100));
-    await ours.stop();
-    const directory = join(ours.dataDir, "member/wal");
+    await member.stop();
+    const directory = join(member.dataDir, "member/wal");
     const path = join(directory, readdirSync(directory).find((name) => name.endsWith(".wal")) ?? "");
     overwrite(
       testPlatform().disk,
@@ -34,18 +34,18 @@ describe.each(releases)("%s", (release) => {
       { fate: "repeated" },
       { fate: "placed" },
     );
-    // Go's start checks the whole log.
-    await expect(cluster.start(ours, etcd)).rejects.toThrow("did not become ready");
+    // Upstream verifies the whole WAL at startup.
+    await expect(cluster.start(member, etcd)).rejects.toThrow("did not become ready");
 
-    await cluster.start(ours);
+    await cluster.start(member);
     await withClient(first.endpoint, (client) => manyPuts(client, 50));
     expect(new Set((await cluster.hashes()).map(({ hash }) => hash)).size).toBe(1);
-    await ours.stop();
-    await cluster.start(ours, etcd);
-    expect((await ours.status()).memberId).toBe(memberId);
+    await member.stop();
+    await cluster.start(member, etcd);
+    expect((await member.status()).memberId).toBe(memberId);
     expect(new Set((await cluster.hashes()).map(({ hash }) => hash)).size).toBe(1);
-    await ours.stop();
-    // With ETCD_VERIFY Go looks at log and database once more when it ends.
-    expect(ours.lines.join("\n")).not.toContain("Verification failed");
+    await member.stop();
+    // With ETCD_VERIFY, upstream verifies the WAL and the database again at shutdown.
+    expect(member.lines.join("\n")).not.toContain("Verification failed");
   });
 });

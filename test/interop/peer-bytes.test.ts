@@ -1,6 +1,6 @@
 /**
- * What members say to each other, recorded between them: the requests with their fields, the answers, and which fields of
- * raft's messages are on the wire in which order. Two of ours say what two of Go's say.
+ * Records the peer traffic between two members: request and response headers, and the fields of Raft messages in wire
+ * order. Two quorate members must send what two upstream members send.
  */
 import { connect as dial, createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
@@ -13,22 +13,28 @@ import { freePorts, patienceMs, removeFolder, ServerProcess, temporaryFolder } f
 import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
 import { patient } from "./workload.ts";
 
-/** One connection: what the dialing member sent, and what came back. */
+/** The bytes of one connection, in each direction. */
 interface Recording {
-  readonly asked: Buffer[];
-  readonly answered: Buffer[];
+  readonly request: Buffer[];
+  readonly response: Buffer[];
 }
 
 const typeNames = new Map<number, string>(Object.entries(MessageType).map(([name, type]) => [type, name]));
 
-/** Those that are dialed once and for all, and hold the traffic. */
+/** The long-lived streams that carry the Raft messages. */
 const streams = ["/raft/stream/message/ID", "/raft/stream/msgapp/ID"];
 
-/** Asked over connections of its own; others share one, of which only the first request is read here. */
-const pages = ["/raft/probing"];
+/**
+ * Paths requested on their own connections. Other requests share a connection, of which only the first request is
+ * parsed here.
+ */
+const probePaths = ["/raft/probing"];
 
-/** A recording goes on until it holds these. An idle stream says `Heartbeat` too: only `HeartbeatResp` tells of a leader's. */
-const awaited = ["App", "AppResp", "entries", "Heartbeat", "HeartbeatResp", "link", "Prop"];
+/**
+ * Recording continues until it has these message types. Idle streams also send `Heartbeat`, so only `HeartbeatResp`
+ * proves a leader's heartbeat.
+ */
+const requiredTypes = ["App", "AppResp", "entries", "Heartbeat", "HeartbeatResp", "link", "Prop"];
 
 let members: ServerProcess[] = [];
 let relays: Server[] = [];
@@ -40,40 +46,40 @@ afterEach(async () => {
 });
 
 async function relayTo(port: number, from: number, recordings: Recording[]): Promise<void> {
-  const pass = (source: Socket, target: Socket, seen: Buffer[]): void => {
+  const forward = (source: Socket, target: Socket, chunks: Buffer[]): void => {
     source.on("data", (chunk) => {
-      seen.push(chunk);
+      chunks.push(chunk);
       target.write(chunk);
     });
     source.on("end", () => target.end());
     source.on("error", () => target.destroy());
     source.on("close", () => target.destroy());
   };
-  const relay = createServer((near) => {
-    const recording: Recording = { asked: [], answered: [] };
+  const relay = createServer((inbound) => {
+    const recording: Recording = { request: [], response: [] };
     recordings.push(recording);
-    const far = dial(port, "127.0.0.1");
-    pass(near, far, recording.asked);
-    pass(far, near, recording.answered);
+    const outbound = dial(port, "127.0.0.1");
+    forward(inbound, outbound, recording.request);
+    forward(outbound, inbound, recording.response);
   });
   relays.push(relay);
   await new Promise<void>((resolve) => relay.listen(from, "127.0.0.1", resolve));
 }
 
 /** Runs two members for a while, with requests to each. */
-async function record(command: string | undefined, flags: readonly string[] = []): Promise<Said> {
+async function record(command: string | undefined, flags: readonly string[] = []): Promise<Traffic> {
   const recordings: Recording[] = [];
   folder = temporaryFolder();
   const ports = await freePorts(6);
   const [advertised, peers, clients] = [ports.slice(0, 2), ports.slice(2, 4), ports.slice(4)];
   await Promise.all(peers.map((port, index) => relayTo(port, advertised[index], recordings)));
-  const founders = advertised.map((port, index) => `m${index}=http://127.0.0.1:${port}`).join();
+  const initialCluster = advertised.map((port, index) => `m${index}=http://127.0.0.1:${port}`).join();
   members = await Promise.all(
     [0, 1].map((index) =>
       ServerProcess.launch({
         dataDir: join(folder, `m${index}`),
         ports: { client: clients[index], peer: peers[index] },
-        founding: [`--initial-cluster=${founders}`],
+        founding: [`--initial-cluster=${initialCluster}`],
         args: [`--name=m${index}`, `--initial-advertise-peer-urls=http://127.0.0.1:${advertised[index]}`, ...flags],
         ...(command === undefined ? {} : { command }),
       }),
@@ -88,51 +94,51 @@ async function record(command: string | undefined, flags: readonly string[] = []
         await withClient(other.endpoint, (via) => patient(via).call(methods.leaseTimeToLive, { ID }));
     });
   }
-  const everything = async (): Promise<Said> => {
-    // What was sent before its stream was open took another way.
+  const completeTraffic = async (): Promise<Traffic> => {
+    // Messages sent before their stream was open went through the pipeline, so write again.
     for (const { endpoint } of members) await withClient(endpoint, (client) => put(patient(client), "k", "again"));
-    const said = summary(recordings);
-    expect(Object.keys(said.heads)).toEqual(expect.arrayContaining([...streams, ...pages]));
-    expect(Object.keys(said.messages)).toEqual(expect.arrayContaining(awaited));
-    return said;
+    const traffic = summary(recordings);
+    expect(Object.keys(traffic.headers)).toEqual(expect.arrayContaining([...streams, ...probePaths]));
+    expect(Object.keys(traffic.messages)).toEqual(expect.arrayContaining(requiredTypes));
+    return traffic;
   };
-  return eventually("everything was said once", everything, { pauseMs: 200 });
+  return eventually("every message type has been recorded", completeTraffic, { pauseMs: 200 });
 }
 
-const hidden = (text: string): string =>
+const mask = (text: string): string =>
   text
     .replaceAll(/127\.0\.0\.1:\d+/g, "HOST")
     .replaceAll(/\b[0-9a-f]{12,16}\b/g, "ID")
     .replace(/Date: .*/, "Date: D")
     .replace(/Content-Length: \d+/, "Content-Length: N");
 
-function pathOf(asked: readonly Buffer[]): string | undefined {
-  const path = Buffer.concat(asked).toString("latin1").split(" ", 2)[1];
-  return path === undefined ? undefined : hidden(path);
+function pathOf(request: readonly Buffer[]): string | undefined {
+  const path = Buffer.concat(request).toString("latin1").split(" ", 2)[1];
+  return path === undefined ? undefined : mask(path);
 }
 
-/** Line and fields; their order means nothing in HTTP, and the programs name themselves. */
-function headOf(bytes: Buffer): string[] {
-  const [first, ...fields] = hidden(bytes.toString("latin1").split("\r\n\r\n", 1)[0]).split("\r\n");
+/** The start line and the sorted header fields, without those that identify the implementation. */
+function headersOf(bytes: Buffer): string[] {
+  const [first, ...fields] = mask(bytes.toString("latin1").split("\r\n\r\n", 1)[0]).split("\r\n");
   return [first, ...fields.filter((field) => !/^(User-Agent|Accept-Encoding):/.test(field)).sort()];
 }
 
 /** The chunks of a body, joined. */
-function bodyOf(answer: Buffer): Buffer {
+function bodyOf(responseBytes: Buffer): Buffer {
   const parts: Buffer[] = [];
-  let offset = answer.indexOf("\r\n\r\n") + 4;
+  let offset = responseBytes.indexOf("\r\n\r\n") + 4;
   for (;;) {
-    const end = answer.indexOf("\r\n", offset);
-    const size = Number.parseInt(answer.toString("latin1", offset, end), 16);
-    if (end < 0 || !(size > 0) || end + 2 + size > answer.length) return Buffer.concat(parts);
-    parts.push(answer.subarray(end + 2, end + 2 + size));
+    const end = responseBytes.indexOf("\r\n", offset);
+    const size = Number.parseInt(responseBytes.toString("latin1", offset, end), 16);
+    if (end < 0 || !(size > 0) || end + 2 + size > responseBytes.length) return Buffer.concat(parts);
+    parts.push(responseBytes.subarray(end + 2, end + 2 + size));
     offset = end + 4 + size;
   }
 }
 
-/** What the messages of a stream look like, each form once. */
-function messagesOf(path: string, answer: Buffer): Set<string> {
-  const body = bodyOf(answer);
+/** The distinct shapes of the messages in a stream. */
+function messagesOf(path: string, responseBytes: Buffer): Set<string> {
+  const body = bodyOf(responseBytes);
   const found = new Set<string>();
   const isAppend = path.startsWith("/raft/stream/msgapp");
   let offset = 0;
@@ -160,7 +166,7 @@ function messagesOf(path: string, answer: Buffer): Set<string> {
   return found;
 }
 
-/** Type and field numbers in their order. An entry without data is an entry. */
+/** The message type and its field numbers in wire order. An entry's data field is ignored. */
 function shapeOf(message: Buffer): string {
   let type = "";
   const fields = fieldsOf(message, (field, value) => {
@@ -171,7 +177,7 @@ function shapeOf(message: Buffer): string {
           .join()})`
       : `${field}`;
   });
-  // How many entries, and whether a context: chance decides.
+  // The number of entries and the presence of a context vary between runs.
   return `${type} ${fields.join()}`.replace(/(?:,7\(1,2,3\))+/, "").replace(/,12(?=,13$|$)/, "");
 }
 
@@ -196,32 +202,32 @@ function fieldsOf(bytes: Buffer, name: (field: number, value: number | Buffer) =
   return names;
 }
 
-interface Said {
-  /** By path: heads of requests and of their answers. */
-  readonly heads: Record<string, string[][]>;
-  /** By type: forms of messages. */
+interface Traffic {
+  /** Request and response headers, by path. */
+  readonly headers: Record<string, string[][]>;
+  /** Message shapes, by type. */
   readonly messages: Record<string, string[]>;
 }
 
-function summary(recordings: readonly Recording[]): Said {
-  const heads: Record<string, string[][]> = {};
+function summary(recordings: readonly Recording[]): Traffic {
+  const headers: Record<string, string[][]> = {};
   const messages: Record<string, string[]> = {};
-  for (const { asked, answered } of recordings) {
-    const path = pathOf(asked);
-    const answer = Buffer.concat(answered);
-    // Somebody asked before the other one listened, or while it started.
-    if (path === undefined || !answer.toString("latin1", 0, 12).endsWith(" 200")) continue;
-    heads[path] = [headOf(Buffer.concat(asked)), headOf(answer)];
+  for (const { request, response } of recordings) {
+    const path = pathOf(request);
+    const responseBytes = Buffer.concat(response);
+    // Skip requests made before the peer was listening or while it was starting.
+    if (path === undefined || !responseBytes.toString("latin1", 0, 12).endsWith(" 200")) continue;
+    headers[path] = [headersOf(Buffer.concat(request)), headersOf(responseBytes)];
     if (!streams.includes(path)) continue;
-    for (const shape of messagesOf(path, answer)) {
+    for (const shape of messagesOf(path, responseBytes)) {
       const type = shape.split(" ", 1)[0];
       messages[type] = [...new Set([...(messages[type] ?? []), shape])].sort();
     }
   }
-  return { heads, messages };
+  return { headers, messages };
 }
 
-/** Numbers of the fields of a form, without those of entries. */
+/** The field numbers of a shape, without those inside entries. */
 const fieldNumbers = (shape: string): string[] =>
   (shape.split(" ")[1] ?? "")
     .replaceAll(/7\([\d,]*\),?/g, "")
@@ -229,20 +235,22 @@ const fieldNumbers = (shape: string): string[] =>
     .filter((number) => number !== "");
 
 describe.each(["3.6", "3.7"] as const)("%s", (release) => {
-  const title = titleFor(release, "what members say");
+  const title = titleFor(release, "peer traffic");
   describe.skipIf(goEtcd(release) === undefined)(title, { timeout: 6 * patienceMs }, () => {
-    test("two of ours say it as two of Go's do", async () => {
-      const go = await record(theGoEtcd(release).etcd);
+    test("quorate sends the same headers and message fields as upstream", async () => {
+      const expected = await record(theGoEtcd(release).etcd);
       await Promise.all(members.map((member) => member.kill()));
       removeFolder(folder);
-      const ours = await record(undefined, [`--quorate-etcd-version=${release}`]);
-      for (const path of [...streams, ...pages]) expect(ours.heads[path], path).toEqual(go.heads[path]);
-      for (const [type, shapes] of Object.entries(ours.messages)) {
-        const theirs = go.messages[type];
-        if (theirs === undefined) continue; // a vote or two more or less
-        if (release === "3.6") expect(theirs, type).toEqual(expect.arrayContaining(shapes));
-        // 3.7 leaves out what is zero. Ours says it, which every version reads.
-        else expect(fieldNumbers(shapes[0]), type).toEqual(expect.arrayContaining(theirs.flatMap(fieldNumbers)));
+      const actual = await record(undefined, [`--quorate-etcd-version=${release}`]);
+      for (const path of [...streams, ...probePaths])
+        expect(actual.headers[path], path).toEqual(expected.headers[path]);
+      for (const [type, shapes] of Object.entries(actual.messages)) {
+        const upstreamShapes = expected.messages[type];
+        if (upstreamShapes === undefined) continue; // vote messages do not occur in every run
+        if (release === "3.6") expect(upstreamShapes, type).toEqual(expect.arrayContaining(shapes));
+        // 3.7 omits zero-valued fields. quorate sends them, which every version accepts.
+        else
+          expect(fieldNumbers(shapes[0]), type).toEqual(expect.arrayContaining(upstreamShapes.flatMap(fieldNumbers)));
       }
     });
   });

@@ -1,6 +1,6 @@
 /**
- * Our peer transport and raft core in one cluster with a real etcd: it leads and we follow, we lead and it follows,
- * snapshots go both ways. Peer endpoints of both are asked by the other.
+ * quorate's peer transport and Raft core in one cluster with upstream etcd. Each side is leader and follower, snapshots
+ * are sent in both directions, and each side calls the other's peer endpoints.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { mkdirSync, readFileSync, readdirSync } from "node:fs";
@@ -18,8 +18,8 @@ import { ScriptedMember } from "./scripted-member.ts";
 const token = "etcd-cluster";
 const timeoutMs = 10_000;
 
-/** A Go member whose only peer is ours. */
-class GoMember {
+/** An upstream member whose only peer is the scripted quorate member. */
+class UpstreamMember {
   readonly member: ClusterMember;
   readonly clientUrl: string;
   log = "";
@@ -51,9 +51,9 @@ class GoMember {
     this.#child.stderr?.on("data", (chunk: Buffer) => (this.log += chunk.toString()));
   }
 
-  /** @throws when it has ended. */
+  /** @throws if the process has exited. */
   check(): void {
-    if (this.#child?.exitCode !== null) throw new Error(`etcd ended:\n${this.log}`);
+    if (this.#child?.exitCode !== null) throw new Error(`etcd exited:\n${this.log}`);
   }
 
   async call(path: string, body: object): Promise<Record<string, unknown>> {
@@ -87,42 +87,42 @@ function base64(text: string): string {
 }
 
 let folder: string;
-let go: GoMember;
-let ours: ScriptedMember;
+let upstream: UpstreamMember;
+let quorate: ScriptedMember;
 let self: ClusterMember;
 let clusterId: bigint;
 
 beforeEach(async () => {
   folder = temporaryFolder();
   const ports = await freePorts(3);
-  go = new GoMember(ports);
+  upstream = new UpstreamMember(ports);
   const peerUrl = `http://127.0.0.1:${ports[2]}`;
   const id = deriveMemberId([peerUrl], token);
-  self = { id, peerUrls: [peerUrl], isLearner: false, name: "ours", clientUrls: [] };
-  clusterId = deriveClusterId([id, go.member.id].toSorted((a, b) => (a < b ? -1 : 1)));
+  self = { id, peerUrls: [peerUrl], isLearner: false, name: "quorate", clientUrls: [] };
+  clusterId = deriveClusterId([id, upstream.member.id].toSorted((a, b) => (a < b ? -1 : 1)));
 });
 
 afterEach(async () => {
-  await ours.stop();
-  await go.kill();
+  await quorate.stop();
+  await upstream.kill();
   removeFolder(folder);
 });
 
 async function until(condition: () => boolean): Promise<void> {
   const deadline = performance.now() + patienceMs;
   while (!condition()) {
-    go.check();
-    if (performance.now() > deadline) throw new Error(`waited in vain:\n${go.log}`);
+    upstream.check();
+    if (performance.now() > deadline) throw new Error(`timed out:\n${upstream.log}`);
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
 }
 
-function makeOurs(bootstraps: boolean): ScriptedMember {
+function createScriptedMember(bootstraps: boolean): ScriptedMember {
   const snapshotDirectory = join(folder, "snap");
   mkdirSync(snapshotDirectory, { recursive: true });
   return new ScriptedMember({
     self,
-    others: [go.member],
+    others: [upstream.member],
     clusterId,
     serverVersion: "3.6.17",
     snapshotDirectory,
@@ -132,68 +132,70 @@ function makeOurs(bootstraps: boolean): ScriptedMember {
 }
 
 async function startCluster(release: Release, more: readonly string[] = []): Promise<void> {
-  ours = makeOurs(true);
-  await ours.start();
-  const cluster = `go=${go.member.peerUrls[0]},ours=${self.peerUrls[0]}`;
-  go.start(theGoEtcd(release).etcd, join(folder, "go"), cluster, more);
-  await until(() => ours.node.lead === go.member.id && go.log.includes("ready to serve client requests"));
+  quorate = createScriptedMember(true);
+  await quorate.start();
+  const cluster = `go=${upstream.member.peerUrls[0]},quorate=${self.peerUrls[0]}`;
+  upstream.start(theGoEtcd(release).etcd, join(folder, "go"), cluster, more);
+  await until(
+    () => quorate.node.lead === upstream.member.id && upstream.log.includes("ready to serve client requests"),
+  );
 }
 
-/** Its probes have been looked at once, on both of its transports. */
+/** Whether upstream has recorded a probe on both of its round trippers. */
 async function hasProbed(): Promise<boolean> {
-  const metrics = await (await fetch(`${go.clientUrl}/metrics`)).text();
+  const metrics = await (await fetch(`${upstream.clientUrl}/metrics`)).text();
   return /etcd_network_peer_round_trip_time_seconds_count\{[^}]*\} [2-9]/.test(metrics);
 }
 
 function hasCommitted(text: string): boolean {
-  return ours.committed.some((entry) => Buffer.from(entry.data).includes(text));
+  return quorate.committed.some((entry) => Buffer.from(entry.data).includes(text));
 }
 
 describe.each(releases)("%s", (release) => {
   describe.skipIf(goEtcd(release) === undefined)(
-    titleFor(release, "a cluster of two with our raft and transport"),
+    titleFor(release, "a two-member cluster with quorate's Raft core and transport"),
     () => {
-      test("it leads with our vote and replicates to us; then we lead and it follows", async () => {
+      test("upstream is elected and replicates to quorate; after a leadership transfer the roles are reversed", async () => {
         await startCluster(release);
-        await go.put("first", "written under its lead");
+        await upstream.put("first", "written under its lead");
         await until(() => hasCommitted("written under its lead"));
-        expect(ours.received.get(MessageType.App)).toBeGreaterThan(0);
+        expect(quorate.received.get(MessageType.App)).toBeGreaterThan(0);
 
-        ours.act((node) => node.transferLeader(self.id));
-        await until(() => ours.node.isLeader && ours.node.committed > 0);
-        await until(() => go.log.includes(`elected leader ${self.id.toString(16)}`));
-        await go.put("second", "forwarded to us");
+        quorate.act((node) => node.transferLeader(self.id));
+        await until(() => quorate.node.isLeader && quorate.node.committed > 0);
+        await until(() => upstream.log.includes(`elected leader ${self.id.toString(16)}`));
+        await upstream.put("second", "forwarded to us");
         expect(hasCommitted("forwarded to us")).toBe(true);
-        expect(ours.received.get(MessageType.Prop)).toBeGreaterThan(0);
-        expect(await go.get("second")).toBe("forwarded to us");
-        expect(ours.received.get(MessageType.ReadIndex)).toBeGreaterThan(0);
+        expect(quorate.received.get(MessageType.Prop)).toBeGreaterThan(0);
+        expect(await upstream.get("second")).toBe("forwarded to us");
+        expect(quorate.received.get(MessageType.ReadIndex)).toBeGreaterThan(0);
 
-        // Many at once, and one that takes several chunks of the stream.
+        // Many concurrent puts, and one that spans several chunks of the stream.
         const large = "x".repeat(1_000_000);
         await Promise.all([
-          go.put("large", large),
-          ...Array.from({ length: 200 }, (_, at) => go.put(`k${at}`, `v${at}`)),
+          upstream.put("large", large),
+          ...Array.from({ length: 200 }, (_, at) => upstream.put(`k${at}`, `v${at}`)),
         ]);
-        expect(await go.get("large")).toBe(large);
-        expect(await go.get("k199")).toBe("v199");
+        expect(await upstream.get("large")).toBe(large);
+        expect(await upstream.get("k199")).toBe("v199");
 
-        ours.act((node) => node.transferLeader(go.member.id));
-        await until(() => ours.node.lead === go.member.id);
-        await go.put("third", "its lead again");
+        quorate.act((node) => node.transferLeader(upstream.member.id));
+        await until(() => quorate.node.lead === upstream.member.id);
+        await upstream.put("third", "its lead again");
         await until(() => hasCommitted("its lead again"));
-        expect(go.log).not.toContain('"level":"error"');
-        expect(ours.isRemoved).toBe(false);
+        expect(upstream.log).not.toContain('"level":"error"');
+        expect(quorate.isRemoved).toBe(false);
       });
 
-      test("its peer endpoints answer our client", async () => {
+      test("upstream's peer endpoints respond to quorate's peer client", async () => {
         await startCluster(release);
-        await go.put("key", "value");
+        await upstream.put("key", "value");
         const client = new PeerClient({ platform: testPlatform(), dialTimeoutMs: 2000 });
-        const [url] = go.member.peerUrls;
+        const [url] = upstream.member.peerUrls;
         const listed = await client.members(url, timeoutMs);
         expect(listed.clusterId).toBe(clusterId);
-        expect(new Set(listed.members.map(({ id }) => id))).toEqual(new Set([self.id, go.member.id]));
-        expect(listed.members.find(({ id }) => id === go.member.id)?.clientUrls).toEqual([go.clientUrl]);
+        expect(new Set(listed.members.map(({ id }) => id))).toEqual(new Set([self.id, upstream.member.id]));
+        expect(listed.members.find(({ id }) => id === upstream.member.id)?.clientUrls).toEqual([upstream.clientUrl]);
         const versions = await client.versions(url, timeoutMs);
         expect(versions.server).toMatch(new RegExp(`^${release}\\.`));
         expect(await client.downgradeEnabled(url, timeoutMs)).toBe(false);
@@ -204,12 +206,12 @@ describe.each(releases)("%s", (release) => {
         await expect(client.promoteMember(url, 99n, undefined, timeoutMs)).rejects.toMatchObject({
           reason: "memberNotFound",
         });
-        await expect(client.promoteMember(url, go.member.id, undefined, timeoutMs)).rejects.toMatchObject({
+        await expect(client.promoteMember(url, upstream.member.id, undefined, timeoutMs)).rejects.toMatchObject({
           reason: "memberNotLearner",
         });
-        const { ID } = await go.call("/v3/lease/grant", { TTL: 100 });
+        const { ID } = await upstream.call("/v3/lease/grant", { TTL: 100 });
         const leaseId = BigInt(ID as string);
-        await go.call("/v3/kv/put", { key: base64("leased"), value: base64("x"), lease: ID });
+        await upstream.call("/v3/kv/put", { key: base64("leased"), value: base64("x"), lease: ID });
         expect(await client.renewLease(url, leaseId, timeoutMs)).toBe(100);
         const lease = await client.leaseTimeToLive(url, leaseId, true, timeoutMs);
         expect(lease.grantedTtlSeconds).toBe(100);
@@ -217,22 +219,22 @@ describe.each(releases)("%s", (release) => {
         await expect(client.renewLease(url, 12345n, timeoutMs)).rejects.toMatchObject({ reason: "leaseNotFound" });
       });
 
-      test("it brings us up as a learner by a snapshot with its database, and takes one from us", async () => {
+      test("upstream sends a snapshot with its database to a quorate learner, and accepts one from it", async () => {
         const catchUp =
           release === "3.5" ? "--experimental-snapshot-catchup-entries=5" : "--snapshot-catchup-entries=5";
-        const alone = `go=${go.member.peerUrls[0]}`;
-        go.start(theGoEtcd(release).etcd, join(folder, "go"), alone, ["--snapshot-count=20", catchUp]);
-        await until(() => go.log.includes("ready to serve client requests"));
+        const alone = `go=${upstream.member.peerUrls[0]}`;
+        upstream.start(theGoEtcd(release).etcd, join(folder, "go"), alone, ["--snapshot-count=20", catchUp]);
+        await until(() => upstream.log.includes("ready to serve client requests"));
         const value = "v".repeat(10_000);
-        for (let index = 0; index < 100; index++) await go.put(`key${index}`, value);
-        const added = await go.call("/v3/cluster/member/add", { peerURLs: self.peerUrls, isLearner: true });
+        for (let index = 0; index < 100; index++) await upstream.put(`key${index}`, value);
+        const added = await upstream.call("/v3/cluster/member/add", { peerURLs: self.peerUrls, isLearner: true });
         self = { ...self, id: BigInt((added["member"] as { ID: string }).ID), isLearner: true };
-        clusterId = deriveClusterId([go.member.id]);
-        ours = makeOurs(false);
-        await ours.start();
+        clusterId = deriveClusterId([upstream.member.id]);
+        quorate = createScriptedMember(false);
+        await quorate.start();
 
-        await until(() => ours.lastSnapshot !== undefined && ours.node.committed > 0);
-        const message = ours.lastSnapshot;
+        await until(() => quorate.lastSnapshot !== undefined && quorate.node.committed > 0);
+        const message = quorate.lastSnapshot;
         if (message === undefined) throw new Error("no snapshot");
         const index = message.snapshot?.metadata.index ?? 0;
         expect(index).toBeGreaterThan(20);
@@ -241,60 +243,62 @@ describe.each(releases)("%s", (release) => {
         const database = readFileSync(join(folder, "snap", name));
         expect(database.readUInt32LE(16)).toBe(0xed0cdaed); // bbolt's magic on the first page
         expect(database.length % 4096).toBe(0);
-        await until(() => go.log.includes("sent database snapshot"));
-        await go.put("after", "the snapshot");
+        await until(() => upstream.log.includes("sent database snapshot"));
+        await upstream.put("after", "the snapshot");
         await until(() => hasCommitted("the snapshot"));
 
-        // Back to where it came from: a leader has no use for it, but its transport takes it.
+        // Send the snapshot back. The leader's Raft ignores it, but its transport stores it.
         const closed: boolean[] = [];
-        ours.sendSnapshot(
-          { ...message, from: self.id, to: go.member.id, term: ours.node.term },
+        quorate.sendSnapshot(
+          { ...message, from: self.id, to: upstream.member.id, term: quorate.node.term },
           {
             size: database.length,
             read: (target, position) => Promise.resolve(database.copy(target, 0, position)),
             close: (sent) => void closed.push(sent),
           },
         );
-        await until(() => ours.reports.length > 0);
-        expect(ours.reports).toEqual([{ peerId: go.member.id, ok: true }]);
+        await until(() => quorate.reports.length > 0);
+        expect(quorate.reports).toEqual([{ peerId: upstream.member.id, ok: true }]);
         expect(closed).toEqual([true]);
-        await until(() => go.log.includes("received and saved database snapshot"));
+        await until(() => upstream.log.includes("received and saved database snapshot"));
         expect(readFileSync(join(folder, "go/member/snap", name)).equals(database)).toBe(true);
       });
 
-      test("idle, both stay connected, and the probes of both are answered", async () => {
+      test("an idle cluster stays connected, and the probes of both members succeed", async () => {
         await startCluster(release);
-        const ourRoundTrips = ours.transport.metrics.of(go.member.id).roundTripSeconds;
-        while (ourRoundTrips.count < 2 || !(await hasProbed())) {
-          go.check();
+        const roundTrips = quorate.transport.metrics.of(upstream.member.id).roundTripSeconds;
+        while (roundTrips.count < 2 || !(await hasProbed())) {
+          upstream.check();
           await new Promise((resolve) => setTimeout(resolve, 100));
         }
-        expect(ours.lines.filter(({ message }) => message.startsWith("prober"))).toEqual([]);
-        expect(ours.lines.filter(({ message }) => message.startsWith("lost"))).toEqual([]);
-        expect(go.log).not.toContain("prober detected unhealthy");
-        expect(go.log).not.toContain("lost TCP streaming connection");
-        expect(ours.transport.activePeers()).toBe(1);
+        expect(quorate.lines.filter(({ message }) => message.startsWith("prober"))).toEqual([]);
+        expect(quorate.lines.filter(({ message }) => message.startsWith("lost"))).toEqual([]);
+        expect(upstream.log).not.toContain("prober detected unhealthy");
+        expect(upstream.log).not.toContain("lost TCP streaming connection");
+        expect(quorate.transport.activePeers()).toBe(1);
       });
 
-      test("it removes us, and our transport says so", async () => {
-        // Its check of health would not let one of two go.
+      test("the transport reports that upstream has removed this member", async () => {
+        // The strict reconfiguration check would reject removing one of two members.
         await startCluster(release, ["--strict-reconfig-check=false"]);
-        await go.call("/v3/cluster/member/remove", { ID: self.id.toString() });
-        await until(() => ours.isRemoved);
-        await go.put("still", "serving");
+        await upstream.call("/v3/cluster/member/remove", { ID: self.id.toString() });
+        await until(() => quorate.isRemoved);
+        await upstream.put("still", "serving");
       });
 
-      test("a member of another cluster is refused by it, and it by us", async () => {
+      test("members with different cluster IDs reject each other", async () => {
         clusterId += 1n;
-        ours = makeOurs(true);
-        await ours.start();
-        const cluster = `go=${go.member.peerUrls[0]},ours=${self.peerUrls[0]}`;
-        go.start(theGoEtcd(release).etcd, join(folder, "go"), cluster);
-        await until(() => go.log.includes("request cluster ID mismatch") && go.log.includes("cluster ID mismatch"));
-        await until(() => ours.lines.some((line) => line.message === "request cluster ID mismatch"));
+        quorate = createScriptedMember(true);
+        await quorate.start();
+        const cluster = `go=${upstream.member.peerUrls[0]},quorate=${self.peerUrls[0]}`;
+        upstream.start(theGoEtcd(release).etcd, join(folder, "go"), cluster);
+        await until(
+          () => upstream.log.includes("request cluster ID mismatch") && upstream.log.includes("cluster ID mismatch"),
+        );
+        await until(() => quorate.lines.some((line) => line.message === "request cluster ID mismatch"));
         const warning = "request sent was ignored by remote peer due to cluster ID mismatch";
-        await until(() => ours.lines.some((line) => line.message === warning));
-        expect(ours.received.size).toBe(0);
+        await until(() => quorate.lines.some((line) => line.message === warning));
+        expect(quorate.received.size).toBe(0);
       });
     },
   );

@@ -1,6 +1,7 @@
 /**
- * `RangeStream` of our member beside that of Go's etcd 3.7: the same contents, the same requests, and equal answers message by message
- * (small pairs: ours makes smaller messages of large ones), which together are what `Range` answers.
+ * Compares `RangeStream` with upstream etcd 3.7 message by message, on the same data and requests. Merged, the messages
+ * must equal the `Range` response. The values are small, because quorate splits large values into smaller messages than
+ * upstream.
  */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -12,10 +13,10 @@ import { bytes, connect, put } from "../support/client.ts";
 import { patienceMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
 
-const within = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: patienceMs };
 const all = { key: bytes("k"), rangeEnd: bytes("l") };
 const keyCount = 100;
-/** What was written then is compacted. */
+/** The compact revision. */
 const compactedAt = 50n;
 
 interface Outcome {
@@ -23,14 +24,14 @@ interface Outcome {
   readonly error: readonly [number, string] | undefined;
 }
 
-/** All messages, without the ids of member and cluster, and how the stream ended. */
+/** All messages, without member and cluster IDs, and the stream's error, if any. */
 async function stream(client: Client, fields: Partial<RangeRequest>): Promise<Outcome> {
   const messages: Partial<RangeResponse>[] = [];
   try {
-    const answers = await client.open(methods.rangeStream, within);
-    answers.send(fields).catch(() => undefined);
-    answers.halfClose();
-    for await (const { rangeResponse } of answers) messages.push(withoutIds(rangeResponse!));
+    const responses = await client.open(methods.rangeStream, callOptions);
+    responses.send(fields).catch(() => undefined);
+    responses.halfClose();
+    for await (const { rangeResponse } of responses) messages.push(withoutIds(rangeResponse!));
     return { messages, error: undefined };
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
@@ -44,15 +45,15 @@ function withoutIds({ header, ...rest }: RangeResponse): Partial<RangeResponse> 
   return { ...rest, header: { ...header, clusterId: 0n, memberId: 0n } };
 }
 
-function whole({ messages }: Outcome): Partial<RangeResponse> {
+function merge({ messages }: Outcome): Partial<RangeResponse> {
   return { ...messages.at(-1), kvs: messages.flatMap(({ kvs = [] }) => kvs) };
 }
 
-const served: Record<string, Partial<RangeRequest>> = {
+const validRequests: Record<string, Partial<RangeRequest>> = {
   "a prefix": all,
   "with a limit within the range": { ...all, limit: 25n },
-  "with a limit of all": { ...all, limit: BigInt(keyCount) },
-  "with a limit above it": { ...all, limit: 1000n },
+  "with a limit equal to the key count": { ...all, limit: BigInt(keyCount) },
+  "with a limit above the key count": { ...all, limit: 1000n },
   "with a limit of 5": { ...all, limit: 5n },
   "keys only": { ...all, keysOnly: true },
   "the count": { ...all, countOnly: true, limit: 3n },
@@ -66,14 +67,14 @@ const served: Record<string, Partial<RangeRequest>> = {
   "ascending keys": { ...all, sortOrder: 1 },
 };
 
-const refused: Record<string, Partial<RangeRequest>> = {
+const invalidRequests: Record<string, Partial<RangeRequest>> = {
   "no key": {},
   "an unknown order": { ...all, sortOrder: 9 as never },
   "an unknown target": { ...all, sortTarget: 9 as never },
   "descending keys": { ...all, sortOrder: 2 },
   "ascending values": { ...all, sortOrder: 1, sortTarget: 4 },
-  "a bound": { ...all, minModRevision: 3n },
-  "order before bounds": { ...all, sortOrder: 2, maxCreateRevision: 3n },
+  "a revision filter": { ...all, minModRevision: 3n },
+  "a sort order and a revision filter": { ...all, sortOrder: 2, maxCreateRevision: 3n },
   "a compacted revision": { ...all, revision: 20n },
   "a compacted revision, counted": { ...all, revision: 20n, countOnly: true },
   "a future revision": { ...all, revision: 5000n },
@@ -85,7 +86,7 @@ describe.skipIf(goEtcd("3.7") === undefined)(titleFor("3.7", "RangeStream"), () 
   const clients: Client[] = [];
 
   beforeAll(async () => {
-    for (const [name, command] of Object.entries({ ours: undefined, go: theGoEtcd("3.7").etcd })) {
+    for (const [name, command] of Object.entries({ quorate: undefined, upstream: theGoEtcd("3.7").etcd })) {
       const server = await ServerProcess.start({
         dataDir: join(folder, name),
         ...(command === undefined ? {} : { command }),
@@ -94,9 +95,9 @@ describe.skipIf(goEtcd("3.7") === undefined)(titleFor("3.7", "RangeStream"), () 
       const client = connect(server.endpoint);
       clients.push(client);
       for (let index = 0; index < keyCount; index++) await put(client, `k${String(index).padStart(3, "0")}`, "value");
-      await client.call(methods.deleteRange, { key: bytes("k03"), rangeEnd: bytes("k035") }, within);
+      await client.call(methods.deleteRange, { key: bytes("k03"), rangeEnd: bytes("k035") }, callOptions);
       for (let index = 30; index < 35; index++) await put(client, `k0${index}`, "again");
-      await client.call(methods.compact, { revision: compactedAt, physical: true }, within);
+      await client.call(methods.compact, { revision: compactedAt, physical: true }, callOptions);
     }
   });
 
@@ -106,16 +107,16 @@ describe.skipIf(goEtcd("3.7") === undefined)(titleFor("3.7", "RangeStream"), () 
     removeFolder(folder);
   });
 
-  test.each(Object.entries(served))("%s is answered with equal messages", async (_name, fields) => {
-    const [ours, theirs] = await Promise.all(clients.map((client) => stream(client, fields)));
-    expect(ours.error).toBeUndefined();
-    expect(ours).toEqual(theirs);
-    expect(whole(ours)).toEqual(withoutIds(await clients[0].call(methods.range, fields, within)));
+  test.each(Object.entries(validRequests))("%s: the messages are equal", async (_name, fields) => {
+    const [quorate, upstream] = await Promise.all(clients.map((client) => stream(client, fields)));
+    expect(quorate.error).toBeUndefined();
+    expect(quorate).toEqual(upstream);
+    expect(merge(quorate)).toEqual(withoutIds(await clients[0].call(methods.range, fields, callOptions)));
   });
 
-  test.each(Object.entries(refused))("%s is refused with equal words", async (_name, fields) => {
-    const [ours, theirs] = await Promise.all(clients.map((client) => stream(client, fields)));
-    expect(ours.error).toBeDefined();
-    expect(ours).toEqual(theirs);
+  test.each(Object.entries(invalidRequests))("%s: the errors are equal", async (_name, fields) => {
+    const [quorate, upstream] = await Promise.all(clients.map((client) => stream(client, fields)));
+    expect(quorate.error).toBeDefined();
+    expect(quorate).toEqual(upstream);
   });
 });

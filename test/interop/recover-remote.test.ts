@@ -1,6 +1,6 @@
 /**
- * `quorate recover` with the disks of other machines, through OpenSSH's server. All members have their log in a directory of its
- * own (`--wal-dir`), and one of them is Go's where that is here.
+ * `quorate recover` with disks on other machines, through an OpenSSH server. Every member has a separate `--wal-dir`,
+ * and one member is upstream etcd if it is installed.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, rmSync } from "node:fs";
@@ -30,23 +30,23 @@ afterEach(async () => {
 });
 
 describe.skipIf(missing !== undefined)(
-  `disks of other machines${missing === undefined ? "" : ` (skipped: ${missing})`}`,
+  `disks on other machines${missing === undefined ? "" : ` (skipped: ${missing})`}`,
   () => {
-    test("are copied here, and the new members go back to where the old ones were", async () => {
-      const logOf = (name: string): string => join(folder, `log of ${name}`);
+    test("are fetched over SSH, and the new members are copied back to the old locations", async () => {
+      const walDirOf = (name: string): string => join(folder, `log of ${name}`);
       const commands = [program("etcd"), goEtcd("3.6")?.etcd ?? program("etcd"), program("etcd")];
-      const answered = await wreck({ folder, servers }, commands, (name) => [`--wal-dir=${logOf(name)}`]);
+      const acknowledged = await wreck({ folder, servers }, commands, (name) => [`--wal-dir=${walDirOf(name)}`]);
       for (const name of ["m2", "m3"])
-        for (const path of [join(folder, name), logOf(name)]) spawnSync("chown", ["-R", `${ssh.uid}`, path]);
-      // Only the log of m1 and the database of m2 are left.
+        for (const path of [join(folder, name), walDirOf(name)]) spawnSync("chown", ["-R", `${ssh.uid}`, path]);
+      // Only the WAL of m1 and the database of m2 remain.
       rmSync(join(folder, "m1", "member", "snap", "db"));
       rmSync(join(folder, "m3"), { recursive: true });
-      rmSync(logOf("m3"), { recursive: true });
+      rmSync(walDirOf("m3"), { recursive: true });
 
       const recover = (...args: string[]): Report => {
         const from = [join(folder, "m1"), `node2:${join(folder, "m2")}`].flatMap((path) => ["--from", path]);
-        const logs = ["m1", "m2"].flatMap((name) => ["--wal-dir", logOf(name)]);
-        const all = ["recover", "-w", "json", ...from, ...logs, "--ssh", ssh.command, ...args];
+        const walFlags = ["m1", "m2"].flatMap((name) => ["--wal-dir", walDirOf(name)]);
+        const all = ["recover", "-w", "json", ...from, ...walFlags, "--ssh", ssh.command, ...args];
         const { code, stdout, stderr } = runToEnd(program("quorate"), all);
         expect(code, stderr).toBe(0);
         return JSON.parse(stdout) as Report;
@@ -57,27 +57,30 @@ describe.skipIf(missing !== undefined)(
       expect(newMembers.map(({ copy }) => copy === undefined)).toEqual([true, false, false]);
 
       expect(newMembers[1].copy).toContain(`node2:${join(folder, "m2")}`);
-      const sent = runToEnd("sh", ["-c", newMembers[1].copy!], { env: { PATH: pathWithOurs() } });
+      const sent = runToEnd("sh", ["-c", newMembers[1].copy!], { env: { PATH: pathWithQuorate() } });
       expect(sent.code, sent.stderr).toBe(0);
       expect(readdirSync(join(folder, "m2"))).toEqual(["member", expect.stringMatching(/^member.before-/)]);
-      const again = runToEnd("sh", ["-c", newMembers[1].copy!], { env: { PATH: pathWithOurs() } });
-      expect([again.code, again.stderr]).toEqual([1, expect.stringContaining("has already received its new member")]);
+      const repeated = runToEnd("sh", ["-c", newMembers[1].copy!], { env: { PATH: pathWithQuorate() } });
+      expect([repeated.code, repeated.stderr]).toEqual([
+        1,
+        expect.stringContaining("has already received its new member"),
+      ]);
 
-      const places = [undefined, undefined, newMembers[2].dataDir];
+      const dataDirs = [undefined, undefined, newMembers[2].dataDir];
       const started = newMembers.map(({ start }, at) =>
-        startPrinted({ folder, servers }, { start, dataDir: places[at] }, commands[at]),
+        startPrinted({ folder, servers }, { start, dataDir: dataDirs[at] }, commands[at]),
       );
       for (const server of started) expect(await server.becomesReady(), server.lines.join("\n")).toBe(true);
-      const shown = await Promise.all(started.map(({ endpoint }) => readContents(endpoint)));
-      expect(shown[1]).toEqual(shown[0]);
-      expect(shown[2]).toEqual(shown[0]);
-      const found = new Set(shown[0].keys.map((key) => key.split(" ")[0]));
-      expect(answered.filter((key) => !found.has(key))).toEqual([]);
+      const contents = await Promise.all(started.map(({ endpoint }) => readContents(endpoint)));
+      expect(contents[1]).toEqual(contents[0]);
+      expect(contents[2]).toEqual(contents[0]);
+      const found = new Set(contents[0].keys.map((key) => key.split(" ")[0]));
+      expect(acknowledged.filter((key) => !found.has(key))).toEqual([]);
       expect(existsSync(join(folder, "m1", "recovered", "copies.tmp"))).toBe(false);
     });
   },
 );
 
-function pathWithOurs(): string {
+function pathWithQuorate(): string {
   return `${join(program("quorate"), "..")}:${process.env["PATH"]}`;
 }

@@ -1,6 +1,7 @@
 /**
- * `quorate recover` on what `kill -9` under load has left of members of Go's etcd and of ours: Go starts on what it makes, and every
- * member shows the same, with every key that a client has an answer for. Each command is the one that `recover` prints.
+ * `quorate recover` on the directories of a mixed cluster that was killed under load. Upstream etcd starts on the
+ * result, and all members have the same contents, including every acknowledged key. The members are started with the
+ * commands that `recover` prints.
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -31,25 +32,25 @@ function recover(...args: string[]): Report {
 
 describe.each(releases)("%s", (release: Release) => {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "a recovered cluster"), () => {
-    test("begins with one disk of three, and Go's members and ours show the same", async () => {
-      const { etcd: go } = theGoEtcd(release);
-      const answered = await wreck({ folder, servers }, [go, program("etcd"), go]);
+    test("is built from one of three disks, and its upstream and quorate members have the same contents", async () => {
+      const { etcd: upstream } = theGoEtcd(release);
+      const acknowledged = await wreck({ folder, servers }, [upstream, program("etcd"), upstream]);
       for (const lost of ["m2", "m3"]) rmSync(join(folder, lost), { recursive: true });
       const from = ["--from", join(folder, "m1")];
       const { clusterId } = recover(...from);
       const { newMembers } = recover(...from, "--yes", clusterId);
       expect(newMembers.map(({ name }) => name)).toEqual(["m1", "m2", "m3"]);
       const started = newMembers.map((member, at) =>
-        startPrinted({ folder, servers }, member, at === 2 ? program("etcd") : go),
+        startPrinted({ folder, servers }, member, at === 2 ? program("etcd") : upstream),
       );
       for (const server of started) expect(await server.becomesReady(), server.lines.join("\n")).toBe(true);
-      const shown = await Promise.all(started.map(({ endpoint }) => readContents(endpoint)));
-      expect(shown[1]).toEqual(shown[0]);
-      expect(shown[2]).toEqual(shown[0]);
-      const found = new Set(shown[0].keys.map((key) => key.split(" ")[0]));
-      expect(answered.filter((key) => !found.has(key))).toEqual([]);
-      expect(shown[0].revision).toBeGreaterThan(1_000_000_000);
-      expect(shown[0].leases).toEqual({ "7": "3600 s: " });
+      const contents = await Promise.all(started.map(({ endpoint }) => readContents(endpoint)));
+      expect(contents[1]).toEqual(contents[0]);
+      expect(contents[2]).toEqual(contents[0]);
+      const found = new Set(contents[0].keys.map((key) => key.split(" ")[0]));
+      expect(acknowledged.filter((key) => !found.has(key))).toEqual([]);
+      expect(contents[0].revision).toBeGreaterThan(1_000_000_000);
+      expect(contents[0].leases).toEqual({ "7": "3600 s: " });
     });
   });
 });

@@ -1,4 +1,4 @@
-/** Members that must not start say so in etcd's words: the same mistakes, made with our program and with Go's. */
+/** A misconfigured member refuses to start with the same error in quorate and in upstream etcd. */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
@@ -7,7 +7,7 @@ import { eventually, TestCluster } from "../support/cluster.ts";
 import { freePorts, program, ServerProcess } from "../support/process.ts";
 import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "refused starts"), () => {
+describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "startup errors"), () => {
   let cluster: TestCluster;
   let runs = 0;
   beforeAll(async () => {
@@ -15,8 +15,8 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "refused starts"), 
   });
   afterAll(() => cluster.close());
 
-  /** Starts a member that must not start. @returns the error of its last line. */
-  async function refusal(
+  /** Launches a member that must fail to start. @returns the error in its last log line. */
+  async function startupError(
     command: string,
     args: readonly string[],
     ports: { client: number; peer: number },
@@ -27,71 +27,79 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "refused starts"), 
       dataDir: join(cluster.folder, `refused-${++runs}`),
       founding: [],
       args,
-      // Go's verification panics for want of a log when a member that never founded one ends.
+      // Upstream's verification panics on the missing WAL when a member exits before it has bootstrapped.
       env: { ETCD_VERIFY: "" },
     });
     expect(await process.exit()).toBe(1);
     const line = process.lines.findLast((each) => /"level":"fatal"|failed to start/.test(each)) ?? "{}";
     const { error = process.lines.join("\n") } = JSON.parse(line) as { error?: string };
-    // Go prints members in any order.
+    // Upstream prints the members in any order.
     return error.replace(
       /Members:\[(.*)\] Removed/,
-      (_, list: string) => `Members:[${` ${list}`.split(" &").sort().join(" &")}] Removed`,
+      (_, initialCluster: string) => `Members:[${` ${initialCluster}`.split(" &").sort().join(" &")}] Removed`,
     );
   }
 
-  const list = (): string => cluster.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
+  const initialCluster = (): string => cluster.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
   const existing = "--initial-cluster-state=existing";
 
-  const mistakes: Record<string, (own: string) => string[]> = {
+  const mistakes: Record<string, (ownUrl: string) => string[]> = {
     "the name is not in the list": () => ["--name=q", "--initial-cluster=p=http://127.0.0.1:1"],
-    "another URL is advertised": (own) => [
+    "another URL is advertised": (ownUrl) => [
       "--name=q",
       "--initial-cluster=q=http://127.0.0.1:1",
-      `--initial-advertise-peer-urls=${own}`,
+      `--initial-advertise-peer-urls=${ownUrl}`,
     ],
-    "one URL more is advertised": (own) => [
+    "an extra URL is advertised": (ownUrl) => [
       "--name=q",
-      `--initial-cluster=q=${own}`,
-      `--initial-advertise-peer-urls=${own},http://127.0.0.1:1`,
+      `--initial-cluster=q=${ownUrl}`,
+      `--initial-advertise-peer-urls=${ownUrl},http://127.0.0.1:1`,
     ],
-    "one URL more is in the list": (own) => [
+    "the list has an extra URL": (ownUrl) => [
       "--name=q",
-      `--initial-cluster=q=${own},q=http://127.0.0.1:1`,
-      `--initial-advertise-peer-urls=${own}`,
+      `--initial-cluster=q=${ownUrl},q=http://127.0.0.1:1`,
+      `--initial-advertise-peer-urls=${ownUrl}`,
     ],
-    "a URL stands twice": (own) => [
+    "a URL is listed twice": (ownUrl) => [
       "--name=q",
-      `--initial-cluster=q=${own},p=http://127.0.0.1:1,r=http://127.0.0.1:1`,
-      `--initial-advertise-peer-urls=${own}`,
+      `--initial-cluster=q=${ownUrl},p=http://127.0.0.1:1,r=http://127.0.0.1:1`,
+      `--initial-advertise-peer-urls=${ownUrl}`,
     ],
     "a URL has no scheme": () => ["--name=q", "--initial-cluster=q=127.0.0.1"],
     "a URL has no port": () => ["--name=q", "--initial-cluster=q=http://127.0.0.1"],
     "a name has no URL": () => ["--name=q", "--initial-cluster=q"],
-    "nobody to join answers": (own) => ["--name=q", `--initial-cluster=q=${own},p=http://127.0.0.1:1`, existing],
-    "the cluster was not told": (own) => ["--name=q", `--initial-cluster=${list()},q=${own}`, existing],
-    "the list to join lacks the member": () => ["--name=q", `--initial-cluster=${list()}`, existing],
-    "the cluster was told of another URL": (own) => [
+    "no peer of the cluster to join responds": (ownUrl) => [
+      "--name=q",
+      `--initial-cluster=q=${ownUrl},p=http://127.0.0.1:1`,
+      existing,
+    ],
+    "the member was not added to the cluster": (ownUrl) => [
+      "--name=q",
+      `--initial-cluster=${initialCluster()},q=${ownUrl}`,
+      existing,
+    ],
+    "the list to join lacks the member": () => ["--name=q", `--initial-cluster=${initialCluster()}`, existing],
+    "the member was added with another URL": (ownUrl) => [
       "--name=m1",
-      `--initial-cluster=${list().replace(cluster.members[0].peerUrl, own)}`,
+      `--initial-cluster=${initialCluster().replace(cluster.members[0].peerUrl, ownUrl)}`,
       existing,
     ],
   };
 
-  test.each(Object.keys(mistakes))("both refuse, in the same words, when %s", async (mistake) => {
+  test.each(Object.keys(mistakes))("the error is the same when %s", async (mistake) => {
     const [client, peer] = await freePorts(2);
     const args = mistakes[mistake](`http://127.0.0.1:${peer}`);
-    const theirs = await refusal(theGoEtcd("3.6").etcd, args, { client, peer });
-    expect(await refusal(program("etcd"), args, { client, peer })).toBe(theirs);
+    const upstream = await startupError(theGoEtcd("3.6").etcd, args, { client, peer });
+    expect(await startupError(program("etcd"), args, { client, peer })).toBe(upstream);
   });
 
-  test("both refuse to found again what they belonged to", async () => {
+  test("the error is the same when a member that has lost its data bootstraps again", async () => {
     const [first, , third] = cluster.members;
     await third.kill();
-    const args = ["--name=m3", `--initial-cluster=${list()}`];
-    const theirs = await refusal(theGoEtcd("3.6").etcd, args, third.ports);
-    expect(theirs).toContain("has already been bootstrapped");
-    expect(await refusal(program("etcd"), args, third.ports)).toBe(theirs);
+    const args = ["--name=m3", `--initial-cluster=${initialCluster()}`];
+    const upstream = await startupError(theGoEtcd("3.6").etcd, args, third.ports);
+    expect(upstream).toContain("has already been bootstrapped");
+    expect(await startupError(program("etcd"), args, third.ports)).toBe(upstream);
     await eventually("the cluster is as before", async () => {
       const { members } = await withClient(first.endpoint, (each) => each.call(methods.memberList, {}));
       expect(members).toHaveLength(3);

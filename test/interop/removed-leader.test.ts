@@ -7,12 +7,12 @@ import { goEtcd, titleFor } from "./go-etcd.ts";
 import { commandOf } from "./mixed-cluster.ts";
 
 const key = bytes("key");
-const briefly = { timeoutMs: 300 };
+const shortTimeout = { timeoutMs: 300 };
 
 describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "the leader of two members is removed"), () => {
   test.each([
-    ["3.6", "ours"],
-    ["ours", "3.6"],
+    ["3.6", "quorate"],
+    ["quorate", "3.6"],
   ] as const)("%s serves no stale read after %s has acknowledged a write", async (...kinds) => {
     const cluster = await TestCluster.found(kinds.map(commandOf), ["--strict-reconfig-check=false"]);
     const [leader] = cluster.members;
@@ -26,8 +26,8 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "the leader of two 
 
     await cluster.remove(leader);
     await eventually("the last member accepts a write", () =>
-      last.call(methods.put, { key, value: bytes("new") }, briefly),
+      last.call(methods.put, { key, value: bytes("new") }, shortTimeout),
     );
-    await expect(removed.call(methods.range, { key }, briefly)).rejects.toThrow();
+    await expect(removed.call(methods.range, { key }, shortTimeout)).rejects.toThrow();
   });
 });

@@ -1,4 +1,7 @@
-/** What our etcdutl restores, Go's members and ours serve alike, alone and in one cluster. */
+/**
+ * Upstream and quorate members serve the same data from a directory that quorate's etcdutl restored, alone and in one
+ * cluster.
+ */
 import { gunzipSync } from "node:zlib";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -16,7 +19,7 @@ import {
 import { readContents } from "./contents.ts";
 import { goEtcd, releases, theGoEtcd, titleFor } from "./go-etcd.ts";
 
-interface Shown {
+interface MemberState {
   readonly revision: number;
   readonly hashkv: readonly { readonly revision: number; readonly hash?: number }[];
 }
@@ -40,10 +43,10 @@ function unpack(name: string): string {
   return file;
 }
 
-/** What a member showed that Go restored in the same way. */
-function shownBy(name: string, variant: string): Shown {
+/** The recorded state of a member that upstream etcdutl restored with the same flags. */
+function recordedState(name: string, variant: string): MemberState {
   const { restores } = JSON.parse(fixtureText(`snapshots/${name}/expected.json`)) as {
-    restores: { variant: string; members: { shows: Shown }[] }[];
+    restores: { variant: string; members: { shows: MemberState }[] }[];
   };
   return restores.find((restore) => restore.variant === variant)!.members[0].shows;
 }
@@ -53,13 +56,13 @@ function restore(...args: string[]): void {
   expect(code, stderr).toBe(0);
 }
 
-async function expectShown(endpoint: string, shown: Shown): Promise<void> {
-  const recorded = shown.hashkv.filter(({ revision, hash }) => revision > 0 && hash !== undefined);
+async function expectState(endpoint: string, expected: MemberState): Promise<void> {
+  const recorded = expected.hashkv.filter(({ revision, hash }) => revision > 0 && hash !== undefined);
   const { revision, hashes } = await readContents(
     endpoint,
     recorded.map((each) => each.revision),
   );
-  expect(revision).toBe(shown.revision);
+  expect(revision).toBe(expected.revision);
   expect(hashes).toEqual(Object.fromEntries(recorded.map((each) => [each.revision, each.hash])));
 }
 
@@ -70,18 +73,18 @@ describe.each(releases)("%s", (release) => {
       ["with-leases", "named", []],
       ["after-kill", "bump-7", ["--bump-revision=7", "--mark-compacted"]],
       ["compacted-defragmented", "bump-1000", ["--bump-revision=1000", "--mark-compacted"]],
-    ] as const)("%s, %s, serves under Go etcd and then under ours", async (name, variant, flags) => {
+    ] as const)("%s, %s: upstream etcd and then quorate serve the restored data", async (name, variant, flags) => {
       const dataDir = join(folder, "data");
       restore(unpack(name), `--data-dir=${dataDir}`, ...flags);
       for (const command of [theGoEtcd(release).etcd, program("etcd")]) {
         const server = await ServerProcess.start({ command, dataDir });
         servers.push(server);
-        await expectShown(server.endpoint, shownBy(name, variant));
+        await expectState(server.endpoint, recordedState(name, variant));
         await server.stop();
       }
     });
 
-    test("three restored members found one cluster of Go's and ours", async () => {
+    test("three restored members bootstrap one mixed cluster", async () => {
       const file = unpack("with-members");
       const ports = await freePorts(6);
       const peers = [1, 2, 3].map((number) => `m${number}=http://127.0.0.1:${ports[number + 2]}`);
@@ -100,7 +103,7 @@ describe.each(releases)("%s", (release) => {
         servers.push(await ServerProcess.launch({ command, dataDir, args: [`--name=${name}`], ports: member }));
       }
       for (const server of servers) expect(await server.becomesReady(), server.lines.join("\n")).toBe(true);
-      for (const { endpoint } of servers) await expectShown(endpoint, shownBy("with-members", "three"));
+      for (const { endpoint } of servers) await expectState(endpoint, recordedState("with-members", "three"));
     });
   });
 });

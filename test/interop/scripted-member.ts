@@ -1,6 +1,6 @@
 /**
- * A member that is only its voice: our raft core, with its log in memory, on our peer transport. It votes, follows and
- * leads beside a real etcd, but applies nothing except the membership.
+ * A minimal member: quorate's Raft core with an in-memory log, on quorate's peer transport. It votes, follows and leads
+ * in a cluster with upstream etcd, but applies only membership changes.
  */
 import { RawNode } from "../../src/raft/raw-node.ts";
 import { MemoryStorage } from "../../src/raft/memory-storage.ts";
@@ -21,9 +21,9 @@ export interface ScriptedMemberOptions {
   readonly clusterId: bigint;
   readonly serverVersion: string;
   readonly snapshotDirectory: string;
-  /** Long: it leaves the first election to the others. */
+  /** Set it high so that a peer wins the first election. */
   readonly electionTicks: number;
-  /** False: it comes with nothing, and the leader brings it up. */
+  /** False: the member starts empty and gets its state from the leader. */
   readonly bootstraps: boolean;
 }
 
@@ -104,7 +104,7 @@ export class ScriptedMember {
     await this.#listener?.close();
   }
 
-  /** Does something to the core, then what the core asks for. */
+  /** Runs `action` on the Raft node, then schedules Ready processing. */
   act(action: (node: RawNode) => void): void {
     action(this.node);
     this.#schedule();
@@ -120,7 +120,7 @@ export class ScriptedMember {
     try {
       this.node.step(message);
     } catch {
-      return false; // what the core cannot use now
+      return false; // Raft dropped the message
     }
     this.#schedule();
     return true;
@@ -131,11 +131,11 @@ export class ScriptedMember {
     this.#isScheduled = true;
     this.#platform.clock.nextTurn(() => {
       this.#isScheduled = false;
-      while (this.node.hasReady()) this.#work();
+      while (this.node.hasReady()) this.#processReady();
     });
   }
 
-  #work(): void {
+  #processReady(): void {
     const ready = this.node.ready();
     if (ready.snapshot !== undefined && ready.snapshot.metadata.index > 0) this.storage.applySnapshot(ready.snapshot);
     this.storage.append(ready.entries);

@@ -1,7 +1,7 @@
 /**
- * Go's etcdctl, 3.6 and 3.7, and ours, one beside the other on one member of ours: every command in every format, and what goes wrong in
- * every way. Both print the same to both outputs and end with the same code. Nothing here changes what the member holds; commands
- * that do are compared by the recorded sessions (test/etcdctl-transcripts).
+ * Compares quorate's etcdctl with upstream etcdctl 3.6 and 3.7 against one quorate member: every command in every
+ * output format, and many error cases. stdout, stderr and the exit code must be equal. No command here changes the
+ * member's state; the recorded sessions (test/etcdctl-transcripts) cover those that do.
  */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -21,8 +21,8 @@ import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
 
 const formats = ["simple", "json", "fields", "table", "protobuf", "unknown"];
 
-/** Commands that answer in all formats, with and without `--hex`. */
-const printed = [
+/** Commands that run in every output format, with and without `--hex`. */
+const formattedCommands = [
   "get / --prefix",
   "get /a",
   "get none",
@@ -48,8 +48,8 @@ const printed = [
   "version",
 ];
 
-/** One line each; `''` is an empty argument. */
-const single = `
+/** One command per line; `''` is an empty argument. */
+const singleCommands = `
 get /a /z --order=ASCEND --sort-by=CREATE --limit=3
 get /a /z --order=descend --sort-by=VALUE
 get /a /z --order=DESCEND --sort-by=VERSION
@@ -198,8 +198,8 @@ txn extra
   .trim()
   .split("\n");
 
-/** What etcdctl 3.7 has more. */
-const added = `
+/** Flags and commands that etcdctl 3.7 added. */
+const addedIn37 = `
 --auth-jwt-token=x --user=a get /a
 --auth-jwt-token=x --password=a get /a
 --auth-jwt-token= get /a
@@ -242,7 +242,7 @@ const variables: readonly (readonly [line: string, env: Record<string, string>])
   ["get /a", { ETCDCTL_WRITE_OUT: "json" }],
   ["get /a -w json", { ETCDCTL_WRITE_OUT: "json" }],
   ["get /a", { ETCDCTL_UNKNOWN: "1" }],
-  // One at a time: the shell that starts ours hands variables on in an order of its own.
+  // One variable at a time: the shell that launches quorate's etcdctl reorders the environment.
   ["get /", { ETCDCTL_PREFIX: "true" }],
   ["get /", { ETCDCTL_LIMIT: "1" }],
   ["get /a", { ETCDCTL_LIMIT: "x" }],
@@ -260,14 +260,14 @@ interface Comparison {
   readonly input?: string;
 }
 
-/** Processes at a time: most of what one takes is its start. */
-const atOnce = 4;
+/** Concurrent processes; most of their time is spent starting. */
+const concurrency = 4;
 
-/** Members say that they are of the release, as the form of tables follows theirs. */
+/** The member reports the release under test, because the table layout follows the server version. */
 const serverFlags = { "3.6": [], "3.7": ["--quorate-etcd-version=3.7"] };
 
 describe.each(["3.6", "3.7"] as const)("%s", (release) => {
-  const suite = titleFor(release, "its etcdctl beside ours");
+  const suite = titleFor(release, "etcdctl compared with quorate's");
   describe.skipIf(goEtcd(release) === undefined)(suite, { timeout: 4 * patienceMs }, () => compareWith(release));
 });
 
@@ -280,12 +280,12 @@ function compareWith(release: "3.6" | "3.7"): void {
     folder = temporaryFolder();
     mkdirSync(join(folder, "files"));
     member = await ServerProcess.start({ dataDir: join(folder, "data"), args: serverFlags[release] });
-    const ours = (...args: string[]): string => {
+    const etcdctl = (...args: string[]): string => {
       const { code, stdout, stderr } = runToEnd(program("etcdctl"), [`--endpoints=${member.endpoint}`, ...args]);
       expect(code, stderr).toBe(0);
       return stdout;
     };
-    lease = /[0-9a-f]{16}/.exec(ours("lease", "grant", "10000"))![0];
+    lease = /[0-9a-f]{16}/.exec(etcdctl("lease", "grant", "10000"))![0];
     for (const [key, value] of [
       ["/a", "x"],
       ["/b", 'quotes " and \\ <&>'],
@@ -294,15 +294,15 @@ function compareWith(release: "3.6" | "3.7"): void {
       ["/a", "y"],
       ["/e\u0001", "control"],
     ]) {
-      ours("put", key, "--", value);
+      etcdctl("put", key, "--", value);
     }
-    ours("put", "/leased", "1", `--lease=${lease}`);
-    ours("role", "add", "r1");
-    ours("role", "grant-permission", "r1", "readwrite", "/a", "/c");
-    ours("role", "grant-permission", "r1", "read", "/x", "--prefix");
-    ours("role", "add", "r2");
-    ours("user", "add", "u1:pw");
-    ours("user", "grant-role", "u1", "r1");
+    etcdctl("put", "/leased", "1", `--lease=${lease}`);
+    etcdctl("role", "add", "r1");
+    etcdctl("role", "grant-permission", "r1", "readwrite", "/a", "/c");
+    etcdctl("role", "grant-permission", "r1", "read", "/x", "--prefix");
+    etcdctl("role", "add", "r2");
+    etcdctl("user", "add", "u1:pw");
+    etcdctl("user", "grant-role", "u1", "r1");
   });
 
   afterAll(async () => {
@@ -316,16 +316,16 @@ function compareWith(release: "3.6" | "3.7"): void {
   }
 
   async function expectEqual(comparisons: readonly Comparison[]): Promise<void> {
-    const rest = [...comparisons];
+    const remaining = [...comparisons];
     const differing: unknown[] = [];
     const work = async (): Promise<void> => {
-      for (let next = rest.shift(); next !== undefined; next = rest.shift()) {
-        const theirs = await printedBy(theGoEtcd(release).etcdctl, next);
-        const ours = await printedBy(program("etcdctl"), next);
-        if (JSON.stringify(ours) !== JSON.stringify(theirs)) differing.push({ ...next, theirs, ours });
+      for (let next = remaining.shift(); next !== undefined; next = remaining.shift()) {
+        const upstream = await printedBy(theGoEtcd(release).etcdctl, next);
+        const quorate = await printedBy(program("etcdctl"), next);
+        if (JSON.stringify(quorate) !== JSON.stringify(upstream)) differing.push({ ...next, upstream, quorate });
       }
     };
-    await Promise.all(Array.from({ length: atOnce }, work));
+    await Promise.all(Array.from({ length: concurrency }, work));
     expect(differing).toEqual([]);
   }
 
@@ -338,7 +338,7 @@ function compareWith(release: "3.6" | "3.7"): void {
     const [stdout, stderr]: Buffer[][] = [[], []];
     child.stdout.on("data", (chunk: Buffer) => stdout.push(chunk));
     child.stderr.on("data", (chunk: Buffer) => stderr.push(chunk));
-    child.stdin.on("error", () => undefined); // it reads nothing
+    child.stdin.on("error", () => undefined); // the command may not read stdin
     child.stdin.end(input);
     const code = await new Promise<number | null>((resolve) => child.once("close", resolve));
     const text = (chunks: Buffer[]): string => {
@@ -348,7 +348,7 @@ function compareWith(release: "3.6" | "3.7"): void {
     return { code, stdout: text(stdout), stderr: text(stderr) };
   }
 
-  test.each(printed)("%s, in every format", async (line) => {
+  test.each(formattedCommands)("%s, in every format", async (line) => {
     const comparisons = formats.flatMap((format) => [
       { args: [...words(line), "-w", format] },
       { args: [...words(line), "-w", format, "--hex"] },
@@ -356,12 +356,14 @@ function compareWith(release: "3.6" | "3.7"): void {
     await expectEqual(comparisons);
   });
 
-  test("flags, orders, limits, and everything that is refused", () =>
-    expectEqual(single.map((line) => ({ args: words(line) }))));
+  test("flags, sort orders, limits and errors", () =>
+    expectEqual(singleCommands.map((line) => ({ args: words(line) }))));
 
-  test.skipIf(release === "3.6")("what 3.7 has more", () => expectEqual(added.map((line) => ({ args: words(line) }))));
+  test.skipIf(release === "3.6")("the flags and commands added in 3.7", () =>
+    expectEqual(addedIn37.map((line) => ({ args: words(line) }))),
+  );
 
-  test("transactions, right and wrong", () =>
+  test("valid and invalid transactions", () =>
     expectEqual(
       transactions.flatMap((input) => formats.slice(0, 3).map((format) => ({ args: ["txn", "-w", format], input }))),
     ));
@@ -370,7 +372,7 @@ function compareWith(release: "3.6" | "3.7"): void {
     expectEqual(variables.map(([line, env]) => ({ args: line.split(" "), env }))));
 }
 
-/** Times, addresses of connections and what only Go's client logs of itself are not compared. */
+/** Removes timestamps, connection addresses and the log fields that only the Go client writes. */
 function comparable(text: string): string {
   return text
     .replace(newerHelp, "")
@@ -382,7 +384,7 @@ function comparable(text: string): string {
     .replace(/"ttl":\d+|"TTL" : \d+|remaining\(\d+s\)/g, "ttl");
 }
 
-/** Our help is that of 3.6, and the version 3.6's: see docs/reference/compatibility.md. */
+/** quorate's help and version are those of 3.6: see docs/reference/compatibility.md. */
 function withoutHelp(text: string): string {
   return text
     .replace(/^NAME:\n[^]*/, "")

@@ -1,4 +1,4 @@
-/** A snapshot saved from our member by anybody's etcdctl is one that Go's etcdutl accepts, hashes alike and restores. */
+/** Upstream etcdutl accepts and restores a snapshot that either etcdctl saved from quorate, and computes the same hash. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { withClient } from "../support/client.ts";
 import { program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
@@ -32,26 +32,29 @@ function statusOf(etcdutl: string, file: string): Status {
 }
 
 describe.each(releases)("%s", (release) => {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "snapshots of our member"), () => {
-    test.each(["etcdctl of Go", "etcdctl of ours"])("saved by %s", async (who) => {
-      const go = theGoEtcd(release);
+  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "snapshots of a quorate member"), () => {
+    test.each(["upstream etcdctl", "quorate's etcdctl"])("saved by %s", async (tool) => {
+      const upstream = theGoEtcd(release);
       await withClient(server.endpoint, (client) => mixedLoad(client, 1));
       const before = await readContents(server.endpoint);
       const file = `${folder}/snapshot.db`;
-      const etcdctl = who === "etcdctl of Go" ? go.etcdctl : program("etcdctl");
+      const etcdctl = tool === "upstream etcdctl" ? upstream.etcdctl : program("etcdctl");
       const saved = runToEnd(etcdctl, [`--endpoints=${server.endpoint}`, "snapshot", "save", file]);
       expect(saved.code, saved.stderr).toBe(0);
 
-      const status = statusOf(go.etcdutl, file);
+      const status = statusOf(upstream.etcdutl, file);
       expect(status.revision).toBe(before.revision);
-      const ours = statusOf(program("etcdutl"), file);
-      expect({ hash: ours.hash, revision: ours.revision }).toEqual({ hash: status.hash, revision: status.revision });
-      // 3.5 counts revisions there.
-      if (release === "3.6") expect(ours.totalKey).toBe(status.totalKey);
+      const quorateStatus = statusOf(program("etcdutl"), file);
+      expect({ hash: quorateStatus.hash, revision: quorateStatus.revision }).toEqual({
+        hash: status.hash,
+        revision: status.revision,
+      });
+      // In 3.5, `totalKey` counts revisions.
+      if (release === "3.6") expect(quorateStatus.totalKey).toBe(status.totalKey);
 
-      const restored = runToEnd(go.etcdutl, ["snapshot", "restore", file, `--data-dir=${folder}/restored`]);
+      const restored = runToEnd(upstream.etcdutl, ["snapshot", "restore", file, `--data-dir=${folder}/restored`]);
       expect(restored.code, restored.stderr).toBe(0);
-      for (const command of [go.etcd, program("etcd")]) {
+      for (const command of [upstream.etcd, program("etcd")]) {
         await server.stop();
         server = await ServerProcess.start({ command, dataDir: `${folder}/restored` });
         const { hashes, keys, leases } = await readContents(server.endpoint, Object.keys(before.hashes).map(Number));

@@ -1,4 +1,4 @@
-/** `quorate space` asks Go's etcd for what that can tell. */
+/** `quorate space` against upstream etcd, which provides only part of the information. */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { put, withClient } from "../support/client.ts";
@@ -23,7 +23,7 @@ for (const release of releases) {
     const space = (...args: string[]) =>
       runToEnd(program("quorate"), ["space", ...args], { env: { ETCDCTL_ENDPOINTS: server.endpoint } });
 
-    test("an empty member, then one with keys in folders, are described without a warning", async () => {
+    test("reports an empty member, and then keys by prefix, without a warning", async () => {
       expect(space()).toMatchObject({
         code: 0,
         stderr: "",

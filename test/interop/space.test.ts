@@ -1,4 +1,4 @@
-/** What test/cluster/space.long.test.ts does to members of ours, done to Go's etcd: it turns read-only, and stays so. */
+/** The load of test/cluster/space.long.test.ts applied to upstream etcd, which becomes read-only and does not recover. */
 import { describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { AlarmRequest_AlarmAction as AlarmAction } from "../../src/wire/gen/etcdserverpb/rpc.ts";
@@ -10,9 +10,9 @@ import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
 
 const scenario = spaceScenario(30);
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "a quota that fills"), () => {
+describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "an exhausted quota"), () => {
   test(
-    "the compactor is refused, so nobody makes room",
+    "the compactor's write is rejected, so no space is freed",
     { timeout: scenario.seconds * 1_000 + 5 * patienceMs },
     async () => {
       const cluster = await TestCluster.found(
@@ -34,26 +34,26 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "a quota that fills
     },
   );
 
-  test("members of ours make room in the file of Go's, which has raised the alarm", async () => {
+  test("quorate members free space in the database of an upstream member that has raised the alarm", async () => {
     const { etcd } = theGoEtcd("3.6");
-    const quotaOfGo = 4 << 20;
+    const upstreamQuota = 4 << 20;
     const flagsOf = (command: string): string[] =>
-      command === etcd ? [`--quota-backend-bytes=${quotaOfGo}`] : ["--quorate-space-history=1s"];
+      command === etcd ? [`--quota-backend-bytes=${upstreamQuota}`] : ["--quorate-space-history=1s"];
     const cluster = await TestCluster.found([undefined, undefined, etcd], flagsOf);
-    const [ours, , theirs] = cluster.members;
-    const sizeOfGo = (): Promise<number> =>
-      withClient(theirs.endpoint, async (client) => Number((await client.call(methods.status, {})).dbSize));
+    const [quorate, , upstream] = cluster.members;
+    const upstreamDbSize = (): Promise<number> =>
+      withClient(upstream.endpoint, async (client) => Number((await client.call(methods.status, {})).dbSize));
     try {
-      await withClient(ours.endpoint, async (client) => {
+      await withClient(quorate.endpoint, async (client) => {
         const value = new Uint8Array(100_000);
         const fill = async (): Promise<void> => {
           for (;;) await put(client, "key", value);
         };
         await expect(fill()).rejects.toThrow("database space exceeded");
-        expect(await sizeOfGo()).toBeGreaterThan(quotaOfGo * 0.9);
-        await eventually("its file is small again", async () => {
-          const size = await sizeOfGo();
-          if (size > quotaOfGo / 2) throw new Error(`it has ${size} bytes`);
+        expect(await upstreamDbSize()).toBeGreaterThan(upstreamQuota * 0.9);
+        await eventually("the upstream database has shrunk", async () => {
+          const size = await upstreamDbSize();
+          if (size > upstreamQuota / 2) throw new Error(`the database has ${size} bytes`);
         });
       });
     } finally {

@@ -8,11 +8,11 @@ test.skipIf(goEtcd("3.6") === undefined || goEtcd("3.7") === undefined)(
   async () => {
     const [go36, go37] = [theGoEtcd("3.6").etcd, theGoEtcd("3.7").etcd];
     for (const drive of [callEach, useStreams]) {
-      const [as36, of36] = [shown(await spansOf(drive)), shown(await spansOf(drive, go36))];
-      expect(as36.filter(isCall)).toEqual(of36);
-      const as37 = shown(await spansOf(drive, undefined, "--quorate-etcd-version=3.7"));
-      expect(as37).toEqual(shown(await spansOf(drive, go37)));
-      expect(as36.filter((span) => !isCall(span))).toEqual(as37.filter((span) => !isCall(span)));
+      const [quorate36, upstream36] = [shown(await spansOf(drive)), shown(await spansOf(drive, go36))];
+      expect(quorate36.filter(isCall)).toEqual(upstream36);
+      const quorate37 = shown(await spansOf(drive, undefined, "--quorate-etcd-version=3.7"));
+      expect(quorate37).toEqual(shown(await spansOf(drive, go37)));
+      expect(quorate36.filter((span) => !isCall(span))).toEqual(quorate37.filter((span) => !isCall(span)));
     }
     const streamed = shown(await spansOf(streamRange, undefined, "--quorate-etcd-version=3.7"));
     expect(streamed).toEqual(shown(await spansOf(streamRange, go37)));

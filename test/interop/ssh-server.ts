@@ -1,4 +1,4 @@
-/** OpenSSH's server on a port of its own, with keys, users and configuration of its own; nothing of the system's is read. */
+/** An OpenSSH server with its own port, keys, users and configuration. It reads none of the system's. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { chmodSync, chownSync, copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -6,31 +6,31 @@ import { expect } from "vitest";
 import { eventually } from "../support/eventually.ts";
 import { freePorts, peer, runToEnd } from "../support/process.ts";
 
-/** Who logs in. Root could only do so where the system has what sshd wants for it. */
+/** The login user. Root can log in only on systems that are set up for sshd's privilege separation. */
 const uid = process.getuid?.() === 0 ? 65_534 : (process.getuid?.() ?? 0);
 
 export interface SshServer {
-  /** For `--ssh`. Any host name leads to this server. */
+  /** The value for `--ssh`. Every host name resolves to this server. */
   readonly command: string;
   readonly uid: number;
   close(): void;
 }
 
-/** Why there can be none here; undefined when there can. */
+/** The reason why an SSH server cannot run here, or undefined if it can. */
 export function withoutSsh(): string | undefined {
-  if (peer("sshd") === undefined) return "node scripts/fetch-peers.mjs sshd brings it";
+  if (peer("sshd") === undefined) return "node scripts/fetch-peers.mjs sshd installs it";
   try {
     runToEnd("ssh", ["-V"]);
     return undefined;
   } catch {
-    return "there is no ssh";
+    return "ssh is not installed";
   }
 }
 
 export async function startSshServer(folder: string): Promise<SshServer> {
-  const own = join(folder, "ssh");
-  const path = (name: string): string => join(own, name);
-  mkdirSync(own);
+  const sshDir = join(folder, "ssh");
+  const path = (name: string): string => join(sshDir, name);
+  mkdirSync(sshDir);
   chmodSync(folder, 0o711);
   for (const name of ["host", "user"]) {
     const { code, stderr } = runToEnd("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", path(name)]);
@@ -70,13 +70,13 @@ export async function startSshServer(folder: string): Promise<SshServer> {
     env: { PATH: process.env["PATH"], NSS_WRAPPER_PASSWD: path("passwd"), NSS_WRAPPER_GROUP: path("group") },
     stdio: ["ignore", "ignore", "pipe"],
   });
-  const said = linesOf(child);
-  await eventually("sshd listens", () => expect(said.join("")).toContain("Server listening"));
+  const output = linesOf(child);
+  await eventually("sshd listens", () => expect(output.join("")).toContain("Server listening"));
   return { command: `ssh -F ${path("client")}`, uid, close: () => child.kill("SIGKILL") };
 }
 
 function linesOf(child: ChildProcess): string[] {
-  const said: string[] = [];
-  child.stderr?.on("data", (chunk: Buffer) => said.push(chunk.toString()));
-  return said;
+  const output: string[] = [];
+  child.stderr?.on("data", (chunk: Buffer) => output.push(chunk.toString()));
+  return output;
 }

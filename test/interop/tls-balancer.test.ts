@@ -1,6 +1,6 @@
 /**
- * A load balancer that ends TLS on both sides and offers h2 and http/1.1 by ALPN, as haproxy, envoy and nginx do: calls and
- * pages go through it on the same port.
+ * A load balancer that terminates and re-establishes TLS and offers h2 and http/1.1 by ALPN, as haproxy, envoy and
+ * nginx do. gRPC calls and HTTP requests pass through it on the same port.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -13,8 +13,8 @@ import { clientFlags, etcdctl, fetchPage, TlsMember } from "../support/tls-membe
 
 const haproxy = peer("haproxy");
 const missing =
-  certificatesMissing ?? (haproxy === undefined ? "node scripts/fetch-peers.mjs haproxy brings it" : undefined);
-const title = `behind a load balancer that ends TLS${missing === undefined ? "" : ` (skipped: ${missing})`}`;
+  certificatesMissing ?? (haproxy === undefined ? "node scripts/fetch-peers.mjs haproxy installs it" : undefined);
+const title = `behind a load balancer that terminates TLS${missing === undefined ? "" : ` (skipped: ${missing})`}`;
 
 describe.skipIf(missing !== undefined)(title, { timeout: 2 * patienceMs }, () => {
   let folder: string;
@@ -29,8 +29,8 @@ describe.skipIf(missing !== undefined)(title, { timeout: 2 * patienceMs }, () =>
     authority = new CertificateAuthority(folder);
     const names = ["DNS:localhost", "IP:127.0.0.1"];
     const pair = authority.sign("server", { usage: ["serverAuth", "clientAuth"], names });
-    const both = join(folder, "balancer.pem");
-    writeFileSync(both, Buffer.concat([readFileSync(pair.cert), readFileSync(pair.key)]));
+    const bundle = join(folder, "balancer.pem");
+    writeFileSync(bundle, Buffer.concat([readFileSync(pair.cert), readFileSync(pair.key)]));
     member = await TlsMember.start({ folder, flags: [`--cert-file=${pair.cert}`, `--key-file=${pair.key}`] });
     [port] = await freePorts(1);
     const file = join(folder, "haproxy.cfg");
@@ -41,7 +41,7 @@ describe.skipIf(missing !== undefined)(title, { timeout: 2 * patienceMs }, () =>
       "  timeout client 60s",
       "  timeout server 60s",
       "listen etcd",
-      `  bind 127.0.0.1:${port} ssl crt ${both} alpn h2,http/1.1`,
+      `  bind 127.0.0.1:${port} ssl crt ${bundle} alpn h2,http/1.1`,
       `  server m 127.0.0.1:${member.port} ssl verify required ca-file ${authority.cert} alpn h2,http/1.1`,
       "",
     ];
@@ -60,15 +60,15 @@ describe.skipIf(missing !== undefined)(title, { timeout: 2 * patienceMs }, () =>
   });
 
   test.for([
-    ["ours", program("etcdctl")],
-    ["Go's 3.6", peer("etcdctl36")],
+    ["quorate", program("etcdctl")],
+    ["upstream 3.6", peer("etcdctl36")],
   ])("etcdctl, %s", ([, tool], { skip }) => {
     skip(tool === undefined, "upstream etcd is missing");
     expect(etcdctl([...endpoint, "put", "a", "1"], tool)).toMatchObject({ code: 0, stdout: "OK\n" });
     expect(etcdctl([...endpoint, "get", "a"], tool)).toMatchObject({ code: 0, stdout: "a\n1\n" });
   });
 
-  test("the gateway's pages", async () => {
+  test("the JSON gateway and /version", async () => {
     const body = JSON.stringify({ key: Buffer.from("b").toString("base64"), value: "Mg==" });
     expect(await fetchPage({ port, path: "/v3/kv/put", body, authority })).toMatchObject({ status: 200 });
     expect((await fetchPage({ port, path: "/version", authority })).text).toContain('"etcdserver":"3.6.18"');

@@ -11,7 +11,8 @@ describe.skipIf(goEtcd("3.6") === undefined || goEtcd("3.7") === undefined)(titl
   test("after an upgrade, etcd_cluster_version reports 0 for the previous version", () =>
     expectPreviousVersionIsZero(theGoEtcd("3.6").etcd, theGoEtcd("3.7").etcd));
 
-  test("flags, variable and file set gates", () => expectGatesAreSet(theGoEtcd("3.7").etcd));
+  test("feature gates are set by flags, the environment and the configuration file", () =>
+    expectGatesAreSet(theGoEtcd("3.7").etcd));
 
   test("the gRPC proxy rejects RangeStream", () =>
     expectProxyRejectsRangeStream(theGoEtcd("3.7").etcd, theGoEtcd("3.7").etcdctl));

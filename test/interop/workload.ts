@@ -1,4 +1,4 @@
-/** Writes of every kind, the same for the same seed number. */
+/** Deterministic workloads with every kind of write. */
 import type { Client, Fields } from "../../src/client/tools/client.ts";
 import { ClientError } from "../../src/client/client-error.ts";
 import { methods, type Method } from "../../src/client/methods.ts";
@@ -7,21 +7,21 @@ import type { RequestOp, TxnRequest } from "../../src/wire/gen/etcdserverpb/rpc.
 import { bytes, put } from "../support/client.ts";
 import { patienceMs } from "../support/process.ts";
 
-const within = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: patienceMs };
 
-/** Sends one request: a client, or one that is patient. */
+/** A client, or the retrying wrapper that {@link retrying} returns. */
 export type Caller = Pick<Client, "call">;
 
-/** Errors that only say that an earlier attempt was carried out. */
-const wasDone: ReadonlySet<string> = new Set([
+/** Errors that, on a retry, mean that an earlier attempt succeeded. */
+const alreadyApplied: ReadonlySet<string> = new Set([
   reasons.leaseExists.message,
   reasons.leaseNotFound.message,
   reasons.compacted.message,
 ]);
 
 /**
- * Sends a request again when the leader was lost meanwhile, as happens when a machine is busy. Only for writes that may be
- * carried out twice, and whose answer does not matter then.
+ * Retries requests that fail because the leader was lost, as happens on a busy machine. Use it only for writes that may
+ * be applied twice and whose response does not matter after a retry.
  */
 export function patient(client: Client): Caller {
   return {
@@ -29,10 +29,10 @@ export function patient(client: Client): Caller {
       const deadline = performance.now() + patienceMs;
       for (let attempt = 1; ; attempt++) {
         try {
-          return await client.call(method, fields, within);
+          return await client.call(method, fields, callOptions);
         } catch (error) {
           if (!(error instanceof ClientError)) throw error;
-          if (attempt > 1 && wasDone.has(error.description)) return method.response.decode(new Uint8Array(0));
+          if (attempt > 1 && alreadyApplied.has(error.description)) return method.response.decode(new Uint8Array(0));
           if (error.code !== Code.Unavailable || performance.now() > deadline) throw error;
         }
       }
@@ -40,29 +40,29 @@ export function patient(client: Client): Caller {
   };
 }
 
-/** Leases with keys, overwrites, deletes of one key and of ranges, transactions, a revoked lease, and a compaction amid. */
+/** Leases with keys, overwrites, single and range deletes, a transaction, a revoked lease, and a compaction in between. */
 export async function mixedLoad(client: Caller, seed: number): Promise<void> {
-  const at = (index: number): string => `mixed/${seed}/${String(index).padStart(3, "0")}`;
+  const keyAt = (index: number): string => `mixed/${seed}/${String(index).padStart(3, "0")}`;
   const lease = BigInt(0x1000 + seed);
   const revoked = BigInt(0x2000 + seed);
-  await client.call(methods.leaseGrant, { ID: lease, TTL: 3600n }, within);
-  await client.call(methods.leaseGrant, { ID: revoked, TTL: 3600n }, within);
+  await client.call(methods.leaseGrant, { ID: lease, TTL: 3600n }, callOptions);
+  await client.call(methods.leaseGrant, { ID: revoked, TTL: 3600n }, callOptions);
   for (let index = 0; index < 200; index++) {
-    await put(client, at(index % 80), `value ${index}`, index % 7 === 0 ? lease : index % 11 === 0 ? revoked : 0n);
+    await put(client, keyAt(index % 80), `value ${index}`, index % 7 === 0 ? lease : index % 11 === 0 ? revoked : 0n);
   }
-  await client.call(methods.deleteRange, { key: bytes(at(5)) }, within);
-  await client.call(methods.deleteRange, { key: bytes(at(10)), rangeEnd: bytes(at(20)) }, within);
-  const { header } = await client.call(methods.range, { key: bytes(at(0)), countOnly: true }, within);
-  await client.call(methods.leaseRevoke, { ID: revoked }, within);
-  await client.call(methods.txn, transaction(at), within);
-  await client.call(methods.compact, { revision: header?.revision ?? 0n, physical: true }, within);
-  await Promise.all(Array.from({ length: 100 }, (_, index) => put(client, at(index), `again ${index}`)));
-  await client.call(methods.deleteRange, { key: bytes(at(40)), rangeEnd: bytes(at(45)) }, within);
+  await client.call(methods.deleteRange, { key: bytes(keyAt(5)) }, callOptions);
+  await client.call(methods.deleteRange, { key: bytes(keyAt(10)), rangeEnd: bytes(keyAt(20)) }, callOptions);
+  const { header } = await client.call(methods.range, { key: bytes(keyAt(0)), countOnly: true }, callOptions);
+  await client.call(methods.leaseRevoke, { ID: revoked }, callOptions);
+  await client.call(methods.txn, transaction(keyAt), callOptions);
+  await client.call(methods.compact, { revision: header?.revision ?? 0n, physical: true }, callOptions);
+  await Promise.all(Array.from({ length: 100 }, (_, index) => put(client, keyAt(index), `again ${index}`)));
+  await client.call(methods.deleteRange, { key: bytes(keyAt(40)), rangeEnd: bytes(keyAt(45)) }, callOptions);
 }
 
 /** Writes that depend on each other inside one transaction. */
-function transaction(at: (index: number) => string): Partial<TxnRequest> {
-  const key = (index: number): Uint8Array => bytes(at(index));
+function transaction(keyAt: (index: number) => string): Partial<TxnRequest> {
+  const key = (index: number): Uint8Array => bytes(keyAt(index));
   const empty = {
     requestRange: undefined,
     requestPut: undefined,
@@ -88,7 +88,7 @@ function transaction(at: (index: number) => string): Partial<TxnRequest> {
   return { success: [write(1), write(2), nested] };
 }
 
-/** Small puts, `concurrency` at a time: entries for raft snapshots. */
+/** Small puts, `concurrency` at a time, to trigger Raft snapshots. */
 export async function manyPuts(client: Caller, count: number, concurrency = 50): Promise<void> {
   for (let start = 0; start < count; start += concurrency) {
     await Promise.all(
@@ -99,7 +99,7 @@ export async function manyPuts(client: Caller, count: number, concurrency = 50):
   }
 }
 
-/** Values of a megabyte: the log goes over the size of a segment. */
+/** 1 MiB values, to fill more than one WAL segment. */
 export async function largePuts(client: Client, count: number): Promise<void> {
   for (let index = 0; index < count; index++)
     await put(client, `large/${index % 10}`, new Uint8Array(1 << 20).fill(index));

@@ -1,4 +1,4 @@
-/** Members that `kill -9` has ended under load, and what `quorate recover` has made of them. */
+/** Kills a cluster under load, and starts the members that `quorate recover` creates from its directories. */
 import { join } from "node:path";
 import { expect } from "vitest";
 import { methods } from "../../src/client/methods.ts";
@@ -18,17 +18,17 @@ export interface Report {
   readonly newMembers: readonly NewMember[];
 }
 
-/** A folder for their data, and all that are to be killed in the end. */
+/** The parent of the data directories, and the servers that the test must kill when it ends. */
 export interface Scene {
   readonly folder: string;
   readonly servers: ServerProcess[];
 }
 
 /**
- * Three members under load until they are killed.
+ * Starts three members and kills them under load.
  *
- * @param flagsOf - more flags of a member.
- * @returns the keys that were answered.
+ * @param flagsOf - additional flags of a member.
+ * @returns the acknowledged keys.
  */
 export async function wreck(
   { folder, servers }: Scene,
@@ -59,24 +59,24 @@ export async function wreck(
   );
   servers.push(...members);
   await Promise.all(members.map((member) => member.becomesReady()));
-  const answered: string[] = [];
+  const acknowledged: string[] = [];
   const writing = withClient(members[0].endpoint, async (client) => {
     await client.call(methods.leaseGrant, { ID: 7n, TTL: 3_600n }, { timeoutMs: patienceMs });
     const work = async (_: unknown, worker: number): Promise<void> => {
       for (let number = 0; ; number++) {
         await put(client, `key-${worker}-${number}`, "stored");
-        answered.push(`key-${worker}-${number}`);
+        acknowledged.push(`key-${worker}-${number}`);
       }
     };
     await Promise.all(Array.from({ length: 10 }, work));
   }).catch(() => undefined);
-  await eventually("a thousand writes are answered", () => expect(answered.length).toBeGreaterThan(1_000));
+  await eventually("1,000 writes are acknowledged", () => expect(acknowledged.length).toBeGreaterThan(1_000));
   await Promise.all(members.map((member) => member.kill()));
   await writing;
-  return answered;
+  return acknowledged;
 }
 
-/** Runs what was printed, with another etcd, and at another place when `dataDir` names one. */
+/** Runs the start command that `recover` printed, with `command` as the binary and, if given, another `dataDir`. */
 export function startPrinted(
   { servers }: Scene,
   { start, dataDir }: Pick<NewMember, "start"> & { readonly dataDir?: string | undefined },

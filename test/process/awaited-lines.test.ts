@@ -1,4 +1,4 @@
-/** Lines that etcd's own test suites wait for, at the moments at which they wait. */
+/** Log lines that upstream's test suites wait for are written at the moments when those suites expect them. */
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -13,7 +13,7 @@ beforeEach(() => {
 
 afterEach(() => removeFolder(folder));
 
-test("a database that is older than the snapshot beside it is refused with etcd's reason", async () => {
+test("a database older than the newest snapshot is rejected with etcd's message", async () => {
   const dataDir = join(folder, "data");
   const database = join(dataDir, "member", "snap", "db");
   const first = await ServerProcess.start({ dataDir });
@@ -34,7 +34,7 @@ test("a database that is older than the snapshot beside it is refused with etcd'
   expect(text).toContain("failed to find database snapshot file (snap: snapshot file doesn't exist)");
 });
 
-test("a gRPC proxy names the endpoints that it has found", async () => {
+test("a gRPC proxy logs the endpoints that it has discovered", async () => {
   const [client, other, port] = await freePorts(3);
   const urls = `http://127.0.0.1:${client},http://127.0.0.1:${other}`;
   const args = [`--listen-client-urls=${urls}`, `--advertise-client-urls=${urls}`];

@@ -1,5 +1,6 @@
 /**
- * Our engine and the real bbolt take turns on one file. Needs Go and its module proxy (or a filled module cache):
+ * quorate's storage engine and upstream bbolt alternately write to one file. Needs Go and its module proxy (or a filled
+ * module cache):
  *
  *     npm run test:interop -- test/interop/bbolt
  */
@@ -58,7 +59,7 @@ function dump(path: string): string {
   return lines.map((line) => `${line}\n`).join("");
 }
 
-/** A small generator of its own, so that a seed replays a failure. */
+/** A seeded xorshift generator, so that a seed reproduces a failure. */
 function generator(seed: number): (limit: number) => number {
   let state = seed >>> 0 || 1;
   return (limit) => {
@@ -110,13 +111,13 @@ async function writeRandomly(path: string, seed: number, storeFreelist: boolean)
 }
 
 test.skipIf(!hasGo).each([1, 2, 3, 4, 5, 6])(
-  "bbolt and we take turns on one file and see the same (seed %i)",
+  "bbolt and quorate alternately write to one file and read the same contents (seed %i)",
   async (seed) => {
     const path = join(directory, `turns-${seed}`);
     for (let round = 0; round < 8; round++) {
-      const mine = (seed + round) % 2 === 0;
+      const isQuorateRound = (seed + round) % 2 === 0;
       const stored = (seed + round) % 3 === 0;
-      if (mine) await writeRandomly(path, seed * 100 + round, stored);
+      if (isQuorateRound) await writeRandomly(path, seed * 100 + round, stored);
       else run(stored ? "write-sync" : "write", path, String(seed * 100 + round), "20");
       expect(run("check", path)).toBe("");
       const db = BoltDb.open(disk, path, { readOnly: true });
@@ -134,17 +135,17 @@ function txidsOf(file: Uint8Array): bigint[] {
   return metaPages.map((position) => Buffer.from(file.buffer).readBigUInt64LE(position + 16 + 48));
 }
 
-/** As if the newest meta could not be read: the older one counts. */
+/** A copy of the file with its newest meta page invalidated, so that the older meta page applies. */
 function withoutNewestMeta(file: Uint8Array): Uint8Array {
   const [first, second] = txidsOf(file);
-  const damaged = new Uint8Array(file);
+  const corrupt = new Uint8Array(file);
   const position = metaPages[first > second ? 0 : 1];
-  damaged.fill(0, position + 16, position + 80);
-  return damaged;
+  corrupt.fill(0, position + 16, position + 80);
+  return corrupt;
 }
 
 test.skipIf(!hasGo).each([false, true])(
-  "a file that we shrink is sound for bbolt at every sync and cut, and bbolt writes on (free list stored: %s)",
+  "bbolt accepts a shrinking file after every fsync and truncation, and can write to it (free list stored: %s)",
   async (storeFreelist) => {
     const path = join(directory, `shrunk-${storeFreelist}`);
     const write = storeFreelist ? "write-sync" : "write";
@@ -155,7 +156,7 @@ test.skipIf(!hasGo).each([false, true])(
     const tx = db.begin(true);
     for (const name of ["bucket0", "bucket1", "bucket2"]) {
       const bucket = tx.bucket(Buffer.from(name))!;
-      // Pages of buckets in buckets are not moved; etcd has none.
+      // Pages of nested buckets are not moved; etcd has no nested buckets.
       bucket.deleteBucket(Buffer.from("zz-nested"));
       for (let key = 0; key < 1500; key++) bucket.delete(Buffer.from(`key-${String(key).padStart(6, "0")}`));
     }
@@ -163,27 +164,27 @@ test.skipIf(!hasGo).each([false, true])(
 
     const pages = db.meta.highWater;
     const file = recorded.file("db");
-    const moments: Uint8Array[] = [];
-    const keep = (): void => void moments.push(new Uint8Array(file.contents));
+    const images: Uint8Array[] = [];
+    const captureImage = (): void => void images.push(new Uint8Array(file.contents));
     const sync = file.syncSync.bind(file);
     file.syncSync = () => {
       sync();
-      keep();
+      captureImage();
     };
     for (let step = 0; step < 8; step++) {
       await shrinkStep(db, 60);
-      keep();
-      // The older meta is whole from the end of a commit until the next one writes pages, as with bbolt.
-      moments.push(withoutNewestMeta(file.contents));
+      captureImage();
+      // As in bbolt, the older meta page is valid from the end of a commit until the next commit writes pages.
+      images.push(withoutNewestMeta(file.contents));
     }
     expect(db.meta.highWater).toBeLessThan(pages * 0.8);
     expect(file.size()).toBe(db.meta.highWater * 4096);
     db.close();
-    for (const [index, contents] of moments.entries()) {
+    for (const [index, contents] of images.entries()) {
       writeFileSync(path, contents);
-      expect(run("check", path), `moment ${index}`).toBe("");
+      expect(run("check", path), `image ${index}`).toBe("");
     }
-    expect(moments).toHaveLength(8 * 4);
+    expect(images).toHaveLength(8 * 4);
 
     writeFileSync(path, file.contents);
     run(write, path, "8", "20");

@@ -1,5 +1,6 @@
 /**
- * What etcd makes of the broken logs that our own tests compare with. Needs Go and its module proxy (or a filled module cache):
+ * Checks the recorded outcomes of opening corrupt WALs, which the unit tests use as their reference, against upstream
+ * etcd. Needs Go and its module proxy (or a filled module cache):
  *
  *     npm run test:interop -- test/interop/go-wal
  */
@@ -34,7 +35,7 @@ beforeAll(() => {
 afterAll(() => removeDirectory(directory));
 
 test.skipIf(!hasGo)(
-  "etcd reads, repairs and refuses broken logs as it is written down",
+  "etcd reads, repairs and rejects corrupt WALs as recorded",
   () => {
     const recorded = readFileSync(recordedPath, "utf8")
       .split("\n")
@@ -45,8 +46,8 @@ test.skipIf(!hasGo)(
       writeFileSync(join(log, segmentName(0, 0).name), drawBrokenLog(index + 1));
       return log;
     });
-    const said = execFileSync(join(directory, "open-logs"), logs, { encoding: "utf8" });
-    const outcomes = said.trimEnd().split("\n");
+    const output = execFileSync(join(directory, "open-logs"), logs, { encoding: "utf8" });
+    const outcomes = output.trimEnd().split("\n");
     expect(outcomes.map((outcome, index) => `${index + 1} ${outcome}`)).toEqual(recorded);
   },
   60_000,

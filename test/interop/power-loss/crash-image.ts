@@ -1,4 +1,7 @@
-/** Replays a trace onto the virtual drive, whose power failure drops unsynced sectors and names, and writes the result to disk. */
+/**
+ * Replays a trace onto the virtual drive, whose power failure drops unsynced sectors and directory entries, and writes
+ * the result to disk.
+ */
 import { closeSync, ftruncateSync, mkdirSync, openSync, readdirSync, readFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { DirectoryInode, FileInode, type Inode, VirtualDrive } from "../../../src/platform/virtual/drive.ts";

@@ -1,6 +1,7 @@
 /**
- * Power failures of the shipped program. Its recorded writes, syncs and renames are cut at many points, unsynced sectors and
- * names are dropped, and quorate and upstream etcd must each start on the result with every acknowledged write.
+ * Power failures of the built server. Its recorded writes, fsyncs and renames are truncated at many points, and
+ * unsynced sectors and directory entries are dropped. quorate and upstream etcd must each start on the result with
+ * every acknowledged write.
  */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, realpathSync } from "node:fs";
@@ -62,13 +63,13 @@ describe.runIf(canRun)(titleFor("3.6", "power loss"), () => {
     });
   }
 
-  /** Starts each program on its own copy of the image. @returns what is wrong. */
-  async function faultsOf(crash: Crash, commands: readonly string[]): Promise<string[]> {
+  /** Starts each program on its own copy of the image. @returns a description of each failure. */
+  async function failuresOf(crash: Crash, commands: readonly string[]): Promise<string[]> {
     const before = events.slice(0, crash.at);
     const drive = replay(before, crash.seed ?? 0, crash.omitted);
     if (crash.seed === undefined) dropUnsynced(drive.root);
     drive.crash();
-    const faults: string[] = [];
+    const failures: string[] = [];
     const states = new Set<string>();
     for (const command of commands) {
       const image = join(folder, "image");
@@ -80,13 +81,15 @@ describe.runIf(canRun)(titleFor("3.6", "power loss"), () => {
         const lost = before.filter((event) => event.kind === "ack" && stored.get(event.key) !== event.revision);
         if (lost.length > 0) throw new Error(`lost ${lost.length} acknowledged writes`);
       } catch (error) {
-        faults.push(`${command} at ${JSON.stringify(crash)}: ${String(error)}`);
+        failures.push(`${command} at ${JSON.stringify(crash)}: ${String(error)}`);
       } finally {
         await server.kill();
         removeFolder(image);
       }
     }
-    return states.size > 1 ? [...faults, `the programs recover different keys at ${JSON.stringify(crash)}`] : faults;
+    return states.size > 1
+      ? [...failures, `the programs recover different keys at ${JSON.stringify(crash)}`]
+      : failures;
   }
 
   test("the trace explains every byte of the data directory", () => {
@@ -102,7 +105,7 @@ describe.runIf(canRun)(titleFor("3.6", "power loss"), () => {
     { phase: "segment cut", renamed: /\.wal$/, samples: 0 },
   ])("during $phase, no acknowledged write is lost", async ({ phase, renamed, samples }) => {
     const random = new SeededRandom(seed);
-    // The most is at risk when a sync has just begun.
+    // The most data is at risk when an fsync has just begun.
     const syncs = after(phase, ({ kind }) => kind === "sync");
     const crashes: Crash[] = Array.from({ length: samples }, () => ({
       at: syncs[random.below(syncs.length)],
@@ -118,9 +121,9 @@ describe.runIf(canRun)(titleFor("3.6", "power loss"), () => {
     if (acks.length > 0) crashes.push({ at: acks[random.below(acks.length)] });
     // Upstream cannot complete an interrupted bootstrap, its own included.
     const commands = phase === "bootstrap" ? [program("etcd")] : [program("etcd"), theGoEtcd("3.6").etcd];
-    const faults: string[] = [];
-    for (const crash of crashes) faults.push(...(await faultsOf(crash, commands)));
-    expect(faults).toEqual([]);
+    const failures: string[] = [];
+    for (const crash of crashes) failures.push(...(await failuresOf(crash, commands)));
+    expect(failures).toEqual([]);
   });
 
   test.each([
@@ -130,7 +133,7 @@ describe.runIf(canRun)(titleFor("3.6", "power loss"), () => {
     { what: "the defragmented copy", omitted: /\/db\.tmp/, phase: "compaction and defragmentation" },
   ])("control: without the syncs of $what, the image fails", async ({ omitted, phase }) => {
     const at = after(phase, ({ kind }) => kind === "ack").at(-1)!;
-    expect(await faultsOf({ at, omitted }, [program("etcd")])).toEqual([
+    expect(await failuresOf({ at, omitted }, [program("etcd")])).toEqual([
       expect.stringMatching(/acknowledged writes|did not start.*"fatal"/s),
     ]);
   });

@@ -14,7 +14,7 @@ export const memberFlags = [
   "--election-timeout=100",
 ];
 
-const within = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: patienceMs };
 const WRITERS = 4;
 /** A WAL segment has 64 MB. */
 const SEGMENT_FILL_MEGABYTES = 64;
@@ -54,8 +54,8 @@ export async function runWorkload(recorder: Recorder, dataDir: string, ports: Po
     await write(client, 320);
     recorder.phase("compaction and defragmentation");
     const maintain = async (): Promise<void> => {
-      await client.call(methods.compact, { revision: BigInt(revision), physical: true }, within);
-      await client.call(methods.defragment, {}, within);
+      await client.call(methods.compact, { revision: BigInt(revision), physical: true }, callOptions);
+      await client.call(methods.defragment, {}, callOptions);
     };
     await Promise.all([maintain(), write(client, 80)]);
     await write(client, 40);
@@ -73,7 +73,7 @@ export async function runWorkload(recorder: Recorder, dataDir: string, ports: Po
     const compare = [Compare.create({ key: bytes("absent"), result: Compare_CompareResult.GREATER, version: 0n })];
     const success = [{ requestPut: PutRequest.create({ key: bytes("absent"), value: Buffer.alloc(1 << 20, 1) }) }];
     for (let count = 0; count < SEGMENT_FILL_MEGABYTES; count++)
-      await client.call(methods.txn, { compare, success }, within);
+      await client.call(methods.txn, { compare, success }, callOptions);
     await write(client, 20);
   });
 }
