@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { beforeEach, expect, test } from "vitest";
-import { TestClock } from "../../test/support/memory-connection.ts";
+import { ManualClock } from "../../test/support/manual-clock.ts";
 import { message } from "../../test/support/raw-http2.ts";
 import { type Deadline, DeadlineQueue } from "./deadline-queue.ts";
 import { MessageReader } from "./message-reader.ts";
@@ -123,7 +123,7 @@ test("property: deadlines expire once, not early, at most two steps late; remove
     fc.asyncProperty(
       fc.array(fc.record({ afterMs: fc.integer({ min: 1, max: 30_000 }), removed: fc.boolean() }), { maxLength: 40 }),
       async (entries) => {
-        const clock = new TestClock();
+        const clock = new ManualClock();
         const queue = new DeadlineQueue(clock);
         const start = clock.monotonic();
         const expired: [number, number][] = [];
@@ -139,7 +139,7 @@ test("property: deadlines expire once, not early, at most two steps late; remove
         });
         for (const deadline of deadlines) queue.add(deadline, start);
         for (const [index, { removed }] of entries.entries()) if (removed) queue.remove(deadlines[index]);
-        await clock.advance(31_000);
+        await clock.advanceAsync(31_000);
         const expected = entries.filter(({ removed }) => !removed).map(({ afterMs }) => afterMs);
         expect(expired.map(([afterMs]) => afterMs).toSorted((a, b) => a - b)).toEqual(
           expected.toSorted((a, b) => a - b),

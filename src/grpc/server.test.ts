@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { TestClock, connectionPair } from "../../test/support/memory-connection.ts";
+import { ManualClock } from "../../test/support/manual-clock.ts";
+import { connectionPair } from "../../test/support/memory-connection.ts";
 import { Code } from "../wire/errors.ts";
 import { GrpcClient } from "./client.ts";
 import { GrpcServer, type GrpcServerOptions } from "./server.ts";
@@ -10,7 +11,7 @@ const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
 const text = (data: Uint8Array): string => Buffer.from(data).toString();
 
 function setup(options: Partial<GrpcServerOptions> = {}) {
-  const clock = new TestClock();
+  const clock = new ManualClock();
   const server = new GrpcServer({ clock, ...options });
   const [near, far] = connectionPair(clock);
   const connect = (): GrpcClient => {
@@ -21,7 +22,7 @@ function setup(options: Partial<GrpcServerOptions> = {}) {
 }
 
 /** Runs the clock until the promise settles. */
-async function outcome<T>(clock: TestClock, promise: Promise<T>): Promise<T> {
+async function outcome<T>(clock: ManualClock, promise: Promise<T>): Promise<T> {
   let settled = false;
   const watched = promise.finally(() => {
     settled = true;
@@ -146,9 +147,9 @@ test("a deadline cancels the handler and answers DeadlineExceeded; a late answer
   const client = connect();
   const call = client.unary("/t.S/Slow", bytes(""), { metadata: { "grpc-timeout": "500m" } });
   call.catch(() => undefined);
-  await clock.advance(499);
+  await clock.advanceAsync(499);
   expect(cancelled).toBe(0);
-  await clock.advance(40);
+  await clock.advanceAsync(40);
   expect(cancelled).toBe(1);
   await expect(call).rejects.toMatchObject({ code: Code.DeadlineExceeded, message: "context deadline exceeded" });
   late?.();
@@ -378,7 +379,7 @@ test("drain lets running calls finish, refuses new connections, and resolves", a
   expect(drained).toBe(false);
   answer?.();
   expect(text(await outcome(clock, call))).toBe("done");
-  await clock.advance(1000);
+  await clock.advanceAsync(1000);
   expect(drained).toBe(true);
   const [near, far] = connectionPair(clock);
   server.handleConnection(far);
@@ -390,10 +391,10 @@ test("a connection that stays silent is pinged, and closed when it does not answ
   const { clock, server, near, connect } = setup({ keepaliveIntervalMs: 10_000, keepaliveTimeoutMs: 5000 });
   server.unary("/t.S/Echo", (call) => call.respond(bytes("")));
   connect();
-  await clock.advance(60_000);
+  await clock.advanceAsync(60_000);
   expect(server.connectionCount).toBe(1); // the client answers pings
   near.stalled = true;
-  await clock.advance(20_000);
+  await clock.advanceAsync(20_000);
   expect(server.connectionCount).toBe(0);
 });
 

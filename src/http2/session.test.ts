@@ -82,7 +82,7 @@ test.each<[string, ErrorCode, (peer: RawPeer) => Uint8Array[]]>([
   const peer = new RawPeer();
   const said = await peer.open(...frames(peer));
   expect(goAwayCode(said)).toBe(code);
-  await peer.clock.advance(2000);
+  await peer.clock.advanceAsync(2000);
   expect(peer.server.connectionCount).toBe(0);
 });
 
@@ -285,7 +285,7 @@ test.each<[string, (peer: RawPeer) => Uint8Array[]]>([
   });
   const said = await peer.open(...frames(peer));
   expect(goAwayCode(said)).toBe(calm);
-  await peer.clock.advance(2000);
+  await peer.clock.advanceAsync(2000);
   expect(peer.server.connectionCount).toBe(0);
 });
 
@@ -341,7 +341,7 @@ test("above the limit on open streams, the connection with the most loses some",
   near.write(Buffer.concat([preface, settings(), ...many(200, (n) => encoder.headers(2 * n + 1))]));
   await peer.clock.settle();
   expect(peer.server.connectionCount).toBe(2);
-  await peer.clock.advance(3000);
+  await peer.clock.advanceAsync(3000);
   const ended = parseFrames(far.takeWritten()).filter(({ type }) => type === headers);
   // 300,000 bytes are enough for 146 of the 201 streams.
   expect(ended.map(({ id }) => id)).toEqual(Array.from({ length: 55 }, (_, n) => 399 - 2 * n));
@@ -385,7 +385,7 @@ test("HPACK bombs end the connection even if only 20 are decoded per second", as
   // Index 62 is the newest entry of the table.
   const bomb = new Uint8Array(16_000).fill(0x80 | 62);
   for (let id = 3; id < 200 && goAwayCode(said) === undefined; id += 2) {
-    await peer.clock.advance(50);
+    await peer.clock.advanceAsync(50);
     said.push(...(await peer.say(frame(headers, 4, id, bomb))));
   }
   expect(goAwayCode(said)).toBe(calm);
@@ -393,14 +393,14 @@ test("HPACK bombs end the connection even if only 20 are decoded per second", as
 
 test("a client that sends no preface, or stops inside a frame or header block, is dropped", async () => {
   const silent = new RawPeer();
-  await silent.clock.advance(25_000);
+  await silent.clock.advanceAsync(25_000);
   expect(goAwayCode(silent.heard())).toBe(ErrorCode.settingsTimeout);
   for (const half of [(p: RawPeer) => p.headers(1).subarray(0, 20), (p: RawPeer) => p.headers(1, "/t.S/Hang", 0)]) {
     const peer = new RawPeer();
     await peer.open(half(peer));
-    await peer.clock.advance(50_000);
+    await peer.clock.advanceAsync(50_000);
     expect(peer.server.connectionCount).toBe(1);
-    await peer.clock.advance(15_000);
+    await peer.clock.advanceAsync(15_000);
     expect(goAwayCode(peer.heard())).toBe(calm);
   }
 });
@@ -416,7 +416,7 @@ test("a client that does not read costs bounded memory: new streams are refused,
   expect(peer.far.waitingBytes).toBeLessThan(2_000_000);
   const refused = peer.server.methods.find(({ method }) => method === "Big")!;
   expect(refused.started).toBeLessThan(10);
-  await peer.clock.advance(40_000);
+  await peer.clock.advanceAsync(40_000);
   expect(peer.server.connectionCount).toBe(0);
 });
 
@@ -436,9 +436,9 @@ test("a request that begins and does not arrive in time is answered DeadlineExce
   const peer = new RawPeer();
   const block = peer.headerBlock(requestFields("/t.S/Echo", ["grpc-timeout", "100m"]));
   await peer.open(frame(headers, 4, 1, block), frame(data, 0, 1, [0, 0, 0, 0, 9, 1]));
-  await peer.clock.advance(90);
+  await peer.clock.advanceAsync(90);
   expect(peer.heard()).toEqual([]);
-  await peer.clock.advance(50);
+  await peer.clock.advanceAsync(50);
   const said = peer.heard();
   expect(said.map(({ type, id }) => [type, id])).toEqual([
     [headers, 1],
@@ -454,7 +454,7 @@ test("incomplete requests are bounded: their streams are evicted, not their conn
     ...many(50, (n) => Buffer.concat([peer.headers(2 * n + 1), frame(data, 0, 2 * n + 1, [...prefix, 1, 2, 3])])),
   );
   expect(peer.server.budget.bytes).toBeLessThanOrEqual(300_000);
-  await peer.clock.advance(1100);
+  await peer.clock.advanceAsync(1100);
   expect(peer.server.budget.bytes).toBeLessThanOrEqual(150_000);
   expect(peer.server.budget.evictions.memory).toBeLessThan(50);
   expect(goAwayCode([...said, ...peer.heard()])).toBeUndefined();
@@ -482,7 +482,7 @@ test("pings that come too soon end with too_many_pings; answers in between forgi
   const patient = new RawPeer();
   await patient.open(patient.headers(1));
   for (let n = 0; n < 10; n++) {
-    await patient.clock.advance(5001);
+    await patient.clock.advanceAsync(5001);
     expect(goAwayCode(await patient.say(frame(ping, 0, 0, eight)))).toBeUndefined();
   }
 });
@@ -510,9 +510,9 @@ test("a unary call that sends only its headers ends at its deadline", async () =
   const peer = new RawPeer();
   const block = peer.headerBlock(requestFields("/t.S/Echo", ["grpc-timeout", "100m"]));
   await peer.open(frame(headers, Flag.endHeaders, 1, block));
-  await peer.clock.advance(99);
+  await peer.clock.advanceAsync(99);
   expect(peer.heard()).toEqual([]);
-  await peer.clock.advance(50);
+  await peer.clock.advanceAsync(50);
   expect(resetCodes(peer.heard(), 1)).toEqual([ErrorCode.noError]);
   expect(peer.server.methods[0].handled[Code.DeadlineExceeded]).toBe(1);
 });
@@ -526,14 +526,14 @@ test("one response above the budget is delivered to a client that reads, but not
   const { handled } = peer.server.route("/t.S/Big")!.stats;
   await peer.open(frame(windowUpdate, 0, 0, uint32(1 << 30)), ...ask(1), ...ask(3));
   for (let count = 0; count < 10; count++) {
-    await peer.clock.advance(500);
+    await peer.clock.advanceAsync(500);
     await peer.say(frame(windowUpdate, 0, 1, uint32(100_000)));
   }
   expect([handled[Code.OK], handled[Code.Unavailable], peer.server.budget.bytes]).toEqual([1, 1, 0]);
   // This response is never read.
   await peer.say(...ask(5));
-  await peer.clock.advance(500);
+  await peer.clock.advanceAsync(500);
   expect(handled[Code.Unavailable]).toBe(1);
-  await peer.clock.advance(1000);
+  await peer.clock.advanceAsync(1000);
   expect([handled[Code.Unavailable], peer.server.budget.bytes]).toEqual([2, 0]);
 });

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { TestClock, connectionPair } from "../../test/support/memory-connection.ts";
+import { ManualClock } from "../../test/support/manual-clock.ts";
+import { connectionPair } from "../../test/support/memory-connection.ts";
 import { preface } from "../../test/support/raw-http2.ts";
 import { sniffConnection, sniffProtocol } from "./sniff.ts";
 
@@ -13,7 +14,7 @@ test("the protocol is told from the first bytes, as early as they can tell", () 
 });
 
 function sniffing(pieceBytes: number) {
-  const clock = new TestClock();
+  const clock = new ManualClock();
   const [near, far] = connectionPair(clock);
   near.pieceBytes = pieceBytes;
   const seen: string[] = [];
@@ -50,9 +51,9 @@ test("whatever the pieces, the new owner gets every byte once", async () => {
 test("a connection that stays undecided is closed", async () => {
   const { clock, near, far, seen } = sniffing(100);
   near.write(Buffer.from("PRI"));
-  await clock.advance(19_000);
+  await clock.advanceAsync(19_000);
   expect(far.destroyed).toBe(false);
-  await clock.advance(2000);
+  await clock.advanceAsync(2000);
   expect(far.destroyed).toBe(true);
   expect(seen).toEqual([]);
 });

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { connectionPair, TestClock } from "../../test/support/memory-connection.ts";
+import { ManualClock } from "../../test/support/manual-clock.ts";
+import { connectionPair } from "../../test/support/memory-connection.ts";
 import { Url } from "../base/url.ts";
 import { addressOf } from "../http1/client.ts";
 import { NetworkError } from "../platform/network.ts";
@@ -8,7 +9,7 @@ import { handshakeRetryMs } from "./limits.ts";
 
 /** Three concurrent dials to one peer. */
 function dialThrice() {
-  const clock = new TestClock();
+  const clock = new ManualClock();
   const pacer = new DialPacer(clock);
   const attempts: { succeed(): void; fail(code: string): void }[] = [];
   const outcomes: string[] = [];
@@ -52,7 +53,7 @@ test.each([
   expect(outcomes).toEqual([code, code, code]);
   dial();
   expect(attempts).toHaveLength(count);
-  await clock.advance(handshakeRetryMs);
+  await clock.advanceAsync(handshakeRetryMs);
   expect(attempts).toHaveLength(2);
 });
 
@@ -60,13 +61,13 @@ test("a hanging attempt delays the same peer by one interval, and other peers no
   const { clock, attempts, dial } = dialThrice();
   dial("https://c:2380");
   expect(attempts).toHaveLength(2);
-  await clock.advance(handshakeRetryMs);
+  await clock.advanceAsync(handshakeRetryMs);
   expect(attempts).toHaveLength(3);
 });
 
 test("stop() rejects waiting dials", async () => {
   const { clock, pacer, attempts, outcomes } = dialThrice();
   pacer.stop();
-  await clock.advance(handshakeRetryMs);
+  await clock.advanceAsync(handshakeRetryMs);
   expect([attempts.length, outcomes]).toEqual([1, ["stopped", "stopped"]]);
 });

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { TestClock } from "../../test/support/memory-connection.ts";
+import { ManualClock } from "../../test/support/manual-clock.ts";
 import { MemoryNetwork } from "../../test/support/memory-network.ts";
 import { localMember, TestPeer } from "../../test/support/peer-cluster.ts";
 import { testPlatform } from "../../test/support/member.ts";
@@ -15,12 +15,12 @@ import type { LocalMember, SnapshotImage } from "./types.ts";
 
 const real = testPlatform();
 let folder: string;
-let clock: TestClock;
+let clock: ManualClock;
 let network: MemoryNetwork;
 
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), "quorate-peer-"));
-  clock = new TestClock();
+  clock = new ManualClock();
   network = new MemoryNetwork(clock);
 });
 
@@ -52,7 +52,7 @@ async function pair(): Promise<[TestPeer, TestPeer]> {
   const b = await start("b", idB);
   a.transport.addPeer(idB, [urlOf("b")]);
   b.transport.addPeer(idA, [urlOf("a")]);
-  await clock.advance(250);
+  await clock.advanceAsync(250);
   return [a, b];
 }
 
@@ -102,7 +102,7 @@ test("both sides are active once connected, and idle streams stay so", async () 
   const [a, b] = await pair();
   const since = a.transport.activeSince(idB);
   expect(since).toBeTypeOf("number");
-  await clock.advance(60_000);
+  await clock.advanceAsync(60_000);
   expect(a.transport.activeSince(idB)).toBe(since);
   expect(b.transport.activePeers()).toBe(1);
   expect(a.unreachable).toEqual([]);
@@ -113,27 +113,27 @@ test("without streams messages are posted, and the streams take over when they a
   const b = await start("b", idB);
   a.transport.addPeer(idB, [urlOf("b")]); // b does not know a yet: a has nobody that dials it
   a.transport.send([message(MessageType.PreVote, idA, idB)]);
-  await clock.advance(100);
+  await clock.advanceAsync(100);
   expect(b.received.map(({ type }) => type)).toEqual([MessageType.PreVote]);
   expect(b.has("added new remote peer")).toBe(true);
   b.transport.send([message(MessageType.PreVoteResp, idB, idA)]); // the remote answers by posting, too
-  await clock.advance(100);
+  await clock.advanceAsync(100);
   expect(a.received.map(({ type }) => type)).toEqual([MessageType.PreVoteResp]);
 });
 
 test("a cut link is noticed on both sides, and dialed again until it heals", async () => {
   const [a, b] = await pair();
   network.cut("a", "b");
-  await clock.advance(500);
+  await clock.advanceAsync(500);
   expect(a.transport.activeSince(idB)).toBeUndefined();
   expect(b.transport.activeSince(idA)).toBeUndefined();
   expect(a.unreachable).toContain(idB);
   const before = network.connects;
-  await clock.advance(1000);
+  await clock.advanceAsync(1000);
   // Two streams of each side at most ten times a second, and a few probes.
   expect(network.connects - before).toBeLessThanOrEqual(2 * 2 * 11 + 4);
   network.heal();
-  await clock.advance(200);
+  await clock.advanceAsync(200);
   expect(a.transport.activeSince(idB)).toBeTypeOf("number");
   a.transport.send([appendFrom(idA, idB, 1, 1)]);
   await clock.settle();
@@ -143,7 +143,7 @@ test("a cut link is noticed on both sides, and dialed again until it heals", asy
 test("a peer that goes silent is given up after five seconds", async () => {
   const [a, b] = await pair();
   network.stallTowards("b");
-  await clock.advance(8000);
+  await clock.advanceAsync(8000);
   expect(b.has("lost TCP streaming connection with remote peer")).toBe(true);
   expect(a.unreachable).toContain(idB);
 });
@@ -155,11 +155,11 @@ test("a peer that accepts and serves only seconds later gets each stream once", 
   const a = await start("a", idA);
   a.transport.addPeer(idB, [urlOf("b")]);
   b.transport.addPeer(idA, [urlOf("a")]);
-  await clock.advance(7000);
+  await clock.advanceAsync(7000);
   // In any order, as its event loop pleases.
   for (const connection of accepted.toReversed()) b.server.handleConnection(connection);
   b.transport.send([message(MessageType.Prop, idB, idA)]);
-  await clock.advance(50);
+  await clock.advanceAsync(50);
   expect(a.received.length).toBe(1);
   expect(a.has("lost TCP streaming connection with remote peer")).toBe(false);
 });
@@ -169,7 +169,7 @@ test("a slow peer costs a bounded queue, is reported, and does not hold up anoth
   const c = await start("c", idC);
   a.transport.addPeer(idC, [urlOf("c")]);
   c.transport.addPeer(idA, [urlOf("a")]);
-  await clock.advance(250);
+  await clock.advanceAsync(250);
   network.stallTowards("b");
   const rounds = streamQueueMax + 2000;
   for (let index = 1; index <= rounds; index++) {
@@ -192,7 +192,7 @@ test("the pipeline drops what it has no room for, and says so", async () => {
   const count = pipelineConcurrency + pipelineQueueMax + 5;
   a.transport.send(Array.from({ length: count }, (_, term) => message(MessageType.Vote, idA, idB, { term })));
   expect(a.unreachable).toEqual([idB, idB, idB, idB, idB]);
-  await clock.advance(100);
+  await clock.advanceAsync(100);
   expect(b.received.length).toBe(count - 5);
 });
 
@@ -200,12 +200,12 @@ test("a removed member is refused with 410 and 403, and told so exactly then", a
   const [a, b] = await pair();
   b.removed.add(idA);
   b.transport.removePeer(idA);
-  await clock.advance(300);
+  await clock.advanceAsync(300);
   expect(a.removedErrors).toBeGreaterThan(0);
   expect(b.has("rejected stream from remote peer because it was removed")).toBe(true);
   const before = a.removedErrors;
   a.transport.send([message(MessageType.Vote, idA, idB)]);
-  await clock.advance(50);
+  await clock.advanceAsync(50);
   expect(a.removedErrors).toBeGreaterThan(before);
   expect(b.received).toEqual([]);
 });
@@ -219,7 +219,7 @@ test("a message to another member is refused", async () => {
   const stranger = await start("d", 0xdn);
   stranger.transport.addPeer(idC, [urlOf("b")]); // believes that c lives where b does
   stranger.transport.send([message(MessageType.Vote, 0xdn, idC)]);
-  await clock.advance(100);
+  await clock.advanceAsync(100);
   expect(b.received.length).toBe(1);
   expect(stranger.removedErrors).toBe(0); // 403 would end it, and it was not removed
   expect(b.has("rejected Raft message to mismatch member")).toBe(true);
@@ -231,7 +231,7 @@ test("another cluster's member is refused with 412, logged once on each side, an
   a.transport.addPeer(idB, [urlOf("b")]);
   b.transport.addPeer(idA, [urlOf("a")]);
   a.transport.send([message(MessageType.Vote, idA, idB)]);
-  await clock.advance(5000);
+  await clock.advanceAsync(5000);
   expect(b.received).toEqual([]);
   expect(a.transport.activePeers()).toBe(0);
   expect(b.lines.filter((line) => line.message === "request cluster ID mismatch").length).toBe(1);
@@ -249,7 +249,7 @@ test("a member whose version does not fit is refused", async () => {
   b.transport.addPeer(0xfn, [urlOf("f")]);
   a.transport.send([message(MessageType.Vote, idA, idB)]);
   future.transport.send([message(MessageType.Vote, 0xfn, idB)]);
-  await clock.advance(300);
+  await clock.advanceAsync(300);
   expect(b.received).toEqual([]);
   const errors = b.lines.filter((line) => line.message === "failed version compatibility check");
   expect(errors.map(({ fields }) => fields["error"])).toEqual([
@@ -263,10 +263,10 @@ test("a peer is found at its second URL, and at a new one", async () => {
   const b = await start("b", idB);
   a.transport.addPeer(idB, [urlOf("nowhere"), urlOf("b")]);
   b.transport.addPeer(idA, [urlOf("gone")]);
-  await clock.advance(500);
+  await clock.advanceAsync(500);
   expect(a.transport.activeSince(idB)).toBeTypeOf("number");
   b.transport.updatePeer(idA, [urlOf("a")]);
-  await clock.advance(500);
+  await clock.advanceAsync(500);
   a.transport.send([appendFrom(idA, idB, 1, 1)]);
   await clock.settle();
   expect(b.received.length).toBe(1);
@@ -276,10 +276,10 @@ test("a member that joined unseen is remembered by its URLs and gets answers", a
   const a = await start("a", idA);
   const b = await start("b", idB);
   a.transport.addPeer(idB, [urlOf("b")]);
-  await clock.advance(100); // a dials b, which does not know a
+  await clock.advanceAsync(100); // a dials b, which does not know a
   expect(b.has("failed to find remote peer in cluster")).toBe(true);
   b.transport.send([message(MessageType.AppResp, idB, idA)]);
-  await clock.advance(100);
+  await clock.advanceAsync(100);
   expect(a.received.map(({ type }) => type)).toEqual([MessageType.AppResp]);
 });
 
@@ -316,7 +316,7 @@ test("stop() closes every connection and every timer", async () => {
   await b.transport.stop();
   a.server.close();
   b.server.close();
-  await clock.advance(20_000);
+  await clock.advanceAsync(20_000);
   expect(network.openConnections()).toBe(0);
   expect(clock.pendingTimers).toBe(0);
 });
@@ -338,7 +338,7 @@ test("stop() ends requests that wait for an answer, and nobody hears of them", a
   await listenSilently("b");
   a.transport.addPeer(idB, [urlOf("b")]);
   a.transport.send([message(MessageType.Vote, idA, idB)]);
-  await clock.advance(20);
+  await clock.advanceAsync(20);
   expect(clock.pendingTimers).toBeGreaterThan(0);
   await a.transport.stop();
   await clock.settle();
@@ -351,7 +351,7 @@ test("a posted message without an answer is given up", async () => {
   await listenSilently("b");
   a.transport.addPeer(idB, [urlOf("b")]);
   a.transport.send([message(MessageType.Vote, idA, idB)]);
-  await clock.advance(pipelineTimeoutMs + 1000);
+  await clock.advanceAsync(pipelineTimeoutMs + 1000);
   expect(a.unreachable).toEqual([idB]);
 });
 
@@ -362,7 +362,7 @@ test.each([
   const a = await start("a", idA);
   await listenSilently("b");
   a.transport.addPeer(idB, [urlOf("b")]);
-  await clock.advance(10);
+  await clock.advanceAsync(10);
   const closed: boolean[] = [];
   let readBytes = 0;
   const image: SnapshotImage = {
@@ -376,9 +376,9 @@ test.each([
     close: (sent) => void closed.push(sent),
   };
   a.transport.sendSnapshot({ ...message(MessageType.Snap, idA, idB), snapshot: createSnapshot() }, image);
-  await clock.advance(waitMs - waitMs / 10);
+  await clock.advanceAsync(waitMs - waitMs / 10);
   expect(closed).toEqual([]);
-  await clock.advance(waitMs / 10 + 5000);
+  await clock.advanceAsync(waitMs / 10 + 5000);
   expect(closed).toEqual([false]);
   expect(a.snapshots).toEqual([{ peerId: idB, ok: false }]);
   expect(readBytes).toBeLessThan(4 << 20); // what nobody takes is not read either
@@ -390,7 +390,7 @@ test("a small snapshot that vanishes in a half-open connection is reported as fa
   a.transport.addPeer(idB, [urlOf("b")]);
   const image: SnapshotImage = { size: 40_960, read: (target) => Promise.resolve(target.length), close() {} };
   a.transport.sendSnapshot({ ...message(MessageType.Snap, idA, idB), snapshot: createSnapshot() }, image);
-  await clock.advance(20_000);
+  await clock.advanceAsync(20_000);
   expect(a.snapshots).toEqual([{ peerId: idB, ok: false }]);
   expect(a.transport.link(idB)?.snapshotError).toContain("timed out");
 });
@@ -407,13 +407,13 @@ test("a peer whose TLS handshakes fail is dialed once a second, and immediately 
   a.transport.addPeer(idB, peerUrls);
   for (let heartbeat = 0; heartbeat < 25; heartbeat++) {
     a.transport.send([message(MessageType.Heartbeat, idA, idB)]);
-    await clock.advance(100);
+    await clock.advanceAsync(100);
   }
   expect(failures).toBe(3);
   isDown = false;
   const b = await start("b", idB, { peerUrls });
   b.transport.addPeer(idA, [urlOf("a")]);
-  await clock.advance(10);
+  await clock.advanceAsync(10);
   expect(a.transport.link(idB)).toMatchObject({ hasInbound: true, hasOutbound: true, dialError: undefined });
 });
 
@@ -423,7 +423,7 @@ test("the pipeline reuses its connection", async () => {
   a.transport.addRemote(idB, [urlOf("b")]);
   for (let count = 0; count < 10; count++) {
     a.transport.send([message(MessageType.HeartbeatResp, idA, idB)]);
-    await clock.advance(100);
+    await clock.advanceAsync(100);
   }
   expect([b.received.length, network.connects]).toEqual([10, 1]);
 });
@@ -440,7 +440,7 @@ test("through any cuts, what arrives was sent, arrives once, and the link heals"
   );
   await fc.assert(
     fc.asyncProperty(steps, fc.integer({ min: 1, max: 200 }), async (plan, pieceBytes) => {
-      clock = new TestClock();
+      clock = new ManualClock();
       network = new MemoryNetwork(clock);
       network.pieceBytes = pieceBytes;
       const [a, b] = await pair();
@@ -452,15 +452,15 @@ test("through any cuts, what arrives was sent, arrives once, and the link heals"
       };
       for (const step of plan) {
         if (step.kind === "send") for (let count = 0; count < step.count; count++) sendOne();
-        else if (step.kind === "wait") await clock.advance(step.ms);
+        else if (step.kind === "wait") await clock.advanceAsync(step.ms);
         else if (step.kind === "cut") network.cut("a", "b");
         else network.heal();
       }
       network.heal();
-      await clock.advance(1000);
+      await clock.advanceAsync(1000);
       const last = index;
       sendOne();
-      await clock.advance(100);
+      await clock.advanceAsync(100);
       const arrived = b.received.map(({ commit }) => commit);
       expect(new Set(arrived).size).toBe(arrived.length);
       expect(arrived).toContain(last);
@@ -499,7 +499,7 @@ test("whatever bytes come to the peer port, it answers or closes, and receives n
         closed: () => (isClosed = true),
       });
       for (const part of parts) connection.write(part);
-      await clock.advance(8000);
+      await clock.advanceAsync(8000);
       expect(isClosed).toBe(true);
     }),
     { numRuns: 200 },
@@ -533,7 +533,7 @@ test.each([
   begin(upload, `POST /raft/snapshot HTTP/1.1\r\nHost: a\r\n${fields}`);
   a.transport.addPeer(idB, [urlOf("b")]);
   for (let second = 0; second < 25; second++) {
-    await clock.advance(1000);
+    await clock.advanceAsync(1000);
     if (second === 15) expect([senders.length, closed.size]).toEqual([2, 0]);
     for (const sender of senders) sender.write(new Uint8Array(rate));
   }
@@ -559,7 +559,7 @@ test("a garbled stream is dropped and dialed again", async () => {
     });
   });
   a.transport.addPeer(idB, [urlOf("b")]);
-  await clock.advance(1000);
+  await clock.advanceAsync(1000);
   expect(dials).toBeGreaterThan(4);
   expect(dials).toBeLessThan(30);
   expect(a.received).toEqual([]);
@@ -580,7 +580,7 @@ test("clocks that differ by more than a second are warned of", async () => {
     });
   });
   a.transport.addPeer(idB, [urlOf("b")]);
-  await clock.advance(6000);
+  await clock.advanceAsync(6000);
   const drift = a.lines.find((line) => line.message === "prober found high clock drift");
   expect(drift?.fields["clock-drift"]).toBe("-1h0m0.5s");
   expect(a.transport.metrics.of(idB).roundTripSeconds.count).toBe(2);
@@ -597,12 +597,12 @@ test("probes reuse their connection, and still notice a peer that accepts no new
   const [a, b] = [await start("a", idA, {}, dial), await start("b", idB)];
   a.transport.addPeer(idB, [urlOf("b")]);
   b.transport.addPeer(idA, [urlOf("a")]);
-  await clock.advance(10_000);
+  await clock.advanceAsync(10_000);
   dials = 0;
-  await clock.advance(40_000);
+  await clock.advanceAsync(40_000);
   expect([dials, a.has("prober detected unhealthy status")]).toEqual([0, false]);
   isRejecting = true;
-  await clock.advance(60_000);
+  await clock.advanceAsync(60_000);
   const warning = a.lines.find((line) => line.message === "prober detected unhealthy status");
   expect(warning?.fields["error"]).toBe("tls: expired certificate");
 });

@@ -23,7 +23,8 @@ import {
   WatchResponse,
 } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { LeaseInternalResponse } from "../../src/wire/gen/leasepb/lease.ts";
-import { connectionPair, TestClock } from "../support/memory-connection.ts";
+import { ManualClock } from "../support/manual-clock.ts";
+import { connectionPair } from "../support/memory-connection.ts";
 import { frame, message, settings } from "../support/raw-http2.ts";
 import { VirtualMachine } from "../support/virtual-machine.ts";
 import { forPeople, kinds, picked, text, withPick, type FuzzTarget } from "./target.ts";
@@ -101,7 +102,7 @@ const grpcClient: FuzzTarget = {
     return [both, away];
   },
   async run(input) {
-    const clock = new TestClock();
+    const clock = new ManualClock();
     const [near, far] = connectionPair(clock);
     const client = new GrpcClient(near, { clock, authority: "test", maxReceiveBytes: 5_000 });
     const outcomes: unknown[] = [];
@@ -117,7 +118,7 @@ const grpcClient: FuzzTarget = {
     far.write(input);
     await clock.settle();
     far.destroy();
-    await clock.advance(60_000);
+    await clock.advanceAsync(60_000);
     if (outcomes.length < 2) throw new TypeError("a call outlives its connection");
     for (const outcome of outcomes) {
       if (outcome instanceof Error && !(outcome instanceof GrpcError)) throw outcome;
@@ -167,7 +168,7 @@ const peerAnswers: FuzzTarget = {
   ],
   async run(input) {
     const [ask, bytes] = picked(questions, input);
-    const clock = new TestClock();
+    const clock = new ManualClock();
     const [near, far] = connectionPair(clock);
     const platform = { ...new VirtualMachine(1).boot(), clock };
     const asked = ask(new PeerClient({ platform, dialTimeoutMs: 1_000, dial: () => Promise.resolve(near) }));
@@ -180,7 +181,7 @@ const peerAnswers: FuzzTarget = {
     far.pieceBytes = 40;
     far.write(bytes);
     far.end();
-    await clock.advance(2_000);
+    await clock.advanceAsync(2_000);
     if (failure === "none") throw new TypeError("the question outlives its time");
     await over;
     if (failure !== undefined) throw failure;

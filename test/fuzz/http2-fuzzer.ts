@@ -78,18 +78,18 @@ export async function fuzzConnection(seed: number): Promise<FuzzOutcome> {
     if (random(20) === 0) peer.far.stalled = !peer.far.stalled;
     const said = utterance(peer, random, next, tame);
     await peer.say(tame ? said : mutate(said, random));
-    if (random(10) === 0) await peer.clock.advance(random(3000));
+    if (random(10) === 0) await peer.clock.advanceAsync(random(3000));
     if (peer.far.waitingBytes > 8_000_000) throw new Error(`seed ${seed}: ${peer.far.waitingBytes} bytes wait`);
   }
   peer.far.flow();
-  await peer.clock.advance(5000);
+  await peer.clock.advanceAsync(5000);
   const alive = peer.server.connectionCount > 0;
   // Long enough for every limit of time: a connection stuck in half a frame is dropped.
-  await peer.clock.advance(130_000);
+  await peer.clock.advanceAsync(130_000);
   peer.near.destroy();
   await peer.clock.settle();
   if (peer.server.connectionCount > 0) throw new Error(`seed ${seed}: the connection outlives its client`);
-  await peer.clock.advance(200_000);
+  await peer.clock.advanceAsync(200_000);
   if (peer.clock.pendingTimers > 0) throw new Error(`seed ${seed}: ${peer.clock.pendingTimers} timers left`);
   let calls = 0;
   for (const { started, handled, method } of peer.server.methods) {

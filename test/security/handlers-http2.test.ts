@@ -81,7 +81,7 @@ test("bodies that are never complete: the stalled ones are evicted, and new requ
     return resetCodes(await peer.say(frame(FrameType.data, 0, id, opening), ...Array<Uint8Array>(192).fill(part)), id);
   };
   for (const id of [1, 3, 5]) expect(await send(id)).toEqual([]);
-  await peer.clock.advance(1200);
+  await peer.clock.advanceAsync(1200);
   const heard = peer.heard();
   expect([1, 3, 5].flatMap((id) => resetCodes(heard, id))).toEqual([ErrorCode.internalError, ErrorCode.internalError]);
   expect(await send(7)).toEqual([]);
@@ -106,7 +106,7 @@ test("a body longer than a request may be is refused before it is complete", asy
   expect(Buffer.concat(data.map(({ payload }) => payload)).toString()).toContain("larger than max");
   expect(data.at(-1)?.flags).toBe(END_STREAM);
   // The rest of it has a second to come, then the stream is gone.
-  await peer.clock.advance(1001);
+  await peer.clock.advanceAsync(1001);
   expect(resetCodes(peer.heard(), 1)).toEqual([ErrorCode.noError]);
 });
 

@@ -4,7 +4,8 @@ import { request } from "node:http";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
-import { TestClock, connectionPair } from "../support/memory-connection.ts";
+import { ManualClock } from "../support/manual-clock.ts";
+import { connectionPair } from "../support/memory-connection.ts";
 import { connect as connectClient, put, withClient } from "../support/client.ts";
 import { patienceMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { Http1Connection } from "../../src/http1/server-connection.ts";
@@ -97,7 +98,7 @@ describe("the peer port", () => {
 });
 
 test("a head for the peer port that drips for ever is cut off (in virtual time)", async () => {
-  const clock = new TestClock();
+  const clock = new ManualClock();
   const [near, far] = connectionPair(clock);
   let isClosed = false;
   const served = new Http1Connection({
@@ -109,7 +110,7 @@ test("a head for the peer port that drips for ever is cut off (in virtual time)"
   served.receive(Buffer.from("GET /version HTTP/1.1\r\nX: "));
   for (let second = 0; second < 60 && !isClosed; second++) {
     near.write(Buffer.from("x"));
-    await clock.advance(1000);
+    await clock.advanceAsync(1000);
   }
   expect(isClosed).toBe(true);
 });

@@ -1,55 +1,33 @@
-/** A clock that stands still until the test moves it; timers fire in order of their time. */
-import type { Clock, Timer } from "../../src/platform/clock.ts";
+/** A virtual clock that starts at 0 and advances only when the test steps it. */
+import { setImmediate } from "node:timers/promises";
+import { VirtualClock } from "../../src/platform/virtual/clock.ts";
+import { Scheduler } from "../../src/platform/virtual/scheduler.ts";
 
-interface Due {
-  atMs: number;
-  readonly periodMs: number | undefined;
-  readonly callback: () => void;
-}
-
-export class ManualClock implements Clock {
-  #nowMs = 0;
-  #due: Due[] = [];
-
-  now(): number {
-    return this.#nowMs;
+export class ManualClock extends VirtualClock {
+  constructor() {
+    super(new Scheduler(), 0);
   }
 
-  monotonic(): number {
-    return this.#nowMs;
+  /** Number of scheduled timers and `nextTurn` callbacks. */
+  get pendingTimers(): number {
+    return this.scheduler.pendingCount;
   }
 
-  setTimer(callback: () => void, delayMs: number): Timer {
-    return this.#add({ atMs: this.#nowMs + delayMs, periodMs: undefined, callback });
-  }
-
-  setTicker(callback: () => void, periodMs: number): Timer {
-    return this.#add({ atMs: this.#nowMs + periodMs, periodMs, callback });
-  }
-
-  nextTurn(callback: () => void): void {
-    this.setTimer(callback, 0);
-  }
-
-  /** Moves time on, running what becomes due on the way. */
+  /** Advances time and runs the callbacks that become due. Promise reactions run only after it returns. */
   advance(ms: number): void {
-    const untilMs = this.#nowMs + ms;
-    for (;;) {
-      const next = this.#due.reduce<Due | undefined>(
-        (soonest, due) => (soonest === undefined || due.atMs < soonest.atMs ? due : soonest),
-        undefined,
-      );
-      if (next === undefined || next.atMs > untilMs) break;
-      this.#nowMs = next.atMs;
-      if (next.periodMs === undefined) this.#due = this.#due.filter((due) => due !== next);
-      else next.atMs += next.periodMs;
-      next.callback();
-    }
-    this.#nowMs = untilMs;
+    const untilMs = this.scheduler.nowMs + ms;
+    while (this.scheduler.stepUntil(untilMs));
   }
 
-  #add(due: Due): Timer {
-    this.#due.push(due);
-    return { cancel: () => (this.#due = this.#due.filter((other) => other !== due)) };
+  /** Like {@link advance}, but drains the microtask queue first and after every callback. */
+  async advanceAsync(ms: number): Promise<void> {
+    const untilMs = this.scheduler.nowMs + ms;
+    do await setImmediate();
+    while (this.scheduler.stepUntil(untilMs));
+  }
+
+  /** Runs every callback and promise reaction that is due without advancing time. */
+  settle(): Promise<void> {
+    return this.advanceAsync(0);
   }
 }

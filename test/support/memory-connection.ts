@@ -1,81 +1,8 @@
-/** Test doubles for the protocol layers: a clock that tests move, and a pair of connections without a network. */
-import type { Clock, Timer } from "../../src/platform/clock.ts";
+/** An in-memory pair of connections for tests of the protocol layers. */
+import type { Clock } from "../../src/platform/clock.ts";
 import type { Address } from "../../src/platform/address.ts";
 import type { Connection, ConnectionHandlers, NetworkError, TlsIdentity } from "../../src/platform/network.ts";
 import { ConnectionStream } from "../../src/platform/virtual/connection-stream.ts";
-
-interface Entry {
-  readonly at: number;
-  readonly order: number;
-  readonly callback: () => void;
-}
-
-/** Time stands still until {@link TestClock.advance}; turns of the loop run by {@link TestClock.settle}. */
-export class TestClock implements Clock {
-  #nowMs = 1000;
-  #order = 0;
-  #timers: Entry[] = [];
-  #turns: (() => void)[] = [];
-
-  now(): number {
-    return Math.floor(this.#nowMs);
-  }
-
-  monotonic(): number {
-    return this.#nowMs;
-  }
-
-  setTimer(callback: () => void, delayMs: number): Timer {
-    const entry = { at: this.#nowMs + delayMs, order: this.#order++, callback };
-    this.#timers.push(entry);
-    return { cancel: () => void (this.#timers = this.#timers.filter((other) => other !== entry)) };
-  }
-
-  setTicker(callback: () => void, periodMs: number): Timer {
-    let timer: Timer;
-    const arm = (): void => {
-      timer = this.setTimer(() => {
-        arm();
-        callback();
-      }, periodMs);
-    };
-    arm();
-    return { cancel: () => timer.cancel() };
-  }
-
-  nextTurn(callback: () => void): void {
-    this.#turns.push(callback);
-  }
-
-  get pendingTimers(): number {
-    return this.#timers.length;
-  }
-
-  /** Runs microtasks and turns until nothing is left to do without time passing. */
-  async settle(): Promise<void> {
-    for (;;) {
-      for (let round = 0; round < 8; round++) await Promise.resolve();
-      const turns = this.#turns;
-      if (turns.length === 0) return;
-      this.#turns = [];
-      for (const turn of turns) turn();
-    }
-  }
-
-  async advance(ms: number): Promise<void> {
-    const until = this.#nowMs + ms;
-    await this.settle();
-    for (;;) {
-      const next = this.#timers.toSorted((a, b) => a.at - b.at || a.order - b.order)[0];
-      if (next === undefined || next.at > until) break;
-      this.#timers = this.#timers.filter((other) => other !== next);
-      this.#nowMs = Math.max(this.#nowMs, next.at);
-      next.callback();
-      await this.settle();
-    }
-    this.#nowMs = until;
-  }
-}
 
 const highWaterBytes = 256 * 1024;
 

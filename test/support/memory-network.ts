@@ -1,7 +1,8 @@
 /** A network without sockets, on a clock that the test moves: named hosts, links that can be cut or stalled. */
 import type { Address } from "../../src/platform/address.ts";
 import { NetworkError, type Connection, type Listener, type Network } from "../../src/platform/network.ts";
-import { connectionPair, type MemoryConnection, type TestClock } from "./memory-connection.ts";
+import type { ManualClock } from "./manual-clock.ts";
+import { connectionPair, type MemoryConnection } from "./memory-connection.ts";
 
 interface Link {
   readonly from: string;
@@ -12,13 +13,13 @@ interface Link {
 export class MemoryNetwork {
   /** Deliveries are cut into pieces of at most this size. */
   pieceBytes = Number.POSITIVE_INFINITY;
-  readonly #clock: TestClock;
+  readonly #clock: ManualClock;
   readonly #listeners = new Map<string, (connection: Connection) => void>();
   readonly #links: Link[] = [];
   readonly #refused = new Set<string>();
   connects = 0;
 
-  constructor(clock: TestClock) {
+  constructor(clock: ManualClock) {
     this.#clock = clock;
   }
 

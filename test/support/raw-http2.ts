@@ -2,7 +2,8 @@
 import { GrpcServer, type GrpcServerOptions } from "../../src/grpc/server.ts";
 import { FrameType, readUint31, readUint32, writeFrameHeader, writeUint32 } from "../../src/http2/frame.ts";
 import { HpackEncoder, type HeaderPair } from "../../src/http2/hpack-encoder.ts";
-import { type MemoryConnection, TestClock, connectionPair } from "./memory-connection.ts";
+import { ManualClock } from "./manual-clock.ts";
+import { type MemoryConnection, connectionPair } from "./memory-connection.ts";
 
 export const preface: Uint8Array = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
 
@@ -73,7 +74,7 @@ export function message(payload: Uint8Array): Uint8Array {
 }
 
 export class RawPeer {
-  readonly clock = new TestClock();
+  readonly clock = new ManualClock();
   readonly server: GrpcServer;
   readonly near: MemoryConnection;
   readonly far: MemoryConnection;

@@ -74,8 +74,21 @@ export class Scheduler {
     await this.runUntil(() => isOver);
   }
 
-  #step(): boolean {
+  /** Number of events that have neither run nor been cancelled. */
+  get pendingCount(): number {
+    return this.#heap.filter((event) => event.callback !== undefined).length;
+  }
+
+  /** Runs the next event if it is due by `limitMs`. Otherwise moves time to `limitMs` and returns false. */
+  stepUntil(limitMs: number): boolean {
+    if (this.#step(limitMs)) return true;
+    this.nowMs = Math.max(this.nowMs, limitMs);
+    return false;
+  }
+
+  #step(limitMs = Infinity): boolean {
     for (;;) {
+      if (this.#heap.length > 0 && this.#heap[0].atMs > limitMs) return false;
       const event = pop(this.#heap);
       if (event === undefined) return false;
       const { callback } = event;

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { testPlatform } from "../../../test/support/member.ts";
-import { TestClock } from "../../../test/support/memory-connection.ts";
+import { ManualClock } from "../../../test/support/manual-clock.ts";
 import { VirtualResolver } from "../../platform/virtual/resolver.ts";
 import { decodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import { memberConfig, type MemberConfig } from "../contract/config.ts";
@@ -49,7 +49,7 @@ async function refusal(changes: Partial<MemberConfig>): Promise<string> {
   const config = { ...three, ...changes };
   try {
     ownMember(config);
-    await checkAdvertised(config, { resolver, clock: new TestClock(), log: testPlatform([]).log });
+    await checkAdvertised(config, { resolver, clock: new ManualClock(), log: testPlatform([]).log });
   } catch (error) {
     if (error instanceof StartError) return error.message;
     throw error;

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { testPlatform } from "../../../test/support/member.ts";
-import { TestClock } from "../../../test/support/memory-connection.ts";
+import { ManualClock } from "../../../test/support/manual-clock.ts";
 import { type VirtualNames, VirtualResolver } from "../../platform/virtual/resolver.ts";
 import { UrlEquality } from "./url-equality.ts";
 
@@ -14,7 +14,7 @@ const names: VirtualNames = {
   services: new Map(),
 };
 
-function equality(clock = new TestClock(), known = names): UrlEquality {
+function equality(clock = new ManualClock(), known = names): UrlEquality {
   return new UrlEquality({ resolver: new VirtualResolver(known), clock, log: testPlatform([]).log });
 }
 
@@ -62,18 +62,18 @@ test.each([
 });
 
 test("a name that is not known is tried again for thirty seconds", async () => {
-  const clock = new TestClock();
+  const clock = new ManualClock();
   const answer = equality(clock).difference(["http://late.example.com:1"], ["http://10.0.0.1:1"]);
-  for (let second = 0; second < 31; second++) await clock.advance(1_000);
+  for (let second = 0; second < 31; second++) await clock.advanceAsync(1_000);
   expect(await answer).toBe('failed to resolve "http://late.example.com:1" (lookup late.example.com: no such host)');
 });
 
 test("a name that becomes known in time is taken", async () => {
-  const clock = new TestClock();
+  const clock = new ManualClock();
   const known = { addresses: new Map<string, readonly string[]>(), services: new Map() };
   const answer = equality(clock, known).difference(["http://late.example.com:1"], ["http://10.0.0.1:1"]);
-  await clock.advance(5_000);
+  await clock.advanceAsync(5_000);
   known.addresses.set("late.example.com", ["10.0.0.1"]);
-  await clock.advance(1_000);
+  await clock.advanceAsync(1_000);
   expect(await answer).toBeUndefined();
 });
