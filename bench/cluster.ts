@@ -6,7 +6,8 @@ import { promisify } from "node:util";
 import type { Client } from "../src/client/tools/client.ts";
 import { methods } from "../src/client/methods.ts";
 import { connect } from "./connect.ts";
-import { type Contender, type Servers, freePorts, type Place, RunningServer, type TlsFiles } from "./servers.ts";
+import { type Contender, type Servers, type Place, RunningServer, type TlsFiles } from "./servers.ts";
+import { freePorts } from "../test/support/process.ts";
 
 /** Longest time until a new leader is waited for. */
 const leaderTimeoutMs = 30_000;

@@ -1,16 +1,16 @@
 /**
- * How long a leader of three is without sending a heartbeat (every 100 ms, and more while reads ask for them) while it
- * does what takes long: a list of 100 MB, a compaction of many revisions, a defragmentation, and all of it at once.
- * The figure is the leader's own, `quorate_server_heartbeat_gap_max_seconds`.
+ * Measures the longest gap between a leader's heartbeats (due every 100 ms) during long operations on three members: a list
+ * of 100 MB, a compaction, a defragmentation, and all three concurrently. The figure is the leader's
+ * `quorate_server_heartbeat_gap_max_seconds`.
  */
-import { execFile, spawn, type ChildProcess } from "node:child_process";
+import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { freePorts, inheritedEnv, memberFlags, ServerProcess } from "../test/support/process.ts";
 import type { Job, Result } from "./load.ts";
-import { freePorts } from "./servers.ts";
 
 export interface HeartbeatsOptions {
-  /** Of the tree with `bin/`. */
+  /** The checkout whose `bin/` is measured. */
   readonly root: string;
   readonly folder: string;
   /** Keys of 55 bytes with values of 256. */
@@ -20,19 +20,13 @@ export interface HeartbeatsOptions {
 
 export interface HeartbeatRow {
   readonly phase: string;
-  /** Since this member leads: of all phases so far. */
+  /** The maximum over this phase and all earlier ones. */
   readonly longestGapMs: number;
   readonly late: number;
 }
 
-interface Server {
-  readonly url: string;
-  readonly port: number;
-  readonly process: ChildProcess;
-}
-
 const quietMs = 3_000;
-const patienceMs = 120_000;
+const electionLimitMs = 120_000;
 
 export async function heartbeats(options: HeartbeatsOptions): Promise<HeartbeatRow[]> {
   const data = mkdtempSync(join(options.folder, "bench-heartbeats-"));
@@ -41,7 +35,8 @@ export async function heartbeats(options: HeartbeatsOptions): Promise<HeartbeatR
     const leader = await leaderOf(servers);
     const { port } = leader;
     const rows: HeartbeatRow[] = [];
-    const etcdctl = (...args: string[]): Promise<string> => run(join(options.root, "bin", "etcdctl"), leader.url, args);
+    const etcdctl = (...args: string[]): Promise<string> =>
+      run(join(options.root, "bin", "etcdctl"), leader.endpoint, args);
     const phase = async (name: string, work: () => Promise<unknown>): Promise<void> => {
       await work();
       const text = await metricsOf(leader);
@@ -59,48 +54,35 @@ export async function heartbeats(options: HeartbeatsOptions): Promise<HeartbeatR
       ];
       return etcdctl("compaction", "--physical", String(status.header.revision));
     };
-    await phase("nothing", () => new Promise((resolve) => setTimeout(resolve, quietMs)));
+    await phase("idle", () => new Promise((resolve) => setTimeout(resolve, quietMs)));
     await phase("writing", () => options.drive({ ...job, operation: "load" }));
-    await phase("a list of everything", list);
+    await phase("a list of all keys", list);
     await phase("a compaction", compact);
     await phase("a defragmentation", () => etcdctl("defrag"));
     await phase("writing again", () => options.drive({ ...job, operation: "load" }));
-    await phase("all at once", () => Promise.all([list(), compact(), etcdctl("defrag")]));
+    await phase("all three concurrently", () => Promise.all([list(), compact(), etcdctl("defrag")]));
     return rows;
   } finally {
-    for (const server of servers) server.process.kill("SIGKILL");
+    await Promise.all(servers.map((server) => server.kill()));
     rmSync(data, { recursive: true, force: true });
   }
 }
 
-async function startThree(root: string, data: string): Promise<Server[]> {
+async function startThree(root: string, data: string): Promise<ServerProcess[]> {
   const names = ["a", "b", "c"];
   const ports = await freePorts(2 * names.length);
   const peerUrls = names.map((_, at) => `http://127.0.0.1:${ports[2 * at + 1]}`);
   const initialCluster = names.map((name, at) => `${name}=${peerUrls[at]}`).join(",");
   return names.map((name, at) => {
-    const url = `http://127.0.0.1:${ports[2 * at]}`;
-    const flags = {
-      name,
-      "data-dir": join(data, name),
-      "listen-client-urls": url,
-      "advertise-client-urls": url,
-      "listen-peer-urls": peerUrls[at],
-      "initial-advertise-peer-urls": peerUrls[at],
-      "initial-cluster": initialCluster,
-      "log-level": "error",
-    };
-    const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
-    const child = spawn(process.execPath, [join(root, "bin", "etcd"), ...args], { stdio: "ignore" });
-    const abandon = (): void => void child.kill("SIGKILL");
-    process.once("exit", abandon);
-    child.once("exit", () => process.off("exit", abandon));
-    return { url, port: ports[2 * at], process: child };
+    const [port, peerUrl] = [ports[2 * at], peerUrls[at]];
+    const member = { name, dataDir: join(data, name), clientUrl: `http://127.0.0.1:${port}`, peerUrl, initialCluster };
+    const flags = [join(root, "bin", "etcd"), ...memberFlags(member), "--log-level=error"];
+    return ServerProcess.spawn({ command: process.execPath, flags, env: inheritedEnv, port, peerUrl });
   });
 }
 
-async function leaderOf(servers: readonly Server[]): Promise<Server> {
-  const deadline = performance.now() + patienceMs;
+async function leaderOf(servers: readonly ServerProcess[]): Promise<ServerProcess> {
+  const deadline = performance.now() + electionLimitMs;
   while (performance.now() < deadline) {
     for (const server of servers) {
       const text = await metricsOf(server).catch(() => "");
@@ -108,11 +90,11 @@ async function leaderOf(servers: readonly Server[]): Promise<Server> {
     }
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
-  throw new Error("nobody leads");
+  throw new Error("no leader was elected");
 }
 
-async function metricsOf({ url }: Server): Promise<string> {
-  return (await fetch(`${url}/metrics`)).text();
+async function metricsOf({ endpoint }: ServerProcess): Promise<string> {
+  return (await fetch(`${endpoint}/metrics`)).text();
 }
 
 function valueOf(text: string, name: string): number {

@@ -1,27 +1,27 @@
-/** The two servers under test: start, readiness, what they cost, stop. Both get the same flags and an empty directory. */
-import { execFileSync, spawn, type ChildProcess } from "node:child_process";
+/** Runs quorate or upstream etcd with the same flags for a benchmark, and reads its CPU time and memory. */
+import { execFileSync, spawn } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { createServer, type AddressInfo } from "node:net";
 import { join } from "node:path";
+import { freePorts, inheritedEnv, memberFlags, ServerProcess } from "../test/support/process.ts";
 
 export interface Contender {
   readonly name: "ours" | "go";
   readonly command: string;
   readonly args: readonly string[];
-  /** `--quota-backend-bytes`; without it there is always room. */
+  /** `--quota-backend-bytes`; the default is large enough for any benchmark. */
   readonly quotaBytes?: number;
 }
 
 const clockTicksPerSecond = 100;
 const readyTimeoutMs = 120_000;
 
-/** How the load reaches the servers. */
+/** The listeners that the load generator connects to. */
 export interface Servers {
-  /** gRPC under TLS, with this certificate; its own CA. */
+  /** Serves clients over TLS with this self-signed certificate. */
   readonly tls?: TlsFiles | undefined;
   /** Clients and peers must present the certificate too. */
   readonly isMutual?: boolean;
-  /** HTTP on a listener of its own, which lets Go serve gRPC with its own HTTP/2 and not net/http's. */
+  /** Serves HTTP on a separate listener, so that upstream serves gRPC with grpc-go's HTTP/2 instead of net/http's. */
   readonly isSplit: boolean;
 }
 
@@ -30,7 +30,7 @@ export interface TlsFiles {
   readonly key: string;
 }
 
-/** Where a member listens, and the cluster that it is of. */
+/** A member's addresses and initial cluster. */
 export interface Place {
   readonly name: string;
   readonly port: number;
@@ -42,34 +42,34 @@ export interface Place {
 
 export class RunningServer {
   readonly port: number;
-  readonly #process: ChildProcess;
+  readonly #process: ServerProcess;
   readonly #folder: string;
   readonly #metricsPort: number;
 
-  private constructor(process: ChildProcess, port: number, metricsPort: number, folder: string) {
+  private constructor(process: ServerProcess, metricsPort: number, folder: string) {
     this.#process = process;
-    this.port = port;
+    this.port = process.port;
     this.#metricsPort = metricsPort;
     this.#folder = folder;
   }
 
-  /** One member alone. @param base - folder for data directories; `keep` reuses one. */
+  /** Starts a single-member cluster in a new folder below `base`, or in the existing folder `keep`. */
   static async start(
     contender: Contender,
     base: string,
     keep?: string,
-    doors: Servers = { isSplit: false },
+    listeners: Servers = { isSplit: false },
   ): Promise<RunningServer & { startMs: number }> {
     const folder = keep ?? mkdtempSync(join(base, `bench-${contender.name}-`));
     const [port, peer] = await freePorts(2);
     const peerUrl = `http://127.0.0.1:${peer}`;
     const place = { name: "default", port, peerUrl, initialCluster: `default=${peerUrl}` };
     const started = performance.now();
-    const server = await RunningServer.startAt(contender, folder, place, doors);
+    const server = await RunningServer.startAt(contender, folder, place, listeners);
     return Object.assign(server, { startMs: performance.now() - started });
   }
 
-  /** A member of a cluster; resolves when it serves. @param folder - of its data, empty or its own. */
+  /** Starts a member with its data in `folder`, and resolves when it is healthy. */
   static async startAt(
     contender: Contender,
     folder: string,
@@ -80,42 +80,19 @@ export class RunningServer {
     const [http, spare] = await freePorts(2);
     const metrics = place.metricsPort ?? spare;
     const scheme = tls === undefined ? "http" : "https";
-    const url = `${scheme}://127.0.0.1:${place.port}`;
-    const child = spawn(
-      contender.command,
-      [
-        ...contender.args,
-        "--name",
-        place.name,
-        "--data-dir",
-        join(folder, "data"),
-        "--listen-client-urls",
-        url,
-        "--advertise-client-urls",
-        url,
-        "--listen-peer-urls",
-        place.peerUrl,
-        "--initial-advertise-peer-urls",
-        place.peerUrl,
-        "--initial-cluster",
-        place.initialCluster,
-        "--quota-backend-bytes",
-        String(contender.quotaBytes ?? 16 * 1024 ** 3),
-        "--log-level",
-        "error",
-        "--listen-metrics-urls",
-        `http://127.0.0.1:${metrics}`,
-        ...(isSplit ? ["--listen-client-http-urls", `${scheme}://127.0.0.1:${http}`] : []),
-        ...(tls === undefined ? [] : ["--cert-file", tls.cert, "--key-file", tls.key]),
-        ...(tls !== undefined && isMutual ? mutualTlsFlags(tls) : []),
-      ],
-      // Go's gRPC complains about connections that the load generator drops when it ends.
-      { stdio: "ignore" },
-    );
-    const abandon = (): void => void child.kill("SIGKILL");
-    process.once("exit", abandon);
-    child.once("exit", () => process.off("exit", abandon));
-    const server = new RunningServer(child, place.port, metrics, folder);
+    const { port, peerUrl } = place;
+    const flags = [
+      ...contender.args,
+      ...memberFlags({ ...place, dataDir: join(folder, "data"), clientUrl: `${scheme}://127.0.0.1:${port}` }),
+      `--quota-backend-bytes=${contender.quotaBytes ?? 16 * 1024 ** 3}`,
+      "--log-level=error",
+      `--listen-metrics-urls=http://127.0.0.1:${metrics}`,
+      ...(isSplit ? [`--listen-client-http-urls=${scheme}://127.0.0.1:${http}`] : []),
+      ...(tls === undefined ? [] : [`--cert-file=${tls.cert}`, `--key-file=${tls.key}`]),
+      ...(tls !== undefined && isMutual ? mutualTlsFlags(tls) : []),
+    ];
+    const child = ServerProcess.spawn({ command: contender.command, flags, env: inheritedEnv, port, peerUrl });
+    const server = new RunningServer(child, metrics, folder);
     onSpawned?.(server);
     await server.#ready();
     return server;
@@ -130,43 +107,37 @@ export class RunningServer {
   }
 
   get pid(): number {
-    return this.#process.pid ?? 0;
+    return this.#process.pid;
   }
 
   /** The process exited without being stopped. */
   get hasCrashed(): boolean {
-    return this.#hasExited && !this.#process.killed;
+    return this.#process.hasExited && !this.#process.child.killed;
   }
 
-  get #hasExited(): boolean {
-    return this.#process.exitCode !== null || this.#process.signalCode !== null;
-  }
-
-  /** User and system time so far. */
+  /** User and system CPU time since the start. */
   cpuSeconds(): number {
     const fields = readFileSync(`/proc/${this.pid}/stat`, "latin1").split(") ")[1].split(" ");
     return (Number(fields[11]) + Number(fields[12])) / clockTicksPerSecond;
   }
 
-  /** Resident bytes: now, at most so far, and now without file mappings. */
+  /** Resident bytes: current, peak, and current without file mappings. */
   memory(): { now: number; peak: number; anonymous: number } {
-    const status = this.#hasExited ? "" : readFileSync(`/proc/${this.pid}/status`, "latin1");
+    const status = this.#process.hasExited ? "" : readFileSync(`/proc/${this.pid}/status`, "latin1");
     const kib = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(status)?.[1] ?? 0);
     return { now: kib("VmRSS") * 1024, peak: kib("VmHWM") * 1024, anonymous: kib("RssAnon") * 1024 };
   }
 
   async stop({ keep = false, signal = "SIGTERM" }: { keep?: boolean; signal?: NodeJS.Signals } = {}): Promise<void> {
-    const over = new Promise((resolve) => this.#process.once("exit", resolve));
-    this.#process.kill(signal);
-    if (!this.#hasExited) await over;
+    this.#process.signal(signal);
+    await this.#process.exit();
     if (!keep) rmSync(this.#folder, { recursive: true, force: true });
   }
 
   async #ready(): Promise<void> {
     const deadline = performance.now() + readyTimeoutMs;
     while (performance.now() < deadline) {
-      if (this.#hasExited)
-        throw new Error(`the server ended with ${this.#process.exitCode ?? this.#process.signalCode}`);
+      if (this.#process.hasExited) throw new Error(`the server exited:\n${this.#process.lines.join("\n")}`);
       const response = await fetch(`http://127.0.0.1:${this.#metricsPort}/health`).catch(() => undefined);
       if (response?.ok) return;
       await new Promise((resolve) => setTimeout(resolve, 10));
@@ -185,7 +156,7 @@ export function atEqualPriority(contender: Contender): Contender {
   return { ...contender, command: "nice", args: ["-n", "1", contender.command, ...contender.args] };
 }
 
-/** A certificate for 127.0.0.1 that is its own authority, ECDSA P-256. */
+/** Creates a self-signed ECDSA P-256 certificate for 127.0.0.1. */
 export function makeCertificate(folder: string): TlsFiles {
   const files = { cert: join(folder, "cert.pem"), key: join(folder, "key.pem") };
   const kind = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"];
@@ -196,21 +167,7 @@ export function makeCertificate(folder: string): TlsFiles {
   return files;
 }
 
-export async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer());
-  const ports = await Promise.all(
-    servers.map(
-      (server) =>
-        new Promise<number>((resolve) =>
-          server.listen(0, "127.0.0.1", () => resolve((server.address() as AddressInfo).port)),
-        ),
-    ),
-  );
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
-  return ports;
-}
-
-/** Slows every fsync and fdatasync of a process down; undefined when strace is missing or may not trace. */
+/** Delays every fsync and fdatasync of a process. Returns undefined if strace is missing or cannot attach. */
 export async function delaySyncs(pid: number, ms: number): Promise<{ stop(): void } | undefined> {
   if (!["/usr/bin/strace", "/bin/strace"].some((path) => existsSync(path))) return undefined;
   const calls = "fsync,fdatasync";

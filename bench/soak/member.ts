@@ -1,20 +1,20 @@
-/** A member under soak: its process, with a probe inside that tells memory after a full collection, and the loop's delay. */
-import { type ChildProcess, spawn } from "node:child_process";
-import { createWriteStream, readdirSync, readFileSync, statSync } from "node:fs";
+/** A member of a soak run. A probe in its process reports the memory after a full garbage collection, and the event loop delay. */
+import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { inheritedEnv, memberFlags, ServerProcess } from "../../test/support/process.ts";
 import type { TlsFiles } from "../servers.ts";
 
-/** What the probe answers; bytes, and milliseconds. */
-interface Inside {
+/** The probe's response, in bytes and milliseconds. */
+interface ProbeResult {
   readonly heapUsed: number;
-  /** What V8 has of the system for its heap, used or not. */
+  /** Memory that V8 has allocated for its heap, including unused space. */
   readonly heapTotal: number;
   readonly external: number;
   readonly delayP99: number;
   readonly delayMax: number;
 }
 
-export interface MemberSample extends Inside {
+export interface MemberSample extends ProbeResult {
   readonly rss: number;
   readonly descriptors: number;
   readonly cpuSeconds: number;
@@ -32,12 +32,12 @@ export interface SoakPlace {
 }
 
 const clockTicksPerSecond = 100;
-/** A machine that does other things may hold a member for long. */
-const readyTimeoutMs = 300_000;
+/** A busy machine can delay a member for a long time. */
+const probeTimeoutMs = 300_000;
 
 /**
- * Runs in the member: its source is handed over, so it uses nothing from outside itself. The heap is collected first, so
- * that what is left is what is held.
+ * Runs in the member's process. Its source text is passed to `--import`, so it must be self-contained. It collects garbage
+ * first, so that only live memory is reported.
  */
 async function probe(): Promise<void> {
   const { monitorEventLoopDelay } = await import("node:perf_hooks");
@@ -62,9 +62,9 @@ export class SoakMember {
   readonly url: string;
   readonly name: string;
   readonly #place: SoakPlace;
-  readonly #process: ChildProcess;
+  readonly #process: ServerProcess;
 
-  private constructor(place: SoakPlace, url: string, child: ChildProcess) {
+  private constructor(place: SoakPlace, url: string, child: ServerProcess) {
     this.#place = place;
     this.url = url;
     this.name = place.name;
@@ -72,41 +72,32 @@ export class SoakMember {
   }
 
   static start(root: string, place: SoakPlace, flags: readonly string[]): SoakMember {
-    const { tls, folder, name } = place;
-    const url = `${tls === undefined ? "http" : "https"}://127.0.0.1:${place.port}`;
+    const { tls, folder, port, peerUrl } = place;
+    const url = `${tls === undefined ? "http" : "https"}://127.0.0.1:${port}`;
     const args = [
       `--import=data:text/javascript,${encodeURIComponent(`(${probe.toString()})()`)}`,
       join(root, "bin", "etcd"),
-      `--name=${name}`,
-      `--data-dir=${folder}`,
-      `--listen-client-urls=${url}`,
-      `--advertise-client-urls=${url}`,
-      `--listen-peer-urls=${place.peerUrl}`,
-      `--initial-advertise-peer-urls=${place.peerUrl}`,
-      `--initial-cluster=${place.initialCluster}`,
+      ...memberFlags({ ...place, dataDir: folder, clientUrl: url }),
       ...(tls === undefined ? [] : [`--cert-file=${tls.cert}`, `--key-file=${tls.key}`]),
       ...flags,
     ];
-    const child = spawn(process.execPath, args, { stdio: ["ignore", "ignore", "pipe", "ipc"] });
-    child.stderr?.pipe(createWriteStream(`${folder}.log`));
-    const abandon = (): void => void child.kill("SIGKILL");
-    process.once("exit", abandon);
-    child.once("exit", () => process.off("exit", abandon));
+    const options = { env: inheritedEnv, port, peerUrl, logFile: `${folder}.log`, ipc: true };
+    const child = ServerProcess.spawn({ command: process.execPath, flags: args, ...options });
     return new SoakMember(place, url, child);
   }
 
   get isUp(): boolean {
-    return this.#process.exitCode === null && this.#process.signalCode === null;
+    return !this.#process.hasExited;
   }
 
   async sample(): Promise<MemberSample> {
     const { pid } = this.#process;
-    const inside = await this.#ask();
+    const probed = await this.#queryProbe();
     const status = readFileSync(`/proc/${pid}/status`, "latin1");
     const times = readFileSync(`/proc/${pid}/stat`, "latin1").split(") ")[1].split(" ");
     const { folder } = this.#place;
     return {
-      ...inside,
+      ...probed,
       rss: Number(/^VmRSS:\s+(\d+)/m.exec(status)?.[1] ?? 0) * 1024,
       descriptors: readdirSync(`/proc/${pid}/fd`).length,
       cpuSeconds: (Number(times[11]) + Number(times[12])) / clockTicksPerSecond,
@@ -116,35 +107,32 @@ export class SoakMember {
   }
 
   /** SIGTERM; resolves with the exit code. */
-  async stop(): Promise<number | null> {
-    const over = new Promise<number | null>((resolve) => this.#process.once("exit", resolve));
-    if (!this.isUp) return this.#process.exitCode;
-    this.#process.kill("SIGTERM");
-    return over;
+  stop(): Promise<number | null> {
+    return this.#process.stop();
   }
 
-  #ask(): Promise<Inside> {
-    const child = this.#process;
+  #queryProbe(): Promise<ProbeResult> {
+    const { child } = this.#process;
     return new Promise((resolve, reject) => {
       const settle = (): void => {
         clearTimeout(timer);
-        child.off("message", answered);
-        child.off("exit", ended);
+        child.off("message", onMessage);
+        child.off("exit", onExit);
       };
-      const answered = (message: unknown): void => {
+      const onMessage = (message: unknown): void => {
         settle();
-        resolve(message as Inside);
+        resolve(message as ProbeResult);
       };
-      const ended = (): void => {
+      const onExit = (): void => {
         settle();
-        reject(new Error(`member ${this.name} is gone: see ${this.#place.folder}.log`));
+        reject(new Error(`member ${this.name} has exited: see ${this.#place.folder}.log`));
       };
       const timer = setTimeout(() => {
         settle();
-        reject(new Error(`member ${this.name} does not answer`));
-      }, readyTimeoutMs);
-      child.on("message", answered);
-      child.once("exit", ended);
+        reject(new Error(`member ${this.name} does not respond`));
+      }, probeTimeoutMs);
+      child.on("message", onMessage);
+      child.once("exit", onExit);
       child.send("sample");
     });
   }

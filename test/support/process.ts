@@ -1,6 +1,6 @@
-/** Programs of ours (built, from bin/) and real etcd's, as processes. */
+/** Runs the built programs and upstream etcd's as child processes. Tests and benchmarks start servers with {@link ServerProcess}. */
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { createWriteStream, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -8,19 +8,19 @@ import { fileURLToPath } from "node:url";
 
 export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
-/** How long anything may take on a slow machine. */
+/** The default timeout for anything that a test waits for, generous enough for a slow machine. */
 export const patienceMs = 60_000;
 
-/** What programs always get: they check themselves. */
+/** The environment of every program, with runtime verification enabled. */
 const base = { PATH: process.env["PATH"] ?? "", ETCD_VERIFY: process.env["ETCD_VERIFY"] ?? "all" };
 
-/** Lines of a log that an error shows. */
+/** Number of server log lines included in an error. */
 const lastLines = 30;
 
-/** One of our programs; `QUORATE_BIN` names a folder with others to test in place of those of this tree. */
+/** Path of a quorate program. `QUORATE_BIN` selects another directory than this checkout's `bin/`. */
 export function program(name: "etcd" | "etcdctl" | "etcdutl" | "quorate"): string {
-  const others = process.env["QUORATE_BIN"];
-  if (others !== undefined) return join(others, name);
+  const override = process.env["QUORATE_BIN"];
+  if (override !== undefined) return join(override, name);
   if (!existsSync(join(root, "dist", ".built")))
     throw new Error("the programs are not built: run npm test, or npm run build");
   return join(root, "bin", name);
@@ -32,7 +32,7 @@ export interface Finished {
   readonly stderr: string;
 }
 
-/** Runs a program to its end. The environment holds PATH, `ETCD_VERIFY` and what is given, nothing else. */
+/** Runs a program synchronously. Its environment contains only `PATH`, `ETCD_VERIFY` and `env`. */
 export function runToEnd(
   command: string,
   args: readonly string[],
@@ -50,7 +50,7 @@ export function runToEnd(
   return { code: result.status, stdout: result.stdout, stderr: result.stderr };
 }
 
-/** The same while this process goes on with its own work, such as serving what the program asks for. */
+/** Like {@link runToEnd}, but does not block the event loop, so the test can serve the program's requests. */
 export function runBeside(
   command: string,
   args: readonly string[],
@@ -70,18 +70,18 @@ export function runBeside(
   });
 }
 
-/** Below those that systems give to outgoing connections, which would take the port of a member while it is stopped. */
+/** Below the ephemeral port range, so that no outgoing connection takes the port of a stopped member. */
 const [portsFrom, portsTo] = [10_000, 32_000];
 /**
- * Test files run side by side, in a process each. Each process takes ports of its own share, and none twice until it had
- * all: between the search for a port and its use, nobody else finds the same.
+ * Test files run in parallel workers. Each worker allocates from its own part of the range, round robin, so that no other
+ * worker picks a port between its allocation and its use.
  */
 const shares = 16;
 const portsOfShare = Math.floor((portsTo - portsFrom) / shares);
 const share = Number(process.env["VITEST_POOL_ID"] ?? process.pid) % shares;
 let portsTaken = Math.floor(Math.random() * portsOfShare);
 
-/** Ports that nobody uses now. */
+/** Allocates ports that are currently unused. */
 export async function freePorts(count: number): Promise<number[]> {
   const found: number[] = [];
   while (found.length < count) {
@@ -108,26 +108,60 @@ export function removeFolder(folder: string): void {
 }
 
 export interface ServerOptions {
-  /** Default: ours. */
+  /** Default: quorate's `etcd`. */
   readonly command?: string;
   readonly dataDir: string;
   readonly args?: readonly string[];
   readonly env?: Record<string, string>;
-  /** Default: any that are free. */
+  /** Default: free ports. */
   readonly ports?: Ports;
-  /** How it finds its cluster. Default: it founds one of itself. */
+  /** Bootstrap flags. Default: a new single-member cluster. */
   readonly founding?: readonly string[];
 }
 
 export interface SpawnOptions {
   readonly command: string;
   readonly flags: readonly string[];
-  readonly env: Record<string, string>;
-  /** Where the flags or the environment let it listen for clients. */
+  /** Added to `PATH` and `ETCD_VERIFY`. */
+  readonly env: Readonly<NodeJS.ProcessEnv>;
+  /** The client port that `flags` or `env` configure. */
   readonly port: number;
   /** Default: 127.0.0.1. */
   readonly host?: string;
   readonly peerUrl: string;
+  readonly cwd?: string | undefined;
+  /** Appends the server log to this file instead of collecting it in {@link ServerProcess.lines}. */
+  readonly logFile?: string;
+  /** Opens a Node.js IPC channel to the process. */
+  readonly ipc?: boolean;
+}
+
+/** For measurements and torture runs: this process's environment, without the cost of runtime verification. */
+export const inheritedEnv: Readonly<NodeJS.ProcessEnv> = { ETCD_VERIFY: "", ...process.env };
+
+export interface MemberConfig {
+  readonly name: string;
+  readonly dataDir: string;
+  readonly clientUrl: string;
+  readonly peerUrl: string;
+  /** Default: `peerUrl`. */
+  readonly listenPeerUrl?: string;
+  readonly initialCluster: string;
+}
+
+/** The flags that identify a member of a static cluster. */
+export function memberFlags(member: MemberConfig): string[] {
+  return [`--name=${member.name}`, ...locationFlags(member), `--initial-cluster=${member.initialCluster}`];
+}
+
+function locationFlags(member: Omit<MemberConfig, "name" | "initialCluster">): string[] {
+  return [
+    `--data-dir=${member.dataDir}`,
+    `--listen-client-urls=${member.clientUrl}`,
+    `--advertise-client-urls=${member.clientUrl}`,
+    `--listen-peer-urls=${member.listenPeerUrl ?? member.peerUrl}`,
+    `--initial-advertise-peer-urls=${member.peerUrl}`,
+  ];
 }
 
 export interface Ports {
@@ -135,37 +169,55 @@ export interface Ports {
   readonly peer: number;
 }
 
-/** One etcd server process, ours or Go's: the flags used are the same. */
+/** Servers that are killed if this process exits before them. */
+const running = new Set<ChildProcess>();
+process.once("exit", () => {
+  for (const child of running) child.kill("SIGKILL");
+});
+
+/** A server process, quorate's or upstream's. */
 export class ServerProcess {
   readonly command: string;
   readonly endpoint: string;
   readonly port: number;
   readonly peerUrl: string;
+  /** The server log so far. */
   readonly lines: string[] = [];
-  readonly #child: ChildProcess;
+  readonly child: ChildProcess;
   readonly #exited: Promise<number | null>;
 
-  private constructor(command: string, child: ChildProcess, endpoint: string, peerUrl: string) {
+  private constructor({ command, flags, env, port, peerUrl, host = "127.0.0.1", cwd, logFile, ipc }: SpawnOptions) {
     this.command = command;
-    this.#child = child;
-    this.port = Number(new URL(endpoint).port);
-    this.endpoint = endpoint;
+    this.port = port;
+    this.endpoint = `http://${host}:${port}`;
     this.peerUrl = peerUrl;
-    this.#exited = new Promise((resolve) => child.once("exit", (code) => resolve(code)));
-    let rest = "";
-    child.stderr?.on("data", (chunk: Buffer) => {
-      rest += chunk.toString();
-      const parts = rest.split("\n");
-      rest = parts.pop() ?? "";
-      this.lines.push(...parts);
+    const child = spawn(command, flags, {
+      stdio: ["ignore", "ignore", "pipe", ipc === true ? "ipc" : "ignore"],
+      env: { ...base, ...env },
+      cwd,
     });
+    this.child = child;
+    running.add(child);
+    child.once("exit", () => running.delete(child));
+    this.#exited = new Promise((resolve) => child.once("exit", (code) => resolve(code)));
+    if (logFile === undefined) this.#collectLines();
+    else child.stderr?.pipe(createWriteStream(logFile, { flags: "a" }));
+  }
+
+  #collectLines(): void {
+    let partialLine = "";
+    this.child.stderr?.setEncoding("utf8").on("data", (chunk: string) => {
+      const lines = (partialLine + chunk).split("\n");
+      partialLine = lines.pop() ?? "";
+      this.lines.push(...lines);
+    });
+    this.child.stderr?.once("end", () => partialLine !== "" && this.lines.push(partialLine));
   }
 
   /**
-   * Starts and waits for the line that tools wait for. A port that another program has for a moment, as the near end of a
-   * connection, is waited for.
+   * Starts a server and waits until it is ready. Retries while one of its ports is in use.
    *
-   * @throws when the server ends before.
+   * @throws if the server exits for another reason.
    */
   static async start(options: ServerOptions): Promise<ServerProcess> {
     const deadline = performance.now() + patienceMs;
@@ -179,7 +231,7 @@ export class ServerProcess {
     }
   }
 
-  /** Starts without waiting. */
+  /** Starts a server without waiting for readiness. */
   static async launch({
     command = program("etcd"),
     dataDir,
@@ -189,84 +241,80 @@ export class ServerProcess {
     founding,
   }: ServerOptions): Promise<ServerProcess> {
     const [client, peer] = ports === undefined ? await freePorts(2) : [ports.client, ports.peer];
-    const url = `http://127.0.0.1:${client}`;
     const peerUrl = `http://127.0.0.1:${peer}`;
     const flags = [
-      `--data-dir=${dataDir}`,
-      `--listen-client-urls=${url}`,
-      `--advertise-client-urls=${url}`,
-      `--listen-peer-urls=${peerUrl}`,
-      `--initial-advertise-peer-urls=${peerUrl}`,
+      ...locationFlags({ dataDir, clientUrl: `http://127.0.0.1:${client}`, peerUrl }),
       ...(founding ?? [`--initial-cluster=default=${peerUrl}`]),
       ...args,
     ];
     return ServerProcess.spawn({ command, flags, env, port: client, peerUrl });
   }
 
-  /** Starts with these flags and this environment (with PATH and `ETCD_VERIFY`), nothing else. */
-  static spawn({ command, flags, env, port, peerUrl, host }: SpawnOptions): ServerProcess {
-    const child = spawn(command, flags, {
-      stdio: ["ignore", "ignore", "pipe"],
-      env: { ...base, ...env },
-    });
-    return new ServerProcess(command, child, `http://${host ?? "127.0.0.1"}:${port}`, peerUrl);
+  /** Starts a process with exactly the given flags. */
+  static spawn(options: SpawnOptions): ServerProcess {
+    return new ServerProcess(options);
+  }
+
+  get hasExited(): boolean {
+    return this.child.exitCode !== null || this.child.signalCode !== null;
   }
 
   get pid(): number {
-    return this.#child.pid ?? 0;
+    return this.child.pid ?? 0;
   }
 
-  /** False when it ended before. */
+  /** Resolves with false if the process exits first. */
   async becomesReady(): Promise<boolean> {
     return this.waitForLine("ready to serve client requests");
   }
 
+  /** Resolves with false if the process exits without logging `text`. @throws after a timeout. */
   async waitForLine(text: string): Promise<boolean> {
     const deadline = performance.now() + patienceMs;
     for (;;) {
       if (this.lines.some((line) => line.includes(text))) return true;
-      if (this.#child.exitCode !== null || this.#child.signalCode !== null) return false;
+      if (this.hasExited) return false;
       if (performance.now() > deadline)
-        throw new Error(`no line with ${JSON.stringify(text)}, at last:\n${this.lines.slice(-lastLines).join("\n")}`);
+        throw new Error(`${JSON.stringify(text)} was not logged:\n${this.lines.slice(-lastLines).join("\n")}`);
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
   }
 
   signal(signal: NodeJS.Signals): void {
-    this.#child.kill(signal);
+    this.child.kill(signal);
   }
 
-  /** Exit code; null when a signal ended it. */
+  /** Resolves with the exit code, or null if a signal terminated the process. */
   exit(): Promise<number | null> {
     return this.#exited;
   }
 
-  /** As {@link exit}, of a process that ends by itself. @throws when it does not; it is killed then. */
+  /** Like {@link exit}, with a timeout. @throws after killing a process that did not exit in time. */
   async ends(): Promise<number | null> {
-    let isLate = false;
+    let timedOut = false;
     const timer = setTimeout(() => {
-      isLate = true;
-      this.#child.kill("SIGKILL");
+      timedOut = true;
+      this.child.kill("SIGKILL");
     }, patienceMs);
     const code = await this.#exited;
     clearTimeout(timer);
-    if (isLate) throw new Error(`the server does not end:\n${this.lines.join("\n")}`);
+    if (timedOut) throw new Error(`the server did not exit:\n${this.lines.join("\n")}`);
     return code;
   }
 
-  /** Graceful stop. */
+  /** Requests a graceful shutdown and waits for the exit. */
   async stop(): Promise<number | null> {
-    this.#child.kill("SIGTERM");
+    this.child.kill("SIGTERM");
     return this.#exited;
   }
 
   async kill(): Promise<void> {
-    this.#child.kill("SIGKILL");
+    this.child.kill("SIGKILL");
     await this.#exited;
   }
 }
 
-/** A Go etcd program that scripts/fetch-peers.mjs has brought; undefined when it is not there. */
+/** Path of a third-party program that scripts/fetch-peers.mjs installs, or undefined if it is missing. */
 export function peer(name: string): string | undefined {
   const path = join(process.env["QUORATE_PEERS"] ?? join(root, "node_modules", ".cache", "peers"), name);
   return existsSync(path) ? path : undefined;

@@ -1,15 +1,14 @@
-/** Members with certificates as processes, ours or Go's, and ways to knock at their doors. */
-import { spawn, type ChildProcess } from "node:child_process";
+/** TLS flags for servers and clients, a server process with HTTPS URLs, and an HTTPS client. */
 import { readFileSync } from "node:fs";
 import { request, type RequestOptions } from "node:https";
 import { join } from "node:path";
 import type { CertificateAuthority, Pair } from "./certificates.ts";
-import { type Finished, freePorts, patienceMs, program, runToEnd } from "./process.ts";
+import { type Finished, freePorts, memberFlags, program, runToEnd, ServerProcess } from "./process.ts";
 
 export interface TlsMemberOptions {
-  /** Data directories are made in it. */
+  /** Parent of the default data directory. */
   readonly folder: string;
-  /** Default: ours. */
+  /** Default: quorate's `etcd`. */
   readonly command?: string;
   /** Default `default`. */
   readonly name?: string;
@@ -17,18 +16,19 @@ export interface TlsMemberOptions {
   readonly clientScheme?: "http" | "https";
   /** Scheme of the peer URL; default http. */
   readonly peerScheme?: "http" | "https";
-  /** Flags behind the usual ones. */
+  /** Additional flags. */
   readonly flags?: readonly string[];
-  /** Client port and peer port; default any. */
+  /** Client port and peer port. Default: free ports. */
   readonly ports?: readonly [number, number];
-  /** Default: this member alone. */
+  /** Default: a single-member cluster. */
   readonly initialCluster?: string;
   readonly dataDir?: string;
-  /** Working directory, for flags that name files in it. */
+  /** Working directory, for relative paths in flags. */
   readonly cwd?: string;
   readonly env?: Readonly<Record<string, string>>;
 }
 
+/** A {@link ServerProcess} whose URLs may use HTTPS. */
 export class TlsMember {
   readonly port: number;
   readonly peerPort: number;
@@ -36,51 +36,28 @@ export class TlsMember {
   readonly dataDir: string;
   readonly name: string;
   readonly initialCluster: string;
-  readonly #child: ChildProcess;
-  #log = "";
+  readonly #process: ServerProcess;
 
-  private constructor(
-    child: ChildProcess,
-    place: Pick<TlsMember, "port" | "peerPort" | "endpoint" | "dataDir" | "name" | "initialCluster">,
-  ) {
-    this.#child = child;
-    this.port = place.port;
-    this.peerPort = place.peerPort;
-    this.endpoint = place.endpoint;
-    this.dataDir = place.dataDir;
-    this.name = place.name;
-    this.initialCluster = place.initialCluster;
-    child.stderr?.on("data", (chunk: Buffer) => (this.#log += chunk.toString()));
+  private constructor(options: TlsMemberOptions, [port, peerPort]: readonly number[]) {
+    const { command = program("etcd"), name = "default", clientScheme = "https", peerScheme = "http" } = options;
+    const peerUrl = `${peerScheme}://127.0.0.1:${peerPort}`;
+    this.port = port;
+    this.peerPort = peerPort;
+    this.endpoint = `${clientScheme}://127.0.0.1:${port}`;
+    this.dataDir = options.dataDir ?? join(options.folder, `data-${port}`);
+    this.name = name;
+    this.initialCluster = options.initialCluster ?? `${name}=${peerUrl}`;
+    const { dataDir, endpoint: clientUrl, initialCluster } = this;
+    const flags = [...memberFlags({ name, dataDir, clientUrl, peerUrl, initialCluster }), ...(options.flags ?? [])];
+    this.#process = ServerProcess.spawn({ command, flags, env: options.env ?? {}, port, peerUrl, cwd: options.cwd });
   }
 
-  /** Without waiting for anything. */
+  /** Starts a member without waiting for readiness. */
   static async launch(options: TlsMemberOptions): Promise<TlsMember> {
-    const { folder, command = program("etcd"), name = "default", flags = [] } = options;
-    const ports = options.ports ?? ((await freePorts(2)) as [number, number]);
-    const { clientScheme = "https", peerScheme = "http" } = options;
-    const endpoint = `${clientScheme}://127.0.0.1:${ports[0]}`;
-    const peerUrl = `${peerScheme}://127.0.0.1:${ports[1]}`;
-    const dataDir = options.dataDir ?? join(folder, `data-${ports[0]}`);
-    const initialCluster = options.initialCluster ?? `${name}=${peerUrl}`;
-    const all = [
-      `--name=${name}`,
-      `--data-dir=${dataDir}`,
-      `--listen-client-urls=${endpoint}`,
-      `--advertise-client-urls=${endpoint}`,
-      `--listen-peer-urls=${peerUrl}`,
-      `--initial-advertise-peer-urls=${peerUrl}`,
-      `--initial-cluster=${initialCluster}`,
-      ...flags,
-    ];
-    const child = spawn(command, all, {
-      stdio: ["ignore", "ignore", "pipe"],
-      env: { PATH: process.env["PATH"], ETCD_VERIFY: "all", ...options.env },
-      cwd: options.cwd,
-    });
-    return new TlsMember(child, { port: ports[0], peerPort: ports[1], endpoint, dataDir, name, initialCluster });
+    return new TlsMember(options, options.ports ?? (await freePorts(2)));
   }
 
-  /** Waits until it serves. @throws with its log when it ends before. */
+  /** Starts a member and waits until it is ready. @throws with the server log if it exits first. */
   static async start(options: TlsMemberOptions): Promise<TlsMember> {
     const member = await TlsMember.launch(options);
     await member.ready();
@@ -88,48 +65,37 @@ export class TlsMember {
   }
 
   async ready(): Promise<void> {
-    if (!(await this.says("ready to serve client requests"))) throw new Error(`it did not become ready:\n${this.#log}`);
+    if (!(await this.#process.becomesReady())) throw new Error(`the member did not become ready:\n${this.log()}`);
   }
 
   log(): string {
-    return this.#log;
+    return this.#process.lines.map((line) => `${line}\n`).join("");
   }
 
-  /** Log lines of this message, in order. */
+  /** The parsed log lines whose `msg` is `message`. */
   lines(message: string): Record<string, unknown>[] {
-    return this.#log
-      .split("\n")
+    return this.#process.lines
       .filter((line) => line.startsWith("{") && line.endsWith("}"))
       .map((line) => JSON.parse(line) as Record<string, unknown>)
       .filter((line) => line["msg"] === message);
   }
 
-  /** False when the process ended before it said so. */
-  async says(text: string): Promise<boolean> {
-    const deadline = performance.now() + patienceMs;
-    while (!this.#log.includes(text)) {
-      if (this.#child.exitCode !== null || this.#child.signalCode !== null) return this.#log.includes(text);
-      if (performance.now() > deadline) return false;
-      await new Promise((resolve) => setTimeout(resolve, 5));
-    }
-    return true;
+  /** See {@link ServerProcess.waitForLine}. */
+  says(text: string): Promise<boolean> {
+    return this.#process.waitForLine(text);
   }
 
-  /** Exit code. */
-  async end(): Promise<number | null> {
-    if (this.#child.exitCode !== null) return this.#child.exitCode;
-    return new Promise((resolve) => this.#child.once("exit", resolve));
+  /** Resolves with the exit code. */
+  end(): Promise<number | null> {
+    return this.#process.exit();
   }
 
-  async stop(): Promise<void> {
-    if (this.#child.exitCode !== null || this.#child.signalCode !== null) return;
-    const ended = new Promise((resolve) => this.#child.once("exit", resolve));
-    this.#child.kill("SIGKILL");
-    await ended;
+  stop(): Promise<void> {
+    return this.#process.kill();
   }
 }
 
-/** Flags of a member that shows one certificate to all, and wants to see one from all. */
+/** Flags for mutual TLS with clients and peers, using one certificate for both. */
 export function memberFiles({ cert, key }: Pair, authority: CertificateAuthority): string[] {
   return ["", "peer-"].flatMap((side) => [
     `--${side}cert-file=${cert}`,
@@ -139,7 +105,7 @@ export function memberFiles({ cert, key }: Pair, authority: CertificateAuthority
   ]);
 }
 
-/** Flags of a client: whom to trust, who it is. */
+/** Client flags for the trusted CA and the client certificate. */
 export function clientFlags(authority: CertificateAuthority | undefined, pair: Pair | undefined): string[] {
   return [
     ...(authority === undefined ? [] : [`--cacert=${authority.cert}`]),
@@ -147,7 +113,7 @@ export function clientFlags(authority: CertificateAuthority | undefined, pair: P
   ];
 }
 
-/** `etcdctl` until its end, with time enough for one that is refused to say so, and not more. */
+/** Runs `etcdctl` with short timeouts, so that a rejected connection fails quickly. */
 export function etcdctl(args: readonly string[], command: string = program("etcdctl")): Finished {
   return runToEnd(command, ["--command-timeout=3s", "--dial-timeout=3s", ...args]);
 }
@@ -159,24 +125,24 @@ export interface HttpsOptions extends Pick<RequestOptions, "headers" | "agent"> 
   readonly pair?: Pair | undefined;
   /** Default 127.0.0.1. */
   readonly host?: string;
-  /** Posted; without it the page is got. */
+  /** Sent with POST. Without a body, the method is GET. */
   readonly body?: string | undefined;
 }
 
-/** Status and text of a page. @throws what the connection fails with. */
+/** Sends an HTTPS request and returns the status and the body. @throws the connection's error. */
 export function fetchPage(options: HttpsOptions): Promise<{ status: number; text: string }> {
   const { authority, pair, body, host = "127.0.0.1", ...rest } = options;
-  const own = pair === undefined ? {} : { cert: readFileSync(pair.cert), key: readFileSync(pair.key) };
+  const identity = pair === undefined ? {} : { cert: readFileSync(pair.cert), key: readFileSync(pair.key) };
   const method = body === undefined ? "GET" : "POST";
   return new Promise((resolve, reject) => {
-    const all = { agent: false, ...rest, ...own, host, method, ca: readFileSync(authority.cert) };
-    const sent = request(all, (response) => {
+    const settings = { agent: false, ...rest, ...identity, host, method, ca: readFileSync(authority.cert) };
+    const outgoing = request(settings, (response) => {
       let text = "";
       response.on("data", (chunk: Buffer) => (text += chunk.toString()));
       response.on("end", () => resolve({ status: response.statusCode ?? 0, text }));
       response.on("error", reject);
     });
-    sent.on("error", reject);
-    sent.end(body);
+    outgoing.on("error", reject);
+    outgoing.end(body);
   });
 }

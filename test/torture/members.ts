@@ -1,7 +1,6 @@
-/** The processes under torture: start, kill, stop in time, and go on. */
-import { type ChildProcess, spawn } from "node:child_process";
-import { createWriteStream } from "node:fs";
+/** A member of a torture run, whose process can be killed, paused and restarted. */
 import { join } from "node:path";
+import { inheritedEnv, memberFlags, ServerProcess, type SpawnOptions } from "../support/process.ts";
 import { peerPort, type Network } from "./network.ts";
 
 const clientPort = 2379;
@@ -9,58 +8,51 @@ const clientPort = 2379;
 export class TorturedMember {
   readonly number: number;
   readonly endpoint: string;
-  readonly #command: readonly string[];
-  readonly #log: string;
-  #process: ChildProcess | undefined;
+  readonly #options: SpawnOptions;
+  #process: ServerProcess | undefined;
 
-  /** @param port - of the clients; the peers' is the next. Members with addresses of their own all have etcd's. */
-  constructor(number: number, program: string, folder: string, places: { network: Network; ports: readonly number[] }) {
-    const { network, ports } = places;
-    this.number = number;
+  /** @param setup.ports - a client port and a peer port per member. In network namespaces, members use etcd's default ports instead. */
+  constructor(number: number, program: string, folder: string, setup: { network: Network; ports: readonly number[] }) {
+    const { network, ports } = setup;
     const peerPortOf = (member: number): number => (network.canCut ? peerPort : ports[member * 2 + 1]);
     const peerUrlOf = (member: number): string => `http://${network.peerAddressOf(member)}:${peerPortOf(member)}`;
-    const address = network.addressOf(number);
-    this.endpoint = `http://${address}:${network.canCut ? clientPort : ports[number * 2]}`;
+    const host = network.addressOf(number);
+    const port = network.canCut ? clientPort : ports[number * 2];
+    const name = `m${number}`;
+    const peerUrl = peerUrlOf(number);
     const cluster = Array.from({ length: ports.length / 2 }, (_, member) => `m${member}=${peerUrlOf(member)}`);
-    this.#log = join(folder, `m${number}.log`);
-    this.#command = [
+    this.number = number;
+    this.endpoint = `http://${host}:${port}`;
+    const [command, ...flags] = [
       ...network.commandOf(number),
       program,
-      `--name=m${number}`,
-      `--data-dir=${join(folder, `m${number}`)}`,
-      `--listen-client-urls=${this.endpoint}`,
-      `--advertise-client-urls=${this.endpoint}`,
-      `--listen-peer-urls=http://${address}:${peerPortOf(number)}`,
-      `--initial-advertise-peer-urls=${peerUrlOf(number)}`,
-      `--initial-cluster=${cluster.join(",")}`,
+      ...memberFlags({
+        name,
+        dataDir: join(folder, name),
+        clientUrl: this.endpoint,
+        peerUrl,
+        listenPeerUrl: `http://${host}:${peerPortOf(number)}`,
+        initialCluster: cluster.join(","),
+      }),
       "--snapshot-count=200",
       "--experimental-snapshot-catchup-entries=50",
     ];
+    this.#options = { command, flags, env: inheritedEnv, host, port, peerUrl, logFile: join(folder, `${name}.log`) };
   }
 
   get isUp(): boolean {
-    return this.#process !== undefined;
+    return this.#process?.hasExited === false;
   }
 
   start(): void {
-    const [program, ...args] = this.#command;
-    const child = spawn(program, args, { stdio: ["ignore", "ignore", "pipe"] });
-    child.stderr.pipe(createWriteStream(this.#log, { flags: "a" }));
-    child.once("exit", () => {
-      if (this.#process === child) this.#process = undefined;
-    });
-    this.#process = child;
+    this.#process = ServerProcess.spawn(this.#options);
   }
 
   async kill(): Promise<void> {
-    const child = this.#process;
-    if (child === undefined) return;
-    const gone = new Promise((resolve) => child.once("exit", resolve));
-    child.kill("SIGKILL");
-    await gone;
+    await this.#process?.kill();
   }
 
   signal(signal: "SIGSTOP" | "SIGCONT"): void {
-    this.#process?.kill(signal);
+    this.#process?.signal(signal);
   }
 }
