@@ -1,4 +1,4 @@
-/** Users and roles in a cluster of three members of ours. */
+/** Users and roles in a three-member cluster. */
 import { afterEach, test } from "vitest";
 import { checkUsersInCluster } from "../support/auth-cluster.ts";
 import { TestCluster } from "../support/cluster.ts";
@@ -8,7 +8,7 @@ afterEach(async () => {
   await cluster?.close();
 });
 
-test("what one member was told of users, and the tokens it gives, hold at once at every other", async () => {
+test("user changes and tokens from one member take effect immediately on the other members", async () => {
   cluster = await TestCluster.found([undefined, undefined, undefined], ["--bcrypt-cost=4"]);
   await checkUsersInCluster(cluster);
 });

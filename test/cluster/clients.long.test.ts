@@ -1,4 +1,4 @@
-/** What clients of a cluster notice when one of its members goes away, and what they do not. */
+/** What clients observe when a member fails or raises an alarm. */
 import { setTimeout } from "node:timers/promises";
 import { afterEach, expect, test } from "vitest";
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
@@ -14,11 +14,11 @@ afterEach(async () => {
   await cluster?.close();
 });
 
-const ours = [undefined, undefined, undefined];
+const threeMembers = [undefined, undefined, undefined];
 const endpointsOf = ({ members }: TestCluster): string[] => members.map(({ endpoint }) => endpoint);
 
-test("an alarm raised on one member is seen, and heeded, by all, until one of them takes it back", async () => {
-  cluster = await TestCluster.found(ours, ["--quota-backend-bytes=4194304"]);
+test("an alarm raised by one member is reported and enforced by all members until it is disarmed", async () => {
+  cluster = await TestCluster.found(threeMembers, ["--quota-backend-bytes=4194304"]);
   const [first, second, third] = cluster.members;
   const value = new Uint8Array(1 << 20);
   const fill = async (): Promise<void> => {
@@ -33,7 +33,7 @@ test("an alarm raised on one member is seen, and heeded, by all, until one of th
       return alarms.map(({ alarm }) => alarm);
     });
   for (const member of [first, second, third]) {
-    await eventually(`${member.name} knows of the alarm`, async () => {
+    await eventually(`${member.name} reports the alarm`, async () => {
       expect(await alarmsAt(member)).toContain(AlarmType.NoSpace);
     });
     await expect(withClient(member.endpoint, (client) => put(client, "k", "v"))).rejects.toThrow("space exceeded");
@@ -50,20 +50,20 @@ test("an alarm raised on one member is seen, and heeded, by all, until one of th
   const disarm = ["--endpoints", second.endpoint, "alarm", "disarm"];
   expect(await runBeside(program("etcdctl"), disarm)).toMatchObject({ code: 0 });
   for (const member of [first, second, third]) {
-    await eventually(`${member.name} takes writes again`, async () => {
+    await eventually(`${member.name} accepts writes again`, async () => {
       await withClient(member.endpoint, (client) => put(client, "k", "v"));
       expect(await page(member, "/health")).toEqual({ status: 200, body: '{"health":"true","reason":""}' });
     });
   }
 });
 
-test("a watch sees every event once although its leader is killed, in the library and in etcdctl", async () => {
-  cluster = await TestCluster.found(ours);
+test("a watch receives every event exactly once when the leader is killed, in the library and in etcdctl", async () => {
+  cluster = await TestCluster.found(threeMembers);
   await watchOverLeaderLoss(cluster, program("etcdctl"));
 });
 
-test("a lease outlives its leader, with its whole time again, and ends under the next", async () => {
-  cluster = await TestCluster.found(ours);
+test("a lease survives a leader change with its full TTL, and expires under the new leader", async () => {
+  cluster = await TestCluster.found(threeMembers);
   const leader = await cluster.leader();
   const ttlSeconds = 5;
   const id = await withClient(leader.endpoint, async (client) => {
@@ -78,38 +78,40 @@ test("a lease outlives its leader, with its whole time again, and ends under the
   await withClient(survivor.endpoint, async (client) => {
     const { TTL } = await client.call(methods.leaseTimeToLive, { ID: id, keys: true });
     expect(Number(TTL)).toBeGreaterThanOrEqual(ttlSeconds - 2);
-    await eventually("the key is gone", async () => {
+    await eventually("the key is deleted", async () => {
       expect((await client.call(methods.range, { key: bytes("leased") })).kvs).toEqual([]);
     });
   });
   expect(performance.now() - electedMs).toBeGreaterThan((ttlSeconds - 2) * 1_000);
 });
 
-test("a leader that was stopped for a while renews nothing from its own clock, nor does it revoke what others keep", async () => {
-  cluster = await TestCluster.found(ours);
-  const old = await cluster.leader();
+test("a resumed former leader neither renews a lease locally nor revokes a lease that the new leader has renewed", async () => {
+  cluster = await TestCluster.found(threeMembers);
+  const former = await cluster.leader();
   const ttlSeconds = 4;
-  const id = await withClient(old.endpoint, async (client) => {
+  const id = await withClient(former.endpoint, async (client) => {
     const { ID } = await client.call(methods.leaseGrant, { TTL: BigInt(ttlSeconds) });
     await put(client, "kept", "v", ID);
     return ID;
   });
-  old.process?.signal("SIGSTOP");
-  const awake = cluster.running(old);
-  await eventually("another one leads", async () => {
+  former.process?.signal("SIGSTOP");
+  const awake = cluster.running(former);
+  await eventually("another member is the leader", async () => {
     const { leaderId } = await awake.status();
-    expect([0n, (await idOf(old))!]).not.toContain(leaderId);
+    expect([0n, (await idOf(former))!]).not.toContain(leaderId);
   });
   const keepAlive = async (member: ClusterMember): Promise<bigint> => renewOnce(member, id);
-  // For longer than the lease lives by itself.
-  const began = performance.now();
-  while (performance.now() - began < 1_250 * ttlSeconds) {
+  // Keep renewing for longer than the TTL.
+  const startMs = performance.now();
+  while (performance.now() - startMs < 1_250 * ttlSeconds) {
     expect(await keepAlive(awake)).toBe(BigInt(ttlSeconds));
     await setTimeout(ttlSeconds * 100);
   }
-  old.process?.signal("SIGCONT");
-  expect(await keepAlive(old)).toBe(BigInt(ttlSeconds));
-  await eventually("the old one follows", async () => expect((await old.status()).leaderId).not.toBe(await idOf(old)));
+  former.process?.signal("SIGCONT");
+  expect(await keepAlive(former)).toBe(BigInt(ttlSeconds));
+  await eventually("the former leader is a follower", async () =>
+    expect((await former.status()).leaderId).not.toBe(await idOf(former)),
+  );
   expect(
     await withClient(
       awake.endpoint,
@@ -125,32 +127,32 @@ async function idOf(member: ClusterMember): Promise<bigint | undefined> {
   return members.find(({ name }) => name === member.name)?.ID;
 }
 
-/** @returns the time that the lease has again. */
+/** @returns the TTL after the renewal. */
 function renewOnce(member: ClusterMember, id: bigint): Promise<bigint> {
   return withClient(member.endpoint, async (client) => {
     const stream = await client.open(methods.leaseKeepAlive);
     await stream.send({ ID: id });
     for await (const { TTL } of stream) return TTL;
-    throw new Error("the stream ended without an answer");
+    throw new Error("the stream ended without a response");
   });
 }
 
-test("with the first endpoint dead or stopped etcdctl goes to the next", async () => {
-  cluster = await TestCluster.found(ours);
+test("etcdctl fails over to the next endpoint when the first is suspended or killed", async () => {
+  cluster = await TestCluster.found(threeMembers);
   const endpoints = endpointsOf(cluster);
   const [first] = cluster.members;
   const etcdctl = (...args: string[]) => runBeside(program("etcdctl"), ["--endpoints", endpoints.join(), ...args]);
   expect(await etcdctl("put", "k", "v")).toMatchObject({ code: 0, stdout: "OK\n" });
   first.process?.signal("SIGSTOP");
-  await eventually("the others have a leader", async () => {
+  await eventually("the peers have elected a leader", async () => {
     const { leaderId } = await cluster!.members[1].status();
     expect([0n, await idOf(first)]).not.toContain(leaderId);
   });
-  // Its kernel still accepts connections for it.
+  // The kernel still accepts connections for the suspended process.
   for (let count = 0; count < 3; count++)
     expect(await etcdctl("get", "k")).toMatchObject({ code: 0, stdout: "k\nv\n" });
   first.process?.signal("SIGCONT");
   await first.kill();
-  await eventually("a write is taken", async () => expect(await etcdctl("put", "k", "w")).toMatchObject({ code: 0 }));
+  await eventually("a write succeeds", async () => expect(await etcdctl("put", "k", "w")).toMatchObject({ code: 0 }));
   expect(await etcdctl("get", "k")).toMatchObject({ code: 0, stdout: "k\nw\n" });
 });

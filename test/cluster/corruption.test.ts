@@ -1,4 +1,4 @@
-/** Members that compare their data: silent while it is equal; one whose database was changed behind its back is found. */
+/** The corruption checks report nothing while the data is equal, and detect a member whose database was modified offline. */
 import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
@@ -15,9 +15,9 @@ afterEach(async () => {
   await cluster.close();
 });
 
-const ours = [undefined, undefined, undefined];
+const threeMembers = [undefined, undefined, undefined];
 
-/** Replaces the newest value that the database holds. */
+/** Overwrites the newest value in the database. */
 async function corrupt(member: ClusterMember): Promise<void> {
   const { disk, clock, log } = createNodePlatform({ log: createStderrLogger("fatal") });
   const backend = await Backend.open(disk, clock, log, join(member.dataDir, "member", "snap", "db"));
@@ -28,8 +28,8 @@ async function corrupt(member: ClusterMember): Promise<void> {
   await backend.close();
 }
 
-/** Waits until the leader has compared everything, and compactions, a few times more. */
-async function checksMore(leader: ClusterMember): Promise<void> {
+/** Waits until the leader has completed three more periodic checks and three more compact hash checks. */
+async function waitForMoreChecks(leader: ClusterMember): Promise<void> {
   const rounds = (): number[] =>
     ["finished peer corruption check", "finished compaction hash check"].map(
       (message) => leader.lines.filter((line) => line.includes(message)).length,
@@ -45,8 +45,8 @@ async function alarms(member: ClusterMember): Promise<{ memberID: bigint; alarm:
   return found;
 }
 
-test("a member with other data does not start when it is to check first", async () => {
-  cluster = await TestCluster.found(ours, ["--experimental-initial-corrupt-check=true"]);
+test("a member with different data fails the initial corruption check and does not start", async () => {
+  cluster = await TestCluster.found(threeMembers, ["--experimental-initial-corrupt-check=true"]);
   const leader = await cluster.leader();
   const changed = cluster.running(leader);
   await withClient(leader.endpoint, (client) => put(client, "k", "v"));
@@ -55,20 +55,20 @@ test("a member with other data does not start when it is to check first", async 
   expect(await changed.process?.waitForLine("initial corruption checking passed")).toBe(true);
   await changed.stop();
   await corrupt(changed);
-  // Without a second peer there is no majority to repair it from.
+  // Without the second peer there is no majority to repair from.
   await cluster.members.find((member) => member !== leader && member !== changed)?.stop();
-  const refused = await ServerProcess.launch({
+  const rejected = await ServerProcess.launch({
     command: program("etcd"),
     dataDir: changed.dataDir,
     ports: changed.ports,
     args: [`--name=${changed.name}`, "--feature-gates=InitialCorruptCheck=true"],
   });
-  expect(await refused.exit()).toBe(1);
-  expect(refused.lines.some((line) => line.includes("found data inconsistency with peers"))).toBe(true);
+  expect(await rejected.exit()).toBe(1);
+  expect(rejected.lines.some((line) => line.includes("found data inconsistency with peers"))).toBe(true);
 });
 
-test("the leader raises the alarm for a member with other data, and for nobody before", async () => {
-  cluster = await TestCluster.found(ours, [
+test("the leader raises the alarm only once a member has different data, and for that member", async () => {
+  cluster = await TestCluster.found(threeMembers, [
     "--corrupt-check-time=300ms",
     "--feature-gates=CompactHashCheck=true",
     "--compact-hash-check-time=300ms",
@@ -80,15 +80,15 @@ test("the leader raises the alarm for a member with other data, and for nobody b
     await client.call(methods.compact, { revision: 30n, physical: true });
     await put(client, "other", "x");
   });
-  await checksMore(leader);
-  // Compacted at the newest revision, of which those that were there remember another hash than a member that starts.
+  await waitForMoreChecks(leader);
+  // After a compaction at the newest revision, running members and a restarted member compute different hashes for it.
   const { revision } = await leader.status();
   await withClient(leader.endpoint, (client) =>
     client.call(methods.compact, { revision: BigInt(revision), physical: true }),
   );
   await changed.stop();
   await cluster.start(changed);
-  await checksMore(leader);
+  await waitForMoreChecks(leader);
   expect(await alarms(leader)).toEqual([]);
   await changed.stop();
   await withClient(leader.endpoint, (client) => put(client, "while", "away"));
@@ -103,22 +103,22 @@ test("the leader raises the alarm for a member with other data, and for nobody b
   await expect(withClient(leader.endpoint, (client) => put(client, "k", "v"))).rejects.toThrow("corrupt cluster");
 });
 
-test("with --quorate-repair a running member with other data gets the others' in the same process", async () => {
-  cluster = await TestCluster.found(ours, ["--corrupt-check-time=300ms", "--quorate-repair"]);
+test("with --quorate-repair a running member with different data downloads its peers' data without exiting", async () => {
+  cluster = await TestCluster.found(threeMembers, ["--corrupt-check-time=300ms", "--quorate-repair"]);
   const leader = await cluster.leader();
   const changed = cluster.running(leader);
   await withClient(leader.endpoint, (client) => put(client, "k", "v"));
-  // It has applied it when it answers.
+  // The linearizable read ensures that the member has applied the put.
   await withClient(changed.endpoint, (client) => get(client, "k"));
   await changed.stop();
   await corrupt(changed);
   await cluster.start(changed);
   const { process } = changed;
   expect(await process?.waitForLine("restarting to download their data")).toBe(true);
-  await eventually("the alarm ends", async () => expect(await alarms(leader)).toEqual([]));
+  await eventually("the alarm is cleared", async () => expect(await alarms(leader)).toEqual([]));
   await withClient(leader.endpoint, (client) => put(client, "after", "it"));
   const { revision } = await leader.status();
-  await eventually("both have the same", async () => {
+  await eventually("the hashes are equal", async () => {
     expect(await changed.hashKv(revision)).toEqual(await leader.hashKv(revision));
   });
   expect(await withClient(changed.endpoint, (client) => get(client, "k"))).toBe("v");
@@ -126,8 +126,8 @@ test("with --quorate-repair a running member with other data gets the others' in
   expect(await process?.ends()).toBe(0);
 });
 
-test("doctor finds no difference during writes and compactions, and then the member with other data", async () => {
-  cluster = await TestCluster.found(ours);
+test("doctor reports no inconsistency during writes and compactions, and then reports the member with different data", async () => {
+  cluster = await TestCluster.found(threeMembers);
   const [first, , changed] = cluster.members;
   const load = { isRunning: true };
   const writing = withClient(first.endpoint, async (client) => {

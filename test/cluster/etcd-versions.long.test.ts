@@ -1,4 +1,4 @@
-/** A cluster of ours goes from etcd 3.6 to 3.7 and back, member by member, as its operator asks for it. */
+/** A quorate cluster is upgraded from etcd version 3.6 to 3.7 and downgraded again, member by member. */
 import { afterEach, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { DowngradeRequest_DowngradeAction as Action } from "../../src/wire/gen/etcdserverpb/rpc.ts";
@@ -8,9 +8,9 @@ import { type ClusterMember, eventually, TestCluster } from "../support/cluster.
 let cluster: TestCluster | undefined;
 afterEach(() => cluster?.close());
 
-const asNewer = ["--quorate-etcd-version=3.7"];
+const version37 = ["--quorate-etcd-version=3.7"];
 
-/** What each member says of itself, its storage and the cluster, as minor versions. */
+/** The server, storage and cluster version of each member, as major.minor. */
 function versions(members: readonly ClusterMember[]): Promise<string[]> {
   return Promise.all(
     members.map(async ({ endpoint }) => {
@@ -24,24 +24,24 @@ function versions(members: readonly ClusterMember[]): Promise<string[]> {
 }
 
 const expectVersions = (members: readonly ClusterMember[], expected: readonly string[]): Promise<void> =>
-  eventually(`members say ${expected.join(", ")}`, async () => {
+  eventually(`members report ${expected.join(", ")}`, async () => {
     expect(await versions(members)).toEqual(expected);
   });
 
-test("members of ours become 3.7 one by one, and the cluster with the last; a downgrade waits for all", async () => {
+test("the cluster version becomes 3.7 with the last member; a downgrade completes when all members have restarted", async () => {
   cluster = await TestCluster.found([undefined, undefined, undefined]);
   const { members } = cluster;
-  const again = async (member: ClusterMember, flags: readonly string[]): Promise<void> => {
+  const restart = async (member: ClusterMember, flags: readonly string[]): Promise<void> => {
     await member.stop();
     await cluster!.start(member, undefined, flags);
   };
   await expectVersions(members, ["3.6 3.6 3.6", "3.6 3.6 3.6", "3.6 3.6 3.6"]);
-  await again(members[0], asNewer);
-  await again(members[1], asNewer);
+  await restart(members[0], version37);
+  await restart(members[1], version37);
   await expectVersions(members, ["3.7 3.6 3.6", "3.7 3.6 3.6", "3.6 3.6 3.6"]);
-  await again(members[2], asNewer);
+  await restart(members[2], version37);
   await expectVersions(members, ["3.7 3.7 3.7", "3.7 3.7 3.7", "3.7 3.7 3.7"]);
-  await again(members[0], []);
+  await restart(members[0], []);
   await expectVersions(members, ["3.7 3.7 3.7", "3.7 3.7 3.7", "3.7 3.7 3.7"]);
 
   await eventually("the downgrade is enabled", async () => {
@@ -50,9 +50,9 @@ test("members of ours become 3.7 one by one, and the cluster with the last; a do
   });
   await expectVersions(members, ["3.6 3.6 3.6", "3.7 3.6 3.6", "3.7 3.6 3.6"]);
   expect(await members[1].process?.waitForLine("restarts without --quorate-etcd-version")).toBe(true);
-  await again(members[1], []);
-  await again(members[2], []);
-  await eventually("the downgrade is over", async () => {
+  await restart(members[1], []);
+  await restart(members[2], []);
+  await eventually("the downgrade is complete", async () => {
     const { downgradeInfo } = await withClient(members[0].endpoint, (client) => client.call(methods.status, {}));
     expect(downgradeInfo?.enabled).toBe(false);
   });

@@ -1,6 +1,7 @@
 /**
- * What API servers do all the time, while a member fails and is replaced: guarded updates of many objects by many writers,
- * and watches of all of them from the beginning. No update is lost or made twice, no event is missed, repeated or late.
+ * The load of Kubernetes API servers while a member fails and is replaced: conditional updates of many objects by many
+ * writers, and watches of all objects from revision 1. No update is lost or applied twice, and no event is missed,
+ * repeated or reordered.
  */
 import { afterEach, expect, test } from "vitest";
 import { Client } from "../../src/client/tools/client.ts";
@@ -29,15 +30,15 @@ afterEach(async () => {
   await cluster?.close();
 });
 
-/** One API server: a client with all endpoints, a watch of everything, writers. */
+/** One API server: a client with all endpoints, a watch on all objects, and several writers. */
 class ApiServer {
   /** Updates that were acknowledged, by object. */
   readonly updated = new Map<string, number>();
-  /** Updates of which nobody knows whether they were made. */
+  /** Updates whose outcome is unknown. */
   unknown = 0;
-  /** Versions as the watch saw them, by object. */
+  /** The last version that the watch delivered, by object. */
   readonly seen = new Map<string, bigint>();
-  readonly faults: string[] = [];
+  readonly violations: string[] = [];
   seenRevision = 0n;
   readonly client: Client;
   readonly #watches: Watches;
@@ -88,26 +89,29 @@ class ApiServer {
             const key = Buffer.from(kv!.key).toString();
             const last = this.seen.get(key) ?? 0n;
             if (type !== EventType.PUT || kv!.version !== last + 1n || kv!.modRevision <= this.seenRevision)
-              this.faults.push(`${key}: version ${kv!.version} after ${last} at revision ${kv!.modRevision}`);
+              this.violations.push(`${key}: version ${kv!.version} after ${last} at revision ${kv!.modRevision}`);
             this.seen.set(key, kv!.version);
             this.seenRevision = kv!.modRevision;
           }
         },
         closed: (error) => {
-          if (error !== undefined) this.faults.push(`the watch ended: ${error.message}`);
+          if (error !== undefined) this.violations.push(`the watch ended: ${error.message}`);
         },
       },
     );
   }
 
-  /** GuaranteedUpdate: read, change, write if nobody else did; with what the failed transaction read once more. */
+  /**
+   * Like GuaranteedUpdate: read, modify, and write if the key is unchanged; on a conflict, retry with the value that
+   * the transaction read.
+   */
   async #write(index: number): Promise<void> {
-    for (let turn = index; !this.#isStopped; turn++) {
-      const key = `/registry/configmaps/default/object-${turn % objects}`;
+    for (let round = index; !this.#isStopped; round++) {
+      const key = `/registry/configmaps/default/object-${round % objects}`;
       try {
         await this.#update(key);
       } catch {
-        // Nobody served the read: nothing was written.
+        // The read failed, so nothing was written.
       }
     }
   }
@@ -119,7 +123,7 @@ class ApiServer {
       const value = bytes(String(Number(Buffer.from(current?.value ?? [])) + 1));
       const compare = { key: bytes(key), target: Target.MOD, result: Result.EQUAL, rangeEnd: new Uint8Array(0) };
       try {
-        const answer = await this.client.call(
+        const response = await this.client.call(
           methods.txn,
           {
             compare: [{ ...compare, modRevision: current?.modRevision ?? 0n }],
@@ -128,11 +132,11 @@ class ApiServer {
           },
           { timeoutMs },
         );
-        if (answer.succeeded) {
+        if (response.succeeded) {
           this.updated.set(key, (this.updated.get(key) ?? 0) + 1);
           return;
         }
-        current = answer.responses[0].responseRange!.kvs[0];
+        current = response.responses[0].responseRange!.kvs[0];
       } catch {
         this.unknown++;
         return;
@@ -145,22 +149,22 @@ function putOf(key: string, value: Uint8Array) {
   return methods.put.request.create({ key: bytes(key), value });
 }
 
-async function everybodyGoesOn(): Promise<void> {
-  const wanted = servers.map(({ count }) => count + 50);
+async function waitForProgress(): Promise<void> {
+  const targets = servers.map(({ count }) => count + 50);
   await eventually("every API server makes updates", async () => {
-    for (const [index, { count }] of servers.entries()) expect(count).toBeGreaterThan(wanted[index]);
+    for (const [index, { count }] of servers.entries()) expect(count).toBeGreaterThan(targets[index]);
   });
 }
 
-test("guarded updates and watches of three API servers go on while a member fails and is replaced", async () => {
+test("conditional updates and watches of three API servers continue while a member fails and is replaced", async () => {
   cluster = await GuideCluster.found(3);
   const endpoints = [...cluster.members, cluster.newMember()].map(({ clientUrl }) => clientUrl);
   const [failed, , , added] = cluster.members;
   for (let number = 0; number < apiServers; number++) servers.push(new ApiServer(endpoints));
-  await everybodyGoesOn();
+  await waitForProgress();
 
   await failed.kill();
-  await everybodyGoesOn();
+  await waitForProgress();
   const list = await cluster.etcdctl("member", "list");
   await cluster.etcdctl(
     "member",
@@ -173,24 +177,26 @@ test("guarded updates and watches of three API servers go on while a member fail
   const output = await eventually("a member may be added", () =>
     cluster!.etcdctl("member", "add", added.name, `--peer-urls=${added.peerUrl}`),
   );
-  await everybodyGoesOn();
+  await waitForProgress();
   await cluster.start(added, printedEnvironment(output));
-  await everybodyGoesOn();
+  await waitForProgress();
   await Promise.all(servers.map((server) => server.stopWriting()));
 
   const { kvs, header } = await servers[0].client.call(methods.range, prefix, { timeoutMs: 30_000 });
   for (const server of servers) {
-    await eventually("the watch has seen all", async () => expect(server.seenRevision).toBe(header!.revision));
-    expect(server.faults).toEqual([]);
+    await eventually("the watch has received every event", async () =>
+      expect(server.seenRevision).toBe(header!.revision),
+    );
+    expect(server.violations).toEqual([]);
   }
   let surplus = 0;
   for (const { key, value, version } of kvs) {
     const name = Buffer.from(key).toString();
     const acknowledged = servers.reduce((sum, { updated }) => sum + (updated.get(name) ?? 0), 0);
-    const made = Number(Buffer.from(value).toString());
-    expect(made).toBeGreaterThanOrEqual(acknowledged);
-    expect(Number(version)).toBe(made);
-    surplus += made - acknowledged;
+    const applied = Number(Buffer.from(value).toString());
+    expect(applied).toBeGreaterThanOrEqual(acknowledged);
+    expect(Number(version)).toBe(applied);
+    surplus += applied - acknowledged;
   }
   expect(surplus).toBeLessThanOrEqual(servers.reduce((sum, { unknown }) => sum + unknown, 0));
   await cluster.expectEqual();

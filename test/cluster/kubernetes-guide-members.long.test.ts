@@ -1,4 +1,4 @@
-/** The Kubernetes page's procedures on members, as they stand there: start, lose, replace, scale out. */
+/** The member procedures of the Kubernetes etcd guide, followed literally: start, failure, replacement and scaling out. */
 import { afterEach, expect, test } from "vitest";
 import { freePorts, program, ServerProcess } from "../support/process.ts";
 import { eventually } from "../support/cluster.ts";
@@ -18,14 +18,14 @@ function startWriting(): Writer {
   return writer;
 }
 
-/** Ends the load; nothing that was acknowledged is missing anywhere. */
+/** Stops the load and checks that every member has every acknowledged write. */
 async function finish(): Promise<void> {
   await writer?.stop();
   for (const member of cluster?.running ?? []) await writer?.expectAllThere(member);
   await cluster?.expectEqual();
 }
 
-/** Adds through etcdctl and starts with what it prints, as the page does. */
+/** Adds a member with etcdctl and starts it with the printed variables, as the guide does. */
 async function addMember(...flags: string[]): Promise<GuideMember> {
   const member = cluster!.newMember();
   const output = await eventually(`${member.name} may be added`, () =>
@@ -79,7 +79,7 @@ test("the guide's start commands: one member, also with five client URLs", async
   }
 });
 
-test("five members: with one lost, then two, the rest serve; with three, writes fail; restarted members catch up", async () => {
+test("five members tolerate two failures but not three, and restarted members catch up", async () => {
   cluster = await GuideCluster.found(5);
   const load = startWriting();
   await load.goesOn();
@@ -91,16 +91,16 @@ test("five members: with one lost, then two, the rest serve; with three, writes 
   }
   await load.stop();
   await third.kill();
-  const refused = await cluster.tryEtcdctl("put", "k", "v", "--command-timeout=2s");
-  expect(refused.code).not.toBe(0);
-  for (const back of [first, second, third]) {
-    await cluster.start(back, { ETCD_NAME: back.name, ETCD_INITIAL_CLUSTER_STATE: "existing" });
+  const rejected = await cluster.tryEtcdctl("put", "k", "v", "--command-timeout=2s");
+  expect(rejected.code).not.toBe(0);
+  for (const stopped of [first, second, third]) {
+    await cluster.start(stopped, { ETCD_NAME: stopped.name, ETCD_INITIAL_CLUSTER_STATE: "existing" });
   }
   await finish();
   expect(await cluster.etcdctl("get", "with-lost", "--print-value-only")).toBe("member2\n");
 });
 
-test("a failed member is replaced: member list, member remove, member add, start with what was printed", async () => {
+test("a failed member is replaced: member list, member remove, member add, start with the printed variables", async () => {
   cluster = await GuideCluster.found(3);
   const load = startWriting();
   await load.goesOn();
@@ -133,14 +133,14 @@ test("a failed member is replaced: member list, member remove, member add, start
   ).toEqual(["started member2", "started member3", "started member4"]);
   const health = await cluster.tryEtcdctl("endpoint", "health", "--cluster");
   expect(health).toMatchObject({ code: 0 });
-  // The one that was removed does not come back with its old data.
+  // The removed member cannot restart on its old data.
   await expect(cluster.start(failed, { ETCD_NAME: "member1" })).rejects.toThrow("removed from the cluster");
 });
 
 test.each([
   ["as voters", []],
   ["as learners that are promoted", ["--learner"]],
-])("three become five, one by one, %s", async (_, flags) => {
+])("a cluster grows from three to five members, one at a time, %s", async (_, flags) => {
   cluster = await GuideCluster.found(3);
   const load = startWriting();
   await load.goesOn();
@@ -158,7 +158,7 @@ test.each([
     await load.goesOn();
     expect((await cluster.etcdctl("member", "list")).trim().split("\n")).toHaveLength(size);
   }
-  // Five bear the loss of two.
+  // Five members tolerate two failures.
   for (const lost of cluster.members.slice(0, 2)) await lost.kill();
   await load.goesOn();
   await finish();

@@ -1,4 +1,7 @@
-/** The Kubernetes page on disaster: a snapshot is saved and verified, the cluster lost, and a new one restored from it. */
+/**
+ * Disaster recovery as in the Kubernetes etcd guide: save and verify a snapshot, lose the cluster, and restore a new
+ * one.
+ */
 import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
 import { program, runBeside } from "../support/process.ts";
@@ -9,7 +12,7 @@ afterEach(async () => {
   await cluster?.close();
 });
 
-test("snapshot save, snapshot status, all members lost, snapshot restore for each, and the cluster is back", async () => {
+test("a lost cluster is recovered with snapshot save, snapshot status and snapshot restore for each member", async () => {
   cluster = await GuideCluster.found(3);
   await cluster.etcdctl("put", "before", "snapshot");
   const file = join(cluster.folder, "snapshotdb");
@@ -21,7 +24,7 @@ test("snapshot save, snapshot status, all members lost, snapshot restore for eac
   expect(status.stdout).toMatch(/\| +HASH +\| +REVISION +\| +TOTAL KEYS +\| +TOTAL SIZE +\|/);
   expect(status.stdout).toMatch(/\| +[0-9a-f]{7,8} \| +2 \|/);
 
-  const lost = cluster.members.map((member) => member.process?.pid);
+  const oldPids = cluster.members.map((member) => member.process?.pid);
   await Promise.all(cluster.members.map((member) => member.kill()));
   const initialCluster = cluster.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
   for (const { name, peerUrl } of cluster.members) {
@@ -49,11 +52,11 @@ test("snapshot save, snapshot status, all members lost, snapshot restore for eac
       }),
     ),
   );
-  expect(cluster.members.map((member) => member.process?.pid)).not.toEqual(lost);
+  expect(cluster.members.map((member) => member.process?.pid)).not.toEqual(oldPids);
   for (const { clientUrl } of cluster.members) {
-    const at = ["--endpoints", clientUrl, "get", "--print-value-only"];
-    expect(await cluster.etcdctl(...at, "before")).toBe("snapshot\n");
-    expect(await cluster.etcdctl(...at, "after")).toBe("");
+    const getArgs = ["--endpoints", clientUrl, "get", "--print-value-only"];
+    expect(await cluster.etcdctl(...getArgs, "before")).toBe("snapshot\n");
+    expect(await cluster.etcdctl(...getArgs, "after")).toBe("");
   }
   expect(await cluster.etcdctl("put", "again", "serves")).toBe("OK\n");
   await cluster.expectEqual();

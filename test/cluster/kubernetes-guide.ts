@@ -1,6 +1,6 @@
 /**
- * A cluster as the Kubernetes page describes it: each member has an address of its own, gets its settings by ETCD_
- * variables, and is operated with etcdctl. Addresses are 127.0.0.1, 127.0.0.2, ...: this machine's, whatever its network.
+ * A cluster as the Kubernetes etcd guide describes it: each member has its own IP address, is configured by ETCD_
+ * variables, and is operated with etcdctl. The addresses are the loopback addresses 127.0.0.1, 127.0.0.2 and so on.
  */
 import { join } from "node:path";
 import { expect } from "vitest";
@@ -18,7 +18,7 @@ import {
   temporaryFolder,
 } from "../support/process.ts";
 
-const within = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: patienceMs };
 
 export class GuideMember {
   readonly name: string;
@@ -56,7 +56,7 @@ export class GuideCluster {
     this.#peerPort = peerPort;
   }
 
-  /** Nobody runs yet. */
+  /** Allocates the members without starting them. */
   static async prepare(count: number): Promise<GuideCluster> {
     const [client, peer] = await freePorts(2);
     const cluster = new GuideCluster(client, peer);
@@ -72,7 +72,7 @@ export class GuideCluster {
     return cluster;
   }
 
-  /** The next address, and `member<N>`; not started, and the cluster is not told. */
+  /** Allocates `member<N>` at the next address, without starting it or adding it to the cluster. */
   newMember(): GuideMember {
     const number = ++this.#count;
     const url = (port: number): string => `http://127.0.0.${number}:${port}`;
@@ -86,7 +86,7 @@ export class GuideCluster {
     await Promise.all(this.members.map((member) => this.start(member, { ETCD_NAME: member.name, ...env })));
   }
 
-  /** `etcd` with its addresses, and what the page says to export. Waits until it serves. */
+  /** Starts `etcd` with the member's addresses and `env`, and waits until it is ready. */
   async start(member: GuideMember, env: Record<string, string>): Promise<void> {
     const { hostname, port } = new URL(member.clientUrl);
     member.process = ServerProcess.spawn({
@@ -113,29 +113,29 @@ export class GuideCluster {
     return this.members.filter((member) => member.process !== undefined);
   }
 
-  /** `etcdctl`; without `--endpoints` it finds the running members in ETCDCTL_ENDPOINTS. @throws when it fails. */
+  /** Runs `etcdctl`; without `--endpoints`, ETCDCTL_ENDPOINTS lists the running members. @throws if it fails. */
   async etcdctl(...args: string[]): Promise<string> {
     const { code, stdout, stderr } = await this.tryEtcdctl(...args);
-    if (code !== 0) throw new Error(`etcdctl ${args.join(" ")} ended with ${code}: ${stdout}${stderr}`);
+    if (code !== 0) throw new Error(`etcdctl ${args.join(" ")} exited with ${code}: ${stdout}${stderr}`);
     return stdout;
   }
 
   tryEtcdctl(...args: string[]): Promise<Finished> {
     const env: Record<string, string> = { ETCDCTL_API: "3" };
-    // Both at once are refused, as etcd's own does.
+    // As upstream, etcdctl rejects the flag and the variable together.
     if (!args.some((arg) => arg.startsWith("--endpoints"))) {
       env["ETCDCTL_ENDPOINTS"] = this.running.map(({ clientUrl }) => clientUrl).join(",");
     }
     return runBeside(program("etcdctl"), args, env);
   }
 
-  /** Every running member holds the same. */
+  /** Waits until all running members have equal data. */
   async expectEqual(): Promise<void> {
     await eventually("all members have equal data", async () => {
       const revision = await this.#appliedRevision();
       const hashes = await Promise.all(
         this.running.map(({ endpoint }) =>
-          withClient(endpoint, (client) => client.call(methods.hashKv, { revision }, within)),
+          withClient(endpoint, (client) => client.call(methods.hashKv, { revision }, callOptions)),
         ),
       );
       for (const { hash, compactRevision } of hashes) {
@@ -144,12 +144,12 @@ export class GuideCluster {
     });
   }
 
-  /** The newest revision that all have: a linearizable read is answered by a member that has applied what was before. */
+  /** The newest revision that all members have applied, determined by a linearizable read on each. */
   async #appliedRevision(): Promise<bigint> {
     const revisions = await Promise.all(
       this.running.map(({ endpoint }) =>
         withClient(endpoint, async (client) => {
-          const { header } = await client.call(methods.range, { key: Uint8Array.of(1) }, within);
+          const { header } = await client.call(methods.range, { key: Uint8Array.of(1) }, callOptions);
           return header?.revision ?? 0n;
         }),
       ),
@@ -163,7 +163,7 @@ export class GuideCluster {
   }
 }
 
-/** The lines `ETCD_...="..."` that `etcdctl member add` prints, as variables. */
+/** Parses the `ETCD_...="..."` lines that `etcdctl member add` prints. */
 export function printedEnvironment(output: string): Record<string, string> {
   return Object.fromEntries(Array.from(output.matchAll(/^(ETCD_\w+)="(.*)"$/gm), ([, name, value]) => [name, value]));
 }

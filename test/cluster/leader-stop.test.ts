@@ -1,4 +1,7 @@
-/** An orderly stop of the leader: it hands over first, so that clients who are sent away find a cluster that has a leader. */
+/**
+ * Graceful shutdown of the leader: it transfers leadership first, so the clients that it disconnects find a cluster
+ * with a leader.
+ */
 import { setTimeout } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { LeaseKeeper } from "../../src/client/tools/lease-keeper.ts";
@@ -11,42 +14,42 @@ import { eventually } from "../support/cluster.ts";
 
 const root = { user: "root", password: "root" };
 
-/** Some beats a second until `promise` settles. */
+/** Yields every 20 ms until `promise` settles. */
 async function* until(promise: Promise<unknown>): AsyncGenerator<void> {
-  let isOver = false;
-  const over = promise.finally(() => (isOver = true));
-  while (!isOver) {
+  let isDone = false;
+  const settled = promise.finally(() => (isDone = true));
+  while (!isDone) {
     yield;
-    await Promise.race([over, setTimeout(20)]);
+    await Promise.race([settled, setTimeout(20)]);
   }
 }
 
-/** @returns whether the member has ended a stream that its client holds open. */
-async function heldStream(endpoint: string): Promise<() => boolean> {
+/** Opens a watch stream and keeps it open. @returns a function that reports whether the member has closed it. */
+async function openIdleStream(endpoint: string): Promise<() => boolean> {
   const client = connect(endpoint, root);
   const stream = await client.open(methods.watch);
   await stream.send({ createRequest: { ...WatchCreateRequest.create(), key: bytes("held") } });
   const messages = stream[Symbol.asyncIterator]();
   await messages.next();
-  let isOver = false;
+  let isDone = false;
   const end = (): void => {
-    isOver = true;
+    isDone = true;
     client.close();
   };
   messages.next().then(end, end);
-  return () => isOver;
+  return () => isDone;
 }
 
-test("watches, leases and writes of known users go on", async () => {
+test("watches, leases and writes of authenticated users continue while the leader shuts down", async () => {
   await using cluster = await startCluster();
   const { raw } = cluster.client;
   await raw.call(methods.userAdd, { name: "root", password: "root" });
   await raw.call(methods.userGrantRole, { user: "root", role: "root" });
   await raw.call(methods.authEnable, {});
   const leader = cluster.leader();
-  const others = cluster.followers().map(({ endpoint }) => endpoint);
-  const client = connect([leader.endpoint, ...others], root);
-  const writer = connect(others, root);
+  const followers = cluster.followers().map(({ endpoint }) => endpoint);
+  const client = connect([leader.endpoint, ...followers], root);
+  const writer = connect(followers, root);
   const seen: string[] = [];
   const ended: unknown[] = [];
   const watches = new Watches(client);
@@ -63,14 +66,14 @@ test("watches, leases and writes of known users go on", async () => {
     ended: () => void ended.push("the lease"),
   });
   try {
-    await eventually("the watch is there", async () => {
+    await eventually("the watch is established", async () => {
       await put(writer, "w/before", "v", lease);
       expect(seen).toContain("w/before");
     });
-    const isSentAway = await heldStream(leader.endpoint);
+    const isDisconnected = await openIdleStream(leader.endpoint);
     const stopped = cluster.stop(leader);
-    await eventually("another one leads", async () => cluster.leader());
-    expect(isSentAway()).toBe(false);
+    await eventually("another member is the leader", async () => cluster.leader());
+    expect(isDisconnected()).toBe(false);
     const written: string[] = [];
     for await (const _ of until(stopped)) {
       const key = `w/${written.length}`;
@@ -78,7 +81,7 @@ test("watches, leases and writes of known users go on", async () => {
       written.push(key);
     }
     await put(writer, "w/last", "v");
-    await eventually("the watch has seen all", async () => expect(seen).toContain("w/last"));
+    await eventually("the watch has received every event", async () => expect(seen).toContain("w/last"));
     expect(seen.filter((key) => key !== "w/before")).toEqual([...written, "w/last"]);
     expect(ended).toEqual([]);
     const { TTL } = await writer.call(methods.leaseTimeToLive, { ID: lease });

@@ -1,4 +1,4 @@
-/** What is left of long leases when the leader changes, in virtual time. */
+/** The remaining TTL of long leases after a leader change, in virtual time. */
 import { expect, test } from "vitest";
 import { LeaseGrantRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { propose } from "../support/member.ts";
@@ -6,10 +6,10 @@ import { VirtualCluster, type VirtualMember } from "../support/virtual-cluster.t
 
 const id = 7n;
 const ttlSeconds = 3_600;
-/** Two checkpoints, which come every five minutes, and a little. */
+/** Slightly more than two checkpoint intervals of five minutes. */
 const agedMs = 640_000;
 
-/** Grants a lease, lets it age, and takes its leader away. @returns the cluster and its next leader. */
+/** Grants a lease, lets it age, and crashes the leader. @returns the cluster and its new leader. */
 async function afterLeaderLoss(leaseCheckpoint: boolean): Promise<[VirtualCluster, VirtualMember]> {
   const cluster = await VirtualCluster.found(3, { leaseCheckpoint });
   const { member } = await cluster.leader();
@@ -26,16 +26,16 @@ async function secondsLeft(cluster: VirtualCluster, { member }: VirtualMember): 
   return (await cluster.run(member.leaseTimeToLive(id, false))).ttlSeconds;
 }
 
-test("without checkpoints a lease has its whole time again under the next leader", async () => {
+test("without checkpoints a lease gets its full TTL under the new leader", async () => {
   const [cluster, next] = await afterLeaderLoss(false);
   expect(await secondsLeft(cluster, next)).toBeGreaterThan(ttlSeconds - 5);
 });
 
-test("with checkpoints it has what was left at the last one, also after a restart, and a renewal gives it all back", async () => {
+test("with checkpoints a lease keeps the checkpointed TTL, also after a restart, and a renewal restores the full TTL", async () => {
   const [cluster, next] = await afterLeaderLoss(true);
-  const left = await secondsLeft(cluster, next);
-  expect(left).toBeLessThanOrEqual(ttlSeconds - 600 + 2);
-  expect(left).toBeGreaterThan(ttlSeconds - 610);
+  const remaining = await secondsLeft(cluster, next);
+  expect(remaining).toBeLessThanOrEqual(ttlSeconds - 600 + 2);
+  expect(remaining).toBeGreaterThan(ttlSeconds - 610);
 
   for (const each of cluster.members) if (each.member.raft.leaderId !== undefined) cluster.crash(each);
   await cluster.run(Promise.all(cluster.members.map((each) => cluster.start(each))));
@@ -53,24 +53,24 @@ test("with checkpoints it has what was left at the last one, also after a restar
   expect(await secondsLeft(cluster, await cluster.leader(others))).toBeGreaterThan(ttlSeconds - 5);
 });
 
-test("a leader that was cut off hands a renewal to the one who leads now, once they meet again", async () => {
+test("a partitioned leader forwards a renewal to the new leader once the partition heals", async () => {
   const cluster = await VirtualCluster.found(3);
-  const old = await cluster.leader();
+  const former = await cluster.leader();
   const request = LeaseGrantRequest.encode({ ID: id, TTL: 20n }).finish();
-  await cluster.run(propose(old.member, "leaseGrant", request));
-  // The leader lease from the ReadIndex at startup lapses.
+  await cluster.run(propose(former.member, "leaseGrant", request));
+  // Wait for the leader lease from the ReadIndex at startup to expire.
   await cluster.scheduler.runFor(1_000);
-  const others = cluster.members.filter((each) => each !== old);
-  for (const other of others) cluster.internet.cut(old.host, other.host);
+  const others = cluster.members.filter((each) => each !== former);
+  for (const other of others) cluster.internet.cut(former.host, other.host);
   const outcome = new Promise<string>((resolve) => {
-    old.member.renewLease(id, (error, ttl) => resolve(error?.reason ?? String(ttl)));
+    former.member.renewLease(id, (error, ttl) => resolve(error?.reason ?? String(ttl)));
   });
-  // Nobody may be told by a leader without followers that the lease goes on.
-  let said: string | undefined;
-  void outcome.then((text) => (said = text));
+  // A leader without a quorum must not confirm the renewal.
+  let result: string | undefined;
+  void outcome.then((text) => (result = text));
   await cluster.scheduler.runFor(900);
-  expect(said).toBeUndefined();
+  expect(result).toBeUndefined();
   await cluster.leader(others);
-  for (const other of others) cluster.internet.heal(old.host, other.host);
+  for (const other of others) cluster.internet.heal(former.host, other.host);
   expect(await cluster.run(outcome)).toMatch(/^(20|notPrimaryLessor)$/);
 });

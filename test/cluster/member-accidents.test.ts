@@ -1,6 +1,7 @@
 /**
- * Accidents with members, as people report them: each ends with a whole cluster after one command, or with a refusal that names
- * the reason. Members, disks and network are whole, in virtual time.
+ * Member failures and operator mistakes that users commonly report. Each ends with a healthy cluster after one command,
+ * or with an error that states the reason. Complete members run on virtual disks and a virtual network, in virtual
+ * time.
  */
 import { afterEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
@@ -12,20 +13,23 @@ let fleet: VirtualFleet;
 
 afterEach(() => fleet.close());
 
-/** `quorate member replace OLD --with NEW=URL`; whoever it asks for is started with `--join`. */
+/**
+ * Runs `quorate member replace OLD --with NEW=URL`, and starts the new member with `--join` when the command asks for
+ * it.
+ */
 async function replace(old: string | undefined, name: string, via: readonly string[], url?: string): Promise<string[]> {
-  const said: string[] = [];
+  const output: string[] = [];
   const machine = fleet.machine(name);
   const starts: Promise<void>[] = [];
   const peerUrls = [url ?? machine.peerUrl];
   const say = (line: string): void => {
-    said.push(line);
+    output.push(line);
     const [, join] = /etcd (--join \S+) --name/.exec(line) ?? [];
     if (join !== undefined && machine.running === undefined) starts.push(fleet.start(name, [join.replace(" ", "=")]));
   };
   await fleet.run(replaceMember({ access: fleet.access(...via), wish: { old, name, peerUrls }, say }));
   await fleet.run(Promise.all(starts));
-  return said;
+  return output;
 }
 
 function enableAuthentication(access: ClusterAccess): Promise<void> {
@@ -37,20 +41,20 @@ function enableAuthentication(access: ClusterAccess): Promise<void> {
   });
 }
 
-/** These members vote, all of them, and they have what was written. */
-async function expectWhole(...names: readonly string[]): Promise<void> {
+/** Checks that exactly these members exist, that all are voters, and that they have the same applied index. */
+async function expectHealthy(...names: readonly string[]): Promise<void> {
   const [{ member }] = names.map((name) => fleet.machine(name).running!);
   await fleet.pass(1_000);
   const members = member.membership.members();
-  expect(members.map((one) => `${one.name}${one.isLearner ? " (learner)" : ""}`).sort()).toEqual([...names].sort());
+  expect(members.map((each) => `${each.name}${each.isLearner ? " (learner)" : ""}`).sort()).toEqual([...names].sort());
   const applied = names.map((name) => fleet.machine(name).running!.member.raft.appliedIndex);
   expect(new Set(applied).size, applied.join()).toBe(1);
 }
 
-/** Members allow changes when they have been connected for five seconds. */
+/** Membership changes are allowed once the members have been connected for five seconds. */
 const connectedMs = 6_000;
 
-/** As `etcdctl member add`. */
+/** Equivalent to `etcdctl member add`. */
 async function add(via: string, name: string, isLearner: boolean): Promise<void> {
   await fleet.pass(connectedMs);
   await fleet.run(fleet.machine(via).running!.member.changes.add([fleet.machine(name).peerUrl], isLearner));
@@ -59,75 +63,75 @@ async function add(via: string, name: string, isLearner: boolean): Promise<void>
 async function remove(via: string, name: string): Promise<void> {
   await fleet.pass(connectedMs);
   const { member } = fleet.machine(via).running!;
-  const { id } = member.membership.members().find((one) => one.name === name)!;
+  const { id } = member.membership.members().find((each) => each.name === name)!;
   await fleet.run(member.changes.remove(id));
 }
 
-describe("one command makes the cluster whole", () => {
+describe("one command restores a healthy cluster", () => {
   test("a member is dead", async () => {
     fleet = await VirtualFleet.found(3);
     fleet.kill("m1");
-    const said = await replace("m1", "m4", ["m1", "m2", "m3"]);
-    expect(said.slice(0, 4)).toEqual([
+    const output = await replace("m1", "m4", ["m1", "m2", "m3"]);
+    expect(output.slice(0, 4)).toEqual([
       "1. remove m1, which is missing",
       "2. add m4 at http://10.0.0.4:2380 as a learner",
       "3. wait until m4 is started",
       "4. promote m4 once it has been caught up for ten seconds",
     ]);
-    await expectWhole("m2", "m3", "m4");
+    await expectHealthy("m2", "m3", "m4");
   });
 
-  test("the leader shall go", async () => {
+  test("the leader is replaced", async () => {
     fleet = await VirtualFleet.found(3);
     const leader = [...fleet.machines.values()].find(({ running }) => running!.member.raft.isLeader)!;
     const others = ["m1", "m2", "m3"].filter((name) => name !== leader.name);
-    const said = await replace(leader.name, "m4", [leader.name]);
-    expect(said).toContain("m4 leads.");
-    await expectWhole(...others, "m4");
+    const output = await replace(leader.name, "m4", [leader.name]);
+    expect(output).toContain("m4 leads.");
+    await expectHealthy(...others, "m4");
     expect(leader.failure?.message).toBe("removed from the cluster");
   });
 
-  test("the disk is lost, and the machine is set up again under its name and address", async () => {
+  test("the disk is lost, and the machine is reinstalled with the same name and address", async () => {
     fleet = await VirtualFleet.found(3);
     fleet.wipe("m1");
     await replace("m1", "m1", ["m2"]);
-    await expectWhole("m1", "m2", "m3");
+    await expectHealthy("m1", "m2", "m3");
   });
 
   test("the only member moves to another machine", async () => {
     fleet = await VirtualFleet.found(1);
     await replace("m1", "m2", ["m1"]);
-    await expectWhole("m2");
+    await expectHealthy("m2");
   });
 
-  test("the new member was added as a voter before the dead one was removed, and the majority is gone", async () => {
+  test("the new member was added as a voter before the dead member was removed, and the quorum is lost", async () => {
     fleet = await VirtualFleet.found(3, ["--strict-reconfig-check=false"]);
     fleet.kill("m1");
     await add("m2", "m4", false);
     await fleet.pass(3_000);
     await replace("m1", "m4", ["m2"]);
-    await expectWhole("m2", "m3", "m4");
+    await expectHealthy("m2", "m3", "m4");
   });
 
-  test("the command was interrupted when the dead member was removed", async () => {
+  test("the command was interrupted after the dead member was removed", async () => {
     fleet = await VirtualFleet.found(3);
     fleet.kill("m1");
     await remove("m2", "m1");
     await replace("m1", "m4", ["m2"]);
-    await expectWhole("m2", "m3", "m4");
+    await expectHealthy("m2", "m3", "m4");
   });
 
-  test("a learner was added, and forgotten", async () => {
+  test("a learner was added but never promoted", async () => {
     fleet = await VirtualFleet.found(3);
     fleet.kill("m1");
     await remove("m2", "m1");
     await add("m2", "m4", true);
     await fleet.run(fleet.start("m4", ["--join=http://10.0.0.3:2380"]));
     await replace("m1", "m4", ["m2"]);
-    await expectWhole("m2", "m3", "m4");
+    await expectHealthy("m2", "m3", "m4");
   });
 
-  test("a learner that nobody promotes asks for its vote itself", async () => {
+  test("a learner with --quorate-auto-promote requests its own promotion", async () => {
     fleet = await VirtualFleet.found(3);
     await add("m2", "m4", true);
     await fleet.run(fleet.start("m4", ["--join=http://10.0.0.3:2380", "--quorate-auto-promote"]));
@@ -135,21 +139,21 @@ describe("one command makes the cluster whole", () => {
     await fleet.pass(8_000);
     expect(membership.member(memberId)?.isLearner).toBe(true);
     await fleet.scheduler.runUntil(() => membership.member(memberId)?.isLearner === false);
-    await expectWhole("m1", "m2", "m3", "m4");
+    await expectHealthy("m1", "m2", "m3", "m4");
   });
 
-  test("with authentication on a learner gets its vote where the leader has been told so, and only there", async () => {
-    for (const isTold of [true, false]) {
-      fleet = await VirtualFleet.found(3, isTold ? ["--quorate-auto-promote"] : []);
+  test("with authentication enabled, a learner is promoted only if the leader also has --quorate-auto-promote", async () => {
+    for (const leaderHasFlag of [true, false]) {
+      fleet = await VirtualFleet.found(3, leaderHasFlag ? ["--quorate-auto-promote"] : []);
       await fleet.run(enableAuthentication(fleet.access("m1")));
       await add("m2", "m4", true);
       await fleet.run(fleet.start("m4", ["--join=http://10.0.0.3:2380", "--quorate-auto-promote"]));
       const m4 = fleet.machine("m4");
       const { membership, memberId } = m4.running!.member;
       await fleet.pass(20_000);
-      expect(membership.member(memberId)?.isLearner).toBe(!isTold);
-      expect(m4.said("unless the leader also has --quorate-auto-promote")).toBe(!isTold);
-      if (isTold) fleet.close();
+      expect(membership.member(memberId)?.isLearner).toBe(!leaderHasFlag);
+      expect(m4.said("unless the leader also has --quorate-auto-promote")).toBe(!leaderHasFlag);
+      if (leaderHasFlag) fleet.close();
     }
   });
 
@@ -158,40 +162,40 @@ describe("one command makes the cluster whole", () => {
     fleet.kill("m1");
     const { drive, peerUrl } = fleet.machine("m4");
     drive.capacity = 16 << 10;
-    let isAwaited = false;
-    const say = (line: string): void => void (isAwaited ||= line.startsWith("Start it now"));
+    let isStartRequested = false;
+    const say = (line: string): void => void (isStartRequested ||= line.startsWith("Start it now"));
     const wish = { old: "m1", name: "m4", peerUrls: [peerUrl] };
     const replaced = replaceMember({ access: fleet.access("m2"), wish, say });
-    await fleet.scheduler.runUntil(() => isAwaited);
+    await fleet.scheduler.runUntil(() => isStartRequested);
     const join = ["--join=http://10.0.0.2:2380"];
     await expect(fleet.run(fleet.start("m4", join))).rejects.toThrow("no space left on device");
     fleet.kill("m4");
     drive.capacity = Infinity;
     await fleet.run(Promise.all([fleet.start("m4", join), replaced]));
-    await expectWhole("m2", "m3", "m4");
+    await expectHealthy("m2", "m3", "m4");
   });
 
-  test("one of four is dead", async () => {
+  test("one of four members is dead", async () => {
     fleet = await VirtualFleet.found(4);
     fleet.kill("m2");
-    const said = await replace("m2", "m5", ["m1"]);
-    expect(said[1]).toBe("2. remove m2, which is missing");
-    await expectWhole("m1", "m3", "m4", "m5");
+    const output = await replace("m2", "m5", ["m1"]);
+    expect(output[1]).toBe("2. remove m2, which is missing");
+    await expectHealthy("m1", "m3", "m4", "m5");
   });
 
   test.each([
     { size: 2, flags: [] },
     { size: 4, flags: [] },
     { size: 4, flags: ["--quorate-auto-promote"] },
-  ])("the leader of $size shall go, with flags $flags", async ({ size, flags }) => {
+  ])("the leader of $size members is replaced, with flags $flags", async ({ size, flags }) => {
     fleet = await VirtualFleet.found(size, flags);
     const leader = [...fleet.machines.values()].find(({ running }) => running!.member.raft.isLeader)!;
     const others = [...fleet.machines.keys()].filter((name) => name !== leader.name);
     await replace(leader.name, "m9", others);
-    await expectWhole(...others, "m9");
+    await expectHealthy(...others, "m9");
   });
 
-  test("a member is cut off, is replaced, and comes back", async () => {
+  test("a member is partitioned, is replaced, and reconnects", async () => {
     fleet = await VirtualFleet.found(3);
     const m1 = fleet.machine("m1");
     for (const host of ["10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.1.1"]) fleet.internet.cut(m1.host, host);
@@ -200,12 +204,12 @@ describe("one command makes the cluster whole", () => {
     fleet.internet.healAll();
     await fleet.scheduler.runUntil(() => m1.failure !== undefined);
     expect(m1.failure?.message).toBe("removed from the cluster");
-    await expectWhole("m2", "m3", "m4");
+    await expectHealthy("m2", "m3", "m4");
   });
 });
 
-describe("a replacement is refused, with the reason", () => {
-  const refusals: readonly {
+describe("a replacement is rejected with a reason", () => {
+  const rejections: readonly {
     readonly what: string;
     readonly arrange?: () => void | Promise<unknown>;
     readonly old: string;
@@ -221,13 +225,13 @@ describe("a replacement is refused, with the reason", () => {
         "`quorate member add m4=http://10.0.0.4:2380`",
     },
     {
-      what: "another one is dead",
+      what: "another member is dead",
       arrange: () => fleet.kill("m3"),
       old: "m1",
       reason: "adding a member could cause quorum loss, as m3 is missing: replace or start that one first",
     },
     {
-      what: "most are dead",
+      what: "a majority is dead",
       arrange: () => ["m1", "m3"].forEach((name) => fleet.kill(name)),
       old: "m1",
       reason:
@@ -254,14 +258,14 @@ describe("a replacement is refused, with the reason", () => {
       reason: "a member at http://10.0.0.3:2380 is already named m3: choose another name",
     },
     {
-      what: "the new one is there already",
+      what: "the new member already exists",
       old: "m1",
       name: "m3",
       reason: "m3 is already a member, so it cannot replace m1; to shrink the cluster, run ",
     },
   ];
 
-  for (const { what, arrange, old, name = "m4", url, reason } of refusals) {
+  for (const { what, arrange, old, name = "m4", url, reason } of rejections) {
     test(what, async () => {
       fleet = await VirtualFleet.found(3);
       await arrange?.();
@@ -274,10 +278,10 @@ describe("a replacement is refused, with the reason", () => {
   }
 });
 
-describe("a start with --join is refused, with the reason", () => {
+describe("a start with --join is rejected with a reason", () => {
   const join = "--join=http://10.0.0.2:2380";
 
-  test("the cluster does not know of it, or awaits it elsewhere", async () => {
+  test("the member was not added, or was added with another address", async () => {
     fleet = await VirtualFleet.found(3);
     await expect(fleet.run(fleet.start("m4", [join]))).rejects.toThrow(
       "--join: the cluster expects no new member: run `quorate member add m4=PEER_URL`, or `quorate member replace`, first",
@@ -296,15 +300,15 @@ describe("a start with --join is refused, with the reason", () => {
     );
   });
 
-  test("the data directory is that of a removed member", async () => {
+  test("the data directory belongs to a removed member", async () => {
     fleet = await VirtualFleet.found(3);
-    // Of what was not synced nothing is left: no database says who it is, only the log.
+    // Unsynced data is lost, so only the WAL records the member's identity, not the database.
     fleet.kill("m1", "powerFailed");
     await remove("m2", "m1");
     await expect(fleet.run(fleet.start("m1", [join]))).rejects.toThrow("which has been removed from the cluster");
   });
 
-  test("the data directory is that of a removed member, which knows its cluster", async () => {
+  test("the data directory belongs to a removed member whose database records its cluster", async () => {
     fleet = await VirtualFleet.found(3);
     await fleet.pass(1_000);
     fleet.kill("m1");
@@ -315,7 +319,7 @@ describe("a start with --join is refused, with the reason", () => {
     expect(m1.failure?.message).toBe("removed from the cluster");
   });
 
-  test("the URL is one for clients, or nobody is there", async () => {
+  test("the URL is a client URL, or nothing listens there", async () => {
     fleet = await VirtualFleet.found(1);
     await add("m1", "m4", true);
     for (const url of ["http://10.0.0.1:2379", "http://10.0.0.9:2380"]) {

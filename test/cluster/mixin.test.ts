@@ -1,26 +1,27 @@
-/** Everything that etcd's public alerts and dashboard read is on our `/metrics` once a cluster has been used. */
+/** Every metric that etcd's monitoring mixin (alerts and dashboard) reads is on `/metrics` once a cluster has been used. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { TestCluster } from "../support/cluster.ts";
 import { metricsOf, readMetrics, usedCluster } from "../support/mixin.ts";
 
 let cluster: TestCluster;
-let page: string;
+let metrics: string;
 
 beforeAll(async () => {
   cluster = await usedCluster();
   const { endpoint } = await cluster.leader();
-  // Failures to reach the member that was killed are counted when the next message goes to it; peers are probed by and by.
-  const late = ["etcd_network_peer_sent_failures_total{", "etcd_network_peer_round_trip_time_seconds_bucket{"];
-  do page = await metricsOf(endpoint);
-  while (!late.every((text) => page.includes(text)));
+  // These appear late: a send failure is counted at the next message to the killed member, and peers are probed
+  // periodically.
+  const lateSeries = ["etcd_network_peer_sent_failures_total{", "etcd_network_peer_round_trip_time_seconds_bucket{"];
+  do metrics = await metricsOf(endpoint);
+  while (!lateSeries.every((text) => metrics.includes(text)));
 }, 120_000);
 
 afterAll(() => cluster.close());
 
 test.each(Object.entries(readMetrics()))("%s", (name, { type, labels, series = [] }) => {
-  expect(new RegExp(`^# TYPE ${name} (.*)$`, "m").exec(page)?.[1]).toBe(type);
+  expect(new RegExp(`^# TYPE ${name} (.*)$`, "m").exec(metrics)?.[1]).toBe(type);
   const line = new RegExp(`^${name}${type === "histogram" ? "_bucket" : ""}(?:\\{(.*)\\})? (\\S+)$`, "gm");
-  const found = [...page.matchAll(line)].map(([, text = ""]) => text);
+  const found = [...metrics.matchAll(line)].map(([, text = ""]) => text);
   expect(found.length).toBeGreaterThan(0);
   for (const text of found) {
     const names = [...text.matchAll(/(\w+)="/g)].map(([, label]) => label).filter((label) => label !== "le");

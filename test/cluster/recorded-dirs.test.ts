@@ -1,7 +1,7 @@
 /**
- * Data directories of a cluster of etcd 3.5.30 (test/fixtures/cluster-dirs), one member far behind the others in one of
- * them: ours start on all three and show what etcd showed. Members know each other by the peer URLs in their data, so these
- * ports are the recorded ones; whoever has one of them just now is waited for.
+ * Recorded data directories of etcd 3.5.30 clusters (test/fixtures/cluster-dirs); in one cluster a member lags far
+ * behind. quorate starts on all three directories and must report what etcd reported. The peer URLs are stored in the
+ * data, so the members must use the recorded ports, and wait if one is in use.
  */
 import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
@@ -11,7 +11,7 @@ import { ClusterMember, eventually } from "../support/cluster.ts";
 import { fixtureText, removeDirectory, temporaryDirectory, unpackFixture } from "../support/fixture.ts";
 import { freePorts, patienceMs, program, ServerProcess } from "../support/process.ts";
 
-interface Shows {
+interface RecordedState {
   readonly cluster_id: string;
   readonly member_id: string;
   readonly revision: number;
@@ -20,10 +20,10 @@ interface Shows {
 
 interface Expected {
   readonly start_flags: Readonly<Record<string, readonly string[]>>;
-  readonly expect: { readonly shows: Readonly<Record<string, Shows>> };
+  readonly expect: { readonly shows: Readonly<Record<string, RecordedState>> };
 }
 
-const within = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: patienceMs };
 const members: ClusterMember[] = [];
 const folders: string[] = [];
 afterEach(async () => {
@@ -58,7 +58,7 @@ async function start(
       ...more,
     ],
   };
-  await eventually(`${name} has its ports`, async () => {
+  await eventually(`${name} can bind its ports`, async () => {
     member.process = await ServerProcess.launch(options);
     await Promise.race([member.process.waitForLine("starting an etcd server"), member.process.exit()]);
     if (member.process.lines.some((line) => line.includes("address already in use"))) throw new Error("not yet");
@@ -66,47 +66,50 @@ async function start(
   return member;
 }
 
-test.each(["cluster3", "cluster3-lagging"])("ours carry on what etcd 3.5 left: %s", async (name) => {
-  const expected = JSON.parse(fixtureText(`cluster-dirs/${name}/expected.json`)) as Expected;
-  const work = temporaryDirectory();
-  folders.push(work);
-  for (const [id, flags] of Object.entries(expected.start_flags)) {
-    unpackFixture(`cluster-dirs/${name}/${id}.tar.gz`, work);
-    await start(work, id, flags);
-  }
-  for (const member of members) expect(await member.process?.becomesReady()).toBe(true);
-  for (const member of members) {
-    const shows = expected.expect.shows[member.name];
-    const { header } = await withClient(member.endpoint, (client) =>
-      client.call(methods.range, { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), countOnly: true }, within),
-    );
-    expect({
-      cluster_id: String(header?.clusterId),
-      member_id: String(header?.memberId),
-      revision: Number(header?.revision),
-    }).toEqual({ cluster_id: shows.cluster_id, member_id: shows.member_id, revision: shows.revision });
-    for (const { revision, hash, compact_revision: compactRevision } of shows.hashkv) {
-      if (hash === undefined) continue;
-      const ours = await member.hashKv(revision);
-      expect([revision, ours.hash, String(ours.compactRevision)]).toEqual([revision, hash, compactRevision]);
+test.each(["cluster3", "cluster3-lagging"])(
+  "quorate starts on the directories of an etcd 3.5 cluster: %s",
+  async (name) => {
+    const expected = JSON.parse(fixtureText(`cluster-dirs/${name}/expected.json`)) as Expected;
+    const work = temporaryDirectory();
+    folders.push(work);
+    for (const [id, flags] of Object.entries(expected.start_flags)) {
+      unpackFixture(`cluster-dirs/${name}/${id}.tar.gz`, work);
+      await start(work, id, flags);
     }
-  }
-});
+    for (const member of members) expect(await member.process?.becomesReady()).toBe(true);
+    for (const member of members) {
+      const recorded = expected.expect.shows[member.name];
+      const { header } = await withClient(member.endpoint, (client) =>
+        client.call(methods.range, { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), countOnly: true }, callOptions),
+      );
+      expect({
+        cluster_id: String(header?.clusterId),
+        member_id: String(header?.memberId),
+        revision: Number(header?.revision),
+      }).toEqual({ cluster_id: recorded.cluster_id, member_id: recorded.member_id, revision: recorded.revision });
+      for (const { revision, hash, compact_revision: compactRevision } of recorded.hashkv) {
+        if (hash === undefined) continue;
+        const actual = await member.hashKv(revision);
+        expect([revision, actual.hash, String(actual.compactRevision)]).toEqual([revision, hash, compactRevision]);
+      }
+    }
+  },
+);
 
-test("one of three, when the others are lost, becomes a cluster of its own", async () => {
+test("one of three members becomes a single-member cluster with --force-new-cluster", async () => {
   const expected = JSON.parse(fixtureText("cluster-dirs/cluster3/expected.json")) as Expected;
   const work = temporaryDirectory();
   folders.push(work);
   unpackFixture("cluster-dirs/cluster3/m2.tar.gz", work);
   const member = await start(work, "m2", expected.start_flags["m2"], ["--force-new-cluster"]);
   expect(await member.process?.becomesReady()).toBe(true);
-  const shows = expected.expect.shows["m2"];
+  const recorded = expected.expect.shows["m2"];
   const { members: listed } = await withClient(member.endpoint, (client) =>
-    client.call(methods.memberList, { linearizable: true }, within),
+    client.call(methods.memberList, { linearizable: true }, callOptions),
   );
-  expect(listed.map(({ ID }) => String(ID))).toEqual([shows.member_id]);
-  expect((await member.hashKv(shows.revision)).hash).toBe(shows.hashkv[0].hash);
-  // From now on it is an ordinary member, and may grow again.
+  expect(listed.map(({ ID }) => String(ID))).toEqual([recorded.member_id]);
+  expect((await member.hashKv(recorded.revision)).hash).toBe(recorded.hashkv[0].hash);
+  // It then restarts as an ordinary member.
   await member.stop();
   await start(work, "m2", expected.start_flags["m2"]);
   expect(await members.at(-1)?.process?.becomesReady()).toBe(true);

@@ -1,4 +1,4 @@
-/** Members that do not belong to the cluster whose URLs they were given: refused, and nothing changes. */
+/** A member that does not belong to the cluster at its configured URLs is rejected, and the cluster is unchanged. */
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
@@ -7,7 +7,7 @@ import { type ClusterMember, eventually, TestCluster } from "../support/cluster.
 import { freePorts, ServerProcess } from "../support/process.ts";
 
 let cluster: TestCluster;
-const strangers: ServerProcess[] = [];
+const foreignMembers: ServerProcess[] = [];
 
 beforeEach(async () => {
   cluster = await TestCluster.found([undefined, undefined, undefined], ["--initial-cluster-token=right"]);
@@ -15,11 +15,11 @@ beforeEach(async () => {
 });
 
 afterEach(async () => {
-  for (const stranger of strangers.splice(0)) await stranger.kill();
+  for (const foreignMember of foreignMembers.splice(0)) await foreignMember.kill();
   await cluster.close();
 });
 
-interface Stranger {
+interface ForeignMember {
   readonly name: string;
   readonly ports: { readonly client: number; readonly peer: number };
   readonly dataDir?: string;
@@ -27,21 +27,21 @@ interface Stranger {
   readonly args?: readonly string[];
 }
 
-async function start({ name, ports, dataDir, initialCluster, args = [] }: Stranger): Promise<ServerProcess> {
+async function start({ name, ports, dataDir, initialCluster, args = [] }: ForeignMember): Promise<ServerProcess> {
   const process = await ServerProcess.launch({
     dataDir: dataDir ?? join(cluster.folder, `stranger-${name}`),
     ports,
     founding: [`--initial-cluster=${initialCluster}`],
     args: [`--name=${name}`, "--initial-cluster-token=right", ...args],
   });
-  strangers.push(process);
+  foreignMembers.push(process);
   return process;
 }
 
 const listOf = (members: readonly ClusterMember[]): string =>
   members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
 
-async function newPorts(): Promise<Stranger["ports"]> {
+async function newPorts(): Promise<ForeignMember["ports"]> {
   const [client, peer] = await freePorts(2);
   return { client, peer };
 }
@@ -55,31 +55,31 @@ async function expectUnchanged(size = 3): Promise<void> {
   });
 }
 
-/** The member ended, and this stands in its log as the reason. */
-async function expectRefused(process: ServerProcess, text: string): Promise<void> {
+/** Checks that the member exits with status 1 and logs `text` as the fatal error. */
+async function expectRejected(process: ServerProcess, text: string): Promise<void> {
   expect(await process.exit()).toBe(1);
   expect(process.lines.filter((line) => line.includes('"level":"fatal"')).join("\n")).toContain(text);
 }
 
-test("joining is refused when the cluster was not told, or was told of somebody else", async () => {
+test("a member cannot join without a matching MemberAdd", async () => {
   const ports = await newPorts();
   const url = `http://127.0.0.1:${ports.peer}`;
   const existing = ["--initial-cluster-state=existing"];
-  const untold = { name: "m4", ports, initialCluster: `${listOf(cluster.members)},m4=${url}`, args: existing };
-  await expectRefused(await start(untold), "member count is unequal");
+  const notAdded = { name: "m4", ports, initialCluster: `${listOf(cluster.members)},m4=${url}`, args: existing };
+  await expectRejected(await start(notAdded), "member count is unequal");
 
   await eventually("m4 may be added", () =>
     withClient(cluster.running().endpoint, (client) =>
       client.call(methods.memberAdd, { peerURLs: ["http://127.0.0.1:1"], isLearner: true }),
     ),
   );
-  const process = await start(untold);
-  await expectRefused(process, "PeerURLs: no match found for existing member");
+  const process = await start(notAdded);
+  await expectRejected(process, "PeerURLs: no match found for existing member");
   expect(process.lines.join("\n")).toContain(`resolved urls: \\"http://127.0.0.1:1\\" != `);
   await expectUnchanged(4);
 });
 
-test("joining is refused when nobody of the cluster answers", async () => {
+test("a member cannot join when no peer responds", async () => {
   const ports = await newPorts();
   const process = await start({
     name: "m4",
@@ -87,12 +87,12 @@ test("joining is refused when nobody of the cluster answers", async () => {
     initialCluster: `m1=http://127.0.0.1:1,m4=http://127.0.0.1:${ports.peer}`,
     args: ["--initial-cluster-state=existing"],
   });
-  await expectRefused(process, "could not retrieve cluster information from the given URLs");
+  await expectRejected(process, "could not retrieve cluster information from the given URLs");
 });
 
-test("a peer URL in use is refused, to a member that is added and to one that listens", async () => {
+test("a peer URL that is in use can be neither added nor listened on", async () => {
   const [first, second] = cluster.members;
-  await eventually("the cluster is well connected, and refuses", () =>
+  await eventually("the members are connected, and the duplicate URL is rejected", () =>
     expect(
       withClient(first.endpoint, (client) => client.call(methods.memberAdd, { peerURLs: [second.peerUrl] })),
     ).rejects.toThrow("etcdserver: Peer URLs already exists"),
@@ -103,29 +103,29 @@ test("a peer URL in use is refused, to a member that is added and to one that li
     ports: { client, peer: second.ports.peer },
     initialCluster: listOf(cluster.members),
   });
-  await expectRefused(process, `listen tcp 127.0.0.1:${second.ports.peer}: bind: address already in use`);
+  await expectRejected(process, `listen tcp 127.0.0.1:${second.ports.peer}: bind: address already in use`);
   await expectUnchanged();
 });
 
-test("a member that lost its data is refused as a founder", async () => {
+test("a member that lost its data cannot bootstrap again", async () => {
   const [, , third] = cluster.members;
   await third.kill();
   const { memberId } = await idOf(third);
   const process = await start({ name: third.name, ports: third.ports, initialCluster: listOf(cluster.members) });
-  await expectRefused(process, `member ${memberId.toString(16)} has already been bootstrapped`);
+  await expectRejected(process, `member ${memberId.toString(16)} has already been bootstrapped`);
   await expectUnchanged();
 });
 
-test("a member that was removed while it was down stops when it is started on its data", async () => {
+test("a member that was removed while it was down exits when restarted on its data", async () => {
   const [first, , third] = cluster.members;
   const { memberId } = await idOf(third);
   await third.kill();
-  await eventually("it may be removed", () =>
+  await eventually("the member may be removed", () =>
     withClient(first.endpoint, (client) => client.call(methods.memberRemove, { ID: memberId })),
   );
   const list = listOf(cluster.members);
   const { name, ports, dataDir } = third;
-  for (let time = 0; time < 2; time++) {
+  for (let attempt = 0; attempt < 2; attempt++) {
     const process = await start({ name, ports, dataDir, initialCluster: list });
     const code = await process.exit();
     const text = process.lines.join("\n");
@@ -136,7 +136,7 @@ test("a member that was removed while it was down stops when it is started on it
   await expectUnchanged(2);
 });
 
-test("a cluster of another token on the same URLs is ignored, and that is said once", async () => {
+test("a member with another cluster token is ignored, and the mismatch is not logged repeatedly", async () => {
   const [first, second, third] = cluster.members;
   await third.kill();
   const process = await start({
@@ -146,18 +146,19 @@ test("a cluster of another token on the same URLs is ignored, and that is said o
     args: ["--initial-cluster-token=wrong"],
   });
   const mismatch = /cluster ID mismatch/;
-  const said = (by: ServerProcess | undefined): string[] => by?.lines.filter((line) => mismatch.test(line)) ?? [];
+  const mismatchLines = (server: ServerProcess | undefined): string[] =>
+    server?.lines.filter((line) => mismatch.test(line)) ?? [];
   for (const each of [process, first.process, second.process]) {
-    await eventually("the mismatch is logged", async () => expect(said(each)).not.toEqual([]));
+    await eventually("the mismatch is logged", async () => expect(mismatchLines(each)).not.toEqual([]));
   }
   await expectUnchanged();
-  // The leader asks all members, this one too, before it answers a read: occasions enough to say it dozens of times.
+  // Each linearizable read makes the leader contact every member, including this one, and could log the mismatch again.
   await withClient((await cluster.leader()).endpoint, async (client) => {
     for (let count = 0; count < 100; count++) expect(await get(client, "k")).toBe("v");
   });
   for (const each of [process, first.process, second.process]) {
-    // Each way on which the two meet counts: streams and posts, asked and answered.
-    expect(said(each).length, said(each).join("\n")).toBeLessThan(12);
+    // One line is allowed per channel: streams and pipeline, inbound and outbound.
+    expect(mismatchLines(each).length, mismatchLines(each).join("\n")).toBeLessThan(12);
   }
   expect(process.lines.some((line) => line.includes("ready to serve"))).toBe(false);
 });

@@ -28,7 +28,7 @@ test("the removed leader serves no linearizable read and renews no lease", async
 });
 
 test.each([false, true])(
-  "the last member leads only after the removed leader stepped down (restart: %s)",
+  "the last member becomes leader only after the removed leader has stepped down (restart: %s)",
   async (restarts) => {
     const { cluster, removed, last } = await removeLeader();
     if (restarts) {
@@ -43,7 +43,7 @@ test.each([false, true])(
   },
 );
 
-test("once it has led, the last member elects itself immediately after a restart", async () => {
+test("once it has been leader, the last member elects itself immediately after a restart", async () => {
   const { cluster, last } = await removeLeader();
   await cluster.run(promised((done) => last.member.readIndex(done)));
   await cluster.run(last.member.stop());

@@ -33,7 +33,7 @@ async function restart(names: readonly string[]): Promise<void> {
 }
 
 describe("an old member with a compacted log and a compacted MVCC history", () => {
-  interface Past {
+  interface Scenario {
     /** The old cluster was bootstrapped by upstream etcd or an earlier release. */
     readonly isUpgraded?: boolean;
     /** The old cluster was itself restored from the same backup. */
@@ -46,21 +46,21 @@ describe("an old member with a compacted log and a compacted MVCC history", () =
   }
 
   /** m3 is down with the old history and the higher term. m1 and m2 are restored and have acknowledged writes. */
-  async function restoreWithoutM3(past: Past): Promise<void> {
+  async function restoreWithoutM3(scenario: Scenario): Promise<void> {
     fleet = await VirtualFleet.found(3, ["--snapshot-count=20", "--snapshot-catchup-entries=5"]);
     await write(fleet, "m1", "base", 3);
     let backup = backUp(fleet, "m1");
-    if (past.isRepeated === true) for (const name of all) await restore(fleet, name, backup);
+    if (scenario.isRepeated === true) for (const name of all) await restore(fleet, name, backup);
     for (const name of all) fleet.kill(name);
-    if (past.isUpgraded === true) for (const name of all) removeIdentity(fleet, name);
+    if (scenario.isUpgraded === true) for (const name of all) removeIdentity(fleet, name);
     await startAll(fleet, all);
-    await write(fleet, "m1", "old", past.createsKeys === true ? 6 : 3);
+    await write(fleet, "m1", "old", scenario.createsKeys === true ? 6 : 3);
     for (let count = 0; count < 42; count++) await fleet.run(put(memberOf(fleet, "m1"), `key-${count % 3}`, "old"));
-    if (past.createsKeys === true) await write(fleet, "m1", "old", 6);
+    if (scenario.createsKeys === true) await write(fleet, "m1", "old", 6);
     await compact(fleet, "m1");
-    if (past.isLate === true) backup = backUp(fleet, "m1");
+    if (scenario.isLate === true) backup = backUp(fleet, "m1");
     fleet.kill("m3");
-    for (const name of restored) await restore(fleet, name, backup, past.bump);
+    for (const name of restored) await restore(fleet, name, backup, scenario.bump);
     await startAll(fleet, restored);
     for (let count = 0; count < 6; count++) await write(fleet, "m1", "restored");
   }
@@ -82,18 +82,18 @@ describe("an old member with a compacted log and a compacted MVCC history", () =
     vi.spyOn(PeerClient.prototype, "history").mockResolvedValue(undefined);
   }
 
-  test.each<Past>([{}, { isUpgraded: true }, { isRepeated: true }])("gets no vote: %o", async (past) => {
-    await restoreWithoutM3(past);
+  test.each<Scenario>([{}, { isUpgraded: true }, { isRepeated: true }])("gets no vote: %o", async (scenario) => {
+    await restoreWithoutM3(scenario);
     await returnWithoutQuorum();
     for (const name of ["m1", "m3"]) expect(fleet.machine(name).said("two different data directories")).toBe(true);
     await expectRestoredData();
   });
 
-  test.each<Past>([{ isLate: true, bump: 1_000 }, { createsKeys: true }])(
+  test.each<Scenario>([{ isLate: true, bump: 1_000 }, { createsKeys: true }])(
     "cannot install a snapshot that contradicts the restored revisions, without directory IDs: %o",
-    async (past) => {
+    async (scenario) => {
       withoutHistoryEndpoint();
-      await restoreWithoutM3(past);
+      await restoreWithoutM3(scenario);
       await returnWithoutQuorum();
       expect(fleet.machine("m1").said("contradicts the newest revisions")).toBe(true);
       await expectRestoredData();

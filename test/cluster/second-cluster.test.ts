@@ -43,7 +43,7 @@ interface History {
   readonly compacts?: boolean;
 }
 
-async function make(names: readonly string[], value: string, { writes, elections = 0, compacts }: History) {
+async function buildHistory(names: readonly string[], value: string, { writes, elections = 0, compacts }: History) {
   for (let count = 0; count < elections; count++) {
     for (const name of names) fleet.kill(name);
     await startAll(fleet, names);
@@ -52,15 +52,15 @@ async function make(names: readonly string[], value: string, { writes, elections
   if (compacts === true) await compact(fleet, names[0]);
 }
 
-/** m3 is down with the first history; m1 and m2 have lost their volumes and made a second one. */
-async function formTwice(first: History, second: History, flags: readonly string[] = []): Promise<void> {
+/** Leaves m3 stopped with the first history, after m1 and m2 have lost their volumes and bootstrapped a second one. */
+async function bootstrapTwice(first: History, second: History, flags: readonly string[] = []): Promise<void> {
   fleet = await VirtualFleet.found(3, flags);
-  await make(all, "first", first);
+  await buildHistory(all, "first", first);
   fleet.kill("m3");
   fleet.wipe("m1");
   fleet.wipe("m2");
   await startAll(fleet, ["m1", "m2"]);
-  await make(["m1", "m2"], "second", second);
+  await buildHistory(["m1", "m2"], "second", second);
 }
 
 async function expectFirstHistory(name: string, writes: number): Promise<void> {
@@ -84,7 +84,7 @@ describe("the survivor of a cluster that was bootstrapped again", () => {
     },
     { what: "a compacted log", first: { writes: 40, compacts: true }, second: { writes: 0 }, flags: shortLog },
   ])("is isolated with $what, and the peers raise the alarm", async ({ first, second, flags = [] }) => {
-    await formTwice(first, second, [...flags, "--quorate-repair"]);
+    await bootstrapTwice(first, second, [...flags, "--quorate-repair"]);
     launch(fleet, "m3");
     await fleet.pass(8_000);
     expect(await read(fleet, "m3")).toBe("refused");
@@ -95,7 +95,7 @@ describe("the survivor of a cluster that was bootstrapped again", () => {
 
   test.each(endpoints)("forms no quorum with one member of the second cluster: %o", async ({ hasHistory }) => {
     if (!hasHistory) withoutHistoryEndpoint();
-    await formTwice({ writes: 3 }, { writes: 3 });
+    await bootstrapTwice({ writes: 3 }, { writes: 3 });
     fleet.kill("m2");
     launch(fleet, "m3");
     await fleet.pass(8_000);
@@ -118,14 +118,14 @@ describe("the survivor of a cluster that was bootstrapped again", () => {
   });
 
   test("is not repaired from the majority after the initial corruption check", async () => {
-    await formTwice({ writes: 3 }, { writes: 5 });
+    await bootstrapTwice({ writes: 3 }, { writes: 5 });
     const start = fleet.restart("m3", ["--feature-gates=InitialCorruptCheck=true", "--quorate-repair"]);
     await expect(fleet.run(start)).rejects.toThrow("found data inconsistency with peers");
     await expectFirstHistory("m3", 3);
   });
 
   test("is not repaired from the majority when its database is lost", async () => {
-    await formTwice({ writes: 20 }, { writes: 40 }, shortLog);
+    await bootstrapTwice({ writes: 20 }, { writes: 40 }, shortLog);
     fleet.diskOf("m3").rename(database, "/db");
     await expect(fleet.run(fleet.restart("m3", ["--quorate-repair"]))).rejects.toThrow("is missing");
     expect(fleet.machine("m3").said("may have bootstrapped a second cluster")).toBe(true);
@@ -161,7 +161,7 @@ test.each(endpoints)(
 );
 
 test("a survivor keeps its data if its only peer has no quorum and has compacted both its log and its keys", async () => {
-  await formTwice({ writes: 2 }, { writes: 40, compacts: true }, shortLog);
+  await bootstrapTwice({ writes: 2 }, { writes: 40, compacts: true }, shortLog);
   fleet.kill("m2");
   launch(fleet, "m3");
   await fleet.pass(20_000);
@@ -170,19 +170,19 @@ test("a survivor keeps its data if its only peer has no quorum and has compacted
 });
 
 describe("a member whose directory returns after it also served in the second cluster", () => {
-  async function formAgainWithAll(writes: number, second: History, flags: readonly string[] = []): Promise<void> {
+  async function bootstrapAgainWithAll(writes: number, second: History, flags: readonly string[] = []): Promise<void> {
     fleet = await VirtualFleet.found(3, flags);
     await write(fleet, "m3", "first", writes);
     const original = fleet.machine("m3").drive;
     for (const name of all) fleet.wipe(name);
     await startAll(fleet, all);
-    await make(all, "second", second);
+    await buildHistory(all, "second", second);
     fleet.kill("m3");
     fleet.machine("m3").drive = original;
   }
 
   test("does not repair its database from it", async () => {
-    await formAgainWithAll(3, { writes: 3 });
+    await bootstrapAgainWithAll(3, { writes: 3 });
     fleet.diskOf("m3").rename(database, "/db");
     fleet.diskOf("m3").open(database, "create", 0o600).writeSync(new Uint8Array(8192).fill(0xee), 0);
     await expect(fleet.run(fleet.restart("m3"))).rejects.toThrow(database);
@@ -192,8 +192,8 @@ describe("a member whose directory returns after it also served in the second cl
   });
 
   test("is isolated although no Raft entry can be compared and only one revision differs", async () => {
-    await formAgainWithAll(1, { writes: 130 }, shortLog);
-    await make(["m1", "m2"], "second", { writes: 0, elections: 1 });
+    await bootstrapAgainWithAll(1, { writes: 130 }, shortLog);
+    await buildHistory(["m1", "m2"], "second", { writes: 0, elections: 1 });
     launch(fleet, "m3");
     await fleet.pass(8_000);
     expect(fleet.machine("m3").said("two different data directories")).toBe(true);
@@ -202,9 +202,9 @@ describe("a member whose directory returns after it also served in the second cl
 
   test.each([false, true])("rejects its snapshot; keys compacted: %s", async (compacts) => {
     withoutHistoryEndpoint();
-    await formAgainWithAll(3, { writes: 130, compacts }, shortLog);
-    // A new leader does not know how far this member had come.
-    await make(["m1", "m2"], "second", { writes: 0, elections: 1 });
+    await bootstrapAgainWithAll(3, { writes: 130, compacts }, shortLog);
+    // A new leader does not know this member's match index.
+    await buildHistory(["m1", "m2"], "second", { writes: 0, elections: 1 });
     launch(fleet, "m3");
     await fleet.pass(8_000);
     expect(fleet.machine("m3").said("contradicts the newest revisions")).toBe(true);
@@ -213,8 +213,8 @@ describe("a member whose directory returns after it also served in the second cl
 
   test("keeps its old database if a single revision differs, which may also be corruption", async () => {
     withoutHistoryEndpoint();
-    await formAgainWithAll(1, { writes: 130 }, shortLog);
-    await make(["m1", "m2"], "second", { writes: 0, elections: 1 });
+    await bootstrapAgainWithAll(1, { writes: 130 }, shortLog);
+    await buildHistory(["m1", "m2"], "second", { writes: 0, elections: 1 });
     await startAll(fleet, ["m3"]);
     expect(await read(fleet, "m3")).toBe("second");
     const disk = fleet.diskOf("m3");
@@ -229,7 +229,7 @@ test("a first member that bootstrapped alone again and has restarted raises the 
   fleet = await grownCluster();
   for (const name of ["m2", "m3"]) fleet.internet.cut(fleet.machine(name).host, "10.0.0.1");
   fleet.wipe("m1");
-  await make(["m1"], "second", { writes: 1, elections: 2 });
+  await buildHistory(["m1"], "second", { writes: 1, elections: 2 });
   for (const names of [["m2"], all]) {
     const [finding] = await findingsOf(fleet, ...names);
     expect(finding).toMatchObject({ check: "different-history", severity: "critical" });
@@ -244,7 +244,7 @@ test("the leader that a quorum reports outranks a second cluster with a higher t
   fleet = await grownCluster();
   for (const name of ["m2", "m3"]) fleet.internet.cut(fleet.machine(name).host, "10.0.0.1");
   fleet.wipe("m1");
-  await make(["m1"], "second", { writes: 1, elections: 6 });
+  await buildHistory(["m1"], "second", { writes: 1, elections: 6 });
   await fleet.pass(4_000);
   expect(memberOf(fleet, "m1").raft.term).toBeGreaterThan(memberOf(fleet, "m2").raft.term);
   const { members } = await fleet.run(lookAtCluster(fleet.access("m2")));
@@ -260,7 +260,7 @@ test("a forced cluster raises no alarm for a member whose addition it had missed
   await fleet.run(fleet.start("m4", ["--join=http://10.0.0.2:2380"]));
   for (const name of ["m2", "m3", "m4"]) fleet.kill(name);
   await startAll(fleet, ["m1"], ["--force-new-cluster"]);
-  await make(["m1"], "second", { writes: 5, elections: 1 });
+  await buildHistory(["m1"], "second", { writes: 5, elections: 1 });
   launch(fleet, "m4", [`--initial-cluster=m4=${fleet.machine("m4").peerUrl}`]);
   await fleet.pass(8_000);
   expect([fleet.machine("m1").said(isolation), hasAlarm(fleet, "m1")]).toEqual([true, false]);
@@ -282,7 +282,7 @@ test("a forced cluster raises no alarm for a member that has replaced all the me
   }
   for (const name of ["m2", "m3", "m4", "m5"]) fleet.kill(name);
   await startAll(fleet, ["m1"], ["--force-new-cluster"]);
-  await make(["m1"], "second", { writes: 5, elections: 1 });
+  await buildHistory(["m1"], "second", { writes: 5, elections: 1 });
   launch(fleet, "m4", [`--initial-cluster=m4=${fleet.machine("m4").peerUrl}`]);
   await fleet.pass(8_000);
   expect([fleet.machine("m1").said(isolation), hasAlarm(fleet, "m1")]).toEqual([true, false]);
@@ -331,7 +331,7 @@ describe("members restored under the same IDs", () => {
     await startAll(fleet, ["m1", "m2"], shortLog);
     await write(fleet, "m1", "restored", 30);
     launch(fleet, "m3");
-    await make(["m1", "m2"], "restored", { writes: 1, elections: 1 });
+    await buildHistory(["m1", "m2"], "restored", { writes: 1, elections: 1 });
     await fleet.pass(5_000);
     expect([await read(fleet, "m1"), hasAlarm(fleet, "m1")]).toEqual(["restored", false]);
     const findings = await findingsOf(fleet, "m1");
@@ -369,10 +369,10 @@ test.each(endpoints)("lag, compaction, snapshots and restarts isolate no member:
   // m1 lags from before the first start of m3, which is what a second cluster looks like.
   fleet.kill("m1", "powerFailed");
   await startAll(fleet, ["m3"]);
-  await make(["m2"], "first", { writes: 30, compacts: true });
+  await buildHistory(["m2"], "first", { writes: 30, compacts: true });
   fleet.kill("m2");
   await startAll(fleet, ["m1"]);
-  await make(["m1"], "second", { writes: 30, compacts: true });
+  await buildHistory(["m1"], "second", { writes: 30, compacts: true });
   fleet.kill("m3", "powerFailed");
   await startAll(fleet, ["m2", "m3"]);
   for (const name of all) {

@@ -1,4 +1,4 @@
-/** Members whose files are damaged, and what the others give them back. Whole members, in virtual time. */
+/** Members with corrupt files repair themselves from their peers. Complete members, in virtual time. */
 import { afterEach, expect, test } from "vitest";
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
 import { createStderrLogger } from "../../src/platform/node/index.ts";
@@ -14,10 +14,10 @@ let fleet: VirtualFleet;
 
 afterEach(() => fleet.close());
 
-/** Writes `count` keys, and lets the databases have them. */
+/** Writes `count` keys and waits for the backend commits. */
 async function write(count: number): Promise<void> {
   const { member } = fleet.machine("m1").running!;
-  // A write that goes to a leader who was just killed is lost, as etcd's is.
+  // As in etcd, a write forwarded to a leader that was just killed is lost.
   await fleet.scheduler.runUntil(() =>
     [...fleet.machines.values()].some(({ running }) => running?.member.memberId === member.raft.leaderId),
   );
@@ -31,7 +31,7 @@ function overwrite(name: string, path: string, position: number, size: number): 
   file.close();
 }
 
-function logOf(name: string, directory = "/etcd/member/wal"): string {
+function walSegmentOf(name: string, directory = "/etcd/member/wal"): string {
   const [segment] = fleet
     .diskOf(name)
     .list(directory)
@@ -45,7 +45,7 @@ async function expectEqualData(...names: readonly string[]): Promise<void> {
   expect(new Set(hashes).size).toBe(1);
 }
 
-test("a damaged database comes back from the leader, and the member keeps its identity; not twice a day", async () => {
+test("a corrupt database is copied from the leader and the member keeps its ID, at most once a day", async () => {
   fleet = await VirtualFleet.found(3, ["--snapshot-count=20"]);
   await write(30);
   const { memberId } = fleet.machine("m2").running!.member;
@@ -62,36 +62,36 @@ test("a damaged database comes back from the leader, and the member keeps its id
   await expectEqualData("m1", "m2", "m3");
   fleet.kill("m2");
   const snapshots = "/etcd/member/snap";
-  const aside = fleet
+  const quarantined = fleet
     .diskOf("m2")
     .list(snapshots)
     .filter((name) => name.endsWith(".broken"));
-  expect(aside).toEqual([expect.stringMatching(/^db\.\d{8}T\d{6}Z\.broken$/)]);
+  expect(quarantined).toEqual([expect.stringMatching(/^db\.\d{8}T\d{6}Z\.broken$/)]);
 
-  // Started again it needs nobody; damaged again it needs a person.
+  // A plain restart needs no repair; a second corruption on the same day needs an operator.
   await fleet.run(fleet.restart("m2"));
   await expectEqualData("m1", "m2", "m3");
   fleet.kill("m2");
   overwrite("m2", database, 0, 8192);
   await expect(fleet.run(fleet.restart("m2"))).rejects.toThrow(database);
   expect(fleet.machine("m2").said("it was already repaired within the last day")).toBe(true);
-  fleet.diskOf("m2").rename(`${snapshots}/${aside[0]}`, `${snapshots}/db.20200101T000000Z.broken`);
+  fleet.diskOf("m2").rename(`${snapshots}/${quarantined[0]}`, `${snapshots}/db.20200101T000000Z.broken`);
   await fleet.run(fleet.restart("m2"));
   await expectEqualData("m1", "m2", "m3");
 });
 
-test("a damaged log: the member leaves and joins again as a learner, when that was allowed", async () => {
+test("with --quorate-repair, a member with a corrupt WAL leaves the cluster and rejoins as a learner", async () => {
   fleet = await VirtualFleet.found(3, ["--snapshot-count=10"]);
   await write(20);
   const { memberId } = fleet.machine("m2").running!.member;
   fleet.kill("m2");
-  // A volume that is not mounted is no damage.
+  // An unmounted volume is not corruption.
   fleet.diskOf("m2").rename("/etcd/member/wal", "/wal");
   await expect(fleet.run(fleet.restart("m2", ["--quorate-repair"]))).rejects.toThrow("there is no WAL in");
   expect(fleet.machine("m2").said("whether its volume is mounted")).toBe(true);
   fleet.kill("m2");
   fleet.diskOf("m2").rename("/wal", "/etcd/member/wal");
-  overwrite("m2", logOf("m2"), 700, 64);
+  overwrite("m2", walSegmentOf("m2"), 700, 64);
   await expect(fleet.run(fleet.restart("m2"))).rejects.toThrow("/etcd/member/wal");
   expect(fleet.machine("m2").said("start it with --quorate-repair to allow that")).toBe(true);
   await fleet.run(fleet.restart("m2", ["--quorate-repair"]));
@@ -102,11 +102,11 @@ test("a damaged log: the member leaves and joins again as a learner, when that w
   await expectEqualData("m1", "m2", "m3");
 });
 
-test.each(["/logs/wal/", "/logs/./wal"])("a damaged log is repaired also with --wal-dir=%s", async (walDir) => {
+test.each(["/logs/wal/", "/logs/./wal"])("a corrupt WAL is also repaired with --wal-dir=%s", async (walDir) => {
   fleet = await VirtualFleet.found(3, ["--quorate-repair", `--wal-dir=${walDir}`]);
   await write(20);
   fleet.kill("m2");
-  const path = logOf("m2", "/logs/wal");
+  const path = walSegmentOf("m2", "/logs/wal");
   const bytes = Buffer.alloc(8192);
   const file = fleet.diskOf("m2").open(path, "read");
   file.readSync(bytes, 0);
@@ -117,7 +117,7 @@ test.each(["/logs/wal/", "/logs/./wal"])("a damaged log is repaired also with --
   await expectEqualData("m1", "m2", "m3");
 });
 
-test("a damaged database is not taken for the log because their paths begin alike", async () => {
+test("a corrupt database is not mistaken for the WAL when the WAL path is a prefix of its path", async () => {
   fleet = await VirtualFleet.found(3, ["--quorate-repair", "--wal-dir=/et"]);
   await write(20);
   const { memberId } = fleet.machine("m2").running!.member;
@@ -128,8 +128,8 @@ test("a damaged database is not taken for the log because their paths begin alik
   await expectEqualData("m1", "m2", "m3");
 });
 
-/** A value in the database of a member that is down becomes another one. */
-async function falsify(name: string): Promise<void> {
+/** Flips a bit of the newest value in the database of a stopped member. */
+async function corruptValue(name: string): Promise<void> {
   const clock = new VirtualClock(fleet.scheduler);
   const log = createStderrLogger("fatal", () => undefined);
   const backend = await fleet.run(Backend.open(fleet.diskOf(name), clock, log, database));
@@ -140,7 +140,7 @@ async function falsify(name: string): Promise<void> {
   await fleet.run(backend.close());
 }
 
-test("a member whose data was voted down gets the others', and its alarm ends", async () => {
+test("a member with a CORRUPT alarm copies its peers' data, and the alarm is cleared", async () => {
   fleet = await VirtualFleet.found(3);
   await write(10);
   const { memberId } = fleet.machine("m2").running!.member;
@@ -149,19 +149,19 @@ test("a member whose data was voted down gets the others', and its alarm ends", 
   await fleet.run(propose(member, "alarm", AlarmRequest.encode(request).finish()));
   await fleet.pass(500);
   fleet.kill("m2");
-  await falsify("m2");
+  await corruptValue("m2");
   await fleet.run(fleet.restart("m2"));
   await fleet.scheduler.runUntil(() => !member.alarms.isRaised(AlarmType.Corrupt));
   await expectEqualData("m1", "m2", "m3");
 });
 
-test("a running member whose data the leader finds to differ ends, and gets the others' at its next start", async () => {
+test("a running member that fails the periodic check exits, and copies its peers' data at its next start", async () => {
   const flags = ["--quorate-repair", "--corrupt-check-time=5s"];
   fleet = await VirtualFleet.found(3, flags);
   await write(10);
   const m2 = fleet.machine("m2");
   fleet.kill("m2");
-  await falsify("m2");
+  await corruptValue("m2");
   await fleet.run(fleet.restart("m2"));
   await fleet.scheduler.runUntil(() => m2.failure !== undefined);
   expect(m2.failure?.message).toContain("differs from that of a majority");
@@ -171,12 +171,12 @@ test("a running member whose data the leader finds to differ ends, and gets the 
   await expectEqualData("m1", "m2", "m3");
 });
 
-test("where two members disagree, nobody can say who is right, and a person is asked", async () => {
+test("when the only two members disagree, there is no majority and no automatic repair", async () => {
   const flags = ["--feature-gates=InitialCorruptCheck=true"];
   fleet = await VirtualFleet.found(2, flags);
   await write(10);
   fleet.kill("m2");
-  await falsify("m2");
+  await corruptValue("m2");
   await expect(fleet.run(fleet.restart("m2"))).rejects.toThrow("found data inconsistency with peers");
   expect(fleet.diskOf("m2").list("/etcd/member/snap")).toEqual(["db"]);
 });

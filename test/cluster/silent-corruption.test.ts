@@ -1,4 +1,7 @@
-/** A bit flips in the database file of a running member. Checks find it, and no repair copies it. Whole members, in virtual time. */
+/**
+ * A bit flips in the database file of a running member. The checks detect it, and no repair copies it. Complete
+ * members, in virtual time.
+ */
 import { afterEach, expect, test } from "vitest";
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
 import { replaceMember } from "../../src/repair/replace-member.ts";
@@ -26,7 +29,7 @@ const alarms = (name: string): bigint[] =>
     .alarms.list()
     .map(({ memberId }) => memberId);
 
-/** m1 leads. */
+/** Starts a cluster with m1 as the leader. */
 async function start(flags: readonly string[] = [], size = 3): Promise<void> {
   fleet = await VirtualFleet.found(size, flags);
   const leader = [...fleet.machines.keys()].map(member).find(({ raft }) => raft.isLeader)!;
@@ -201,20 +204,23 @@ test.each([
   { leader: "m1", isCorrupt: true },
   { leader: "m2", isCorrupt: true },
   { leader: "m1", isCorrupt: false },
-])("a follower votes itself if one peer is an unverified copy of the other: %o", async ({ leader, isCorrupt }) => {
-  await copyWithoutWitness(isCorrupt);
-  await write("last", "keys", 120);
-  // Until it restarts, m1 retains its Raft log for the receiver of the snapshot.
-  fleet.kill("m1");
-  await fleet.run(fleet.restart("m1"));
-  const other = member(leader === "m1" ? "m2" : "m1");
-  if (other.raft.isLeader) await fleet.run(other.moveLeader(member(leader).memberId));
-  const follower = fleet.machine("m3");
-  fleet.restart("m3").catch(() => undefined);
-  await until(() => follower.said(isCorrupt ? "that no witness can confirm" : "applied snapshot"));
-  if (!isCorrupt) await until(() => member("m2").integrity.isVerified);
-  expect(follower.said("applied snapshot")).toBe(!isCorrupt);
-});
+])(
+  "a follower's own data gets a vote if one peer is an unverified copy of the other: %o",
+  async ({ leader, isCorrupt }) => {
+    await copyWithoutWitness(isCorrupt);
+    await write("last", "keys", 120);
+    // Until it restarts, m1 retains its Raft log for the receiver of the snapshot.
+    fleet.kill("m1");
+    await fleet.run(fleet.restart("m1"));
+    const other = member(leader === "m1" ? "m2" : "m1");
+    if (other.raft.isLeader) await fleet.run(other.moveLeader(member(leader).memberId));
+    const follower = fleet.machine("m3");
+    fleet.restart("m3").catch(() => undefined);
+    await until(() => follower.said(isCorrupt ? "that no witness can confirm" : "applied snapshot"));
+    if (!isCorrupt) await until(() => member("m2").integrity.isVerified);
+    expect(follower.said("applied snapshot")).toBe(!isCorrupt);
+  },
+);
 
 test("an unverified copy does not outvote the intact member when a member is added", async () => {
   await copyWithoutWitness(true);

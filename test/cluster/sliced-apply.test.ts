@@ -1,4 +1,7 @@
-/** An entry that takes many iterations to apply is atomic for readers, commits, crashes, shutdown and snapshots. */
+/**
+ * An entry that takes many event loop iterations to apply is atomic for readers, commits, crashes, shutdown and
+ * snapshots.
+ */
 import { expect, test, vi } from "vitest";
 import { runAtOnce } from "../../src/base/steps.ts";
 import { slicerOf } from "../../src/platform/slicer.ts";
@@ -58,7 +61,7 @@ async function expectToConverge(cluster: VirtualCluster, slow: VirtualMember, ot
 }
 
 test.each(["deleteRange", "leaseRevoke"] as const)(
-  "a leader shows nothing of a partial %s and stays leader",
+  "a leader exposes no partial %s and remains the leader",
   async (kind) => {
     const { cluster, slow, other, before, term } = await halfApplied(kind, "leader");
     expect(observe(slow.member)).toEqual(before);
@@ -72,15 +75,15 @@ test.each(["deleteRange", "leaseRevoke"] as const)(
 
 test.each(["crash", "shutdown", "error"] as const)(
   "an entry interrupted by %s is complete after a restart",
-  async (how) => {
+  async (interruption) => {
     const { cluster, slow, other } = await halfApplied("deleteRange", "follower");
-    if (how === "error") {
+    if (interruption === "error") {
       vi.spyOn(slow.member.backend, "putRow").mockImplementationOnce(() => {
         throw new RangeError("Array buffer allocation failed");
       });
       await cluster.scheduler.runUntil(() => slow.said("Array buffer allocation failed"));
     }
-    if (how !== "crash") await cluster.run(slow.member.stop());
+    if (interruption !== "crash") await cluster.run(slow.member.stop());
     cluster.crash(slow);
     await cluster.run(cluster.start(slow));
     await expectToConverge(cluster, slow, other);

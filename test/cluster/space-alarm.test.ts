@@ -1,4 +1,4 @@
-/** Members whose databases are full: each has an alarm of its own, and writes come back when the last one is disarmed. */
+/** Each member with a full database raises its own alarm, and writes resume when the last alarm is disarmed. */
 import { expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { startCluster } from "../../src/testing/index.ts";
@@ -7,7 +7,7 @@ import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from "../../src/wi
 const noSpace = "etcdserver: mvcc: database space exceeded";
 const quotaBytes = 1 << 20;
 
-test("every full member raises its alarm when it is asked, and one after the other is disarmed", async () => {
+test("each full member raises its alarm on its first write, and the alarms are disarmed one by one", async () => {
   await using cluster = await startCluster({ clock: "manual", flags: [`--quota-backend-bytes=${quotaBytes}`] });
   const { members, client } = cluster;
   const alarm = (action: AlarmAction, memberID = 0n) =>
@@ -21,7 +21,7 @@ test("every full member raises its alarm when it is asked, and one after the oth
     await expect(cluster.run(member.client.put("k", tooLarge))).rejects.toThrow(noSpace);
     expect(await raisedBy()).toHaveLength(position + 1);
   }
-  // Once a member, however often it is asked.
+  // One alarm per member, however many writes it rejects.
   await expect(cluster.run(members[0].client.put("k", tooLarge))).rejects.toThrow(noSpace);
   await expect(cluster.run(members[0].client.grant(100))).rejects.toThrow(noSpace);
   const full = await raisedBy();

@@ -34,7 +34,10 @@ async function tryPut(key: string, text: string, member = 0): Promise<boolean> {
   }
 }
 
-/** Offers more than the quota, each write in a commit of its own, while a lease is renewed. @returns the keys written. */
+/**
+ * Attempts to write more than the quota, one commit per write, while a Kubernetes lease is renewed. @returns the keys
+ * written.
+ */
 async function fill(keyOf: (count: number) => string): Promise<string[]> {
   const keys: string[] = [];
   for (let count = 0; count < 35; count++) {
@@ -53,7 +56,7 @@ test.each([
   ["live data", (count: number) => `object-${count}`],
   ["history", (count: number) => `object-${count % 8}`],
 ])(
-  "full of %s, all objects of the maximum size are marked for deletion concurrently and lose a finalizer",
+  "in a database full of %s, all maximum-size objects can concurrently be marked for deletion and lose a finalizer",
   async (_, keyOf) => {
     await start(3);
     const keys = await fill(keyOf);

@@ -1,4 +1,7 @@
-/** Three members with a small quota, written to like a Kubernetes cluster's: it never stops taking writes. See test/interop/space.test.ts for Go's. */
+/**
+ * Three members with a small quota under a Kubernetes-like load never stop accepting writes. See
+ * test/interop/space.test.ts for upstream etcd.
+ */
 import { afterEach, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { AlarmRequest_AlarmAction as AlarmAction } from "../../src/wire/gen/etcdserverpb/rpc.ts";
@@ -17,7 +20,7 @@ afterEach(async () => {
 });
 
 test(
-  "a quota that fills twice over stops no write, and nothing is lost",
+  "writing twice the quota causes no rejected or lost write",
   { timeout: scenario.seconds * 1_000 + 5 * patienceMs },
   async () => {
     const { quotaBytes, historySeconds } = scenario;
@@ -27,10 +30,10 @@ test(
       cluster.members.map(({ endpoint }) => endpoint),
       scenario,
     );
-    const said = cluster.members.flatMap(({ name, lines }) =>
+    const spaceLines = cluster.members.flatMap(({ name, lines }) =>
       lines.filter((line) => line.includes("server/space/")).map((line) => `${name} ${line}`),
     );
-    expect(load.refused, said.join("\n")).toBe(0);
+    expect(load.refused, spaceLines.join("\n")).toBe(0);
     expect(load.compactions).toBeGreaterThan(0);
     expect(await load.missing()).toEqual([]);
     for (const { endpoint } of cluster.members) {
@@ -40,6 +43,6 @@ test(
         expect((await client.call(methods.alarm, { action: AlarmAction.GET })).alarms).toEqual([]);
       });
     }
-    expect(said.join("\n"), "a member compacts while the API server does not").toContain("to free space");
+    expect(spaceLines.join("\n"), "a member compacts while the API server does not").toContain("to free space");
   },
 );

@@ -1,4 +1,4 @@
-/** A cluster looks after its space: minutes pass in virtual time, and nobody compacts, defragments or disarms by hand. */
+/** Automatic space management, over minutes of virtual time and without manual compaction, defragmentation or disarming. */
 import { afterEach, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { startCluster, type TestCluster } from "../../src/testing/index.ts";
@@ -16,9 +16,9 @@ const alarms = async () =>
   (await cluster.run(cluster.client.call(methods.alarm, { action: AlarmAction.GET }))).alarms.length;
 const status = () => cluster.run(cluster.client.call(methods.status, {}));
 
-/** Writes until it is refused. @returns how many writes were taken. */
-async function fill(keyOf: (number: number) => string, writesMax = 1_000): Promise<number> {
-  for (let count = 0; count < writesMax; count++) {
+/** Writes until a write is rejected. @returns the number of accepted writes. */
+async function fill(keyOf: (number: number) => string, maxWrites = 1_000): Promise<number> {
+  for (let count = 0; count < maxWrites; count++) {
     try {
       await cluster.run(cluster.client.put(keyOf(count), value));
     } catch (error) {
@@ -26,14 +26,14 @@ async function fill(keyOf: (number: number) => string, writesMax = 1_000): Promi
       return count;
     }
   }
-  return writesMax;
+  return maxWrites;
 }
 
-test("a database full of history takes writes again by itself, and keeps young history", async () => {
+test("a database full of history accepts writes again automatically, and keeps recent history", async () => {
   const flags = [`--quota-backend-bytes=${quotaBytes}`, "--quorate-space-history=30s"];
   cluster = await startCluster({ clock: "manual", flags });
-  const taken = await fill((count) => `key${count % 4}`);
-  expect(taken).toBeLessThan(1_000);
+  const accepted = await fill((count) => `key${count % 4}`);
+  expect(accepted).toBeLessThan(1_000);
   expect(await alarms()).toBeGreaterThan(0);
   await cluster.advance(20_000);
   const { header } = await cluster.run(cluster.client.call(methods.range, { key: Buffer.from("key0"), revision: 2n }));
@@ -44,7 +44,7 @@ test("a database full of history takes writes again by itself, and keeps young h
   await cluster.run(cluster.client.put("key0", "after"));
 });
 
-test("history stays where it is wanted", async () => {
+test("history is kept with --quorate-space-compact=false", async () => {
   const flags = [`--quota-backend-bytes=${quotaBytes}`, "--quorate-space-compact=false", "--quorate-space-history=1s"];
   cluster = await startCluster({ size: 1, clock: "manual", flags });
   await fill((count) => `key${count % 4}`);
@@ -54,14 +54,14 @@ test("history stays where it is wanted", async () => {
   expect(kvs).toHaveLength(1);
 });
 
-test("with live data at the quota only new data is refused, and no alarm stops the others", async () => {
+test("with live data at the quota only new data is rejected, and no alarm blocks other writes", async () => {
   const flags = [`--quota-backend-bytes=${quotaBytes}`, `--quorate-space-reserve-bytes=${1 << 20}`];
   cluster = await startCluster({ clock: "manual", flags });
   const { client } = cluster;
   await cluster.run(client.put("compact_rev_key", "1"));
   await cluster.run(client.put("lease", "holder=a"));
-  const taken = await fill((count) => `object${count}`);
-  expect(taken * value.length).toBeGreaterThan(quotaBytes / 2);
+  const accepted = await fill((count) => `object${count}`);
+  expect(accepted * value.length).toBeGreaterThan(quotaBytes / 2);
   expect(await alarms()).toBe(0);
 
   await cluster.run(client.put("lease", "holder=b"));
@@ -70,10 +70,10 @@ test("with live data at the quota only new data is refused, and no alarm stops t
   expect(await cluster.run(client.putIf("lock", 0n, "me", { lease }))).toBe(true);
   await expect(cluster.run(client.put("object-new", value))).rejects.toThrow(noSpace);
 
-  for (let count = 0; count < taken; count += 2) await cluster.run(client.delete(`object${count}`));
+  for (let count = 0; count < accepted; count += 2) await cluster.run(client.delete(`object${count}`));
   const { header } = await status();
   await cluster.run(client.call(methods.compact, { revision: header!.revision }));
   await cluster.advance(10_000);
-  expect(await fill((count) => `object${count}`, 10), "free pages take new data").toBe(10);
+  expect(await fill((count) => `object${count}`, 10), "free pages are reused for new data").toBe(10);
   expect(await alarms()).toBe(0);
 });

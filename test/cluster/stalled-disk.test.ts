@@ -1,55 +1,55 @@
-/** Three members in virtual time with slow and stalled disks: the leader's place, its heartbeats and reads. */
+/** Leadership, heartbeats and reads with slow and stalled disks, in virtual time. */
 import { expect, test } from "vitest";
 import { get, put, readIndex } from "../support/member.ts";
 import { VirtualCluster, type VirtualMember } from "../support/virtual-cluster.ts";
 
 const electionTimeoutMs = 1_000;
-const late = "leader failed to send out heartbeat on time";
+const lateHeartbeatLine = "leader failed to send out heartbeat on time";
 
-function others(cluster: VirtualCluster, leader: VirtualMember): VirtualMember[] {
+function peersOf(cluster: VirtualCluster, leader: VirtualMember): VirtualMember[] {
   return cluster.members.filter((member) => member !== leader);
 }
 
-async function everywhere(cluster: VirtualCluster, key: string): Promise<(string | undefined)[]> {
+async function readOnAll(cluster: VirtualCluster, key: string): Promise<(string | undefined)[]> {
   await cluster.run(Promise.all(cluster.members.map(({ member }) => readIndex(member))));
   return cluster.members.map(({ member }) => get(member, key));
 }
 
-test("a leader whose disk stalls hands over within two election timeouts, and follows while it lasts", async () => {
+test("a leader whose disk stalls transfers leadership within two election timeouts, and remains a follower", async () => {
   const cluster = await VirtualCluster.found(3);
-  const old = await cluster.leader();
-  const rest = others(cluster, old);
-  await cluster.run(put(old.member, "before", "1"));
-  const { term } = old.member.raft;
+  const former = await cluster.leader();
+  const peers = peersOf(cluster, former);
+  await cluster.run(put(former.member, "before", "1"));
+  const { term } = former.member.raft;
 
-  old.platform.disk.times.isSyncStalled = true;
+  former.platform.disk.times.isSyncStalled = true;
   const stalledAtMs = cluster.scheduler.nowMs;
-  // Proposed to the stalled leader: committed by the others, not answered by it while it stalls.
-  const through = put(old.member, "through", "2");
-  through.catch(() => undefined);
-  const next = await cluster.leader(rest);
+  // The peers commit this proposal, but the stalled leader does not respond while it is stalled.
+  const proposal = put(former.member, "through", "2");
+  proposal.catch(() => undefined);
+  const next = await cluster.leader(peers);
   expect(cluster.scheduler.nowMs - stalledAtMs).toBeLessThan(2 * electionTimeoutMs);
-  expect(old.said("disk is stalled; transferring leadership")).toBe(true);
-  expect(old.member.diskStalls).toEqual({ stalls: 1, handovers: 1, resignations: 0 });
+  expect(former.said("disk is stalled; transferring leadership")).toBe(true);
+  expect(former.member.diskStalls).toEqual({ stalls: 1, handovers: 1, resignations: 0 });
 
-  await cluster.run(put(rest[0].member, "meanwhile", "3"));
-  await cluster.run(put(rest[1].member, "meanwhile", "4"));
+  await cluster.run(put(peers[0].member, "meanwhile", "3"));
+  await cluster.run(put(peers[1].member, "meanwhile", "4"));
   await cluster.scheduler.runFor(20 * electionTimeoutMs);
-  // It has not disturbed its successor.
-  expect(await cluster.leader(rest)).toBe(next);
+  // The former leader has not disrupted its successor.
+  expect(await cluster.leader(peers)).toBe(next);
   expect(next.member.raft.term).toBe(term + 1);
-  expect(old.isLeader).toBe(false);
+  expect(former.isLeader).toBe(false);
 
-  old.platform.disk.resumeSyncs();
-  await cluster.run(put(rest[0].member, "after", "5"));
-  expect(await everywhere(cluster, "after")).toEqual(["5", "5", "5"]);
-  expect(await everywhere(cluster, "through")).toEqual(["2", "2", "2"]);
+  former.platform.disk.resumeSyncs();
+  await cluster.run(put(peers[0].member, "after", "5"));
+  expect(await readOnAll(cluster, "after")).toEqual(["5", "5", "5"]);
+  expect(await readOnAll(cluster, "through")).toEqual(["2", "2", "2"]);
   await cluster.scheduler.runFor(electionTimeoutMs);
-  expect(old.said("the disk has recovered from a stall")).toBe(true);
+  expect(former.said("the disk has recovered from a stall")).toBe(true);
   expect(next.isLeader).toBe(true);
 });
 
-test("it resigns when those it hands over to do not take over, and leads again when disks write again", async () => {
+test("a stalled leader steps down when its transfers fail, and the cluster recovers when the disks do", async () => {
   const cluster = await VirtualCluster.found(3);
   const leader = await cluster.leader();
   for (const { platform } of cluster.members) platform.disk.times.isSyncStalled = true;
@@ -60,16 +60,16 @@ test("it resigns when those it hands over to do not take over, and leads again w
   for (const { platform } of cluster.members) platform.disk.resumeSyncs();
   const next = await cluster.leader();
   await cluster.run(put(next.member, "after", "2"));
-  expect(await everywhere(cluster, "after")).toEqual(["2", "2", "2"]);
+  expect(await readOnAll(cluster, "after")).toEqual(["2", "2", "2"]);
 });
 
-test("it keeps leading, and serves reads, where the others are no majority without it", async () => {
+test("a stalled leader keeps leadership and serves reads if its peers cannot form a quorum", async () => {
   const cluster = await VirtualCluster.found(3);
   const leader = await cluster.leader();
-  const [gone, left] = others(cluster, leader);
+  const [crashed, survivor] = peersOf(cluster, leader);
   await cluster.run(put(leader.member, "key", "value"));
-  cluster.crash(gone);
-  // The way to it is known to be broken only when nothing has come over it for a while.
+  cluster.crash(crashed);
+  // The connection to the crashed peer counts as broken only after a read timeout.
   await cluster.scheduler.runFor(10 * electionTimeoutMs);
   leader.platform.disk.times.isSyncStalled = true;
   put(leader.member, "never", "1").catch(() => undefined);
@@ -77,11 +77,11 @@ test("it keeps leading, and serves reads, where the others are no majority witho
   expect(leader.isLeader).toBe(true);
   expect(leader.member.diskStalls).toEqual({ stalls: 1, handovers: 0, resignations: 0 });
   await cluster.run(readIndex(leader.member));
-  await cluster.run(readIndex(left.member));
+  await cluster.run(readIndex(survivor.member));
   expect(get(leader.member, "key")).toBe("value");
 });
 
-test("a single member keeps leading, whatever its disk does", async () => {
+test("a single member remains the leader when its disk stalls", async () => {
   const cluster = await VirtualCluster.found(1);
   const [{ member, platform }] = cluster.members;
   platform.disk.times.isSyncStalled = true;
@@ -93,19 +93,19 @@ test("a single member keeps leading, whatever its disk does", async () => {
   await cluster.run(written);
 });
 
-test("syncs of 120 ms cost neither leadership nor heartbeats, and no read waits for one", async () => {
+test("fsyncs of 120 ms cause no leader change or late heartbeat, and no read waits for an fsync", async () => {
   const cluster = await VirtualCluster.found(3);
   const leader = await cluster.leader();
   for (const { platform } of cluster.members) platform.disk.times.syncMs = 120;
   const { term } = leader.member.raft;
-  let isOver = false;
+  let isDone = false;
   const writing = (async () => {
     for (let round = 0; round < 50; round++) await put(leader.member, "key", String(round));
-    isOver = true;
+    isDone = true;
   })();
   let longestReadMs = 0;
   const reading = (async () => {
-    while (!isOver) {
+    while (!isDone) {
       const startedMs = cluster.scheduler.nowMs;
       await readIndex(leader.member);
       longestReadMs = Math.max(longestReadMs, cluster.scheduler.nowMs - startedMs);
@@ -118,23 +118,23 @@ test("syncs of 120 ms cost neither leadership nor heartbeats, and no read waits 
   expect(leader.member.raft.term).toBe(term);
   expect(leader.member.counters.heartbeatsLate).toBe(0);
   expect(leader.member.diskStalls.stalls).toBe(0);
-  expect(leader.said(late)).toBe(false);
+  expect(leader.said(lateHeartbeatLine)).toBe(false);
 });
 
-test("syncs that each take longer than an election timeout count as a stall, and writes go on elsewhere", async () => {
+test("fsyncs longer than an election timeout count as a stall, and writes continue under a new leader", async () => {
   const cluster = await VirtualCluster.found(3);
-  const old = await cluster.leader();
-  old.platform.disk.times.syncMs = 1.5 * electionTimeoutMs;
-  put(old.member, "through", "1").catch(() => undefined);
-  const next = await cluster.leader(others(cluster, old));
+  const former = await cluster.leader();
+  former.platform.disk.times.syncMs = 1.5 * electionTimeoutMs;
+  put(former.member, "through", "1").catch(() => undefined);
+  const next = await cluster.leader(peersOf(cluster, former));
   await cluster.run(put(next.member, "key", "value"));
-  expect(await everywhere(cluster, "key")).toEqual(["value", "value", "value"]);
+  expect(await readOnAll(cluster, "key")).toEqual(["value", "value", "value"]);
 });
 
-test("a candidate wins nothing before its own vote is durable, were all others to vote for it", async () => {
+test("a candidate cannot win an election before its own vote is durable", async () => {
   const cluster = await VirtualCluster.found(5);
   const leader = await cluster.leader();
-  const [target] = others(cluster, leader);
+  const [target] = peersOf(cluster, leader);
   const campaigns = (): number => target.lines.filter((line) => line.includes("became candidate")).length;
   target.platform.disk.times.isSyncStalled = true;
   const before = campaigns();
@@ -145,11 +145,11 @@ test("a candidate wins nothing before its own vote is durable, were all others t
   expect(target.isLeader).toBe(false);
   const { term } = target.member.raft;
 
-  // A crash: the term was never heard of by anybody, and may be begun again.
+  // No peer has seen the term, so it may be reused after the crash.
   cluster.crash(target);
-  expect(others(cluster, target).every(({ member }) => member.raft.term < term)).toBe(true);
+  expect(peersOf(cluster, target).every(({ member }) => member.raft.term < term)).toBe(true);
   await cluster.run(cluster.start(target));
   const next = await cluster.leader();
   await cluster.run(put(next.member, "key", "value"));
-  expect(await everywhere(cluster, "key")).toEqual(Array.from({ length: 5 }, () => "value"));
+  expect(await readOnAll(cluster, "key")).toEqual(Array.from({ length: 5 }, () => "value"));
 });

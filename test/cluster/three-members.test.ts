@@ -1,4 +1,4 @@
-/** Three members of ours as real processes: what a cluster is for. */
+/** The basic behavior of a three-member cluster of real processes. */
 import { afterEach, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { bytes, get, put, withClient } from "../support/client.ts";
@@ -9,16 +9,16 @@ afterEach(async () => {
   await cluster?.close();
 });
 
-const ours = [undefined, undefined, undefined];
-const many = (count: number): string[] => Array.from({ length: count }, (_, index) => `many/${index}`);
+const threeMembers = [undefined, undefined, undefined];
+const manyKeys = (count: number): string[] => Array.from({ length: count }, (_, index) => `many/${index}`);
 
-function onlyValue<T>(values: readonly T[]): T {
+function expectAllEqual<T>(values: readonly T[]): T {
   for (const value of values) expect(value).toEqual(values[0]);
   return values[0];
 }
 
-test("writes through every member are seen by all, go on after the leader was killed, and reach it when it is back", async () => {
-  cluster = await TestCluster.found(ours);
+test("writes through any member reach all members, continue after the leader is killed, and reach it after its restart", async () => {
+  cluster = await TestCluster.found(threeMembers);
   const [first, second, third] = cluster.members;
   for (const member of cluster.members) {
     await withClient(member.endpoint, (client) => put(client, `through/${member.name}`, member.name));
@@ -28,54 +28,54 @@ test("writes through every member are seen by all, go on after the leader was ki
       expect(await withClient(member.endpoint, (client) => get(client, `through/${name}`))).toBe(name);
     }
   }
-  onlyValue(await cluster.hashes());
+  expectAllEqual(await cluster.hashes());
 
   const leader = await cluster.leader();
   await leader.kill();
   const survivor = cluster.running();
   await cluster.leader();
   await withClient(survivor.endpoint, async (client) => {
-    for (const key of many(50)) await put(client, key, "while one is away");
+    for (const key of manyKeys(50)) await put(client, key, "while one is away");
   });
   await cluster.start(leader);
   expect(await withClient(leader.endpoint, (client) => get(client, "many/49"))).toBe("while one is away");
-  onlyValue(await cluster.hashes());
+  expectAllEqual(await cluster.hashes());
 });
 
-test("a member that fell behind the log gets a snapshot, and keeps it over a restart", async () => {
-  cluster = await TestCluster.found(ours, ["--snapshot-count=200", "--snapshot-catchup-entries=50"]);
+test("a member that lags behind the compacted log receives a snapshot, which survives a restart", async () => {
+  cluster = await TestCluster.found(threeMembers, ["--snapshot-count=200", "--snapshot-catchup-entries=50"]);
   const leader = await cluster.leader();
-  const behind = cluster.running(leader);
+  const lagging = cluster.running(leader);
   await withClient(leader.endpoint, (client) => put(client, "before", "1"));
-  await behind.kill();
+  await lagging.kill();
   await withClient(leader.endpoint, async (client) => {
     await client.call(methods.leaseGrant, { ID: 77n, TTL: 3_600n });
     for (let round = 0; round < 30; round++) {
-      await Promise.all(many(100).map((key) => put(client, key, `round ${round}`, 77n)));
+      await Promise.all(manyKeys(100).map((key) => put(client, key, `round ${round}`, 77n)));
     }
   });
-  await cluster.start(behind);
-  expect(await withClient(behind.endpoint, (client) => get(client, "many/99"))).toBe("round 29");
-  expect(await behind.process?.waitForLine("applied snapshot")).toBe(true);
-  const lines = behind.process?.lines.join("\n");
+  await cluster.start(lagging);
+  expect(await withClient(lagging.endpoint, (client) => get(client, "many/99"))).toBe("round 29");
+  expect(await lagging.process?.waitForLine("applied snapshot")).toBe(true);
+  const lines = lagging.process?.lines.join("\n");
   expect(lines).toContain("saved database snapshot to disk");
   expect(lines).toContain("applySnapshot: opened snapshot backend");
-  const page = await (await fetch(`${behind.endpoint}/metrics`)).text();
-  expect(page).toContain("etcd_snap_db_fsync_duration_seconds_count 1\n");
-  expect(page).toContain("etcd_snap_db_save_total_duration_seconds_count 1\n");
-  onlyValue(await cluster.hashes());
-  const left = await withClient(behind.endpoint, (client) =>
+  const metrics = await (await fetch(`${lagging.endpoint}/metrics`)).text();
+  expect(metrics).toContain("etcd_snap_db_fsync_duration_seconds_count 1\n");
+  expect(metrics).toContain("etcd_snap_db_save_total_duration_seconds_count 1\n");
+  expectAllEqual(await cluster.hashes());
+  const timeToLive = await withClient(lagging.endpoint, (client) =>
     client.call(methods.leaseTimeToLive, { ID: 77n, keys: true }),
   );
-  expect(left.keys).toHaveLength(100);
-  // What it got is also on its disk.
-  await behind.stop();
-  await cluster.start(behind);
-  onlyValue(await cluster.hashes());
+  expect(timeToLive.keys).toHaveLength(100);
+  // The snapshot is durable.
+  await lagging.stop();
+  await cluster.start(lagging);
+  expectAllEqual(await cluster.hashes());
 });
 
-test("leadership moves when asked, and before the leader stops", async () => {
-  cluster = await TestCluster.found(ours);
+test("leadership is transferred on request, and before the leader shuts down", async () => {
+  cluster = await TestCluster.found(threeMembers);
   const leader = await cluster.leader();
   const next = cluster.running(leader);
   await cluster.moveLeader(next);
@@ -87,8 +87,8 @@ test("leadership moves when asked, and before the leader stops", async () => {
   await withClient(cluster.running().endpoint, (client) => put(client, "after", "stop"));
 });
 
-test("when all members are stopped at once, the leader does not wait for one that is gone to take over", async () => {
-  cluster = await TestCluster.found(ours);
+test("when all members are stopped together, the leader does not wait for a transfer to a stopped member", async () => {
+  cluster = await TestCluster.found(threeMembers);
   await cluster.leader();
   const processes = cluster.members.map(({ process }) => process);
   await Promise.all(cluster.members.map((member) => member.stop()));
@@ -96,8 +96,8 @@ test("when all members are stopped at once, the leader does not wait for one tha
   expect(lines.filter((text) => text.includes("leader transfer took too long"))).toEqual([]);
 });
 
-test("one of three is replaced by a fourth, and grown to five; a removed member stops itself", async () => {
-  cluster = await TestCluster.found(ours);
+test("a member is replaced and the cluster grows to five; the removed member exits", async () => {
+  cluster = await TestCluster.found(threeMembers);
   const leader = await cluster.leader();
   await withClient(leader.endpoint, (client) => put(client, "k", "v"));
   const replaced = cluster.running(leader);
@@ -118,7 +118,7 @@ test("one of three is replaced by a fourth, and grown to five; a removed member 
     "rpc not supported for learner",
   );
   const { memberId } = await learner.status();
-  // Through a follower: it passes the request on to the leader.
+  // A follower forwards the promotion to the leader.
   const follower = cluster.running(await cluster.leader());
   await eventually("the learner may be promoted", () =>
     withClient(follower.endpoint, (client) => client.call(methods.memberPromote, { ID: memberId })),
@@ -130,13 +130,13 @@ test("one of three is replaced by a fourth, and grown to five; a removed member 
   expect(counts).toMatch(/^etcd_server_learner_promote_successes 1$/m);
   const sixth = await cluster.join("m6");
   await withClient(sixth.endpoint, (client) => put(client, "k", "of five"));
-  onlyValue(await cluster.hashes());
+  expectAllEqual(await cluster.hashes());
   const { members } = await withClient(sixth.endpoint, (client) => client.call(methods.memberList, {}));
   expect(members.filter(({ isLearner }) => !isLearner)).toHaveLength(5);
 });
 
-test("without a quorum a member refuses what needs one, and still serves what does not", async () => {
-  cluster = await TestCluster.found(ours);
+test("without a quorum a member rejects linearizable reads and still serves serializable reads", async () => {
+  cluster = await TestCluster.found(threeMembers);
   await withClient(cluster.members[0].endpoint, (client) => put(client, "k", "v"));
   const [alone, ...others] = cluster.members;
   for (const other of others) await other.kill();

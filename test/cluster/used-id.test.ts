@@ -23,7 +23,7 @@ let fleet: VirtualFleet;
 afterEach(() => fleet.close());
 
 /** Starts the member, runs `meanwhile`, and expects it to exit without having voted or followed a leader. */
-async function expectRefused(name: string, flags: readonly string[], meanwhile?: () => Promise<void>): Promise<void> {
+async function expectRejected(name: string, flags: readonly string[], meanwhile?: () => Promise<void>): Promise<void> {
   const machine = fleet.machine(name);
   machine.lines.length = 0;
   launch(fleet, name, flags);
@@ -40,7 +40,7 @@ function replaceInPlace(name: string, via: string): Promise<void> {
   return fleet.run(replaceMember({ access: fleet.access(via), wish, say: () => undefined, isStartedByCaller: true }));
 }
 
-describe("an empty volume is refused", () => {
+describe("a member with an empty volume is rejected", () => {
   test.each([{ flags: [] }, { flags: existing }])("by a peer that lacks the last write: $flags", async ({ flags }) => {
     fleet = await VirtualFleet.found(3);
     await fleet.pass(300);
@@ -50,7 +50,7 @@ describe("an empty volume is refused", () => {
     fleet.wipe("m2");
     launch(fleet, "m3");
     await fleet.pass(300);
-    await expectRefused("m2", flags);
+    await expectRejected("m2", flags);
     await startAll(fleet, ["m1"]);
     expect(await read(fleet, "m1")).toBe("acknowledged");
   });
@@ -65,7 +65,7 @@ describe("an empty volume is refused", () => {
     fleet.internet.cut("10.0.0.1", "10.0.0.3");
     launch(fleet, "m1");
     await fleet.pass(300);
-    await expectRefused("m2", flags);
+    await expectRejected("m2", flags);
   });
 
   test.each([
@@ -83,12 +83,12 @@ describe("an empty volume is refused", () => {
       await fleet.pass(4_000);
       fleet.kill("m2");
     }
-    await expectRefused("m2", [], async () => {
+    await expectRejected("m2", [], async () => {
       await fleet.pass(4_000);
       expect(fleet.machine("m2").failure).toBeUndefined();
       launch(fleet, "m3");
     });
-    await expectRefused("m2", []);
+    await expectRejected("m2", []);
   });
 
   test("for a member that was added, and the remedy in the message works", async () => {
@@ -100,7 +100,7 @@ describe("an empty volume is refused", () => {
     await startAll(fleet, ["m3"], [...existing, cluster]);
     await write(fleet, "m3", "acknowledged");
     fleet.wipe("m3");
-    await expectRefused("m3", [...existing, cluster]);
+    await expectRejected("m3", [...existing, cluster]);
     expect(fleet.machine("m3").failure).toHaveProperty(
       "advice",
       expect.stringContaining(`\`quorate member replace m3 --with m3=${peerUrl}\``),
@@ -184,7 +184,7 @@ describe("an empty volume is refused", () => {
 });
 
 describe("a first start works", () => {
-  test.each([{ flags: [] }, { flags: existing }])("long after that of the peers: $flags", async ({ flags }) => {
+  test.each([{ flags: [] }, { flags: existing }])("long after the peers started: $flags", async ({ flags }) => {
     fleet = VirtualFleet.plan(3, ["--snapshot-count=10", "--snapshot-catchup-entries=5"]);
     await startAll(fleet, ["m1", "m2"]);
     await write(fleet, "m1", "early", 30);
@@ -227,7 +227,7 @@ describe("a first start works", () => {
     await startAll(fleet, ["m1", "m2"]);
     await write(fleet, "m1", "early");
     const machine = fleet.machine("m3");
-    // Every attempt continues on the remains of the previous one and gets one disk operation further.
+    // Every attempt starts on what the previous one left, and gets one disk operation further.
     for (let operations = 1; machine.running === undefined; operations++) {
       let hasCrashed = false;
       machine.drive.crashAt(machine.drive.operationCount + operations, () => {

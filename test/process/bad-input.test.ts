@@ -1,6 +1,4 @@
-/**
- * What a member is given that it must refuse: each gets etcd's own error, changes nothing, and the others are served on.
- */
+/** Invalid input is rejected with etcd's error, changes nothing, and does not affect other clients. */
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -13,7 +11,7 @@ import { freePorts, program, removeFolder, runToEnd, ServerProcess, temporaryFol
 import { frame, goAwayCode } from "../support/raw-http2.ts";
 import { calls, hasEnded, opening, sayAndHear, sayAndListen, sayAndTurnDeaf } from "./raw-grpc.ts";
 
-describe("directories that are not a member's: exit code 1, the reason in the log, nothing changed", () => {
+describe("unusable data directories: exit code 1, the reason is logged, and nothing changes", () => {
   let folder: string;
 
   beforeEach(() => {
@@ -24,8 +22,8 @@ describe("directories that are not a member's: exit code 1, the reason in the lo
 
   const unusable = "the data of this member cannot be used";
 
-  /** The fatal line of a start that must fail. */
-  async function refusal(
+  /** The error in the fatal log line of a start that must fail. */
+  async function startupError(
     dataDir: string,
     args: readonly string[] = [],
     message = "failed to start etcd",
@@ -39,43 +37,45 @@ describe("directories that are not a member's: exit code 1, the reason in the lo
 
   test("a directory of a v2 proxy", async () => {
     mkdirSync(join(folder, "proxy"));
-    expect(await refusal(folder)).toBe("v2 http proxy has already been deprecated in 3.6");
+    expect(await startupError(folder)).toBe("v2 http proxy has already been deprecated in 3.6");
     mkdirSync(join(folder, "member"));
-    expect(await refusal(folder)).toBe("invalid datadir; both member and proxy directories exist");
+    expect(await startupError(folder)).toBe("invalid datadir; both member and proxy directories exist");
     expect(readdirSync(folder)).toEqual(["member", "proxy"]);
   });
 
   test("a file", async () => {
     const file = join(folder, "file");
     writeFileSync(file, "mine");
-    expect(await refusal(file)).toContain("failed to list data directory");
+    expect(await startupError(file)).toContain("failed to list data directory");
     expect(readFileSync(file, "utf8")).toBe("mine");
   });
 
-  test("a place that cannot be written to", async () => {
-    expect(await refusal("/proc/nothing")).toBe(
+  test("an unwritable path", async () => {
+    expect(await startupError("/proc/nothing")).toBe(
       "cannot access data directory: mkdir /proc/nothing: no such file or directory",
     );
-    expect(await refusal(join(folder, "data"), ["--wal-dir=/proc/nothing"])).toContain("no such file or directory");
+    expect(await startupError(join(folder, "data"), ["--wal-dir=/proc/nothing"])).toContain(
+      "no such file or directory",
+    );
   });
 
-  test("a database that is none", async () => {
+  test("an invalid database file", async () => {
     const path = join(folder, "member", "snap", "db");
     mkdirSync(join(folder, "member", "snap"), { recursive: true });
     const garbage = Buffer.alloc(65_536, "not a database. ");
     writeFileSync(path, garbage);
-    expect(await refusal(folder, [], unusable)).toContain("invalid database");
+    expect(await startupError(folder, [], unusable)).toContain("invalid database");
     expect(readFileSync(path).equals(garbage)).toBe(true);
   });
 
-  test("a log that is none", async () => {
+  test("an invalid WAL segment", async () => {
     const wal = join(folder, "member", "wal");
     mkdirSync(wal, { recursive: true });
     writeFileSync(join(wal, "0000000000000000-0000000000000000.wal"), Buffer.alloc(65_536, "not a log. "));
-    expect(await refusal(folder, [], unusable)).toContain("0000000000000000-0000000000000000.wal");
+    expect(await startupError(folder, [], unusable)).toContain("0000000000000000-0000000000000000.wal");
   });
 
-  test("other files beside are told of, and left alone", async () => {
+  test("unrelated files in the data directory are logged and left unchanged", async () => {
     writeFileSync(join(folder, "readme"), "mine");
     const server = await ServerProcess.start({ dataDir: folder });
     expect(server.lines.join("\n")).toContain('"msg":"found invalid file under data directory","filename":"readme"');
@@ -86,7 +86,7 @@ describe("directories that are not a member's: exit code 1, the reason in the lo
   test("a port in use: nothing is written", async () => {
     const first = await ServerProcess.start({ dataDir: join(folder, "first") });
     const url = first.endpoint;
-    const error = await refusal(join(folder, "second"), [
+    const error = await startupError(join(folder, "second"), [
       `--listen-client-urls=${url}`,
       `--advertise-client-urls=${url}`,
     ]);
@@ -95,11 +95,11 @@ describe("directories that are not a member's: exit code 1, the reason in the lo
     await first.stop();
   });
 
-  test("HTTP and gRPC on one URL twice", async () => {
+  test("the same URL in --listen-client-urls and --listen-client-http-urls", async () => {
     const [port] = await freePorts(1);
     const url = `http://127.0.0.1:${port}`;
     const args = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`, `--listen-client-http-urls=${url}`];
-    expect(await refusal(join(folder, "data"), args)).toBe(
+    expect(await startupError(join(folder, "data"), args)).toBe(
       `cannot bind both --listen-client-urls and --listen-client-http-urls on the same url ${url}`,
     );
   });
@@ -119,14 +119,14 @@ describe("clients", () => {
     removeFolder(folder);
   });
 
-  /** The member's revision, by a client of its own: it serves, and nothing was written. */
+  /** Reads the revision on a new connection, to check that the member still serves and nothing was written. */
   const revision = (): Promise<number> =>
     withClient(server.endpoint, async (client) => {
       const { header } = await client.call(methods.range, { key: Buffer.from("a") }, { timeoutMs: 10_000 });
       return Number(header?.revision);
     });
 
-  test("a value larger than a request may be", async () => {
+  test("a value above the request size limit", async () => {
     const before = await revision();
     await withClient(server.endpoint, async (client) => {
       await expect(put(client, "large", new Uint8Array(1_600_000))).rejects.toThrow("etcdserver: request is too large");
@@ -139,7 +139,7 @@ describe("clients", () => {
     expect(await revision()).toBe(before);
   });
 
-  test("a message beyond the limit of gRPC", async () => {
+  test("a message above the gRPC size limit", async () => {
     const before = await revision();
     const huge = opening.length + 2_200_000;
     const frames = Array.from({ length: Math.ceil(huge / 16_384) }, () =>
@@ -148,27 +148,30 @@ describe("clients", () => {
     const start = calls({ id: 1, path: "/etcdserverpb.KV/Put", body: new Uint8Array(0) });
     const header = frame(FrameType.data, 0, 1, Uint8Array.of(0, 0, 0x40, 0, 0));
     const withoutEnd = start.subarray(0, start.length - (9 + 5));
-    const goodbye = frame(FrameType.data, 0, 0, Uint8Array.of(0));
-    const heard = await sayAndListen(server.port, Buffer.concat([opening, withoutEnd, header, ...frames, goodbye]));
-    expect(hasEnded(heard, 1)).toBe(true);
+    const invalidFrame = frame(FrameType.data, 0, 0, Uint8Array.of(0));
+    const received = await sayAndListen(
+      server.port,
+      Buffer.concat([opening, withoutEnd, header, ...frames, invalidFrame]),
+    );
+    expect(hasEnded(received, 1)).toBe(true);
     expect(await revision()).toBe(before);
   });
 
   test.each([
-    ["a frame on stream 0 that belongs to a stream", frame(FrameType.data, 0, 0, [1]), 1],
-    ["a frame larger than agreed", frame(FrameType.data, 0, 1, [], 0xff_ffff), 6],
-    ["a window that grows by nothing", frame(FrameType.windowUpdate, 0, 0, [0, 0, 0, 0]), 1],
-    ["settings of a length that is none", frame(FrameType.settings, 0, 0, [1, 2, 3]), 6],
-    ["header bytes that are none", frame(FrameType.headers, 5, 1, [0xff, 0xff, 0xff, 0xff, 0xff, 0xff]), 9],
-  ])("%s ends the connection with the code of its error", async (_, bytes, code) => {
+    ["a DATA frame on stream 0", frame(FrameType.data, 0, 0, [1]), 1],
+    ["a frame above the maximum frame size", frame(FrameType.data, 0, 1, [], 0xff_ffff), 6],
+    ["a WINDOW_UPDATE with increment 0", frame(FrameType.windowUpdate, 0, 0, [0, 0, 0, 0]), 1],
+    ["a SETTINGS frame of invalid length", frame(FrameType.settings, 0, 0, [1, 2, 3]), 6],
+    ["an invalid HPACK block", frame(FrameType.headers, 5, 1, [0xff, 0xff, 0xff, 0xff, 0xff, 0xff]), 9],
+  ])("%s closes the connection with the matching error code", async (_, bytes, code) => {
     const before = await revision();
     expect(goAwayCode(await sayAndListen(server.port, Buffer.concat([opening, bytes])))).toBe(code);
     expect(await revision()).toBe(before);
   });
 
-  test("neither HTTP nor HTTP/2", async () => {
-    const heard = await sayAndHear(server.port, Buffer.from("\u0016\u0003\u0001 hello\r\n\r\n"));
-    expect(heard.toString()).toMatch(/^HTTP\/1.1 400 Bad Request\r\n/);
+  test("bytes that are neither HTTP/1.1 nor HTTP/2", async () => {
+    const received = await sayAndHear(server.port, Buffer.from("\u0016\u0003\u0001 hello\r\n\r\n"));
+    expect(received.toString()).toMatch(/^HTTP\/1.1 400 Bad Request\r\n/);
     await revision();
   });
 
@@ -177,37 +180,37 @@ describe("clients", () => {
     ["Put", Uint8Array.of(0xff, 0xff, 0xff)],
     ["Txn", Uint8Array.of(0x0a, 0x02, 0x0a, 0x09)],
     ["DeleteRange", Uint8Array.of(0x0b)],
-  ])("a %s that is no protobuf is answered, and the connection lives on", async (method, body) => {
+  ])("a %s request with invalid protobuf gets an error, and the connection stays open", async (method, body) => {
     const before = await revision();
     const unreadable = { id: 1, path: `/etcdserverpb.KV/${method}`, body };
     const readable = { id: 3, path: "/etcdserverpb.KV/Range", body: Uint8Array.of(0x0a, 1, 0x61) };
-    const said = Buffer.concat([opening, calls(unreadable, readable)]);
-    const heard = await sayAndListen(server.port, said, (part) => hasEnded(part, 1) && hasEnded(part, 3));
-    // An error has no message, only trailers; the range after it has one.
-    const withMessage = heard.filter(({ type }) => type === FrameType.data).map(({ id }) => id);
+    const sent = Buffer.concat([opening, calls(unreadable, readable)]);
+    const received = await sayAndListen(server.port, sent, (part) => hasEnded(part, 1) && hasEnded(part, 3));
+    // An error response has only trailers; the following Range response has a message.
+    const withMessage = received.filter(({ type }) => type === FrameType.data).map(({ id }) => id);
     expect(new Set(withMessage)).toEqual(new Set([3]));
     expect(await revision()).toBe(before);
   });
 
-  test("a client that asks for much and never reads does not stop the others, nor fill the memory", async () => {
+  test("a client that requests large responses and never reads them neither blocks other clients nor exhausts memory", async () => {
     const client = connect(server.endpoint);
     for (let index = 0; index < 40; index++) await put(client, `big/${index}`, new Uint8Array(1 << 20));
     const everything = RangeRequest.encode(
       RangeRequest.create({ key: Buffer.from("big/"), rangeEnd: Buffer.from("big0") }),
     ).finish();
-    const asked = Array.from({ length: 20 }, (_, index) => ({
+    const requests = Array.from({ length: 20 }, (_, index) => ({
       id: index * 2 + 1,
       path: "/etcdserverpb.KV/Range",
       body: everything,
     }));
-    const deaf = await Promise.all(
-      Array.from({ length: 3 }, () => sayAndTurnDeaf(server.port, Buffer.concat([opening, calls(...asked)]))),
+    const stalledSockets = await Promise.all(
+      Array.from({ length: 3 }, () => sayAndTurnDeaf(server.port, Buffer.concat([opening, calls(...requests)]))),
     );
     for (let index = 0; index < 200; index++) await put(client, "small", `${index}`);
     expect(await get(client, "small")).toBe("199");
-    // 60 answers of 40 MiB each were asked for.
+    // 60 responses of 40 MiB each were requested.
     expect(residentMegabytes(server.pid)).toBeLessThan(1_000);
-    for (const socket of deaf) socket.destroy();
+    for (const socket of stalledSockets) socket.destroy();
     client.close();
   });
 });
@@ -217,8 +220,8 @@ function residentMegabytes(pid: number): number {
   return Number(kilobytes) / 1024;
 }
 
-/** A file system of its own, of a size of its own; undefined where that is not allowed. */
-function smallFileSystem(path: string, megabytes: number): boolean {
+/** Mounts a tmpfs of the given size. @returns false if mounting is not permitted. */
+function mountTmpfs(path: string, megabytes: number): boolean {
   try {
     mkdirSync(path);
     execFileSync("mount", ["-t", "tmpfs", "-o", `size=${megabytes}m`, "tmpfs", path], { stdio: "ignore" });
@@ -228,16 +231,16 @@ function smallFileSystem(path: string, megabytes: number): boolean {
   }
 }
 
-test("a full disk: the member stops with the reason, and starts again with every acknowledged write when there is space", async (context) => {
+test("on a full disk the member exits with the reason, and restarts with every acknowledged write once space is free", async (context) => {
   const folder = temporaryFolder();
   const drive = join(folder, "drive");
-  if (!smallFileSystem(drive, 180)) {
+  if (!mountTmpfs(drive, 180)) {
     removeFolder(folder);
     context.skip("mounting a small file system needs root");
   }
   try {
     const dataDir = join(drive, "data");
-    // A start after it may need twice the space: the torn log is kept beside the repaired one.
+    // The restart may need twice the space, because the torn WAL segment is kept next to the repaired one.
     writeFileSync(join(drive, "ballast"), Buffer.alloc(120 << 20, 1));
     const server = await ServerProcess.start({ dataDir });
     const acknowledged: number[] = [];
@@ -248,7 +251,7 @@ test("a full disk: the member stops with the reason, and starts again with every
           acknowledged.push(index);
         }
       } catch {
-        // No more space: the outcome of this write is unknown.
+        // The disk is full; the outcome of this write is unknown.
       }
     });
     expect(await server.exit()).toBe(1);
@@ -258,8 +261,8 @@ test("a full disk: the member stops with the reason, and starts again with every
     expect(acknowledged.length).toBeGreaterThan(5);
 
     rmSync(join(drive, "ballast"));
-    const again = await ServerProcess.start({ dataDir });
-    await withClient(again.endpoint, async (client) => {
+    const restarted = await ServerProcess.start({ dataDir });
+    await withClient(restarted.endpoint, async (client) => {
       const { kvs } = await client.call(
         methods.range,
         { key: Buffer.from("key/"), rangeEnd: Buffer.from("key0"), keysOnly: true },
@@ -269,7 +272,7 @@ test("a full disk: the member stops with the reason, and starts again with every
       expect(acknowledged.filter((index) => !found.has(`key/${index}`))).toEqual([]);
       await put(client, "after", "the flood");
     });
-    expect(await again.stop()).toBe(0);
+    expect(await restarted.stop()).toBe(0);
   } finally {
     execFileSync("umount", ["-l", drive]);
     removeFolder(folder);

@@ -1,6 +1,6 @@
 /**
- * What comes to the peer port and must be refused: strangers, garbage, snapshots that are none. Each gets etcd's answer, a
- * cause is logged once however often it comes, and the member serves on with what it had.
+ * Invalid requests on the peer port: unknown members, garbage and invalid snapshots. Each gets etcd's response, each
+ * cause is logged only once, and the member keeps serving with its state unchanged.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { request } from "node:http";
@@ -13,8 +13,8 @@ import { createMessage, createSnapshot, type Message, MessageType } from "../../
 import { get, put, withClient } from "../support/client.ts";
 import { program, removeFolder, runBeside, ServerProcess, temporaryFolder } from "../support/process.ts";
 
-const stranger = 0xbadn;
-/** Behind a snapshot that etcdctl saves. */
+const unknownId = 0xbadn;
+/** The size of the checksum that `etcdctl snapshot save` appends. */
 const checksumBytes = 32;
 
 let folder: string;
@@ -36,21 +36,21 @@ afterEach(async () => {
   removeFolder(folder);
 });
 
-interface Answer {
+interface HttpResponse {
   readonly status: number;
   readonly body: string;
 }
 
-/** As a peer of this cluster introduces itself, but for what `changes` says. */
+/** Sends a request with the headers of a peer of this cluster, overridden by `changes`. */
 function send(
   method: string,
   path: string,
   { changes = {}, body = Buffer.alloc(0) }: { changes?: Record<string, string>; body?: Uint8Array } = {},
-): Promise<Answer> {
+): Promise<HttpResponse> {
   const headers = {
     "X-Etcd-Cluster-ID": member.clusterId.toString(16),
     "X-Raft-To": member.memberId.toString(16),
-    "X-Server-From": stranger.toString(16),
+    "X-Server-From": unknownId.toString(16),
     "X-Server-Version": "3.6.0",
     "X-Min-Cluster-Version": "3.0.0",
     ...changes,
@@ -74,18 +74,18 @@ function framed(message: Message): Buffer {
   return bytes;
 }
 
-/** Far ahead of the member, so that raft would take it. */
+/** A snapshot message far ahead of the member, which Raft would accept. */
 function snapshotMessage(index: number): Buffer {
   const snapshot = createSnapshot();
   Object.assign(snapshot.metadata, { index, term: Number(member.raftTerm) });
   const term = Number(member.raftTerm);
-  return framed({ ...createMessage(MessageType.Snap, member.memberId), from: stranger, term, snapshot });
+  return framed({ ...createMessage(MessageType.Snap, member.memberId), from: unknownId, term, snapshot });
 }
 
 const linesWith = (text: string): number => server.lines.filter((line) => line.includes(text)).length;
 
-/** Nothing has changed. */
-async function servesOn(): Promise<void> {
+/** Checks that the member still serves and that its state is unchanged. */
+async function expectUnchanged(): Promise<void> {
   await withClient(server.endpoint, async (client) => {
     expect(await get(client, "k")).toBe("v");
     await put(client, "other", "v");
@@ -96,8 +96,8 @@ async function servesOn(): Promise<void> {
   expect(names.filter((name) => name.startsWith("tmp") || name.endsWith(".snap.db"))).toEqual([]);
 }
 
-test("members of another cluster, unknown ones, of another version: refused, and logged once each", async () => {
-  const stream = `/raft/stream/message/${stranger.toString(16)}`;
+test("another cluster ID, an unknown member and an incompatible version are rejected and logged once each", async () => {
+  const stream = `/raft/stream/message/${unknownId.toString(16)}`;
   for (let attempt = 0; attempt < 5; attempt++) {
     expect(await send("GET", stream, { changes: { "X-Etcd-Cluster-ID": "dead" } })).toEqual({
       status: 412,
@@ -111,7 +111,7 @@ test("members of another cluster, unknown ones, of another version: refused, and
   }
   expect(linesWith("request cluster ID mismatch")).toBe(1);
   expect(linesWith("failed to find remote peer in cluster")).toBe(1);
-  await servesOn();
+  await expectUnchanged();
 });
 
 test("garbage on the peer port, in a message, in a stream", async () => {
@@ -125,29 +125,29 @@ test("garbage on the peer port, in a message, in a stream", async () => {
       body: "error unmarshalling raft message\n",
     });
   }
-  await servesOn();
+  await expectUnchanged();
 });
 
-test("snapshots that are cut short, or no database: refused before anything is replaced", async () => {
+test("truncated or invalid snapshots are rejected before anything is replaced", async () => {
   const file = join(folder, "saved");
   const saved = await runBeside(program("etcdctl"), [`--endpoints=${server.endpoint}`, "snapshot", "save", file]);
   expect(saved).toMatchObject({ code: 0 });
-  const whole = readFileSync(file).subarray(0, -checksumBytes);
-  const front = snapshotMessage(1_000_000);
-  const wrongs = [
+  const intact = readFileSync(file).subarray(0, -checksumBytes);
+  const messageBytes = snapshotMessage(1_000_000);
+  const invalidFiles = [
     Buffer.alloc(0),
     Buffer.alloc(100_000, "no database"),
-    Buffer.from(whole.subarray(0, whole.length / 2)),
-    Buffer.concat([Buffer.alloc(8192), whole.subarray(8192)]), // no meta page
-    whole, // sound, but of an older index than it says
+    Buffer.from(intact.subarray(0, intact.length / 2)),
+    Buffer.concat([Buffer.alloc(8192), intact.subarray(8192)]), // no meta page
+    intact, // valid, but older than the index in the message
   ];
-  for (const wrong of wrongs) {
-    const { status, body } = await send("POST", "/raft/snapshot", { body: Buffer.concat([front, wrong]) });
+  for (const invalidFile of invalidFiles) {
+    const { status, body } = await send("POST", "/raft/snapshot", { body: Buffer.concat([messageBytes, invalidFile]) });
     expect({ status, body }).toEqual({
       status: 500,
       body: expect.stringMatching(/^failed to save KV snapshot \(.*\)\n$/) as string,
     });
   }
-  expect(linesWith("failed to save incoming database snapshot")).toBe(wrongs.length);
-  await servesOn();
+  expect(linesWith("failed to save incoming database snapshot")).toBe(invalidFiles.length);
+  await expectUnchanged();
 });

@@ -1,4 +1,7 @@
-/** A member that waits for the others: probes and Prometheus hear of it at once, calls wait until it is ready. */
+/**
+ * While a member waits for its peers, health and metrics endpoints respond immediately, and gRPC calls block until it
+ * is ready.
+ */
 import { readFileSync } from "node:fs";
 import { connect } from "node:http2";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -47,14 +50,14 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     ["/readyz/linearizable_read", 503, `${noLeader}\n`],
     ["/readyz", 503, `[+]data_corruption ok\n[+]serializable_read ok\n${noLeader}[+]non_learner ok\n\n`],
     ["/metrics", 200, expect.stringContaining("\netcd_server_has_leader 0\n") as string],
-  ])("%s answers %i on both ports, by HTTP/1.1 and HTTP/2", async (path, status, text) => {
+  ])("%s responds with %i on both ports, over HTTP/1.1 and HTTP/2", async (path, status, text) => {
     const fromMetrics = await fetch(`http://127.0.0.1:${metricsPort}${path}`);
     expect([fromMetrics.status, await fromMetrics.text()]).toEqual([status, text]);
     expect(await fetchPage({ authority, port: first.port, path })).toEqual({ status, text });
     expect(await fetchByHttp2(first.port, path, authority)).toEqual({ status, text });
   });
 
-  test("calls and requests of the gateway that came early are served when the others are there", async () => {
+  test("gRPC calls and gateway requests sent before readiness are served once the peer has started", async () => {
     const flags = [`--endpoints=${first.endpoint}`, `--cacert=${authority.cert}`, "--command-timeout=60s"];
     const put = runBeside(program("etcdctl"), [...flags, "--dial-timeout=60s", "put", "early", "bird"]);
     const version = fetchPage({ authority, port: first.port, path: "/v3/maintenance/status", body: "{}" });

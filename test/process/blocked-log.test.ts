@@ -53,7 +53,7 @@ async function overflowLog(url: string): Promise<void> {
   }
 }
 
-test.each(kinds)("%s: dropped lines are reported when the reader returns, and no line is torn", async (kind) => {
+test.each(kinds)("%s: dropped lines are reported when the reader resumes, and no line is torn", async (kind) => {
   const { url, reader, lines } = await start(kind);
   reader.pause();
   await overflowLog(url);

@@ -1,4 +1,4 @@
-/** What a shell sees of `bin/etcd` before it serves: versions, help, mistakes in flags and environment, and the exit codes. */
+/** The command line of `bin/etcd`: version, help, errors in flags and environment variables, and exit codes. */
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -12,17 +12,20 @@ beforeAll(() => {
 
 afterAll(() => removeFolder(folder));
 
-describe("programs that say what they are", () => {
-  test.each(["etcd", "etcdctl", "etcdutl", "quorate"] as const)("bin/%s works from anywhere, by symlink", (name) => {
-    const link = join(folder, `link-to-${name}`);
-    symlinkSync(program(name), link);
-    // A working directory that nobody can write to, and no environment but PATH.
-    const { code, stdout, stderr } = runToEnd(link, ["--help"], { cwd: "/proc" });
-    expect(code).toBe(0);
-    expect(stdout + stderr).toMatch(/usage/i);
-  });
+describe("version and help", () => {
+  test.each(["etcd", "etcdctl", "etcdutl", "quorate"] as const)(
+    "bin/%s works through a symlink, from any directory",
+    (name) => {
+      const link = join(folder, `link-to-${name}`);
+      symlinkSync(program(name), link);
+      // A read-only working directory, and no environment except PATH.
+      const { code, stdout, stderr } = runToEnd(link, ["--help"], { cwd: "/proc" });
+      expect(code).toBe(0);
+      expect(stdout + stderr).toMatch(/usage/i);
+    },
+  );
 
-  test("etcd --version prints four lines that scripts read", () => {
+  test("etcd --version prints the four lines that scripts parse", () => {
     const { code, stdout, stderr } = runToEnd(program("etcd"), ["--version"]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
     expect(stdout).toMatch(/^etcd Version: 3\.6\.\d+\nGit SHA: \S+\nGo Version: \S+\nGo OS\/Arch: linux\/\w+\n$/);
@@ -38,7 +41,7 @@ describe("programs that say what they are", () => {
   });
 });
 
-describe("mistakes in flags: told on stderr with the usage, exit code 2", () => {
+describe("flag errors: printed to stderr with the usage, exit code 2", () => {
   test.each([
     [["--bogus"], "flag provided but not defined: -bogus"],
     [["--name"], "flag needs an argument: -name"],
@@ -59,7 +62,7 @@ describe("mistakes in flags: told on stderr with the usage, exit code 2", () => 
   });
 });
 
-describe("settings that cannot be: one JSON line says why, exit code 1, nothing is written", () => {
+describe("invalid settings: one JSON log line with the reason, exit code 1, nothing is written", () => {
   const verify = "failed to verify flags";
   const start = "failed to start etcd";
   test.each<[readonly string[], string, string]>([
@@ -94,21 +97,21 @@ describe("settings that cannot be: one JSON line says why, exit code 1, nothing 
     );
   });
 
-  test("a flag and its environment variable at once", () => {
+  test("both a flag and its environment variable", () => {
     const { code, stderr } = runToEnd(program("etcd"), ["--name=a"], { env: { ETCD_NAME: "b" } });
     expect(code).toBe(1);
     expect(stderr).toContain("conflicting environment variable is shadowed by corresponding command-line flag");
     expect(stderr).toContain('"environment-variable":"ETCD_NAME"');
   });
 
-  test("a value in the environment that is none", () => {
+  test("an invalid value in the environment", () => {
     const { code, stderr } = runToEnd(program("etcd"), [], { env: { ETCD_PRE_VOTE: "x" } });
     expect(code).toBe(1);
     expect(stderr).toContain('invalid value \\"x\\" for ETCD_PRE_VOTE: parse error');
   });
 });
 
-test("flags come in three spellings, the last one counts, old names are accepted with a warning", async () => {
+test("flags have three spellings, the last occurrence wins, and deprecated names are accepted with a warning", async () => {
   const server = await ServerProcess.start({
     dataDir: join(folder, "spellings"),
     args: ["-snapshot-count", "7", "--snapshot-count=77", "--experimental-compaction-batch-limit=500"],

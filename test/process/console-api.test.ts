@@ -10,7 +10,7 @@ import { TestCluster } from "../support/cluster.ts";
 import { restrictUsers, secretValue } from "../support/console-data.ts";
 import { ConsoleProcess } from "../support/console-process.ts";
 
-const patient = "--command-timeout=60s";
+const longTimeout = "--command-timeout=60s";
 let cluster: TestCluster;
 let client: Client;
 let served: ConsoleProcess;
@@ -18,7 +18,7 @@ let served: ConsoleProcess;
 beforeAll(async () => {
   cluster = await TestCluster.found([undefined], ["--bcrypt-cost=4"]);
   client = connect(cluster.members[0].endpoint);
-  served = await ConsoleProcess.start(client.endpoints, ["--allow-writes", patient]);
+  served = await ConsoleProcess.start(client.endpoints, ["--allow-writes", longTimeout]);
 });
 
 afterAll(async () => {
@@ -173,7 +173,7 @@ test("a key that expired with its lease is restored without one, until its histo
 test("a restricted user sees the permitted keys, and the rest is not permitted rather than empty", async () => {
   await putAll(["/team/a/1", "/team/a/2", "/team/b/1", "/shared/motd", "/shared/motd2"]);
   await restrictUsers(client);
-  const flags = [patient, "--dial-timeout=60s"];
+  const flags = [longTimeout, "--dial-timeout=60s"];
   await expect(ConsoleProcess.start(client.endpoints, [...flags, "--user=alice:x"])).rejects.toThrow(
     "authentication failed",
   );

@@ -1,4 +1,4 @@
-/** What protects the credentials that `quorate console` holds. */
+/** The checks that protect the credentials held by `quorate console`. */
 import { readFileSync, writeFileSync } from "node:fs";
 import type { OutgoingHttpHeaders } from "node:http";
 import { join } from "node:path";
@@ -101,7 +101,7 @@ test("without --allow-writes the server rejects writes", async () => {
   }
 });
 
-test("bad flags end the command before it listens", async () => {
+test("invalid flags make the command exit before it listens", async () => {
   const cases = {
     "--listen=0.0.0.0:0": "0.0.0.0 is not a loopback address",
     "--listen=:0": "is not a loopback address",
@@ -130,7 +130,7 @@ test("with TLS, the names in the certificate are accepted as Host", async () => 
   expect(await status({ host: "other.example" })).toBe(403);
 });
 
-test("local-cluster --console serves its own cluster, whatever the environment names", async () => {
+test("local-cluster --console serves its own cluster, regardless of ETCDCTL_ENDPOINTS", async () => {
   const [port] = await freePorts(2);
   const args = ["local-cluster", "--members=1", `--base-port=${port}`, "--console", "--allow-writes"];
   await using local = await ConsoleProcess.run(program("quorate"), args, { ETCDCTL_ENDPOINTS: endpoint });

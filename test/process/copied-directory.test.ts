@@ -1,6 +1,6 @@
 /**
- * Copies of the data directory of a member that runs, all of one moment, as a volume snapshot makes them: members started on
- * them, and snapshots restored from their databases.
+ * Point-in-time copies of a running member's data directory, as a volume snapshot makes them. A member starts on each
+ * copy, and its database can be restored as a snapshot.
  */
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -20,8 +20,8 @@ import {
 const copies = 4;
 const writers = 6;
 const keys = 500;
-const within = { timeoutMs: patienceMs };
-/** Logs are cut and purged, raft snapshots made and revisions compacted while copies are made. */
+const callOptions = { timeoutMs: patienceMs };
+/** WAL segments are cut and purged, Raft snapshots are saved and revisions are compacted while the copies are made. */
 const flags = ["--snapshot-count=200", "--max-wals=2", "--max-snapshots=2", "--backend-batch-interval=20ms"];
 const compactEvery = 400;
 
@@ -29,7 +29,7 @@ let folder: string;
 let server: ServerProcess;
 let load: Load;
 
-/** Puts all the time, some of them over others; compacts now and then. */
+/** Continuously writes and overwrites keys, and compacts periodically. */
 class Load {
   /** The newest revision that was acknowledged. */
   revision = 0;
@@ -42,7 +42,7 @@ class Load {
     this.#done = Promise.all(Array.from({ length: writers }, () => this.#run()));
   }
 
-  async reaches(revision: number): Promise<void> {
+  async waitForRevision(revision: number): Promise<void> {
     await eventually(`revision ${revision} is written`, () => this.revision >= revision);
   }
 
@@ -56,11 +56,11 @@ class Load {
     while (!this.#isStopped) {
       const number = this.#next++;
       const pair = { key: bytes(`key/${number % keys}`), value: bytes(`${number} `.repeat(1 + (number % 300))) };
-      const { header } = await this.#client.call(methods.put, pair, within);
+      const { header } = await this.#client.call(methods.put, pair, callOptions);
       const revision = Number(header?.revision);
       this.revision = Math.max(this.revision, revision);
       if (revision % compactEvery === 0) {
-        await this.#client.call(methods.compact, { revision: BigInt(revision - compactEvery / 2) }, within);
+        await this.#client.call(methods.compact, { revision: BigInt(revision - compactEvery / 2) }, callOptions);
       }
     }
   }
@@ -86,13 +86,13 @@ function copyDirectory(name: string): string {
   return copy;
 }
 
-/** What a member serves that is started on the directory. */
+/** Starts a member on the directory and returns its revision and key count. */
 async function servedBy(dataDir: string): Promise<{ revision: number; count: number }> {
   const other = await ServerProcess.start({ dataDir });
   try {
     return await withClient(other.endpoint, async (client) => {
       const range = { key: bytes("key/"), rangeEnd: bytes("key0") };
-      const { header, count } = await client.call(methods.range, range, within);
+      const { header, count } = await client.call(methods.range, range, callOptions);
       return { revision: Number(header?.revision), count: Number(count) };
     });
   } finally {
@@ -100,9 +100,9 @@ async function servedBy(dataDir: string): Promise<{ revision: number; count: num
   }
 }
 
-test("a copy of one moment always starts, with all that was acknowledged; its database alone can be restored", async () => {
+test("a point-in-time copy starts with every acknowledged write, and its database alone can be restored", async () => {
   for (let number = 1; number <= copies; number++) {
-    await load.reaches(number * 2 * keys);
+    await load.waitForRevision(number * 2 * keys);
     server.signal("SIGSTOP");
     const acknowledged = load.revision;
     const copy = copyDirectory(`moment${number}`);
@@ -115,7 +115,7 @@ test("a copy of one moment always starts, with all that was acknowledged; its da
     for (const dataDir of [copy, restored]) {
       const served = await servedBy(dataDir);
       expect(served.count).toBe(keys);
-      // The log holds what the database does not yet.
+      // The WAL holds the writes that the database has not committed yet.
       if (dataDir === copy) expect(served.revision).toBeGreaterThanOrEqual(acknowledged);
     }
   }

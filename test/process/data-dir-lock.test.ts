@@ -1,4 +1,7 @@
-/** Exclusion between quorate programs, and the files that they leave for a member that runs as another user. */
+/**
+ * Mutual exclusion of quorate programs on one data directory, and the ownership of the files that root creates for
+ * another user.
+ */
 import { chmodSync, chownSync, lstatSync, mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -130,7 +133,7 @@ test.runIf(isRoot)("root leaves only files that belong to the owner of the data 
 });
 
 test.runIf(isRoot)(
-  "recover keeps the owner and permissions of an in-place member, whoever owns the first source",
+  "recover keeps the owner and permissions of an in-place member, regardless of the owner of the first source",
   async () => {
     const owner = 65_534;
     const walDir = join(dataDir, "dedicated-wal");

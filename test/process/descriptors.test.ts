@@ -9,7 +9,10 @@ import { eventually } from "../support/eventually.ts";
 import { freePorts, program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { opening } from "./raw-grpc.ts";
 
-/** Each leaves fewer slots than are leaked. The member has more than the gateway, whose connections it receives. */
+/**
+ * Each limit leaves fewer connection slots than are leaked. The member's is higher than the gateway's, whose
+ * connections it receives.
+ */
 const fileLimits = { member: 256, gateway: 100, "grpc-proxy": 150 };
 const leakedPerPort = 100;
 const folder = temporaryFolder();
@@ -60,12 +63,12 @@ async function leak(port: number, bytes: string | Uint8Array): Promise<Socket[]>
 
 const watchBody = '{"create_request":{"key":"YQ=="}}';
 const watch = `POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: ${watchBody.length}\r\n\r\n${watchBody}`;
-const halfHead = "GET /health HTTP/1.1\r\nHo";
+const partialHeaders = "GET /health HTTP/1.1\r\nHo";
 
 test.each([
   ["idle gRPC connections", "client", opening, "metrics"],
   ["open watches", "client", watch, "peer"],
-  ["incomplete request heads", "metrics", halfHead, "client"],
+  ["incomplete request headers", "metrics", partialHeaders, "client"],
   ["silent connections", "peer", "", "client"],
   ["idle gRPC connections", "proxy", opening, "proxyMetrics"],
   ["idle gRPC connections", "gateway", opening, "metrics"],

@@ -1,4 +1,4 @@
-/** Failpoints of a real process: by environment and over HTTP, as tests of etcd use them. */
+/** Failpoints of a real process, set through the environment and over HTTP as etcd's tests do. */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { join } from "node:path";
 import { freePorts, program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
@@ -16,7 +16,7 @@ afterEach(async () => {
   removeFolder(folder);
 });
 
-/** A started server whose failpoints are switched at the URL. */
+/** Starts a server whose failpoints are controlled at the returned URL. */
 async function start(env: Record<string, string> = {}): Promise<{ server: ServerProcess; url: string }> {
   const [port] = await freePorts(1);
   const address = `127.0.0.1:${port}`;
@@ -28,7 +28,7 @@ const put = (url: string, body: string) => fetch(url, { method: "PUT", body });
 const etcdctl = (endpoint: string, ...args: string[]) =>
   runToEnd(program("etcdctl"), [`--endpoints=${endpoint}`, ...args]);
 
-test("they are listed, set, shown, counted and cleared over HTTP", async () => {
+test("failpoints are listed, set, read, counted and cleared over HTTP", async () => {
   const { server, url } = await start({ GOFAIL_FAILPOINTS: "beforeCommit=off;walAfterSync=1*print" });
   const list = await (await fetch(`${url}/`)).text();
   const lines = list.trimEnd().split("\n");
@@ -51,18 +51,18 @@ test("they are listed, set, shown, counted and cleared over HTTP", async () => {
   expect((await fetch(`${url}/beforeCommit`, { method: "POST" })).status).toBe(405);
 });
 
-test("panic ends the process in the middle of a request, and nothing acknowledged is lost", async () => {
+test("a panic terminates the process during a request, and no acknowledged write is lost", async () => {
   const { server, url } = await start();
   expect(etcdctl(server.endpoint, "put", "a", "1").stdout).toBe("OK\n");
   await put(`${url}/walBeforeSync`, "panic");
   expect(etcdctl(server.endpoint, "--command-timeout=2s", "put", "a", "2").code).not.toBe(0);
   await server.exit();
   expect(server.lines.join("\n")).toContain("panic: failpoint panic: walBeforeSync");
-  const again = await start();
-  expect(["1\n", "2\n"]).toContain(etcdctl(again.server.endpoint, "get", "a", "--print-value-only").stdout);
+  const restarted = await start();
+  expect(["1\n", "2\n"]).toContain(etcdctl(restarted.server.endpoint, "get", "a", "--print-value-only").stdout);
 });
 
-test("a sleep before an entry is applied holds writes and leaves serializable reads alone", async () => {
+test("a sleep before an entry is applied blocks writes but not serializable reads", async () => {
   const { server, url } = await start();
   etcdctl(server.endpoint, "put", "a", "1");
   await put(`${url}/beforeApplyOneEntryNormal`, 'sleep("1h")');
@@ -71,7 +71,7 @@ test("a sleep before an entry is applied holds writes and leaves serializable re
   expect(read.stdout).toBe("1\n");
 });
 
-test("a sleep in raft's loop holds writes; reads, pages and the control port go on", async () => {
+test("a sleep in the Raft loop blocks writes but not reads, HTTP endpoints or the control port", async () => {
   const { server, url } = await start();
   etcdctl(server.endpoint, "put", "a", "1");
   await put(`${url}/raftBeforeSave`, '1*sleep("1h")');
@@ -82,7 +82,7 @@ test("a sleep in raft's loop holds writes; reads, pages and the control port go 
   expect(etcdctl(server.endpoint, "get", "a", "--consistency=s", "--print-value-only").stdout).toBe("1\n");
 });
 
-test("a start with failpoints that cannot be read says so", () => {
+test("an unknown failpoint in the environment is a startup error", () => {
   const args = [`--data-dir=${join(folder, "data")}`];
   const { code, stderr } = runToEnd(program("etcd"), args, { env: { GOFAIL_FAILPOINTS: "nowhere=panic" } });
   expect(code).toBe(1);

@@ -1,4 +1,7 @@
-/** `--feature-gates`: each spelling that etcd takes, where the gates show, and what the two that change behaviour do. */
+/**
+ * `--feature-gates`: every syntax that etcd accepts, where the gates are reported, and the two gates that change
+ * behavior.
+ */
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
@@ -18,13 +21,14 @@ afterEach(async () => {
   removeFolder(folder);
 });
 
-test("flags, variable and file set gates, which the log and the metric show", () => expectGatesAreSet(program("etcd")));
+test("gates are set by flags, the environment and the configuration file, and appear in the log and the metric", () =>
+  expectGatesAreSet(program("etcd")));
 
-/** More than may wait to be applied, so that writes are refused. */
-const heldWrites = 5_001;
+/** More than the maximum gap between committed and applied index, so that further writes are rejected. */
+const pendingWrites = 5_001;
 
-/** How a member answers while it applies nothing. */
-async function answersWhileHeld(gates: string): Promise<Record<"put" | "revoke" | "renew", string>> {
+/** The member's responses while applying is blocked. */
+async function responsesWhileBlocked(gates: string): Promise<Record<"put" | "revoke" | "renew", string>> {
   const [control] = await freePorts(1);
   const env = { GOFAIL_HTTP: `127.0.0.1:${control}` };
   server = await ServerProcess.start({ dataDir: join(folder, "data"), args: [`--feature-gates=${gates}`], env });
@@ -32,36 +36,36 @@ async function answersWhileHeld(gates: string): Promise<Record<"put" | "revoke" 
     await client.call(methods.leaseGrant, { ID: 1n, TTL: 600n }, { timeoutMs: patienceMs });
     const point = `http://127.0.0.1:${control}/beforeApplyOneEntryNormal`;
     await fetch(point, { method: "PUT", body: 'sleep("1h")' });
-    const asked = { key: Buffer.from("k") };
-    for (let each = 0; each < heldWrites; each++) client.call(methods.put, asked).catch(() => undefined);
-    const outcome = (answer: Promise<unknown>): Promise<string> =>
-      answer.then(String, (error: Error) => error.message.replace(/.*desc = /, ""));
-    const within = { timeoutMs: 500 };
-    const tried = await eventually("writes are refused", async () => {
-      const answer = await outcome(client.call(methods.put, asked, within));
-      return answer.includes("too many") && answer;
+    const request = { key: Buffer.from("k") };
+    for (let each = 0; each < pendingWrites; each++) client.call(methods.put, request).catch(() => undefined);
+    const outcome = (response: Promise<unknown>): Promise<string> =>
+      response.then(String, (error: Error) => error.message.replace(/.*desc = /, ""));
+    const callOptions = { timeoutMs: 500 };
+    const putError = await eventually("writes are rejected", async () => {
+      const response = await outcome(client.call(methods.put, request, callOptions));
+      return response.includes("too many") && response;
     });
     const renewals = await client.open(methods.leaseKeepAlive);
     await renewals.send({ ID: 1n });
     const renewal = renewals[Symbol.asyncIterator]().next();
     return {
-      put: tried,
-      revoke: await outcome(client.call(methods.leaseRevoke, { ID: 1n }, within)),
+      put: putError,
+      revoke: await outcome(client.call(methods.leaseRevoke, { ID: 1n }, callOptions)),
       renew: await outcome(renewal.then(({ value }) => (value as LeaseKeepAliveResponse).TTL)),
     };
   });
 }
 
-test("PriorityRequest takes revocations when other writes are refused; FastLeaseKeepAlive renews meanwhile", async () => {
+test("while other writes are rejected, PriorityRequest admits lease revocations and FastLeaseKeepAlive renews leases", async () => {
   const tooMany = "etcdserver: too many requests";
-  expect(await answersWhileHeld("PriorityRequest=true")).toEqual({
+  expect(await responsesWhileBlocked("PriorityRequest=true")).toEqual({
     put: tooMany,
     revoke: expect.stringContaining("deadline exceeded") as string,
     renew: "600",
   });
   await server?.kill();
   removeFolder(join(folder, "data"));
-  expect(await answersWhileHeld("FastLeaseKeepAlive=false")).toEqual({
+  expect(await responsesWhileBlocked("FastLeaseKeepAlive=false")).toEqual({
     put: tooMany,
     revoke: tooMany,
     renew: "etcdserver: request timed out, waiting for the applied index took too long",

@@ -1,4 +1,7 @@
-/** A file that a user names is rejected, by name, before its size or structure can exhaust memory. */
+/**
+ * A file that the user specifies is rejected, with its path in the error, before its size or structure can exhaust
+ * memory.
+ */
 import { truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";

@@ -1,6 +1,6 @@
 /**
- * A file system that fills up, small and real (tmpfs, which takes root to mount): each piece of work on it fails with the
- * path and the reason, nothing acknowledged is lost, and all goes on once there is space again.
+ * A small real file system fills up (tmpfs, which needs root to mount). Each operation fails with the path and the
+ * reason, no acknowledged write is lost, and everything works again once space is free.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, rmSync, statfsSync, writeFileSync } from "node:fs";
@@ -11,13 +11,13 @@ import { methods } from "../../src/client/methods.ts";
 import { connect, get, put } from "../support/client.ts";
 import { patienceMs, program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
 
-const within = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: patienceMs };
 const megabyte = 1 << 20;
 const noSpace = /no space left on device/;
 
 const folder = temporaryFolder();
 const disk = join(folder, "disk");
-/** Takes space, and gives it back. */
+/** A file that is written to use up space, and deleted to free it. */
 const ballast = join(disk, "ballast");
 let canMount = false;
 let server: ServerProcess | undefined;
@@ -25,7 +25,7 @@ let server: ServerProcess | undefined;
 beforeAll(() => {
   mkdirSync(disk);
   canMount = mount();
-  if (!canMount) console.log("full disk: skipped, a tmpfs cannot be mounted here (it takes root)");
+  if (!canMount) console.log("full disk: skipped, a tmpfs cannot be mounted here (it needs root)");
 });
 afterAll(() => {
   unmount();
@@ -60,18 +60,18 @@ function fillUpTo(bytes: number): void {
   try {
     writeFileSync(ballast, new Uint8Array(Math.max(0, freeBytes() - bytes)));
   } catch {
-    // The member took some of it meanwhile: then less is free.
+    // The member has used some of the space meanwhile, so less is free.
   }
 }
 
 async function start(): Promise<{ server: ServerProcess; client: Client }> {
-  // Without a reserve on the volume, as when another program takes the last of it.
+  // Disable the volume reserve, to simulate another program using the last free space.
   const args = ["--snapshot-count=500", "--quorate-space-volume-reserve-bytes=-1"];
   server = await ServerProcess.start({ dataDir: join(disk, "data"), args });
   return { server, client: connect(server.endpoint) };
 }
 
-/** Puts until one fails. @returns what was acknowledged. */
+/** Puts until a put fails. @returns the last acknowledged number of each key. */
 async function putUntilFull(client: Client, bytes: number): Promise<Map<string, number>> {
   const acknowledged = new Map<string, number>();
   try {
@@ -93,7 +93,7 @@ async function expectAll(client: Client, acknowledged: ReadonlyMap<string, numbe
   }
 }
 
-test("writes: the member stops and says why; with space again it starts and has all that was acknowledged", async () => {
+test("writes: the member exits with the reason, and restarts with every acknowledged write once space is free", async () => {
   const first = await start();
   fillUpTo(6 * megabyte);
   const acknowledged = await putUntilFull(first.client, 20_000);
@@ -105,13 +105,13 @@ test("writes: the member stops and says why; with space again it starts and has 
   expect(log).toContain(join(disk, "data/member/"));
   expect(log).toContain("free space on the file system, then restart the member");
   rmSync(ballast);
-  const again = await start();
-  await expectAll(again.client, acknowledged);
-  await put(again.client, "after", "all");
-  again.client.close();
+  const restarted = await start();
+  await expectAll(restarted.client, acknowledged);
+  await put(restarted.client, "after", "all");
+  restarted.client.close();
 });
 
-test("a start on a full disk says why, and works with space again", async () => {
+test("a start on a full disk logs the reason, and succeeds once space is free", async () => {
   const first = await start();
   await put(first.client, "a", "1");
   first.client.close();
@@ -122,19 +122,19 @@ test("a start on a full disk says why, and works with space again", async () => 
   if (!isReady) expect(full.lines.join("\n")).toMatch(noSpace);
   await full.kill();
   rmSync(ballast);
-  const again = await start();
-  expect(await get(again.client, "a")).toBe("1");
-  again.client.close();
+  const restarted = await start();
+  expect(await get(restarted.client, "a")).toBe("1");
+  restarted.client.close();
 });
 
-test("compaction: it is carried out, or the member stops and carries it out after its next start", async () => {
+test("compaction: it completes, or the member exits and completes it after a restart", async () => {
   const first = await start();
   let revision = 0;
   for (let number = 0; number < 400; number++)
     revision = await put(first.client, `key-${number % 20}`, "x".repeat(10_000));
   fillUpTo(64 * 1024);
   const request = { revision: BigInt(revision), physical: true };
-  const outcome = await first.client.call(methods.compact, request, within).then(
+  const outcome = await first.client.call(methods.compact, request, callOptions).then(
     () => "done",
     () => "failed",
   );
@@ -142,22 +142,22 @@ test("compaction: it is carried out, or the member stops and carries it out afte
   if (outcome === "failed") expect(await first.server.ends()).toBe(1);
   else await first.server.kill();
   rmSync(ballast);
-  const again = await start();
-  expect(await get(again.client, "key-7")).toBe("x".repeat(10_000));
-  const done = await again.client.call(methods.hashKv, { revision: 0n }, within);
-  expect([-1n, BigInt(revision)]).toContain(done.compactRevision);
-  again.client.close();
+  const restarted = await start();
+  expect(await get(restarted.client, "key-7")).toBe("x".repeat(10_000));
+  const result = await restarted.client.call(methods.hashKv, { revision: 0n }, callOptions);
+  expect([-1n, BigInt(revision)]).toContain(result.compactRevision);
+  restarted.client.close();
 });
 
-test("defragmentation: an error for who asked, and the member serves on", async () => {
+test("defragmentation: the caller gets an error, and the member keeps serving", async () => {
   const { client } = await start();
   for (let number = 0; number < 400; number++) await put(client, `key-${number}`, "x".repeat(10_000));
   fillUpTo(2 * megabyte);
-  await expect(client.call(methods.defragment, {}, within)).rejects.toThrow(noSpace);
+  await expect(client.call(methods.defragment, {}, callOptions)).rejects.toThrow(noSpace);
   expect(readdirSync(join(disk, "data/member/snap")).filter((name) => name.startsWith("db.tmp"))).toEqual([]);
   await put(client, "after", "the error");
   rmSync(ballast);
-  await client.call(methods.defragment, {}, within);
+  await client.call(methods.defragment, {}, callOptions);
   expect(await get(client, "after")).toBe("the error");
   client.close();
 });
@@ -175,19 +175,20 @@ test.each([0, 64 * 1024])(
   },
 );
 
-test("snapshot save, restore and backup: an error that names the file, nothing left behind, and success with space", async () => {
+test("snapshot save, restore and backup: the error names the file, no partial files remain, and a retry with free space succeeds", async () => {
   const dataDir = join(folder, "elsewhere");
   server = await ServerProcess.start({ dataDir });
   const client = connect(server.endpoint);
   for (let number = 0; number < 400; number++) await put(client, `key-${number}`, "x".repeat(10_000));
   client.close();
   const snapshot = join(disk, "snapshot.db");
-  const kept = join(folder, "snapshot.db");
+  const savedSnapshot = join(folder, "snapshot.db");
   const endpoint = `--endpoints=${server.endpoint}`;
-  const works: { run: () => ReturnType<typeof runToEnd>; path: string }[] = [
+  const operations: { run: () => ReturnType<typeof runToEnd>; path: string }[] = [
     { run: () => runToEnd(program("etcdctl"), [endpoint, "snapshot", "save", snapshot]), path: snapshot },
     {
-      run: () => runToEnd(program("etcdutl"), ["snapshot", "restore", kept, `--data-dir=${join(disk, "restored")}`]),
+      run: () =>
+        runToEnd(program("etcdutl"), ["snapshot", "restore", savedSnapshot, `--data-dir=${join(disk, "restored")}`]),
       path: join(disk, "restored"),
     },
     {
@@ -195,18 +196,18 @@ test("snapshot save, restore and backup: an error that names the file, nothing l
       path: join(disk, "backups"),
     },
   ];
-  expect(runToEnd(program("etcdctl"), [endpoint, "snapshot", "save", kept]).code).toBe(0);
-  for (const { run, path } of works) {
+  expect(runToEnd(program("etcdctl"), [endpoint, "snapshot", "save", savedSnapshot]).code).toBe(0);
+  for (const { run, path } of operations) {
     fillUpTo(2 * megabyte);
     const failed = run();
     expect(failed.code, failed.stderr).not.toBe(0);
     expect(failed.stderr).toMatch(noSpace);
     expect(failed.stderr).toContain(path);
-    const left = existsSync(path) ? readdirSync(path) : [];
-    expect(left).toEqual([]);
+    const leftovers = existsSync(path) ? readdirSync(path) : [];
+    expect(leftovers).toEqual([]);
     rmSync(ballast);
-    const done = run();
-    expect(done.code, done.stderr).toBe(0);
+    const result = run();
+    expect(result.code, result.stderr).toBe(0);
     rmSync(path, { recursive: true });
   }
 });

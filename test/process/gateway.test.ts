@@ -1,4 +1,4 @@
-/** `etcd gateway`: many connections through it, members that die and come back, and what it refuses. */
+/** `etcd gateway`: many concurrent connections, members that fail and restart, and invalid configurations. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
@@ -40,16 +40,16 @@ async function startGateway(args: readonly string[], command = program("etcd")):
   }
 }
 
-describe("three members behind it", () => {
+describe("in front of three members", () => {
   let cluster: TestCluster;
   beforeEach(async () => {
     cluster = await TestCluster.found([undefined, undefined, undefined]);
   });
   afterEach(() => cluster.close());
 
-  test("fifty clients work through it at once, while one member dies and comes back", async () => {
+  test("fifty concurrent clients keep working while a member is killed and restarted", async () => {
     const endpoints = cluster.members.map(({ ports }) => `127.0.0.1:${ports.client}`);
-    // As people write them: with a user, blanks, and a comma at the end.
+    // A list as users write it: with credentials, spaces and a trailing comma.
     const list = `--endpoints=HTTP://root:pass,word@${endpoints.join(", ")},`;
     const gateway = await startGateway([list, "--retry-delay=200ms"]);
     const numbers = Array.from({ length: 50 }, (_, index) => index);
@@ -65,7 +65,7 @@ describe("three members behind it", () => {
     expect(await work("whole")).toEqual(numbers.map((index) => `whole-${index}`));
     const [victim] = cluster.members;
     await victim.kill();
-    await eventually("the others serve", async () => {
+    await eventually("the remaining members serve", async () => {
       expect(await work("wounded")).toEqual(numbers.map((index) => `wounded-${index}`));
     });
     expect(await gateway.waitForLine('"msg":"deactivated endpoint"')).toBe(true);
@@ -77,20 +77,20 @@ describe("three members behind it", () => {
   });
 });
 
-test.each(gatewayErrors)("%j ends with status 1 and etcd's words", (args, stdout, stderr) => {
-  const mine = runToEnd(program("etcd"), ["gateway", "start", ...args]);
-  expect(mine).toMatchObject({ code: 1, stdout });
-  expect(mine.stderr).toContain(stderr);
+test.each(gatewayErrors)("%j exits with status 1 and etcd's message", (args, stdout, stderr) => {
+  const result = runToEnd(program("etcd"), ["gateway", "start", ...args]);
+  expect(result).toMatchObject({ code: 1, stdout });
+  expect(result.stderr).toContain(stderr);
 });
 
-test.each(gatewayHelpLines)("etcd %s helps as etcd's does", (line) => {
+test.each(gatewayHelpLines)("etcd %s prints etcd's help", (line) => {
   const args = line.split(" ");
-  const mine = runToEnd(program("etcd"), args);
-  expect(mine).toMatchObject({ code: 0, stderr: "" });
-  expect(mine.stdout).toMatch(/^(gateway related command|start the gateway)\n\nUsage:\n {2}etcd gateway/);
+  const result = runToEnd(program("etcd"), args);
+  expect(result).toMatchObject({ code: 0, stderr: "" });
+  expect(result.stdout).toMatch(/^(gateway related command|start the gateway)\n\nUsage:\n {2}etcd gateway/);
 });
 
-test("it does not take itself for an endpoint, whatever name leads there (CVE-2020-15114)", async () => {
+test("the gateway rejects itself as an endpoint, under any name (CVE-2020-15114)", async () => {
   for (const endpoint of ["127.0.0.1:23790", "http://localhost:23790"]) {
     const { code, stdout } = runToEnd(program("etcd"), ["gateway", "start", `--endpoints=${endpoint}`]);
     const host = endpoint.replace(/^http:\/\//, "");
@@ -99,7 +99,7 @@ test("it does not take itself for an endpoint, whatever name leads there (CVE-20
       `SRV or endpoint (${host}->127.0.0.1:23790) should not resolve to the gateway listen addr (127.0.0.1:23790)\n`,
     );
   }
-  // Where it listens on every interface nothing can be told from the texts: the connection tells.
+  // On a wildcard address the loop cannot be detected from the addresses, only when a connection arrives.
   const [port] = await freePorts(1);
   const flags = ["gateway", "start", `--listen-addr=0.0.0.0:${port}`, `--endpoints=127.0.0.1:${port}`];
   const gateway = ServerProcess.spawn({ command: program("etcd"), flags, env: {}, port, peerUrl: "" });
@@ -114,38 +114,41 @@ test("it does not take itself for an endpoint, whatever name leads there (CVE-20
   expect(await gateway.stop()).toBe(0);
 });
 
-describe.skipIf(!mayServeDns())("endpoints by DNS", () => {
-  let found: Discovered;
+describe.skipIf(!mayServeDns())("endpoints from DNS SRV records", () => {
+  let discovery: Discovered;
   beforeEach(() => {
-    found = new Discovered();
+    discovery = new Discovered();
   });
-  afterEach(() => found.close());
+  afterEach(() => discovery.close());
 
-  test("the best priority is used, and the next when nobody is there", async () => {
-    const [nobody] = await freePorts(1);
+  test("the record with the best priority is used, and the next one if it is unreachable", async () => {
+    const [unusedPort] = await freePorts(1);
     const member = await ServerProcess.start({ dataDir: `${folder}/data` });
     running.push(member);
-    await found.openDns({
+    await discovery.openDns({
       addresses: { "m1.quorate.test": ["127.0.0.1"], "m2.quorate.test": ["127.0.0.1"] },
       services: {
         "_etcd-client._tcp.quorate.test": [
-          { target: "m1.quorate.test", port: nobody, priority: 0 },
+          { target: "m1.quorate.test", port: unusedPort, priority: 0 },
           { target: "m2.quorate.test", port: member.port, priority: 10 },
         ],
       },
     });
-    const command = found.withDns(program("etcd"));
+    const command = discovery.withDns(program("etcd"));
     const gateway = await startGateway(["--discovery-srv=quorate.test", "--insecure-discovery"], command);
     await withClient(gateway.endpoint, (client) => put(client, "k", "by name"));
     expect(await withClient(member.endpoint, (client) => get(client, "k"))).toBe("by name");
-    expect(gateway.lines.join("\n")).toContain(`"deactivated endpoint","address":"m1.quorate.test:${nobody}"`);
+    expect(gateway.lines.join("\n")).toContain(`"deactivated endpoint","address":"m1.quorate.test:${unusedPort}"`);
   });
 
   test.skipIf(certificatesMissing !== undefined)(
-    "of secure ones those count that prove to be of the domain",
+    "a TLS endpoint is used only if its certificate is valid for the discovery domain",
     async () => {
       const authority = new CertificateAuthority(folder);
-      const ours = authority.sign("ours", { usage: ["serverAuth"], names: ["DNS:quorate.test", "IP:127.0.0.1"] });
+      const matching = authority.sign("matching", {
+        usage: ["serverAuth"],
+        names: ["DNS:quorate.test", "IP:127.0.0.1"],
+      });
       const foreign = authority.sign("foreign", { usage: ["serverAuth"], names: ["DNS:elsewhere.test"] });
       const start = async (name: string, pair: { cert: string; key: string }): Promise<ServerProcess> => {
         const [client, peerPort] = await freePorts(2);
@@ -166,9 +169,9 @@ describe.skipIf(!mayServeDns())("endpoints by DNS", () => {
         expect(await member.becomesReady()).toBe(true);
         return member;
       };
-      const [good, bad] = await Promise.all([start("good", ours), start("bad", foreign)]);
+      const [good, bad] = await Promise.all([start("good", matching), start("bad", foreign)]);
       const target = "m1.quorate.test";
-      await found.openDns({
+      await discovery.openDns({
         addresses: { [target]: ["127.0.0.1"] },
         services: {
           "_etcd-client-ssl._tcp.quorate.test": [
@@ -179,16 +182,16 @@ describe.skipIf(!mayServeDns())("endpoints by DNS", () => {
       });
       const gateway = await startGateway(
         ["--discovery-srv=quorate.test", `--trusted-ca-file=${authority.cert}`, "--retry-delay=100ms"],
-        found.withDns(program("etcd")),
+        discovery.withDns(program("etcd")),
       );
       const log = gateway.lines.join("\n");
       expect(log).toContain("failed to validate discovered endpoints");
       expect(log).toContain(`"ready to proxy client requests","endpoints":["${target}:${good.port}"]`);
       const ctl = [`--endpoints=https://127.0.0.1:${gateway.port}`, `--cacert=${authority.cert}`];
       expect(await runBeside(program("etcdctl"), [...ctl, "put", "k", "v"])).toMatchObject({ code: 0, stdout: "OK\n" });
-      // What was proved once is not believed for ever.
-      writeFileSync(ours.cert, readFileSync(foreign.cert));
-      writeFileSync(ours.key, readFileSync(foreign.key));
+      // Endpoints are validated again periodically.
+      writeFileSync(matching.cert, readFileSync(foreign.cert));
+      writeFileSync(matching.key, readFileSync(foreign.key));
       expect(await gateway.waitForLine('"deactivated endpoint"')).toBe(true);
       expect(gateway.lines.join("\n")).toMatch(/"deactivated endpoint".*certificate is valid for elsewhere.test/);
     },

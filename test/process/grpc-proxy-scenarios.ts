@@ -35,13 +35,13 @@ export function useMember(): void {
 export async function startProxy(args: readonly string[] = [], endpoints = member.endpoint): Promise<ServerProcess> {
   for (let attempt = 1; ; attempt++) {
     const [port] = await freePorts(1);
-    const own = `127.0.0.1:${port}`;
+    const address = `127.0.0.1:${port}`;
     const flags = [
       "grpc-proxy",
       "start",
       `--endpoints=${endpoints}`,
-      `--listen-addr=${own}`,
-      `--advertise-client-url=${own}`,
+      `--listen-addr=${address}`,
+      `--advertise-client-url=${address}`,
       ...args,
     ];
     const proxy = ServerProcess.spawn({ command: program("etcd"), flags, env: {}, port, peerUrl: "" });
@@ -51,7 +51,7 @@ export async function startProxy(args: readonly string[] = [], endpoints = membe
   }
 }
 
-/** What a watch is given, until it is cancelled. */
+/** Collects the responses of a watch stream until it is cancelled. */
 export class Seen {
   readonly responses: WatchResponse[] = [];
   readonly client: Client;
@@ -62,26 +62,26 @@ export class Seen {
   }
 
   static async start(endpoint: string, request: Partial<WatchCreateRequest>, count = 1): Promise<Seen> {
-    const seen = new Seen(connect(endpoint));
-    const stream = await seen.client.open(methods.watch);
-    seen.cancel = () => {
+    const watchers = new Seen(connect(endpoint));
+    const stream = await watchers.client.open(methods.watch);
+    watchers.cancel = () => {
       stream.cancel();
-      seen.client.close();
+      watchers.client.close();
     };
     for (let index = 0; index < count; index++) {
       await stream.send({ createRequest: WatchCreateRequest.create(request) });
     }
     void (async () => {
       try {
-        for await (const response of stream) seen.responses.push(response);
+        for await (const response of stream) watchers.responses.push(response);
       } catch {
         // Cancelled by the test.
       }
     })();
     await eventually("the watches are created", async () => {
-      expect(seen.responses.filter(({ created }) => created)).toHaveLength(count);
+      expect(watchers.responses.filter(({ created }) => created)).toHaveLength(count);
     });
-    return seen;
+    return watchers;
   }
 
   /** `watch:key=value` of each event. */
@@ -92,12 +92,12 @@ export class Seen {
   }
 }
 
-/** Requires {@link useMember}. @param etcd - the program of one of three members. */
+/** Requires {@link useMember}. @param etcd - the binary for one of the three members of the failover test. */
 export function describeProxyScenarios(etcd: string, etcdctl: string): void {
   const ctl = (proxy: ServerProcess, ...args: string[]) =>
     runToEnd(etcdctl, [`--endpoints=${proxy.endpoint}`, ...args]);
 
-  test("does through the proxy what it does without", async () => {
+  test("etcdctl commands work through the proxy", async () => {
     const proxy = await startProxy();
     expect(ctl(proxy, "put", "a", "1")).toMatchObject({ code: 0, stdout: "OK\n" });
     expect(ctl(proxy, "get", "a")).toMatchObject({ stdout: "a\n1\n" });
@@ -125,7 +125,7 @@ export function describeProxyScenarios(etcd: string, etcdctl: string): void {
     expect(await proxy.stop()).toBe(0);
   });
 
-  test("sees no key outside the namespace, and cannot write one", async () => {
+  test("a client can neither read nor write a key outside the namespace", async () => {
     const proxy = await startProxy(["--namespace=mine/"]);
     for (const name of ["mine", "mine.", "mine0", "other"])
       await withClient(member.endpoint, (c) => put(c, name, "hidden"));
@@ -150,14 +150,14 @@ export function describeProxyScenarios(etcd: string, etcdctl: string): void {
     for (const name of ["mine", "mine.", "mine0", "other"]) {
       expect(await withClient(member.endpoint, (c) => get(c, name))).toBe("hidden");
     }
-    await eventually("the watch is told of all", async () => {
+    await eventually("the watch has received every event", async () => {
       expect(watched).toBe("PUT\nold\nseen\nPUT\nk\n1\nPUT\nk\n1\nk\n2\nDELETE\nk\n2\nk\n\nDELETE\nold\nseen\nold\n\n");
     });
     expect(ctl(proxy, "lock", "l", "env").stdout).toMatch(/^ETCD_LOCK_KEY=l\/[0-9a-f]+$/m);
     expect(ctl(proxy, "put", "", "v").stderr).toContain("etcdserver: key is not provided");
   });
 
-  test("is known by its own password at the members", async () => {
+  test("each client is authenticated by the members with its own credentials", async () => {
     const direct = (...args: string[]) => runToEnd(etcdctl, [`--endpoints=${member.endpoint}`, ...args]);
     for (const words of ["user add root:r", "user add reader:p", "role add read", "user grant-role root root"]) {
       expect(direct(...words.split(" ")).code).toBe(0);
@@ -169,7 +169,7 @@ export function describeProxyScenarios(etcd: string, etcdctl: string): void {
     expect(ctl(proxy, "get", "open").code).toBe(1);
     expect(ctl(proxy, "--user=root:r", "put", "open", "v").code).toBe(0);
     expect(ctl(proxy, "--user=root:r", "put", "secret", "v").code).toBe(0);
-    // What the cache holds for one user is not another's to see.
+    // A response cached for one user must not be served to another.
     expect(ctl(proxy, "--user=root:r", "get", "secret", "--consistency=s").stdout).toBe("secret\nv\n");
     expect(ctl(proxy, "--user=reader:p", "get", "secret", "--consistency=s")).toMatchObject({ code: 1, stdout: "" });
     expect(ctl(proxy, "--user=reader:p", "get", "open", "--consistency=s").stdout).toBe("open\nv\n");
@@ -179,11 +179,11 @@ export function describeProxyScenarios(etcd: string, etcdctl: string): void {
     expect(ctl(proxy, "--user=root:r", "user", "list").stdout).toBe("reader\nroot\n");
   });
 
-  test("watches live through the death of the member that they are at, and miss nothing", async () => {
+  test("watches survive the failure of their member and miss no event", async () => {
     const cluster = await TestCluster.found([undefined, undefined, etcd]);
     try {
       const proxy = await startProxy([], cluster.members.map(({ endpoint }) => endpoint).join(","));
-      const seen = await Promise.all(
+      const watchers = await Promise.all(
         [1, 2, 3].map(() => Seen.start(proxy.endpoint, { key: key("k"), rangeEnd: key("l") })),
       );
       const expected: string[] = [];
@@ -200,22 +200,22 @@ export function describeProxyScenarios(etcd: string, etcdctl: string): void {
         await withClient(proxy.endpoint, write);
         await cluster.start(member, member === cluster.members[2] ? etcd : undefined);
       }
-      await eventually("all events have come", async () => {
-        for (const { events } of seen) expect([...new Set(events)]).toEqual(expected);
+      await eventually("all events have arrived", async () => {
+        for (const { events } of watchers) expect([...new Set(events)]).toEqual(expected);
       });
-      for (const each of seen) each.cancel();
+      for (const each of watchers) each.cancel();
     } finally {
       await cluster.close();
     }
   });
 
   test.skipIf(certificatesMissing !== undefined)(
-    "TLS on both sides, and no certificate with a common name towards members",
+    "TLS on both sides; the proxy's client certificate must not have a common name",
     async () => {
       const authority = new CertificateAuthority(folder);
       const names = ["IP:127.0.0.1"];
       const server = authority.sign("server", { usage: ["serverAuth", "clientAuth"], names });
-      const nameless = authority.sign("nameless", { usage: ["clientAuth"], subject: "organization" });
+      const withoutCommonName = authority.sign("nameless", { usage: ["clientAuth"], subject: "organization" });
       const client = authority.sign("client");
       const [port, peerPort] = await freePorts(2);
       const url = `https://127.0.0.1:${port}`;
@@ -240,31 +240,33 @@ export function describeProxyScenarios(etcd: string, etcdctl: string): void {
       });
       running.push(secure);
       expect(await secure.becomesReady()).toBe(true);
-      const towards = (pair: { cert: string; key: string }) => [
+      const tlsFlags = (pair: { cert: string; key: string }) => [
         `--cert=${pair.cert}`,
         `--key=${pair.key}`,
         `--cacert=${authority.cert}`,
       ];
-      const refused = runToEnd(program("etcd"), [
+      const rejected = runToEnd(program("etcd"), [
         "grpc-proxy",
         "start",
         "--listen-addr=127.0.0.1:0",
-        ...towards(client),
+        ...tlsFlags(client),
       ]);
-      expect(refused.code).toBe(1);
-      expect(refused.stderr).toContain(`cert has non empty Common Name (client): ${client.cert}\n`);
+      expect(rejected.code).toBe(1);
+      expect(rejected.stderr).toContain(`cert has non empty Common Name (client): ${client.cert}\n`);
       const proxy = await startProxy(
         [
-          ...towards(nameless),
+          ...tlsFlags(withoutCommonName),
           `--cert-file=${server.cert}`,
           `--key-file=${server.key}`,
           `--trusted-ca-file=${authority.cert}`,
         ],
         url,
       );
-      const through = [`--endpoints=https://127.0.0.1:${proxy.port}`, ...towards(client)];
-      expect(runToEnd(etcdctl, [...through, "put", "k", "v"])).toMatchObject({ code: 0, stdout: "OK\n" });
-      expect(runToEnd(etcdctl, [...through.slice(0, 1), through[3], "--command-timeout=2s", "get", "k"]).code).toBe(1);
+      const viaProxy = [`--endpoints=https://127.0.0.1:${proxy.port}`, ...tlsFlags(client)];
+      expect(runToEnd(etcdctl, [...viaProxy, "put", "k", "v"])).toMatchObject({ code: 0, stdout: "OK\n" });
+      expect(runToEnd(etcdctl, [...viaProxy.slice(0, 1), viaProxy[3], "--command-timeout=2s", "get", "k"]).code).toBe(
+        1,
+      );
       const curl = runToEnd("curl", [
         "-s",
         "--cacert",

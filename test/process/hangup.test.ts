@@ -1,4 +1,4 @@
-/** `nohup` with a tool that goes on for long: its terminal goes away, and it stays. */
+/** A long-running tool under `nohup` survives the loss of its terminal. */
 import { spawn, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -19,10 +19,10 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-/** Ends when `signal` ends it. */
+/** Starts an `etcdctl watch`, which runs until it gets a signal. */
 function startWatch(starter: readonly string[], launcher = program("etcdctl")) {
   const [command, ...args] = [...starter, launcher, `--endpoints=${server.endpoint}`, "watch", "a", "--rev=1"];
-  // Without nohup the job would die of its own signal, and the watch would exit because its job failed.
+  // Without nohup the command would kill itself with SIGHUP, and the watch would exit because its command failed.
   const job = starter.length === 0 ? [] : ["--", "sh", "-c", "kill -HUP $$; echo the job lives"];
   const child = spawn(command, [...args, ...job], { stdio: ["ignore", "pipe", "ignore"] });
   const watch = {
@@ -34,7 +34,7 @@ function startWatch(starter: readonly string[], launcher = program("etcdctl")) {
   return watch;
 }
 
-test("a watch under nohup outlives a hangup, and so does what it starts", async () => {
+test("under nohup a watch and the commands that it runs survive SIGHUP", async () => {
   await withClient(server.endpoint, (client) => put(client, "a", "1"));
   const watch = startWatch(["nohup"]);
   await eventually("the first event", () => watch.text.includes("the job lives"));
@@ -61,7 +61,7 @@ test("under nohup a missing program is reported as upstream reports it", () => {
   expect(stderr).toContain('exec: "missing": executable file not found in $PATH');
 });
 
-test("without nohup a hangup ends it", async () => {
+test("without nohup SIGHUP terminates the watch", async () => {
   await withClient(server.endpoint, (client) => put(client, "a", "1"));
   const watch = startWatch([]);
   await eventually("an event", () => watch.text.includes("PUT"));
@@ -69,10 +69,10 @@ test("without nohup a hangup ends it", async () => {
   expect(await watch.ended).toBe("SIGHUP");
 });
 
-test("the launcher leaves nothing of that in the environment of a job", () => {
+test("the launcher does not leak QUORATE_HANGUP into the environment of a command", () => {
   const args = [`--endpoints=${server.endpoint}`, "lock", "a", "env"];
   expect(runToEnd(program("etcdctl"), args).stdout).not.toContain("QUORATE_HANGUP");
-  // Nor does a job that hears hangups again believe that it does not.
+  // An inherited value is also removed when SIGHUP is not ignored.
   const nested = `trap - HUP; exec "$0" "$@"`;
   const { stdout } = spawnSync("sh", ["-c", nested, program("etcdctl"), ...args], {
     encoding: "utf8",

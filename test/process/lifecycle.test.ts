@@ -1,4 +1,4 @@
-/** A member from its start to its end, as supervisors and test frameworks see it. */
+/** A member from startup to shutdown, as supervisors and test frameworks see it. */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { WatchCreateRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
@@ -24,7 +24,7 @@ async function start(args: readonly string[] = []): Promise<ServerProcess> {
   return server;
 }
 
-test("every line is JSON with etcd's keys, none at level error, with --log-level=debug too", async () => {
+test("every log line is JSON with etcd's keys and none has level error, also with --log-level=debug", async () => {
   const server = await start(["--log-level=debug", "--snapshot-count=10"]);
   await withClient(server.endpoint, async (client) => {
     for (let index = 0; index < 50; index++) await put(client, `k${index % 5}`, "v");
@@ -41,7 +41,7 @@ test("every line is JSON with etcd's keys, none at level error, with --log-level
     expect(typeof msg).toBe("string");
   }
   const text = server.lines.join("\n");
-  for (const awaited of [
+  for (const expected of [
     "opened backend db",
     " elected leader ",
     "saved snapshot",
@@ -49,11 +49,11 @@ test("every line is JSON with etcd's keys, none at level error, with --log-level
     "storing new hash",
     "serving client traffic",
   ]) {
-    expect(text).toContain(awaited);
+    expect(text).toContain(expected);
   }
 });
 
-test("SIGTERM: running writes end, a watch ends, exit code 0, and nothing acknowledged is lost", async () => {
+test("SIGTERM: in-flight writes finish, watches are closed, the exit code is 0, and no acknowledged write is lost", async () => {
   const server = await start();
   const client = connect(server.endpoint);
   const watch = await client.open(methods.watch);
@@ -77,13 +77,13 @@ test("SIGTERM: running writes end, a watch ends, exit code 0, and nothing acknow
   expect(log).toContain('"msg":"received signal; shutting down","signal":"terminated"');
   expect(log).toContain('"msg":"closed etcd server"');
 
-  const again = await start();
-  await withClient(again.endpoint, async (reader) => {
+  const restarted = await start();
+  await withClient(restarted.endpoint, async (reader) => {
     for (const key of acknowledged) expect(await get(reader, key)).toBe("v");
   });
 });
 
-test("SIGINT stops in the same way", async () => {
+test("SIGINT also shuts down gracefully", async () => {
   const server = await start();
   server.signal("SIGINT");
   expect(await server.exit()).toBe(0);
@@ -100,7 +100,7 @@ test("SIGSTOP and SIGCONT reach the member itself", async () => {
   });
 });
 
-test("a second member on the same directory waits for the first one's lock, and SIGTERM ends the waiting", async () => {
+test("a second member on the same directory waits for the lock, and SIGTERM interrupts the wait", async () => {
   const first = await start();
   const second = await ServerProcess.launch({ dataDir: `${folder}/data` });
   running.push(second);

@@ -1,20 +1,23 @@
-/** Every door of a member: several client URLs, a Unix socket, HTTP apart from gRPC, metrics, peers; and what is behind each. */
+/**
+ * The listeners of a member and what each serves: several client URLs, a Unix socket, separate HTTP and gRPC ports,
+ * metrics and peers.
+ */
 import { request } from "node:http";
 import { connect as dial } from "node:net";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { get, put, withClient } from "../support/client.ts";
 import { freePorts, patienceMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 
-interface Answer {
+interface HttpResponse {
   readonly status: number;
   readonly type: string | undefined;
   readonly headers: Readonly<Record<string, unknown>>;
   readonly body: string;
 }
 
-function ask(url: string, method = "GET", headers: Record<string, string> = {}): Promise<Answer> {
+function send(url: string, method = "GET", headers: Record<string, string> = {}): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
-    const sent = request(url, { method, headers, agent: false }, (response) => {
+    const outgoing = request(url, { method, headers, agent: false }, (response) => {
       const parts: Buffer[] = [];
       response.on("data", (part: Buffer) => parts.push(part));
       response.on("end", () =>
@@ -27,8 +30,8 @@ function ask(url: string, method = "GET", headers: Record<string, string> = {}):
       );
       response.on("error", reject);
     });
-    sent.on("error", reject);
-    sent.end();
+    outgoing.on("error", reject);
+    outgoing.end();
   });
 }
 
@@ -59,13 +62,13 @@ describe("one port for gRPC and HTTP", () => {
   });
 
   test("/version", async () => {
-    const { status, type } = await ask(`${otherUrl}/version`);
+    const { status, type } = await send(`${otherUrl}/version`);
     expect({ status, type }).toEqual({ status: 200, type: "application/json" });
-    // The member of a fresh cluster decides on the cluster's version right after it is ready.
+    // A new cluster sets its version shortly after the member is ready.
     await expect
-      .poll(async () => (await ask(`${otherUrl}/version`)).body, { timeout: patienceMs })
+      .poll(async () => (await send(`${otherUrl}/version`)).body, { timeout: patienceMs })
       .toMatch(/^\{"etcdserver":"3\.6\.\d+","etcdcluster":"3\.6\.0","storage":"3\.6\.0"\}$/);
-    expect(await ask(`${otherUrl}/version`, "POST")).toMatchObject({
+    expect(await send(`${otherUrl}/version`, "POST")).toMatchObject({
       status: 405,
       body: "Method Not Allowed\n",
       headers: { allow: "GET" },
@@ -84,28 +87,28 @@ describe("one port for gRPC and HTTP", () => {
     ["/readyz/data_corruption", "ok\n"],
     ["/livez?verbose", "[+]serializable_read ok\nok\n"],
   ])("%s", async (path, body) => {
-    const answer = await ask(`${otherUrl}${path}`);
-    expect(answer).toMatchObject({ status: 200, type: "text/plain; charset=utf-8", body });
-    expect(await ask(`${metricsUrl}${path}`)).toMatchObject({ status: 200, body });
-    expect(await ask(`${otherUrl}${path}`, "PUT")).toMatchObject({ status: 405, headers: { allow: "GET" } });
+    const reply = await send(`${otherUrl}${path}`);
+    expect(reply).toMatchObject({ status: 200, type: "text/plain; charset=utf-8", body });
+    expect(await send(`${metricsUrl}${path}`)).toMatchObject({ status: 200, body });
+    expect(await send(`${otherUrl}${path}`, "PUT")).toMatchObject({ status: 405, headers: { allow: "GET" } });
   });
 
   test("/readyz?verbose names its four checks", async () => {
-    const { body } = await ask(`${otherUrl}/readyz?verbose`);
+    const { body } = await send(`${otherUrl}/readyz?verbose`);
     const names = ["data_corruption", "linearizable_read", "non_learner", "serializable_read"];
     expect(body.split("\n").sort()).toEqual([...names.map((name) => `[+]${name} ok`), "ok", ""].sort());
   });
 
-  test("unknown pages", async () => {
+  test("unknown paths", async () => {
     for (const path of ["/", "/nothing", "/v2/keys", "/readyz/bogus"]) {
-      expect(await ask(`${otherUrl}${path}`), path).toMatchObject({ status: 404, body: "404 page not found\n" });
+      expect(await send(`${otherUrl}${path}`), path).toMatchObject({ status: 404, body: "404 page not found\n" });
     }
-    expect(await ask(`${metricsUrl}/version`)).toMatchObject({ status: 404, body: "404 page not found\n" });
+    expect(await send(`${metricsUrl}/version`)).toMatchObject({ status: 404, body: "404 page not found\n" });
   });
 
   test("/metrics on both ports", async () => {
     for (const url of [otherUrl, metricsUrl]) {
-      const { status, type, body } = await ask(`${url}/metrics`);
+      const { status, type, body } = await send(`${url}/metrics`);
       expect({ status, type }).toMatchObject({
         status: 200,
         type: expect.stringMatching(/^text\/plain; version=0.0.4/) as string,
@@ -117,25 +120,25 @@ describe("one port for gRPC and HTTP", () => {
   });
 
   test("CORS and OPTIONS", async () => {
-    expect(await ask(`${otherUrl}/version`, "OPTIONS", { origin: "http://example.org" })).toMatchObject({
+    expect(await send(`${otherUrl}/version`, "OPTIONS", { origin: "http://example.org" })).toMatchObject({
       status: 200,
       body: "",
       headers: { "access-control-allow-origin": "*" },
     });
   });
 
-  test("the peer port has its own pages", async () => {
-    expect((await ask(`${server.peerUrl}/version`)).body).toContain('"etcdserver":"3.6.');
-    const { status, body, headers } = await ask(`${server.peerUrl}/members`);
+  test("the peer port has its own endpoints", async () => {
+    expect((await send(`${server.peerUrl}/version`)).body).toContain('"etcdserver":"3.6.');
+    const { status, body, headers } = await send(`${server.peerUrl}/members`);
     expect(status).toBe(200);
     expect(headers["x-etcd-cluster-id"]).toMatch(/^[0-9a-f]+$/);
     expect(body).toMatch(
       /^\[\{"id":\d+,"peerURLs":\["http:[^\]]*\],"name":"default","clientURLs":\["http:[^\]]*\]\}\]\n$/,
     );
-    expect((await ask(`${server.peerUrl}/health`)).status).toBe(404);
+    expect((await send(`${server.peerUrl}/health`)).status).toBe(404);
   });
 
-  test("clients come by TCP and by Unix socket", async () => {
+  test("clients connect over TCP and over a Unix socket", async () => {
     await withClient(`unix://${folder}/etcd.sock`, (client) => put(client, "by", "socket"));
     await withClient(otherUrl, async (client) => expect(await get(client, "by")).toBe("socket"));
   });
@@ -161,9 +164,9 @@ describe("--listen-client-http-urls", () => {
     removeFolder(folder);
   });
 
-  test("HTTP is served there, and no longer beside gRPC", async () => {
-    expect((await ask(`${httpUrl}/version`)).status).toBe(200);
-    await expect(ask(`${server.endpoint}/version`)).rejects.toThrow();
+  test("HTTP is served on that port and not on the gRPC port", async () => {
+    expect((await send(`${httpUrl}/version`)).status).toBe(200);
+    await expect(send(`${server.endpoint}/version`)).rejects.toThrow();
     await withClient(server.endpoint, (client) => put(client, "a", "b"));
   });
 
@@ -178,10 +181,10 @@ describe("--listen-client-http-urls", () => {
     expect(bytes).toBe(0);
   });
 
-  test("a host that is not on the whitelist is refused", async () => {
-    const refused = await ask(`${httpUrl}/version`, "GET", { host: "evil.example" });
-    expect(refused.status).toBe(421);
-    expect(refused.body).toContain('--host-whitelist "evil.example"');
-    expect((await ask(`${httpUrl}/version`, "GET", { host: "good.example" })).status).toBe(200);
+  test("a host that is not on the whitelist is rejected", async () => {
+    const rejected = await send(`${httpUrl}/version`, "GET", { host: "evil.example" });
+    expect(rejected.status).toBe(421);
+    expect(rejected.body).toContain('--host-whitelist "evil.example"');
+    expect((await send(`${httpUrl}/version`, "GET", { host: "good.example" })).status).toBe(200);
   });
 });

@@ -1,4 +1,4 @@
-/** Where a member's lines go, and what happens when they cannot go there. */
+/** Log outputs, and what happens when they cannot be written. */
 import { spawn } from "node:child_process";
 import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -19,30 +19,33 @@ function flagsFor(folder: string, [client, peer]: readonly number[]): string[] {
   ];
 }
 
-test.skipIf(!existsSync("/dev/full"))("a member whose log has no room serves (skipped without /dev/full)", async () => {
-  const folder = temporaryFolder();
-  const ports = await freePorts(2);
-  const full = openSync("/dev/full", "w");
-  const args = [...flagsFor(folder, ports), "--log-outputs=stderr,/dev/full", "--log-level=debug"];
-  const child = spawn(program("etcd"), args, { stdio: ["ignore", "ignore", full] });
-  closeSync(full);
-  try {
-    const get = ["get", "x", `--endpoints=127.0.0.1:${ports[0]}`];
-    await eventually(
-      "it serves or has ended",
-      () => child.exitCode !== null || runToEnd(program("etcdctl"), get).code === 0,
-    );
-    expect(child.exitCode).toBeNull();
-    const exited = new Promise((resolve) => child.once("exit", resolve));
-    child.kill("SIGTERM");
-    expect(await exited).toBe(0);
-  } finally {
-    child.kill("SIGKILL");
-    removeFolder(folder);
-  }
-});
+test.skipIf(!existsSync("/dev/full"))(
+  "a member keeps serving when its log device is full (skipped without /dev/full)",
+  async () => {
+    const folder = temporaryFolder();
+    const ports = await freePorts(2);
+    const full = openSync("/dev/full", "w");
+    const args = [...flagsFor(folder, ports), "--log-outputs=stderr,/dev/full", "--log-level=debug"];
+    const child = spawn(program("etcd"), args, { stdio: ["ignore", "ignore", full] });
+    closeSync(full);
+    try {
+      const get = ["get", "x", `--endpoints=127.0.0.1:${ports[0]}`];
+      await eventually(
+        "the member serves or has exited",
+        () => child.exitCode !== null || runToEnd(program("etcdctl"), get).code === 0,
+      );
+      expect(child.exitCode).toBeNull();
+      const exited = new Promise((resolve) => child.once("exit", resolve));
+      child.kill("SIGTERM");
+      expect(await exited).toBe(0);
+    } finally {
+      child.kill("SIGKILL");
+      removeFolder(folder);
+    }
+  },
+);
 
-test("a rotated file holds every line; a bad file or rotation ends the start with etcd's words", async () => {
+test("a rotated log file holds every line; an invalid output or rotation setting fails the start with etcd's message", async () => {
   const folder = temporaryFolder();
   const path = join(folder, "log", "etcd.log");
   const flags = flagsFor(folder, await freePorts(2));
@@ -50,25 +53,25 @@ test("a rotated file holds every line; a bad file or rotation ends the start wit
   const child = spawn(program("etcd"), rotating, { stdio: "ignore" });
   try {
     await eventually(
-      "it says that it serves",
+      "the member logs that it is ready",
       () => existsSync(path) && readFileSync(path, "utf8").includes("ready to serve client requests"),
     );
     const lines = readFileSync(path, "utf8").trim().split("\n");
     expect(JSON.parse(lines[0])).toMatchObject({ level: "info", msg: "Running: " });
-    const refused = (...args: string[]): unknown => {
+    const startupError = (...args: string[]): unknown => {
       const { code, stderr } = runToEnd(program("etcd"), [...flags, ...args]);
       expect(code).toBe(1);
       return (JSON.parse(stderr.trim().split("\n").at(-1) ?? "") as { error: unknown }).error;
     };
-    expect(refused(`--log-outputs=${folder}/no/x.log`)).toBe(
+    expect(startupError(`--log-outputs=${folder}/no/x.log`)).toBe(
       `open sink "${folder}/no/x.log": open ${folder}/no/x.log: no such file or directory`,
     );
-    expect(refused("--enable-log-rotation")).toMatch(/^--log-outputs requires a single file path/);
-    expect(refused(`--log-outputs=${folder}/y`, "--enable-log-rotation", "--log-rotation-config-json={")).toBe(
+    expect(startupError("--enable-log-rotation")).toMatch(/^--log-outputs requires a single file path/);
+    expect(startupError(`--log-outputs=${folder}/y`, "--enable-log-rotation", "--log-rotation-config-json={")).toBe(
       "improperly formatted log rotation config: unexpected end of JSON input",
     );
-    expect(refused("--log-outputs=systemd/journal,stderr")).toMatch(/^running with systemd\/journal but other/);
-    expect(refused("--logger=capnslog")).toBe("--logger=capnslog is removed in v3.5");
+    expect(startupError("--log-outputs=systemd/journal,stderr")).toMatch(/^running with systemd\/journal but other/);
+    expect(startupError("--logger=capnslog")).toBe("--logger=capnslog is removed in v3.5");
   } finally {
     child.kill("SIGKILL");
     removeFolder(folder);

@@ -1,4 +1,4 @@
-/** `quorate member add` while authentication is on: a learner gives out no tokens, and is asked all the same. */
+/** `quorate member add` with authentication enabled. A learner issues no tokens, but the command must still query it. */
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
@@ -13,7 +13,7 @@ import {
   temporaryFolder,
 } from "../support/process.ts";
 
-test("a learner is seen when it has started", async () => {
+test("the command detects that the learner has started", async () => {
   const folder = temporaryFolder();
   const servers: ServerProcess[] = [];
   try {

@@ -1,21 +1,21 @@
-/** `quorate member replace` as people meet it: processes, and a command that is killed after each line that it prints. */
+/** `quorate member replace` on real processes is resumable: the command is killed after each line that it prints. */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { freePorts, program, ServerProcess } from "../support/process.ts";
 
-/** Runs a command until it has printed one line that none of its earlier runs printed. @returns whether it was done. */
+/** Runs the command until it prints a line that no earlier run printed. @returns whether it completed. */
 function runForOneLine(args: readonly string[], known: Set<string>): Promise<boolean> {
   const child = spawn(program("quorate"), args, { stdio: ["ignore", "pipe", "pipe"] });
   let [text, errors] = ["", ""];
   child.stderr.on("data", (chunk: Buffer) => (errors += chunk.toString()));
   child.stdout.on("data", (chunk: Buffer) => {
     text += chunk.toString();
-    const fresh = text.split("\n").filter((line) => line !== "" && !known.has(line));
-    if (fresh.length === 0) return;
-    known.add(fresh[0]);
-    if (!fresh[0].startsWith("Done")) child.kill("SIGKILL");
+    const newLines = text.split("\n").filter((line) => line !== "" && !known.has(line));
+    if (newLines.length === 0) return;
+    known.add(newLines[0]);
+    if (!newLines[0].startsWith("Done")) child.kill("SIGKILL");
   });
   return new Promise((resolve, reject) => {
     child.once("exit", (code, signal) => {
@@ -25,9 +25,9 @@ function runForOneLine(args: readonly string[], known: Set<string>): Promise<boo
   });
 }
 
-test("a living leader is replaced by a command that is killed again and again", async () => {
+test("a running leader is replaced by a command that is repeatedly killed and restarted", async () => {
   const cluster = await TestCluster.found([undefined, undefined, undefined]);
-  let fresh: ServerProcess | undefined;
+  let replacement: ServerProcess | undefined;
   try {
     const leader = await cluster.leader();
     const [clientPort, peerPort] = await freePorts(2);
@@ -38,23 +38,23 @@ test("a living leader is replaced by a command that is killed again and again", 
     const lines = new Set<string>();
     for (let isDone = false; !isDone;) {
       isDone = await runForOneLine(args, lines);
-      if (fresh !== undefined || ![...lines].some((line) => line.startsWith("Start it now"))) continue;
-      const others = cluster.members.map((member) => member.peerUrl).join(",");
-      const flags = [`--join=${others}`, "--name=m4", `--data-dir=${join(cluster.folder, "m4")}`];
+      if (replacement !== undefined || ![...lines].some((line) => line.startsWith("Start it now"))) continue;
+      const peerUrls = cluster.members.map((member) => member.peerUrl).join(",");
+      const flags = [`--join=${peerUrls}`, "--name=m4", `--data-dir=${join(cluster.folder, "m4")}`];
       flags.push(`--listen-client-urls=${endpoint}`, `--advertise-client-urls=${endpoint}`);
-      fresh = ServerProcess.spawn({ command: program("etcd"), flags, env: {}, port: clientPort, peerUrl });
+      replacement = ServerProcess.spawn({ command: program("etcd"), flags, env: {}, port: clientPort, peerUrl });
     }
     expect(await leader.process?.ends()).toBe(1);
-    const rest = cluster.members.filter((member) => member !== leader);
-    await eventually("the others follow somebody", async () => {
-      const statuses = await Promise.all(rest.map((member) => member.status()));
+    const remaining = cluster.members.filter((member) => member !== leader);
+    await eventually("the remaining members agree on a leader", async () => {
+      const statuses = await Promise.all(remaining.map((member) => member.status()));
       expect(new Set(statuses.map(({ leaderId }) => leaderId)).size).toBe(1);
       expect(statuses[0].leaderId).not.toBe(0n);
     });
     const list = [...lines].join("\n");
     expect(list).toMatch(/^Added m4[^]*^Removed /m);
   } finally {
-    await fresh?.kill();
+    await replacement?.kill();
     await cluster.close();
   }
 });

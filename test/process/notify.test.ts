@@ -1,13 +1,14 @@
 /**
- * `Type=notify`: what a service manager hears on `NOTIFY_SOCKET`, and from whom. It looks the sender up after a while, as
- * systemd does on a busy machine: one that has gone by then is not heard before version 246.
+ * `Type=notify`: the messages that a service manager receives on `NOTIFY_SOCKET`, and their sender. The listener looks
+ * up the sender after a delay, as systemd does on a busy machine. Before version 246, systemd ignores a message whose
+ * sender has exited.
  */
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { createInterface } from "node:readline";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { patienceMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 
-const listener = `
+const listenerScript = `
 import os, socket, struct, sys, time
 s = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
 s.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
@@ -25,39 +26,39 @@ while True:
 `;
 
 const hasPython = spawnSync("python3", ["--version"]).status === 0;
-const title = `systemd hears of a member${hasPython ? "" : " (skipped: no python3 to listen with)"}`;
+const title = `a member notifies systemd${hasPython ? "" : " (skipped: the listener needs python3)"}`;
 
 let folder: string;
-let ears: ChildProcess[];
+let listeners: ChildProcess[];
 beforeAll(() => {
   folder = temporaryFolder();
-  ears = [];
+  listeners = [];
 });
 afterAll(() => {
-  for (const ear of ears) ear.kill("SIGKILL");
+  for (const child of listeners) child.kill("SIGKILL");
   removeFolder(folder);
 });
 
 async function listen(address: string): Promise<string[]> {
-  const ear = spawn("python3", ["-c", listener, address], { stdio: ["ignore", "pipe", "inherit"] });
-  ears.push(ear);
-  const heard: string[] = [];
-  createInterface({ input: ear.stdout }).on("line", (line) => heard.push(line));
-  await expect.poll(() => heard, { timeout: patienceMs }).toContain("listening");
-  return heard;
+  const child = spawn("python3", ["-c", listenerScript, address], { stdio: ["ignore", "pipe", "inherit"] });
+  listeners.push(child);
+  const received: string[] = [];
+  createInterface({ input: child.stdout }).on("line", (line) => received.push(line));
+  await expect.poll(() => received, { timeout: patienceMs }).toContain("listening");
+  return received;
 }
 
 test.skipIf(!hasPython).each([
   ["a file", (path: string) => path],
   ["an abstract name", (path: string) => `@${path}`],
-])(`${title}: by %s`, { timeout: 2 * patienceMs }, async (kind, addressOf) => {
+])(`${title}: socket address is %s`, { timeout: 2 * patienceMs }, async (kind, addressOf) => {
   const address = addressOf(`${folder}/${kind.length}.sock`);
-  const heard = await listen(address);
+  const received = await listen(address);
   const member = await ServerProcess.start({ dataDir: `${folder}/${kind}`, env: { NOTIFY_SOCKET: address } });
   for (const line of ["EXTEND_TIMEOUT_USEC=300000000", "READY=1", "STATUS=Ready to serve client requests"]) {
-    await expect.poll(() => heard, { timeout: patienceMs }).toContain(`alive ${line}`);
+    await expect.poll(() => received, { timeout: patienceMs }).toContain(`alive ${line}`);
   }
   expect(await member.waitForLine("successfully notified init daemon")).toBe(true);
   await member.stop();
-  await expect.poll(() => heard.join("\n"), { timeout: patienceMs }).toContain("STOPPING=1");
+  await expect.poll(() => received.join("\n"), { timeout: patienceMs }).toContain("STOPPING=1");
 });

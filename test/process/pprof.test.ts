@@ -1,4 +1,4 @@
-/** `--enable-pprof`: profiles that Go's own tool reads, and what is there in place of goroutines. */
+/** `--enable-pprof`: profiles that `go tool pprof` can read, and the substitute for the goroutine profile. */
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -69,31 +69,31 @@ test.skipIf(!hasGo)(
   },
 );
 
-test("allocations are sampled for a while, and the heap again afterwards", async () => {
+test("heap profiles are unavailable while allocations are sampled, and available again afterwards", async () => {
   const sampled = fetch(url("allocs?seconds=1"));
   await expect.poll(async () => (await fetch(url("heap"))).status).toBe(500);
-  const answer = await busyUntil(sampled);
-  expect([answer.status, answer.headers.get("content-disposition")]).toEqual([200, 'attachment; filename="allocs"']);
-  expect(gunzipSync(Buffer.from(await answer.arrayBuffer())).toString("latin1")).toContain("alloc_space");
+  const reply = await busyUntil(sampled);
+  expect([reply.status, reply.headers.get("content-disposition")]).toEqual([200, 'attachment; filename="allocs"']);
+  expect(gunzipSync(Buffer.from(await reply.arrayBuffer())).toString("latin1")).toContain("alloc_space");
   expect((await fetch(url("heap"))).status).toBe(200);
 });
 
-test("one CPU profile is taken at a time, and ends with the client that waits for it", async () => {
-  const leaving = new AbortController();
-  const first = fetch(url("profile?seconds=300"), { signal: leaving.signal });
-  const refused = async (): Promise<Response> => fetch(url("profile?seconds=0.1"));
-  let answer = await refused();
-  while (answer.status === 200) answer = await refused();
-  expect(answer.status).toBe(500);
-  expect(await answer.text()).toBe("Could not enable CPU profiling: cpu profiling already in use\n");
-  leaving.abort();
+test("only one CPU profile runs at a time, and it stops when its client disconnects", async () => {
+  const controller = new AbortController();
+  const first = fetch(url("profile?seconds=300"), { signal: controller.signal });
+  const shortProfile = async (): Promise<Response> => fetch(url("profile?seconds=0.1"));
+  let reply = await shortProfile();
+  while (reply.status === 200) reply = await shortProfile();
+  expect(reply.status).toBe(500);
+  expect(await reply.text()).toBe("Could not enable CPU profiling: cpu profiling already in use\n");
+  controller.abort();
   await expect(first).rejects.toThrow();
-  while (answer.status !== 200) answer = await refused();
-  expect(gunzipSync(Buffer.from(await answer.arrayBuffer())).includes("nanoseconds")).toBe(true);
+  while (reply.status !== 200) reply = await shortProfile();
+  expect(gunzipSync(Buffer.from(await reply.arrayBuffer())).includes("nanoseconds")).toBe(true);
   expect((await fetch(url("profile?seconds=601"))).status).toBe(400);
 });
 
-test("the other pages, below the client port alone", async () => {
+test("the other pprof endpoints, served only on the client port", async () => {
   const index = await fetch(`${server.endpoint}/debug/pprof`);
   expect(index.url).toBe(url(""));
   expect(await index.text()).toContain('<a href="heap">heap</a>');

@@ -1,4 +1,4 @@
-/** A client made of raw frames over TCP, to do to a running server what no proper client would. */
+/** A client that writes raw HTTP/2 frames over TCP, to send what no conforming client would. */
 import { connect, type Socket } from "node:net";
 import { FrameType } from "../../src/http2/frame.ts";
 import { HpackEncoder } from "../../src/http2/hpack-encoder.ts";
@@ -16,15 +16,15 @@ import {
 const END_STREAM = 1;
 const END_HEADERS = 4;
 
-const windowLargest = 0x7fff_ffff;
+const maxWindow = 0x7fff_ffff;
 const initialWindowSetting = 4;
 const initialWindow = 65_535;
 
-/** Settings and windows of a client that lets the server send as much as it wants. */
+/** The connection preface, with the largest stream and connection flow-control windows. */
 export const opening: Uint8Array = Buffer.concat([
   preface,
-  settings([initialWindowSetting, windowLargest]),
-  frame(FrameType.windowUpdate, 0, 0, uint32(windowLargest - initialWindow)),
+  settings([initialWindowSetting, maxWindow]),
+  frame(FrameType.windowUpdate, 0, 0, uint32(maxWindow - initialWindow)),
 ]);
 
 export interface Call {
@@ -33,7 +33,10 @@ export interface Call {
   readonly body: Uint8Array;
 }
 
-/** HEADERS and DATA of unary calls, which must be the first and only ones of their connection. */
+/**
+ * The HEADERS and DATA frames of unary calls. They must be the only calls on their connection, because of the HPACK
+ * state.
+ */
 export function calls(...requests: readonly Call[]): Uint8Array {
   const encoder = new HpackEncoder();
   return Buffer.concat(
@@ -49,43 +52,47 @@ export function calls(...requests: readonly Call[]): Uint8Array {
   );
 }
 
-/** Says `said` and gives the bytes that come until `isEnough`, or until the server closes the connection. */
-export function sayAndHear(port: number, said: Uint8Array, isEnough?: (heard: Buffer) => boolean): Promise<Buffer> {
+/** Sends `request` and returns the bytes received until `isEnough` is true or the server closes the connection. */
+export function sayAndHear(
+  port: number,
+  request: Uint8Array,
+  isEnough?: (received: Buffer) => boolean,
+): Promise<Buffer> {
   return new Promise((resolve) => {
-    let heard = Buffer.alloc(0);
-    const socket = connect(port, "127.0.0.1", () => socket.write(said));
+    let received = Buffer.alloc(0);
+    const socket = connect(port, "127.0.0.1", () => socket.write(request));
     socket.on("data", (bytes: Buffer) => {
-      heard = Buffer.concat([heard, bytes]);
-      if (isEnough?.(heard) === true) socket.destroy();
+      received = Buffer.concat([received, bytes]);
+      if (isEnough?.(received) === true) socket.destroy();
     });
-    // A reset is a way of closing, too.
+    // A reset also counts as a close.
     socket.on("error", () => undefined);
-    socket.on("close", () => resolve(heard));
+    socket.on("close", () => resolve(received));
   });
 }
 
-/** The same with frames. */
+/** Like {@link exchangeBytes}, but parses the received bytes into frames. */
 export async function sayAndListen(
   port: number,
-  said: Uint8Array,
-  isEnough?: (heard: Frame[]) => boolean,
+  request: Uint8Array,
+  isEnough?: (received: Frame[]) => boolean,
 ): Promise<Frame[]> {
-  return parseFrames(await sayAndHear(port, said, (heard) => isEnough?.(parseFrames(heard)) === true));
+  return parseFrames(await sayAndHear(port, request, (received) => isEnough?.(parseFrames(received)) === true));
 }
 
-/** The server has ended its side of stream `id`. */
-export function hasEnded(heard: readonly Frame[], id: number): boolean {
-  return heard.some(
+/** Whether the server has ended stream `id` with trailers. */
+export function hasEnded(received: readonly Frame[], id: number): boolean {
+  return received.some(
     (part) => part.id === id && part.type === FrameType.headers && (part.flags & END_STREAM) === END_STREAM,
   );
 }
 
-/** Says `said` and never reads. The caller destroys the socket. */
-export function sayAndTurnDeaf(port: number, said: Uint8Array): Promise<Socket> {
+/** Sends `request` and never reads. The caller destroys the socket. */
+export function sayAndTurnDeaf(port: number, request: Uint8Array): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const socket = connect(port, "127.0.0.1", () => {
       socket.pause();
-      socket.write(said, () => resolve(socket));
+      socket.write(request, () => resolve(socket));
     });
     socket.on("error", reject);
   });

@@ -1,6 +1,6 @@
 /**
- * `quorate recover` with places on other machines. In the place of ssh stands a script that runs here what would run there; the
- * same with OpenSSH's server is in test/interop.
+ * `quorate recover` with directories on other machines. A script replaces ssh and runs the remote command locally;
+ * test/interop covers a real OpenSSH server.
  */
 import {
   chmodSync,
@@ -30,7 +30,7 @@ import {
 
 const folder = temporaryFolder();
 const dataDir = join(folder, "data");
-/** Nothing in it may mean anything to a shell. */
+/** A path full of shell metacharacters, none of which may be interpreted. */
 const oddDir = join(folder, `it's $(touch hacked) "a" \\ *;`);
 const ssh = join(folder, "ssh");
 let server: ServerProcess;
@@ -44,7 +44,7 @@ beforeAll(async () => {
   chmodSync(ssh, 0o755);
   const [client, peer] = await freePorts(2);
   server = await ServerProcess.start({ dataDir, ports: { client, peer } });
-  await withClient(server.endpoint, (one) => put(one, "key", "value"));
+  await withClient(server.endpoint, (client) => put(client, "key", "value"));
 });
 
 afterAll(async () => {
@@ -52,19 +52,22 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-test("a disk in use is refused, and so is a host that ssh would take for an option", async () => {
+test("a directory in use is rejected, and so is a host that ssh would parse as an option", async () => {
   const inUse = recover("--from", `node1:${dataDir}`, "--ssh", ssh);
   expect([inUse.code, inUse.stderr]).toEqual([
     1,
     `Error: node1:${dataDir} is in use: stop the member that runs on it\n`,
   ]);
   await server.kill();
-  const odd = recover("--from=-oProxyCommand=x:/data", "--ssh", ssh);
-  expect([odd.code, odd.stderr]).toEqual([1, expect.stringContaining("-oProxyCommand=x is not a valid host")]);
+  const optionLike = recover("--from=-oProxyCommand=x:/data", "--ssh", ssh);
+  expect([optionLike.code, optionLike.stderr]).toEqual([
+    1,
+    expect.stringContaining("-oProxyCommand=x is not a valid host"),
+  ]);
   expect(existsSync(join(folder, "recovered"))).toBe(false);
 });
 
-test("what cannot be reached is named, with what the other machine says", () => {
+test("an unreachable source is named in the error, with the remote error message", () => {
   const cases = [
     [[`--from=node1:${folder}/none`, "--ssh", ssh], "No such file or directory"],
     [[`--from=node1:${folder}`, "--ssh", ssh], "There is no member/ in it, but: data"],
@@ -78,7 +81,7 @@ test("what cannot be reached is named, with what the other machine says", () => 
   }
 });
 
-test("who may not read the files becomes root there, when told to; where a copy has no room nothing is copied", async () => {
+test("--sudo runs the remote command as root; without enough free space nothing is copied", async () => {
   const bin = join(folder, "bin");
   mkdirSync(bin);
   writeFileSync(join(bin, "sudo"), `#!/bin/sh\n[ "$1" = -n ] || exit 9\nshift\ntouch ${folder}/was-root\nexec "$@"\n`);
@@ -100,20 +103,20 @@ test("who may not read the files becomes root there, when told to; where a copy 
   expect(readdirSync(into)).toEqual([]);
 });
 
-test("a directory of another machine comes here and goes back, whatever its name is; one of this machine may have a colon", async () => {
+test("a remote directory with any name is fetched and sent back; a local path may contain a colon", async () => {
   renameSync(dataDir, oddDir);
   const from = ["--from", `"${`root@node1:${oddDir}`.replaceAll('"', '""')}"`, "--ssh", ssh, "-w", "json"];
-  const looked = recover(...from);
-  expect(looked.code, looked.stderr).toBe(0);
-  const { clusterId, disks } = JSON.parse(looked.stdout) as { clusterId: string; disks: unknown[] };
+  const dryRun = recover(...from);
+  expect(dryRun.code, dryRun.stderr).toBe(0);
+  const { clusterId, disks } = JSON.parse(dryRun.stdout) as { clusterId: string; disks: unknown[] };
   expect(disks).toMatchObject([{ name: `root@node1:${oddDir}`, damage: [] }]);
   expect(existsSync(join(folder, "recovered"))).toBe(false);
 
-  const made = recover(...from, "--yes", clusterId);
-  const { newMembers } = JSON.parse(made.stdout) as { newMembers: { dataDir: string; copy: string }[] };
+  const recovered = recover(...from, "--yes", clusterId);
+  const { newMembers } = JSON.parse(recovered.stdout) as { newMembers: { dataDir: string; copy: string }[] };
   expect(newMembers).toMatchObject([{ dataDir: join("recovered", "default") }]);
   expect(readdirSync(join(folder, "recovered"))).toEqual(["default"]);
-  // Root, who sends it, is not who runs it.
+  // The directory is sent by root, but the member runs as another user.
   const { uid } = process.getuid?.() === 0 ? { uid: 65_534 } : statSync(oddDir);
   chownSync(join(oddDir, "member"), uid, uid);
   const send = (line: string): Finished =>
@@ -124,19 +127,19 @@ test("a directory of another machine comes here and goes back, whatever its name
   expect(readdirSync(oddDir)).toEqual(["member", expect.stringMatching(/^member\.before-/)]);
   expect(existsSync(join(folder, "hacked"))).toBe(false);
 
-  // A machine that was set up anew, twice: the second time the new member may have run there.
+  // Send to a reinstalled machine twice: by the second time the new member may already have run there.
   const line = `quorate recover send recovered/default node1:${folder}/fresh --ssh ${ssh}`;
   expect(send(line).code).toBe(0);
   expect(send(line).stderr).toContain("has already received its new member");
-  // Cut off before the new one had its name.
+  // Simulate an interruption before the final rename.
   renameSync(join(folder, "fresh", "member"), join(folder, "fresh", "member.restoring"));
   expect(send(line).code).toBe(0);
   expect(readdirSync(join(folder, "fresh"))).toEqual(["member", expect.stringMatching(/^member\.before-/)]);
 
   mkdirSync(join(folder, "a:b"));
   renameSync(oddDir, join(folder, "a:b", "c"));
-  const here = recover("--from", "a:b/c", "--ssh", "false", "-w", "json");
-  expect(JSON.parse(here.stdout)).toMatchObject({ disks: [{ name: join(folder, "a:b", "c"), damage: [] }] });
+  const local = recover("--from", "a:b/c", "--ssh", "false", "-w", "json");
+  expect(JSON.parse(local.stdout)).toMatchObject({ disks: [{ name: join(folder, "a:b", "c"), damage: [] }] });
   server = await ServerProcess.start({ dataDir: join(folder, "a:b", "c") });
   expect(await withClient(server.endpoint, (client) => get(client, "key"))).toBe("value");
 });

@@ -1,4 +1,4 @@
-/** `quorate recover` as a person at a terminal and a script meet it, and as clients live through it that were never stopped. */
+/** `quorate recover` used interactively and from a script, and its effect on clients that keep running. */
 import { cpSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
@@ -26,10 +26,10 @@ let clusterId: string;
 
 const everything = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
-/** A list and a watch behind it, as an API server keeps its cache. Remembers every version of an object that goes back. */
+/** A list followed by a watch, like an API server's cache. Records every key whose revision goes backwards. */
 class Cache {
   readonly versions = new Map<string, bigint>();
-  readonly wentBack: string[] = [];
+  readonly regressions: string[] = [];
   lists = 0;
   readonly #client: Client;
   readonly #watches: Watches;
@@ -40,16 +40,16 @@ class Cache {
   }
 
   async list(): Promise<void> {
-    const { kvs, header } = await eventually("the list is there", () =>
+    const { kvs, header } = await eventually("the list succeeds", () =>
       this.#client.call(methods.range, everything, { timeoutMs: patienceMs }),
     );
     this.lists++;
-    for (const { key, modRevision } of kvs) this.#see(key, modRevision);
+    for (const { key, modRevision } of kvs) this.#record(key, modRevision);
     this.#watches.watch(
       { ...everything, startRevision: (header?.revision ?? 0n) + 1n },
       {
         response: ({ events }) => {
-          for (const { kv } of events) if (kv !== undefined) this.#see(kv.key, kv.modRevision);
+          for (const { kv } of events) if (kv !== undefined) this.#record(kv.key, kv.modRevision);
         },
         closed: (error) => {
           if (error?.message.includes("compacted") === true) void this.list();
@@ -63,9 +63,9 @@ class Cache {
     this.#client.close();
   }
 
-  #see(key: Uint8Array, version: bigint): void {
+  #record(key: Uint8Array, version: bigint): void {
     const name = Buffer.from(key).toString();
-    if (version < (this.versions.get(name) ?? 0n)) this.wentBack.push(name);
+    if (version < (this.versions.get(name) ?? 0n)) this.regressions.push(name);
     this.versions.set(name, version);
   }
 }
@@ -94,7 +94,7 @@ function recover(args: readonly string[], input = ""): Finished {
   return runToEnd(program("quorate"), ["recover", ...args], { input });
 }
 
-test("clients that were never stopped see no version go back, and begin again by themselves", async () => {
+test("clients that keep running see no revision go backwards, and relist automatically", async () => {
   const cache = new Cache(server.endpoint);
   try {
     await cache.list();
@@ -102,30 +102,30 @@ test("clients that were never stopped see no version go back, and begin again by
     await eventually("the cache is up to date", () => cache.versions.get("object") === 6n);
     await server.kill();
 
-    const asked = recover(["--from", dataDir], `${clusterId}\n`);
-    expect(asked.code, asked.stderr).toBe(0);
-    expect(asked.stdout).toContain(`type the id of the cluster that will be abandoned (${clusterId}): `);
-    const start = /^ {2}etcd (.*)$/m.exec(asked.stdout)?.[1].split(" ") ?? [];
+    const interactive = recover(["--from", dataDir], `${clusterId}\n`);
+    expect(interactive.code, interactive.stderr).toBe(0);
+    expect(interactive.stdout).toContain(`type the id of the cluster that will be abandoned (${clusterId}): `);
+    const start = /^ {2}etcd (.*)$/m.exec(interactive.stdout)?.[1].split(" ") ?? [];
     const { port, peerUrl } = server;
     server = ServerProcess.spawn({ command: program("etcd"), flags: start, env: {}, port, peerUrl });
     expect(await server.becomesReady()).toBe(true);
 
     await eventually("the cache has listed again", () => cache.lists === 2);
     await write(1);
-    await eventually("the watch goes on", () => (cache.versions.get("object") ?? 0n) > 1_000_000_000n);
-    expect(cache.wentBack).toEqual([]);
+    await eventually("the watch continues", () => (cache.versions.get("object") ?? 0n) > 1_000_000_000n);
+    expect(cache.regressions).toEqual([]);
   } finally {
     cache.close();
   }
 });
 
-test("nothing is done without the id, for a disk in use, or for one that is elsewhere", async () => {
+test("nothing is changed without the cluster ID, for a directory in use, or for an unreachable source", async () => {
   await write(1);
   expect(recover(["--from", dataDir]).stderr).toContain(`${dataDir} is in use: stop the member`);
   await server.kill();
   const before = readdirSync(dataDir);
-  const looked = recover(["--from", dataDir]);
-  expect([looked.code, looked.stdout]).toEqual([0, expect.stringContaining("Nothing was changed.\n")]);
+  const dryRun = recover(["--from", dataDir]);
+  expect([dryRun.code, dryRun.stdout]).toEqual([0, expect.stringContaining("Nothing was changed.\n")]);
   const wrong = recover(["--from", dataDir, "--yes", "cafe"]);
   expect([wrong.code, wrong.stderr]).toEqual([1, expect.stringContaining("cafe is not the id of this cluster")]);
   const unreachable = recover(["--from", "node1:/var/lib/etcd", "--ssh", "no-such-ssh"]);
@@ -133,26 +133,26 @@ test("nothing is done without the id, for a disk in use, or for one that is else
     1,
     expect.stringContaining("quorate recover --from /var/lib/etcd --describe"),
   ]);
-  const line = recover(["--from", dataDir, "--describe"]).stdout.trim();
-  const remote = recover(["--from", line, "-w", "json"]);
+  const descriptor = recover(["--from", dataDir, "--describe"]).stdout.trim();
+  const remote = recover(["--from", descriptor, "-w", "json"]);
   expect([remote.code, JSON.parse(remote.stdout)]).toMatchObject([1, { clusterId, disks: [{ lostEntries: 0 }] }]);
-  // With another disk that is as good, the new directory goes to where the line comes from.
-  const away = join(folder, "away");
-  cpSync(dataDir, away, { recursive: true });
-  rmSync(join(away, "member", "wal"), { recursive: true });
-  const beside = JSON.parse(recover(["--from", line, "--from", away, "-w", "json"]).stdout) as object;
-  expect(beside).toMatchObject({ newMembers: [{ copy: expect.stringMatching(`recover send \\S+ \\S+:${dataDir}$`) }] });
+  // With an equally good local source, the new directory is sent to the host that the descriptor names.
+  const localCopy = join(folder, "away");
+  cpSync(dataDir, localCopy, { recursive: true });
+  rmSync(join(localCopy, "member", "wal"), { recursive: true });
+  const report = JSON.parse(recover(["--from", descriptor, "--from", localCopy, "-w", "json"]).stdout) as object;
+  expect(report).toMatchObject({ newMembers: [{ copy: expect.stringMatching(`recover send \\S+ \\S+:${dataDir}$`) }] });
   expect(readdirSync(dataDir)).toEqual(before);
 
-  const made = recover(["--from", dataDir, "--yes", clusterId, "--to", join(folder, "new"), "-w", "json"]);
-  const { newMembers } = JSON.parse(made.stdout) as { newMembers: { dataDir: string }[] };
+  const recovered = recover(["--from", dataDir, "--yes", clusterId, "--to", join(folder, "new"), "-w", "json"]);
+  const { newMembers } = JSON.parse(recovered.stdout) as { newMembers: { dataDir: string }[] };
   expect(newMembers).toMatchObject([{ dataDir: join(folder, "new", "default") }]);
   expect(readdirSync(dataDir)).toEqual(before);
   server = await ServerProcess.start({ dataDir: newMembers[0].dataDir });
   expect(await withClient(server.endpoint, (client) => get(client, "object"))).toBe("version 0");
 });
 
-test("an encrypted backup counts when its identity is given, and nothing of it stays in the clear", async () => {
+test("an encrypted backup is used when its identity is given, and no decrypted copy remains", async () => {
   const identity = await generateIdentity();
   const identityFile = join(folder, "identity");
   writeFileSync(identityFile, `# created for a test\n${identity}\n`);
@@ -165,16 +165,19 @@ test("an encrypted backup counts when its identity is given, and nothing of it s
   await server.kill();
   const written = new Date("2020-02-02T00:00:00Z");
   for (const name of readdirSync(backups)) utimesSync(join(backups, name), written, written);
-  const closed = recover(["--from", backups]);
-  expect([closed.code, closed.stderr]).toEqual([1, expect.stringContaining("are encrypted: give --identity-file")]);
+  const withoutIdentity = recover(["--from", backups]);
+  expect([withoutIdentity.code, withoutIdentity.stderr]).toEqual([
+    1,
+    expect.stringContaining("are encrypted: give --identity-file"),
+  ]);
   writeFileSync(join(folder, "other"), `${await generateIdentity()}\n`);
   const wrong = recover(["--from", backups, "--identity-file", join(folder, "other")]);
   expect([wrong.code, wrong.stderr]).toEqual([1, expect.stringContaining(".db.age cannot be opened: ")]);
 
   const args = ["--from", backups, "--identity-file", identityFile, "--to", join(folder, "new"), "--yes", clusterId];
-  const made = recover(args);
-  expect(made.code, made.stderr).toBe(0);
-  expect(made.stdout).toMatch(/^1\. .*\.db\.age\n {3}a backup; .* last written \d{5,}h/m);
+  const recovered = recover(args);
+  expect(recovered.code, recovered.stderr).toBe(0);
+  expect(recovered.stdout).toMatch(/^1\. .*\.db\.age\n {3}a backup; .* last written \d{5,}h/m);
   expect(readdirSync(join(folder, "new"))).toEqual(["default"]);
   server = await ServerProcess.start({ dataDir: join(folder, "new", "default") });
   expect(await withClient(server.endpoint, (client) => get(client, "object"))).toBe("version 2");

@@ -1,4 +1,4 @@
-/** How scripts find a member and signal it, and what the first process of a container (pid 1) makes of that. */
+/** How a member appears in the process list and reacts to signals, also as PID 1 of a container. */
 import { spawn, spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -14,7 +14,7 @@ beforeEach(() => {
 
 afterEach(() => removeFolder(folder));
 
-test("a member without a terminal lives on after a hangup, as nohup wants it, and opens no port for debuggers", async () => {
+test("a member without a terminal survives SIGHUP, as nohup expects, and SIGUSR1 opens no debugger port", async () => {
   const server = await ServerProcess.start({ dataDir: `${folder}/data` });
   server.signal("SIGHUP");
   await server.waitForLine('"msg":"received signal; ignoring it","signal":"hangup"');
@@ -25,7 +25,7 @@ test("a member without a terminal lives on after a hangup, as nohup wants it, an
   expect(server.lines.join("\n")).not.toContain("Debugger listening");
 });
 
-test("signals that Go etcd outlives change nothing, and one that comes twice does not cut a stop short", async () => {
+test("signals that upstream etcd ignores are ignored, and a second signal does not cut a graceful shutdown short", async () => {
   const server = await ServerProcess.start({ dataDir: `${folder}/data` });
   for (const signal of ["SIGUSR2", "SIGALRM", "SIGVTALRM", "SIGXCPU", "SIGIO", "SIGPWR"] as const)
     server.signal(signal);
@@ -39,15 +39,15 @@ test("signals that Go etcd outlives change nothing, and one that comes twice doe
 
 test.skipIf(process.platform !== "linux")("the system lists a member as etcd, with its arguments", async () => {
   const server = await ServerProcess.start({ dataDir: `${folder}/my däta` });
-  const of = (name: string): string => readFileSync(`/proc/${server.pid}/${name}`, "utf8");
-  expect(of("comm")).toBe("etcd\n");
-  const words = of("cmdline").split("\0");
+  const procFile = (name: string): string => readFileSync(`/proc/${server.pid}/${name}`, "utf8");
+  expect(procFile("comm")).toBe("etcd\n");
+  const words = procFile("cmdline").split("\0");
   expect(words[0]).toBe(program("etcd"));
   expect(words).toContain(`--data-dir=${folder}/my däta`);
   await server.stop();
 });
 
-test("a tool that waits opens no port for debuggers", async () => {
+test("SIGUSR1 opens no debugger port in a running tool", async () => {
   const [port] = await freePorts(1);
   const watch = spawn(program("etcdctl"), [`--endpoints=127.0.0.1:${port}`, "watch", "a"], {
     stdio: ["ignore", "pipe", "pipe"],
@@ -55,8 +55,8 @@ test("a tool that waits opens no port for debuggers", async () => {
   let text = "";
   watch.stderr.on("data", (chunk: Buffer) => void (text += chunk.toString()));
   const ended = new Promise((resolve) => watch.once("exit", (_code, signal) => resolve(signal)));
-  // SigCgt has a bit for each signal that is listened for.
-  await eventually("SIGUSR2 is heard", () => {
+  // SigCgt has a bit for each signal that has a handler.
+  await eventually("SIGUSR2 has a handler", () => {
     const mask = /SigCgt:\s*([0-9a-f]+)/.exec(readFileSync(`/proc/${watch.pid}/status`, "utf8"))?.[1];
     return (BigInt(`0x${mask}`) & (1n << 11n)) !== 0n;
   });
@@ -67,16 +67,16 @@ test("a tool that waits opens no port for debuggers", async () => {
   expect(text).not.toContain("Debugger");
 });
 
-const asFirst = ["--user", "--map-root-user", "--pid", "--fork", "--mount-proc", "--kill-child"];
-const canUnshare = spawnSync("unshare", [...asFirst, "true"]).status === 0;
+const asPid1 = ["--user", "--map-root-user", "--pid", "--fork", "--mount-proc", "--kill-child"];
+const canUnshare = spawnSync("unshare", [...asPid1, "true"]).status === 0;
 
-/** The status of a command that runs as pid 1 and gets a signal once it has said so much. */
+/** Runs a command as PID 1, sends `signal` once it has printed `awaited`, and returns its exit status. */
 async function statusAfter(
   signal: NodeJS.Signals,
   awaited: string,
   command: readonly string[],
 ): Promise<number | null> {
-  const outer = spawn("unshare", [...asFirst, ...command], { stdio: ["ignore", "pipe", "pipe"] });
+  const outer = spawn("unshare", [...asPid1, ...command], { stdio: ["ignore", "pipe", "pipe"] });
   const ended = new Promise<number | null>((resolve) => outer.once("exit", resolve));
   await new Promise<void>((resolve, reject) => {
     let text = "";
@@ -86,7 +86,7 @@ async function statusAfter(
     };
     outer.stdout.on("data", read);
     outer.stderr.on("data", read);
-    outer.once("exit", () => reject(new Error(`it ended: ${text}`)));
+    outer.once("exit", () => reject(new Error(`the command exited: ${text}`)));
   });
   const [inner] = readFileSync(`/proc/${outer.pid}/task/${outer.pid}/children`, "utf8").split(" ");
   process.kill(Number(inner), signal);
@@ -94,7 +94,7 @@ async function statusAfter(
 }
 
 test.skipIf(!canUnshare)(
-  "as the first process of a container a member stops in order, and a tool at once",
+  "as PID 1 of a container a member shuts down gracefully, and a tool exits immediately",
   async () => {
     const server = await ServerProcess.start({ dataDir: `${folder}/data` });
     await withClient(server.endpoint, (client) => put(client, "a", "1"));

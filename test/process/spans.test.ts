@@ -4,7 +4,7 @@ import { methods } from "../../src/client/methods.ts";
 import { TypedStream } from "../support/service-member.ts";
 import { callerSpan, isCall, shown, spansOf, traceId, useStreams } from "./traced-calls.ts";
 
-test("watches and renewals have spans inside that of their stream, for as long as they last", async () => {
+test("each watch and lease renewal has a child span of its stream's span, which covers its lifetime", async () => {
   const spans = await spansOf(useStreams);
   const inner = shown(spans).filter((span) => !isCall(span));
   const watch = { progress_notify: "0", prev_kv: "0", fragment: "0", start_rev: "0", range_end: "" };
@@ -18,17 +18,17 @@ test("watches and renewals have spans inside that of their stream, for as long a
   ]);
   const timesOf = (name: string, key?: string): readonly bigint[] =>
     spans.find((span) => span.name === name && (key === undefined || span.attributes["key"] === key))!.times;
-  const [cancelled, kept, stream] = [
+  const [cancelled, uncancelled, stream] = [
     timesOf("watch", "\0"),
     timesOf("watch", "k"),
     timesOf("etcdserverpb.Watch/Watch"),
   ];
   const renewals = timesOf("etcdserverpb.Lease/LeaseKeepAlive");
-  const order = [stream[0], kept[0], cancelled[0], cancelled[1], renewals[1], kept[1], stream[1]];
+  const order = [stream[0], uncancelled[0], cancelled[0], cancelled[1], renewals[1], uncancelled[1], stream[1]];
   expect(order.map((time, index) => index === 0 || time >= order[index - 1])).not.toContain(false);
 });
 
-test("streams whose callers do not keep their trace have no spans", async () => {
+test("streams with an unsampled trace context have no spans", async () => {
   const metadata = { traceparent: `00-${traceId}-${callerSpan}-00` };
   const spans = await spansOf(async (client) => {
     const renewals = new TypedStream(client, methods.leaseKeepAlive, { metadata });

@@ -1,4 +1,7 @@
-/** What the programs do when nobody takes their output: they end as Go's do, without a word, and what was stored is stored. */
+/**
+ * When stdout is a closed pipe or a full disk, the programs behave as upstream's: they print no error, and completed
+ * writes are kept.
+ */
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
@@ -16,17 +19,20 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-/** @param command - one line of bash; programs are called by name, `$out` is a file that nothing can be written to. */
+/**
+ * @param command - a bash command line. Programs are called by name, and `full COMMAND` runs one with a stdout that
+ * cannot be written.
+ */
 function shell(command: string) {
   const names = (["etcd", "etcdctl", "etcdutl", "quorate"] as const).map(
     (name) => `${name}() { '${program(name)}' "$@"; }`,
   );
-  // A limit on the size of files stands for a full disk: it needs neither root nor a file system of our own.
+  // A file size limit simulates a full disk without root or a separate file system.
   const script = `${names.join("\n")}\nout=unwritable; full() { (ulimit -f 0; "$@" >$out); }\n${command}`;
   return runToEnd("bash", ["--norc", "-c", script], { cwd: folder, env: { ETCDCTL_ENDPOINTS: server.endpoint } });
 }
 
-/** The program that writes ended by SIGPIPE, which a shell shows as 141. */
+/** The writer was terminated by SIGPIPE, which a shell reports as 141. */
 const closedPipe = { code: 141, stdout: "", stderr: "" };
 
 test.each([
@@ -44,13 +50,13 @@ test.each([
   expect(shell(`${command} | true; exit \${PIPESTATUS[0]}`)).toMatchObject(closedPipe);
 });
 
-test("a watch ends when its reader has what it wanted", () => {
+test("a watch exits when its reader closes the pipe", () => {
   const command = `for value in $(seq 100); do etcdctl put w $value; done >$out & writer=$!
     etcdctl watch w | head -n 1; ended=\${PIPESTATUS[0]}; kill $writer; exit $ended`;
   expect(shell(command)).toMatchObject({ code: 141, stdout: "PUT\n", stderr: "" });
 });
 
-test("a full disk behind the output changes no outcome", () => {
+test("stdout on a full disk does not change the exit code", () => {
   expect(shell("full etcdctl put k stored")).toMatchObject({ code: 0, stderr: "" });
   expect(shell("etcdctl get k --print-value-only")).toMatchObject({ stdout: "stored\n" });
   expect(shell("full etcdctl get k")).toMatchObject({ code: 0, stderr: "" });

@@ -13,10 +13,10 @@ export const traceId = "0af7651916cd43dd8448eb211c80319c";
 export const callerSpan = "b7ad6b7169203331";
 const options = { metadata: { traceparent: `00-${traceId}-${callerSpan}-01` } };
 
-/** What is compared: ids and times differ from run to run. */
-type Shown = Omit<ReceivedSpan, "id" | "times">;
+/** The compared part of a span; IDs and times differ between runs. */
+type ComparableSpan = Omit<ReceivedSpan, "id" | "times">;
 
-/** What a server sends of the calls that `drive` makes. */
+/** The spans that a server exports for the calls that `drive` makes. */
 export async function spansOf(
   drive: (client: GrpcClient) => Promise<void>,
   command?: string,
@@ -35,22 +35,28 @@ export async function spansOf(
     await drive(client);
   } finally {
     client.close();
-    // The last spans leave when a server stops.
+    // The server flushes its last spans at shutdown.
     await server.stop();
     await collector.close();
   }
   return collector.spans;
 }
 
-/** By name and key, the parent by its name. */
-export function shown(spans: readonly ReceivedSpan[]): Shown[] {
+/** Sorts spans by name and key, drops the fields that vary, and replaces the parent ID by the parent's name. */
+export function shown(spans: readonly ReceivedSpan[]): ComparableSpan[] {
   const nameOf = (id: string): string => spans.find((span) => span.id === id)?.name ?? id;
-  const order = ({ name, attributes }: Shown): string => `${name} ${attributes["key"] ?? attributes["id"] ?? ""}`;
+  const order = ({ name, attributes }: ComparableSpan): string =>
+    `${name} ${attributes["key"] ?? attributes["id"] ?? ""}`;
   return spans
     .map(({ times: _times, id: _id, parent, attributes, ...span }) => {
-      // Go's 3.6 leaves the client's address out where a call failed at once.
-      const { "net.sock.peer.addr": _host, "net.sock.peer.port": _peer, "server.port": _server, ...same } = attributes;
-      return { ...span, attributes: same, parent: nameOf(parent) };
+      // Upstream 3.6 omits the client's address if a call fails immediately.
+      const {
+        "net.sock.peer.addr": _host,
+        "net.sock.peer.port": _peer,
+        "server.port": _server,
+        ...stable
+      } = attributes;
+      return { ...span, attributes: stable, parent: nameOf(parent) };
     })
     .sort((one, other) => (order(one) < order(other) ? -1 : 1));
 }
@@ -70,21 +76,24 @@ export async function callEach(client: GrpcClient): Promise<void> {
   await expect(client.unary("/etcdserverpb.KV/Nothing", key, options)).rejects.toThrow("unknown method");
 }
 
-/** Three watches, of which one is cancelled; others that are refused; two renewals, one of them of no lease. */
+/**
+ * Creates three watches and cancels one, sends three invalid create requests, and renews an existing and a missing
+ * lease.
+ */
 export async function useStreams(client: GrpcClient): Promise<void> {
   await call(client, methods.leaseGrant, { ID: 7n, TTL: 60n });
   const watch = new TypedStream(client, methods.watch, options);
-  const ask = async (message: object): Promise<void> => {
+  const exchange = async (message: object): Promise<void> => {
     watch.send(message);
     await watch.next();
   };
-  await ask({ createRequest: { key, startRevision: 1n, progressNotify: true, prevKv: true, fragment: true } });
-  await ask({ createRequest: { rangeEnd: Buffer.alloc(1) } });
-  await ask({ createRequest: { key: Buffer.from("a"), rangeEnd: key } });
-  await ask({ createRequest: { key, watchId: 1n } });
-  await ask({ createRequest: { key, startRevision: -1n } });
-  await ask({ createRequest: { key, rangeEnd: Buffer.from("a") } });
-  await ask({ cancelRequest: { watchId: 1n } });
+  await exchange({ createRequest: { key, startRevision: 1n, progressNotify: true, prevKv: true, fragment: true } });
+  await exchange({ createRequest: { rangeEnd: Buffer.alloc(1) } });
+  await exchange({ createRequest: { key: Buffer.from("a"), rangeEnd: key } });
+  await exchange({ createRequest: { key, watchId: 1n } });
+  await exchange({ createRequest: { key, startRevision: -1n } });
+  await exchange({ createRequest: { key, rangeEnd: Buffer.from("a") } });
+  await exchange({ cancelRequest: { watchId: 1n } });
   const renewals = new TypedStream(client, methods.leaseKeepAlive, options);
   for (const ID of [7n, 8n]) {
     renewals.send({ ID });
@@ -93,7 +102,7 @@ export async function useStreams(client: GrpcClient): Promise<void> {
   renewals.stream.halfClose();
   await expect(renewals.next()).rejects.toThrow("the stream is over");
   watch.stream.cancel();
-  // Cancelling has no answer; that of another call says that it has arrived.
+  // Cancellation has no response; the response to a later call shows that it has arrived.
   await call(client, methods.status, {});
 }
 

@@ -1,4 +1,4 @@
-/** `--enable-distributed-tracing` with a collector of the test's own. */
+/** `--enable-distributed-tracing` with an in-process collector. */
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
@@ -38,7 +38,7 @@ async function start(port: number, ...more: string[]): Promise<ServerProcess> {
   return server;
 }
 
-/** One call with this header. */
+/** Makes one call with the given `traceparent` header. */
 async function callWith(member: ServerProcess, path: string, request: Uint8Array, traceparent: string): Promise<void> {
   const connection = await platform.network.connect({ host: "127.0.0.1", port: member.port });
   const client = new GrpcClient(connection, { clock: platform.clock, authority: "member" });
@@ -46,7 +46,7 @@ async function callWith(member: ServerProcess, path: string, request: Uint8Array
   client.close();
 }
 
-test("a caller's sampled trace goes on in the member; one that is not sampled does not", async () => {
+test("the member continues a caller's sampled trace, and ignores an unsampled one", async () => {
   const member = await start(await collector.start());
   const range = rpc.RangeRequest.encode(rpc.RangeRequest.create({ key: Buffer.from("k") })).finish();
   const written = rpc.PutRequest.encode(rpc.PutRequest.create({ key: Buffer.from("k") })).finish();
@@ -91,8 +91,8 @@ test("all calls are sampled at a rate of a million per million, and none at the 
     for (let index = 0; index < 600; index++) await put(client, `k${index}`, "v");
     await expect(client.call(methods.put, {}, { timeoutMs: patienceMs })).rejects.toThrow("key is not provided");
   });
-  // A full batch is sent at once; the rest when the member stops.
-  await eventually("the first batch comes", async () => expect(collector.spans.length).toBeGreaterThanOrEqual(512));
+  // A full batch is exported immediately; the rest at shutdown.
+  await eventually("the first batch arrives", async () => expect(collector.spans.length).toBeGreaterThanOrEqual(512));
   await all.stop();
   const puts = collector.spans.filter(({ name }) => name === "etcdserverpb.KV/Put");
   expect(puts).toHaveLength(601);
@@ -110,7 +110,7 @@ test("all calls are sampled at a rate of a million per million, and none at the 
   expect(collector.spans).toEqual([]);
 });
 
-test("without a collector the member serves and stops as ever", async () => {
+test("with an unreachable collector the member serves and shuts down normally", async () => {
   const member = await start(1, "--distributed-tracing-sampling-rate=1000000");
   await withClient(member.endpoint, async (client) => {
     for (let index = 0; index < 600; index++) await put(client, "k", String(index));

@@ -32,26 +32,26 @@ export async function expectPreviousVersionIsZero(
   ];
   for (const { options, expected } of stages) {
     const server = killedAfterTest(await ServerProcess.start({ dataDir, ...options }));
-    await eventually("the cluster has its version", async () =>
+    await eventually("the cluster version is set", async () =>
       expect(await clusterVersions(server.endpoint)).toEqual(expected),
     );
     await server.stop();
   }
 }
 
-/** What the log line at the start says, and which gates the metric says are on. */
-async function shownBy(running: ServerProcess): Promise<{ logged: unknown; on: string[] }> {
+/** The gates in the startup log line, and the gates that the metric reports as enabled. */
+async function reportedGates(running: ServerProcess): Promise<{ logged: unknown; on: string[] }> {
   const line = running.lines.find((text) => text.includes('"msg":"starting an etcd server"')) ?? "{}";
   const lines = await metricLines(running.endpoint, "etcd_server_feature_enabled");
   const on = lines.filter((text) => text.endsWith(" 1")).map((text) => /name="(\w+)"/.exec(text)?.[1] ?? "");
   return { logged: (JSON.parse(line) as Record<string, unknown>)["feature-gates"], on };
 }
 
-const asked = "TxnModeWriteWithSharedBuffer=false,PriorityRequest=1,FastLeaseKeepAlive=f";
+const gates = "TxnModeWriteWithSharedBuffer=false,PriorityRequest=1,FastLeaseKeepAlive=f";
 const spellings = {
-  flag: { args: [`--feature-gates=${asked}`] },
-  "several flags": { args: asked.split(",").flatMap((gate) => ["--feature-gates", gate]) },
-  variable: { env: { ETCD_FEATURE_GATES: asked } },
+  flag: { args: [`--feature-gates=${gates}`] },
+  "several flags": { args: gates.split(",").flatMap((gate) => ["--feature-gates", gate]) },
+  variable: { env: { ETCD_FEATURE_GATES: gates } },
 };
 
 /** Flags, the environment and a configuration file set feature gates, which the server log and the metric show. */
@@ -63,7 +63,7 @@ export async function expectGatesAreSet(command: string): Promise<void> {
   };
   for (const [name, spelling] of Object.entries(spellings)) {
     const server = killedAfterTest(await ServerProcess.start({ command, dataDir: join(folder, name), ...spelling }));
-    expect({ name, ...(await shownBy(server)) }).toEqual({ name, ...expected });
+    expect({ name, ...(await reportedGates(server)) }).toEqual({ name, ...expected });
     await server.kill();
   }
   const [port, peerPort] = await freePorts(2);
@@ -76,7 +76,7 @@ export async function expectGatesAreSet(command: string): Promise<void> {
     "listen-peer-urls": peerUrl,
     "initial-advertise-peer-urls": peerUrl,
     "initial-cluster": `default=${peerUrl}`,
-    "feature-gates": asked,
+    "feature-gates": gates,
   };
   writeFileSync(
     file,
@@ -88,7 +88,7 @@ export async function expectGatesAreSet(command: string): Promise<void> {
     ServerProcess.spawn({ command, flags: [`--config-file=${file}`], env: {}, port, peerUrl }),
   );
   await server.becomesReady();
-  expect(await shownBy(server)).toEqual(expected);
+  expect(await reportedGates(server)).toEqual(expected);
 }
 
 /** `etcd grpc-proxy` rejects `RangeStream`, so that clients paginate. */
@@ -98,18 +98,18 @@ export async function expectProxyRejectsRangeStream(etcd: string, etcdctl: strin
   const flags = ["grpc-proxy", "start", `--endpoints=${member.endpoint}`, `--listen-addr=127.0.0.1:${port}`];
   const proxy = killedAfterTest(ServerProcess.spawn({ command: etcd, flags, env: {}, port, peerUrl: "" }));
   expect(await proxy.waitForLine("started gRPC proxy")).toBe(true);
-  const refusal = "RangeStream is not supported by the gRPC proxy";
+  const rejection = "RangeStream is not supported by the gRPC proxy";
   await withClient(proxy.endpoint, async (client) => {
-    const asked = { key: Buffer.from("k") };
-    expect((await client.call(methods.range, asked, { timeoutMs: patienceMs })).kvs).toEqual([]);
+    const request = { key: Buffer.from("k") };
+    expect((await client.call(methods.range, request, { timeoutMs: patienceMs })).kvs).toEqual([]);
     const stream = await client.open(methods.rangeStream);
-    await stream.send(asked);
+    await stream.send(request);
     stream.halfClose();
     await expect(stream[Symbol.asyncIterator]().next()).rejects.toMatchObject({
       code: 12,
-      message: `rpc error: code = Unimplemented desc = ${refusal}`,
+      message: `rpc error: code = Unimplemented desc = ${rejection}`,
     });
   });
   const { code, stderr } = runToEnd(etcdctl, [`--endpoints=${proxy.endpoint}`, "get", "k", "--stream"]);
-  expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining(refusal) as string });
+  expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining(rejection) as string });
 }

@@ -1,4 +1,7 @@
-/** Members that take a client's certificate as its user. The interoperability suite repeats the steps with upstream's programs. */
+/**
+ * Members that authenticate a client by its certificate's common name. The interoperability suite repeats the steps
+ * with upstream's programs.
+ */
 import { afterAll, afterEach, beforeAll, expect } from "vitest";
 import { CertificateAuthority, type Pair } from "../support/certificates.ts";
 import { program, removeFolder, runToEnd, temporaryFolder } from "../support/process.ts";
@@ -10,7 +13,7 @@ let server: Pair;
 let root: Pair;
 export let kubernetes: Pair;
 let unknown: Pair;
-let nameless: Pair;
+let withoutCommonName: Pair;
 const running: TlsMember[] = [];
 
 /** Creates the certificates for the calling suite, and stops the members after each test. */
@@ -20,7 +23,7 @@ export function useCertificates(): void {
     authority = new CertificateAuthority(folder);
     server = authority.sign("server", { usage: ["serverAuth", "clientAuth"], names: ["IP:127.0.0.1"] });
     [root, kubernetes, unknown] = ["root", "k8sclient", "unknown"].map((name) => authority.sign(name));
-    nameless = authority.sign("nameless", { subject: "organization" });
+    withoutCommonName = authority.sign("nameless", { subject: "organization" });
   });
 
   afterEach(async () => {
@@ -30,7 +33,7 @@ export function useCertificates(): void {
   afterAll(() => removeFolder(folder));
 }
 
-/** A member with a user `k8sclient` that may write below /registry/, and authentication on. */
+/** Starts a member with authentication enabled and a user `k8sclient` that may read and write under /registry/. */
 export async function start(command: string, flags: readonly string[] = ["--client-cert-auth"]): Promise<TlsMember> {
   const files = [`--cert-file=${server.cert}`, `--key-file=${server.key}`, `--trusted-ca-file=${authority.cert}`];
   const member = await TlsMember.start({ folder, command, flags: [...files, ...flags] });
@@ -54,7 +57,7 @@ export function as(pair: Pair, member: TlsMember, ...args: readonly string[]): R
   return etcdctl([`--endpoints=${member.endpoint}`, ...clientFlags(authority, pair), ...args]);
 }
 
-/** What the steps print, but for log lines. */
+/** Runs the steps and returns their output, without log lines. */
 export function steps(member: TlsMember, tool: string): string[] {
   const run = (pair: Pair, ...args: readonly string[]): string => {
     const all = ["--command-timeout=3s", `--endpoints=${member.endpoint}`, ...clientFlags(authority, pair), ...args];
@@ -72,8 +75,8 @@ export function steps(member: TlsMember, tool: string): string[] {
     run(root, "put", "/other", "2"),
     run(root, "user", "list"),
     run(unknown, "get", "/registry/a"),
-    run(nameless, "get", "/registry/a"),
-    run(nameless, "--user=root:secret", "get", "/registry/a"),
+    run(withoutCommonName, "get", "/registry/a"),
+    run(withoutCommonName, "--user=root:secret", "get", "/registry/a"),
     run(kubernetes, "--user=root:secret", "get", "/other"),
     run(kubernetes, "--user=root:wrong", "get", "/other"),
   ];
@@ -92,9 +95,10 @@ export async function expectGatewayIgnoresCertificates(command: string): Promise
     }
     expect((await fetchPage({ ...range, path: "/version", body: undefined, pair })).status).toBe(200);
   }
-  // Without the first header Go's gateway is taken for the user that its own certificate names; ours is nobody.
+  // Without this Accept header, upstream's gateway is authenticated as the user in its own certificate; quorate's never
+  // is.
   for (const headers of [{ accept: "*/*" }, ...(command === program("etcd") ? [{}] : [])]) {
-    const { status, text } = await fetchPage({ ...range, headers, pair: nameless });
+    const { status, text } = await fetchPage({ ...range, headers, pair: withoutCommonName });
     expect(status).toBe(400);
     expect(JSON.parse(text)).toMatchObject({ message: "etcdserver: user name is empty" });
   }

@@ -1,4 +1,4 @@
-/** A client's certificate as its user, by real processes. */
+/** Authentication by client certificate, on real processes. */
 import { describe, expect, test } from "vitest";
 import { certificatesMissing } from "../support/certificates.ts";
 import { patienceMs, program } from "../support/process.ts";
@@ -16,7 +16,7 @@ const title = `certificates as users${certificatesMissing === undefined ? "" : `
 describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienceMs }, () => {
   useCertificates();
 
-  test("the common name is the user, and a user and password go before it", async () => {
+  test("the common name is the user, and a user name and password take precedence", async () => {
     const member = await start(program("etcd"));
     expect(steps(member, program("etcdctl"))).toEqual([
       "put /registry/a 1: 0 OK\n",
@@ -35,12 +35,12 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     ]);
   });
 
-  test("without --client-cert-auth a certificate is no user, though it is asked for", async () => {
+  test("without --client-cert-auth a certificate is requested but does not identify a user", async () => {
     const member = await start(program("etcd"), []);
     expect(as(kubernetes, member, "put", "/registry/a", "1").stderr).toMatch(/etcdserver: user name is empty/);
     expect(as(kubernetes, member, "--user=root:secret", "put", "/registry/a", "1").code).toBe(0);
   });
 
-  test("the JSON gateway knows no users by their certificates, and never takes its own", () =>
+  test("the JSON gateway authenticates neither by the client's certificate nor by its own", () =>
     expectGatewayIgnoresCertificates(program("etcd")));
 });

@@ -1,4 +1,4 @@
-/** Three members under TLS on all sides, by real processes. */
+/** Three real members with TLS for clients and peers. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { CertificateAuthority, certificatesMissing, type Pair } from "../support/certificates.ts";
 import { freePorts, patienceMs, removeFolder, temporaryFolder } from "../support/process.ts";
@@ -26,7 +26,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
 
   afterAll(() => removeFolder(folder));
 
-  test("elects a leader, carries writes to all, loses a member and gets it back; strangers get nowhere", async () => {
+  test("elects a leader, replicates writes, survives a member restart, and rejects unauthorized peers", async () => {
     const ports = await freePorts(6);
     const pairOf = (index: number): [number, number] => [ports[2 * index], ports[2 * index + 1]];
     const initialCluster = [0, 1, 2].map((index) => `m${index}=https://127.0.0.1:${pairOf(index)[1]}`).join(",");
@@ -42,7 +42,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
       expect(etcdctl([`--endpoints=${endpoint}`, ...identity, "get", "a"]).stdout).toBe("a\nb\n");
     }
     await running[2].stop();
-    // The leader may be the one that went.
+    // The stopped member may have been the leader.
     const deadline = performance.now() + patienceMs;
     while (etcdctl([all, ...identity, "put", "c", "d"]).code !== 0) expect(performance.now()).toBeLessThan(deadline);
     running[2] = await launch(2);
@@ -51,16 +51,16 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     const cluster = etcdctl([`--endpoints=${running[0].endpoint}`, ...identity, "endpoint", "health", "--cluster"]);
     expect(cluster.code, cluster.stderr).toBe(0);
 
-    const page = { port: running[0].peerPort, path: "/version", authority };
-    await expect(fetchPage(page)).rejects.toThrow();
-    await expect(fetchPage({ ...page, pair: client })).rejects.toThrow(); // not an allowed name
-    expect((await fetchPage({ ...page, pair: server })).status).toBe(200);
+    const request = { port: running[0].peerPort, path: "/version", authority };
+    await expect(fetchPage(request)).rejects.toThrow();
+    await expect(fetchPage({ ...request, pair: client })).rejects.toThrow(); // not an allowed name
+    expect((await fetchPage({ ...request, pair: server })).status).toBe(200);
     expect(await running[0].says("rejected connection on peer endpoint")).toBe(true);
   });
 
-  test("a member whose authority the others do not know is not let in, and does not let them in", async () => {
-    const stranger = new CertificateAuthority(folder, "stranger");
-    const strange = stranger.sign("server", { usage: ["serverAuth", "clientAuth"], names: ["IP:127.0.0.1"] });
+  test("members with certificates from different CAs reject each other", async () => {
+    const otherAuthority = new CertificateAuthority(folder, "stranger");
+    const otherPair = otherAuthority.sign("server", { usage: ["serverAuth", "clientAuth"], names: ["IP:127.0.0.1"] });
     const ports = await freePorts(4);
     const initialCluster = `m0=https://127.0.0.1:${ports[1]},m1=https://127.0.0.1:${ports[3]}`;
     const common = { folder, peerScheme: "https", initialCluster } as const;
@@ -75,7 +75,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
         ...common,
         name: "m1",
         ports: [ports[2], ports[3]],
-        flags: memberFiles(strange, stranger),
+        flags: memberFiles(otherPair, otherAuthority),
       }),
     ];
     running.push(one, other);

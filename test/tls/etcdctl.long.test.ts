@@ -1,4 +1,4 @@
-/** `etcdctl` (ours) under TLS: what its flags and variables do, and what it says when it is not let in. */
+/** quorate's `etcdctl` with TLS: its flags and environment variables, and its errors when a connection is rejected. */
 import { spawn } from "node:child_process";
 import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -13,16 +13,16 @@ const title = `etcdctl over TLS${certificatesMissing === undefined ? "" : ` (ski
 describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienceMs }, () => {
   let folder: string;
   let authority: CertificateAuthority;
-  let stranger: CertificateAuthority;
+  let otherAuthority: CertificateAuthority;
   let client: Pair;
   let member: TlsMember;
-  /** The same member without TLS. */
+  /** The same member's plaintext URL. */
   let plain: string;
 
   beforeAll(async () => {
     folder = temporaryFolder();
     authority = new CertificateAuthority(folder);
-    stranger = new CertificateAuthority(folder, "stranger");
+    otherAuthority = new CertificateAuthority(folder, "stranger");
     client = authority.sign("k8sclient");
     const server = authority.sign("server", { usage: ["serverAuth"], names: ["DNS:localhost", "IP:127.0.0.1"] });
     const ports = (await freePorts(3)) as [number, number, number];
@@ -44,7 +44,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     ["an address without a scheme", (): string[] => [`--endpoints=${address()}`]],
     ["a host name", (): string[] => [`--endpoints=https://localhost:${member.port}`]],
     ["https and http together", (): string[] => [`--endpoints=https://${address()},${plain}`]],
-    ["http, for which the certificates do not count", (): string[] => [`--endpoints=${plain}`]],
+    ["http, for which the certificates are ignored", (): string[] => [`--endpoints=${plain}`]],
   ])("an endpoint may be %s", (_what, endpoints) => {
     const args = [...endpoints(), ...clientFlags(authority, client)];
     expect(etcdctl([...args, "put", "a", "b"])).toEqual({ code: 0, stdout: "OK\n", stderr: "" });
@@ -52,7 +52,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     expect(health.code, health.stderr).toBe(0);
   });
 
-  test("https and http endpoints are each reached as they say", () => {
+  test("https and http endpoints are each dialed by their own scheme", () => {
     const args = [`--endpoints=${plain},https://${address()}`, ...clientFlags(authority, client), "-w", "json"];
     const { stdout } = etcdctl([...args, "endpoint", "status"]);
     expect((JSON.parse(stdout) as unknown[]).length).toBe(2);
@@ -66,16 +66,16 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
       ETCDCTL_KEY: client.key,
     };
     expect(runToEnd(program("etcdctl"), ["put", "a", "b"], { env }).stdout).toBe("OK\n");
-    const insecure = { ...env, ETCDCTL_CACERT: stranger.cert, ETCDCTL_INSECURE_SKIP_TLS_VERIFY: "true" };
+    const insecure = { ...env, ETCDCTL_CACERT: otherAuthority.cert, ETCDCTL_INSECURE_SKIP_TLS_VERIFY: "true" };
     expect(runToEnd(program("etcdctl"), ["put", "a", "b"], { env: insecure }).stdout).toBe("OK\n");
   });
 
-  test("--insecure-skip-tls-verify takes whoever answers", () => {
-    const args = [`--endpoints=https://${address()}`, ...clientFlags(stranger, client)];
+  test("--insecure-skip-tls-verify accepts any server certificate", () => {
+    const args = [`--endpoints=https://${address()}`, ...clientFlags(otherAuthority, client)];
     expect(etcdctl([...args, "--insecure-skip-tls-verify", "put", "a", "b"]).stdout).toBe("OK\n");
   });
 
-  test("a snapshot, a watch and a lease go over TLS too", async () => {
+  test("snapshots, watches and leases work over TLS", async () => {
     const args = [`--endpoints=https://${address()}`, ...clientFlags(authority, client)];
     const path = join(folder, "snapshot.db");
     expect(etcdctl([...args, "snapshot", "save", path]).code).toBe(0);
@@ -97,12 +97,12 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     ],
     [
       "with another authority's certificate",
-      () => clientFlags(authority, stranger.sign("k8sclient")),
+      () => clientFlags(authority, otherAuthority.sign("k8sclient")),
       "error reading server preface: tls: unknown certificate authority: the server closed the connection",
     ],
     [
       "trusting another authority",
-      () => clientFlags(stranger, client),
+      () => clientFlags(otherAuthority, client),
       `${handshake}certificate signed by unknown authority`,
     ],
     [
@@ -115,7 +115,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
       () => ["--insecure-transport=false"],
       `${handshake}certificate signed by unknown authority`,
     ],
-  ])("%s the deadline passes, and the log says why", (_who, identity, reason) => {
+  ])("%s the deadline expires, and the log gives the reason", (_title, identity, reason) => {
     const args = [`--endpoints=https://${address()}`, ...identity(), "--command-timeout=1500ms", "put", "never", "b"];
     const { code, stderr, stdout } = runToEnd(program("etcdctl"), args);
     expect(stdout).toBe("");
@@ -124,26 +124,26 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     expect(code).toBe(1);
   });
 
-  test("a server whose certificate is for somebody else is not talked to", async () => {
+  test("a server whose certificate is for another host is rejected", async () => {
     const other = authority.sign("other", { usage: ["serverAuth"], names: ["DNS:other.example", "IP:192.0.2.7"] });
     const flags = [`--cert-file=${other.cert}`, `--key-file=${other.key}`];
-    const elsewhere = await TlsMember.start({ folder, flags });
+    const mismatched = await TlsMember.start({ folder, flags });
     try {
       for (const [host, reason] of [
         ["127.0.0.1", "certificate is valid for 192.0.2.7, not 127.0.0.1"],
         ["localhost", "certificate is valid for other.example, not localhost"],
       ]) {
-        const args = [`--endpoints=https://${host}:${elsewhere.port}`, ...clientFlags(authority, undefined)];
+        const args = [`--endpoints=https://${host}:${mismatched.port}`, ...clientFlags(authority, undefined)];
         const { code, stderr } = etcdctl([...args, "--command-timeout=1500ms", "put", "a", "b"]);
         expect(stderr).toContain(handshake + reason);
         expect(code).toBe(1);
       }
     } finally {
-      await elsewhere.stop();
+      await mismatched.stop();
     }
   });
 
-  test("an endpoint without a scheme is not given a password in plain text behind an https one", async () => {
+  test("an endpoint without a scheme that follows an https endpoint gets no password in plain text", async () => {
     const refusing = await refusingPort();
     const endpoints = `--endpoints=https://127.0.0.1:${refusing.port},${plain.slice("http://".length)}`;
     const { code, stderr } = etcdctl([endpoints, "--command-timeout=1500ms", "--user=root:secret", "put", "a", "b"]);
@@ -167,14 +167,14 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
       ({ key }) => `KeyFile and CertFile must both be present[key: ${key}, cert: ]`,
     ],
     [
-      "a file that is not there",
+      "a missing certificate file",
       ({ key }) => ["--cert=/nowhere", `--key=${key}`],
       () => "open /nowhere: no such file or directory",
     ],
-    ["an authority that is not there", () => ["--cacert=/nowhere"], () => "open /nowhere: no such file or directory"],
-    ["an authority of nonsense", ({ broken }) => [`--cacert=${broken}`], () => "x509: malformed certificate"],
+    ["a missing CA file", () => ["--cacert=/nowhere"], () => "open /nowhere: no such file or directory"],
+    ["a malformed CA certificate", ({ broken }) => [`--cacert=${broken}`], () => "x509: malformed certificate"],
     [
-      "a certificate of nonsense",
+      "a malformed certificate",
       ({ broken, key }) => [`--cert=${broken}`, `--key=${key}`],
       () => "x509: malformed certificate",
     ],
@@ -184,7 +184,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
       () => "tls: failed to find any PEM data in certificate input",
     ],
     [
-      "certificate and key exchanged",
+      "a swapped certificate and key",
       ({ cert, key }) => [`--cert=${key}`, `--key=${cert}`],
       () =>
         "tls: failed to find certificate PEM data in certificate input, but did find a private key; PEM inputs may have been switched",
@@ -195,11 +195,11 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
       () => "tls: found a certificate rather than a key in the PEM for the private key",
     ],
     [
-      "a key of somebody else",
+      "the key of another certificate",
       ({ cert, otherKey }) => [`--cert=${cert}`, `--key=${otherKey}`],
       () => "tls: private key does not match public key",
     ],
-  ])("%s is refused with etcd's words before anything is sent", (_what, args, text) => {
+  ])("%s is rejected with etcd's message before anything is sent", (_what, args, text) => {
     const files = sampleFiles();
     const { code, stderr } = etcdctl([`--endpoints=${plain}`, ...args(files), "put", "never", "b"]);
     expect(stderr.split("\n").filter((line) => !line.startsWith("{"))).toEqual([`Error: ${text(files)}`, ""]);
@@ -210,7 +210,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     readonly cert: string;
     readonly key: string;
     readonly otherKey: string;
-    /** A certificate that cannot be read. */
+    /** A malformed certificate. */
     readonly broken: string;
     /** Not PEM. */
     readonly text: string;
@@ -223,11 +223,11 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     const [broken, text] = ["broken.crt", "text.crt"].map((name) => join(folder, name));
     writeFileSync(broken, "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n");
     writeFileSync(text, "hello\n");
-    files = { cert: client.cert, key: client.key, otherKey: stranger.sign("someone").key, broken, text };
+    files = { cert: client.cert, key: client.key, otherKey: otherAuthority.sign("someone").key, broken, text };
     return files;
   }
 
-  test("make-mirror carries keys to a cluster under TLS by its --dest- flags", async () => {
+  test("make-mirror copies keys to a TLS cluster with its --dest- flags", async () => {
     const [certFile, keyFile] = ["dest.crt", "dest.key"].map((name) => join(folder, name));
     const server = authority.sign("mirror", { usage: ["serverAuth"], names: ["IP:127.0.0.1"] });
     copyFileSync(server.cert, certFile);
@@ -245,8 +245,8 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
           sleep 0.05
         done`;
       expect(runToEnd("bash", ["-c", script]).stdout).toBe("mirrored\nyes\n");
-      const refused = etcdctl([`--endpoints=${plain}`, "make-mirror", "--dest-cert=/nowhere", "--dest-key=/x", "a:1"]);
-      expect(refused).toEqual({ code: 128, stdout: "", stderr: "Error: open /nowhere: no such file or directory\n" });
+      const rejected = etcdctl([`--endpoints=${plain}`, "make-mirror", "--dest-cert=/nowhere", "--dest-key=/x", "a:1"]);
+      expect(rejected).toEqual({ code: 128, stdout: "", stderr: "Error: open /nowhere: no such file or directory\n" });
     } finally {
       await destination.stop();
     }

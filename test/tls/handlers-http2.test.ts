@@ -1,6 +1,7 @@
 /**
- * Pages and calls on one HTTP/2 connection under TLS. What is expected was compared with Go's etcd 3.6.14 by `curl --http2`:
- * status, fields and bodies, but for what its gateway adds (docs/reference/compatibility.md).
+ * HTTP requests and gRPC calls on one HTTP/2 connection with TLS. The expected statuses, headers and bodies were
+ * compared with upstream etcd 3.6.14 using `curl --http2`, except for what its gateway adds
+ * (docs/reference/compatibility.md).
  */
 import { connect, type ClientHttp2Session, type IncomingHttpHeaders, type OutgoingHttpHeaders } from "node:http2";
 import { readFileSync } from "node:fs";
@@ -10,9 +11,9 @@ import { eventually } from "../support/eventually.ts";
 import { freePorts, patienceMs, removeFolder, temporaryFolder } from "../support/process.ts";
 import { TlsMember } from "../support/tls-member.ts";
 
-const title = `pages over HTTP/2${certificatesMissing === undefined ? "" : ` (skipped: ${certificatesMissing})`}`;
+const title = `HTTP handlers over HTTP/2${certificatesMissing === undefined ? "" : ` (skipped: ${certificatesMissing})`}`;
 
-interface Answer {
+interface HttpResponse {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: string;
@@ -32,7 +33,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
   let folder: string;
   let member: TlsMember;
   let ca: Buffer;
-  let pagesPort: number;
+  let clientPort: number;
   let metricsPort: number;
   const sessions: ClientHttp2Session[] = [];
 
@@ -42,22 +43,22 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     return session;
   }
 
-  function ask(
+  function send(
     session: ClientHttp2Session,
     path: string,
     { body, ...headers }: OutgoingHttpHeaders & { body?: string } = {},
-  ): Promise<Answer> {
+  ): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
       const method = body === undefined ? "GET" : "POST";
       const stream = session.request({ ":method": method, ":path": path, ...headers }, { endStream: false });
-      let answer: IncomingHttpHeaders = {};
+      let response: IncomingHttpHeaders = {};
       let received = "";
-      stream.on("response", (fields) => (answer = fields));
+      stream.on("response", (fields) => (response = fields));
       stream.on("data", (chunk: Buffer) => (received += chunk.toString()));
       stream.on("end", () => {
-        const { ":status": status, date, ...rest } = answer as IncomingHttpHeaders & { ":status": number };
+        const { ":status": status, date, ...rest } = response as IncomingHttpHeaders & { ":status": number };
         expect(new Date(date ?? "").getTime()).not.toBeNaN();
-        resolve({ status, headers: Object.fromEntries(Object.entries(rest)), body: received }); // without its symbols
+        resolve({ status, headers: Object.fromEntries(Object.entries(rest)), body: received }); // drops symbol keys
       });
       stream.on("error", reject);
       stream.end(body);
@@ -75,9 +76,9 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
       folder,
       flags: [...flags, `--listen-metrics-urls=https://127.0.0.1:${metricsPort}`],
     });
-    pagesPort = member.port;
-    await eventually("the cluster has its version", async () =>
-      expect((await ask(open(pagesPort), "/version")).body).toContain('"etcdcluster":"3.6.0"'),
+    clientPort = member.port;
+    await eventually("the cluster version is set", async () =>
+      expect((await send(open(clientPort), "/version")).body).toContain('"etcdcluster":"3.6.0"'),
     );
   }, 2 * patienceMs);
 
@@ -100,23 +101,23 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     ["/v3/kv/range", { body: "{" }, 400, { ...cors, ...json }, /^\{"code":3,"message":"unexpected EOF"\}$/],
     ["/etcdserverpb.KV/Range", { body: "{}", ...json }, 404, { ...cors, ...error }, /^404 page not found\n$/],
   ])("%s %j gets status %i", async (path, request, status, headers, body) => {
-    const answer = await ask(open(pagesPort), path, request);
-    const { "content-length": length, ...fields } = answer.headers;
-    expect({ ...answer, headers: fields }).toEqual({ status, headers, body: expect.stringMatching(body) as string });
-    if (request[":method" as keyof typeof request] !== "HEAD") expect(Number(length)).toBe(answer.body.length);
+    const response = await send(open(clientPort), path, request);
+    const { "content-length": length, ...fields } = response.headers;
+    expect({ ...response, headers: fields }).toEqual({ status, headers, body: expect.stringMatching(body) as string });
+    if (request[":method" as keyof typeof request] !== "HEAD") expect(Number(length)).toBe(response.body.length);
   });
 
-  test("HTTP handlers, gateway and calls share a connection, and it goes on after each", async () => {
-    const session = open(pagesPort);
+  test("HTTP handlers, the gateway and gRPC calls share a connection, which stays open after each", async () => {
+    const session = open(clientPort);
     const put = JSON.stringify({ key: "Zm9v", value: "YmFy" });
-    const answers = await Promise.all([
-      ask(session, "/v3/kv/put", { body: put }),
-      ask(session, "/metrics"),
-      ask(session, "/health"),
+    const responses = await Promise.all([
+      send(session, "/v3/kv/put", { body: put }),
+      send(session, "/metrics"),
+      send(session, "/health"),
     ]);
-    expect(answers.map(({ status }) => status)).toEqual([200, 200, 200]);
-    expect(answers[1].body).toContain("etcd_server_has_leader 1");
-    const read = await ask(session, "/v3/kv/range", { body: range });
+    expect(responses.map(({ status }) => status)).toEqual([200, 200, 200]);
+    expect(responses[1].body).toContain("etcd_server_has_leader 1");
+    const read = await send(session, "/v3/kv/range", { body: range });
     expect(JSON.parse(read.body)).toMatchObject({ kvs: [{ key: "Zm9v", value: "YmFy" }] });
     const call = session.request({
       ":method": "POST",
@@ -130,35 +131,35 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     expect(await trailers).toMatchObject({ "grpc-status": "0" });
   });
 
-  test("a watch of the gateway is told of events as they happen, and ends when the client leaves", async () => {
-    const session = open(pagesPort);
+  test("a gateway watch receives events as they happen, and is cancelled when the client closes the stream", async () => {
+    const session = open(clientPort);
     const watch = session.request({ ":method": "POST", ":path": "/v3/watch" });
     const lines: string[] = [];
-    const seen = (count: number): Promise<void> =>
+    const waitForLines = (count: number): Promise<void> =>
       new Promise((resolve) => {
-        const look = (): void => {
+        const check = (): void => {
           if (lines.length < count) return;
-          watch.off("data", look);
+          watch.off("data", check);
           resolve();
         };
-        watch.on("data", look);
-        look();
+        watch.on("data", check);
+        check();
       });
     watch.on("data", (chunk: Buffer) => lines.push(...chunk.toString().split("\n").filter(Boolean)));
     watch.write(JSON.stringify({ create_request: { key: "d2F0Y2hlZA==" } }));
-    await seen(1);
-    await ask(session, "/v3/kv/put", { body: JSON.stringify({ key: "d2F0Y2hlZA==", value: "MQ==" }) });
-    await seen(2);
+    await waitForLines(1);
+    await send(session, "/v3/kv/put", { body: JSON.stringify({ key: "d2F0Y2hlZA==", value: "MQ==" }) });
+    await waitForLines(2);
     expect(lines[0]).toContain('"created":true');
     expect(lines[1]).toContain('"value":"MQ=="');
     watch.close();
     await expect
-      .poll(async () => (await ask(session, "/metrics")).body, { timeout: patienceMs })
+      .poll(async () => (await send(session, "/metrics")).body, { timeout: patienceMs })
       .toMatch(/^etcd_debugging_mvcc_watcher_total 0$/m);
   });
 
-  test("a response that comes before the end of its request is no failure for the client", async () => {
-    const session = open(pagesPort);
+  test("a response that completes before its request does not reset the stream with an error", async () => {
+    const session = open(clientPort);
     const stream = session.request({ ":method": "POST", ":path": "/v3/kv/nope" });
     let status: number | undefined;
     stream.on("response", (headers) => (status = headers[":status"]));
@@ -170,28 +171,28 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     expect({ status, code: stream.rstCode }).toEqual({ status: 404, code: 0 });
   });
 
-  test("a large response of the gateway goes to a slow reader piece by piece, complete", async () => {
-    const session = open(pagesPort);
+  test("a large gateway response reaches a slow reader in full, without blocking other requests", async () => {
+    const session = open(clientPort);
     const value = Buffer.alloc(500_000, "x").toString("base64");
     for (let index = 0; index < 8; index++) {
       const key = Buffer.from(`large/${index}`).toString("base64");
-      expect((await ask(session, "/v3/kv/put", { body: JSON.stringify({ key, value }) })).status).toBe(200);
+      expect((await send(session, "/v3/kv/put", { body: JSON.stringify({ key, value }) })).status).toBe(200);
     }
     const slow = session.request({ ":method": "POST", ":path": "/v3/kv/range" });
     slow.end(JSON.stringify({ key: Buffer.from("large/").toString("base64"), range_end: "bGFyZ2Uw" }));
     await new Promise((resolve) => slow.on("response", resolve));
     // Other requests are served while it waits.
-    expect((await ask(session, "/health")).status).toBe(200);
+    expect((await send(session, "/health")).status).toBe(200);
     let body = "";
     slow.on("data", (chunk: Buffer) => (body += chunk.toString()));
     await new Promise((resolve) => slow.on("end", resolve));
     expect((JSON.parse(body) as { count: string }).count).toBe("8");
   });
 
-  test("the metrics listener serves its handlers over HTTP/2, and takes no calls", async () => {
+  test("the metrics listener serves its handlers over HTTP/2, but not gRPC", async () => {
     const session = open(metricsPort);
-    expect((await ask(session, "/health")).status).toBe(200);
+    expect((await send(session, "/health")).status).toBe(200);
     const call = { body: "", "content-type": "application/grpc" };
-    expect(await ask(session, "/etcdserverpb.KV/Range", call)).toMatchObject({ status: 404 });
+    expect(await send(session, "/etcdserverpb.KV/Range", call)).toMatchObject({ status: 404 });
   });
 });

@@ -1,6 +1,6 @@
 /**
- * The Kubernetes page from "Replacing a failed etcd member" to "Restoring an etcd cluster", with its command lines as they
- * stand there: on a cluster under TLS, as kubeadm makes it, and on one without.
+ * The Kubernetes etcd guide from "Replacing a failed etcd member" to "Restoring an etcd cluster", with its exact
+ * command lines: on a TLS cluster as kubeadm creates it, and on a plaintext cluster.
  */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { freePorts, program, removeFolder, runToEnd, temporaryFolder } from "../
 import { titleOf } from "../support/tls-fixture.ts";
 import { clientFlags, memberFiles, TlsMember } from "../support/tls-member.ts";
 
-/** Keys before the snapshot, and where the restored store goes on. */
+/** The number of keys written before the snapshot. */
 const keys = 40;
 const bump = 1_000_000_000;
 
@@ -23,7 +23,7 @@ interface StartOptions {
   readonly flags?: readonly string[];
 }
 
-/** Members `member1` to `member4`, each with its ports, and the tools in a folder beside them. */
+/** Members `member1` to `member4` with their ports. The tools run in the same temporary directory. */
 class GuideCluster {
   readonly folder = temporaryFolder();
   readonly #scheme: Scheme;
@@ -47,7 +47,7 @@ class GuideCluster {
     return numbers.map((number) => `member${number}=${this.peerUrl(number)}`).join(",");
   }
 
-  /** Waits for nothing: a member is ready when the others are. */
+  /** Does not wait for readiness, which needs a quorum. */
   async start(number: number, { flags = [], ...options }: StartOptions): Promise<void> {
     const files = this.#scheme === "https" ? memberFiles(this.#pair, this.#authority) : [];
     const member = await TlsMember.launch({
@@ -78,7 +78,7 @@ class GuideCluster {
     removeFolder(this.folder);
   }
 
-  /** `etcdctl` to these members. @returns what it prints. @throws when it fails. */
+  /** Runs `etcdctl` against these members. @returns its stdout. @throws if it fails. */
   ctl(numbers: readonly number[], ...args: string[]): string {
     const { code, stdout, stderr } = this.tryCtl(numbers, ...args);
     expect(code, `etcdctl ${args.join(" ")}: ${stdout}${stderr}`).toBe(0);
@@ -91,7 +91,7 @@ class GuideCluster {
     return this.#run("etcdctl", ["--endpoints", endpoints, ...identity, ...args]);
   }
 
-  /** A tool that works on files. @throws when it fails. */
+  /** Runs a command that needs no server. @throws if it fails. */
   offline(tool: "etcdctl" | "etcdutl", ...args: string[]): string {
     const { code, stdout, stderr } = this.#run(tool, args);
     expect(code, `${tool} ${args.join(" ")}: ${stdout}${stderr}`).toBe(0);
@@ -109,56 +109,59 @@ class GuideCluster {
 
 const linesOf = (text: string): string[] => text.trim().split("\n");
 
-async function found(page: GuideCluster): Promise<void> {
+async function bootstrap(cluster: GuideCluster): Promise<void> {
   for (const number of [1, 2, 3]) {
-    await page.start(number, { dataDir: join(page.folder, `data${number}`), initialCluster: page.listOf(1, 2, 3) });
+    await cluster.start(number, {
+      dataDir: join(cluster.folder, `data${number}`),
+      initialCluster: cluster.listOf(1, 2, 3),
+    });
   }
-  await page.allReady();
-  for (let key = 0; key < keys; key++) page.ctl([1], "put", `/registry/pods/p${key}`, `value ${key}`);
+  await cluster.allReady();
+  for (let key = 0; key < keys; key++) cluster.ctl([1], "put", `/registry/pods/p${key}`, `value ${key}`);
 }
 
-/** "Replacing a failed etcd member": the first goes, a fourth comes. */
-async function replaceMember(page: GuideCluster): Promise<void> {
-  await page.stop(1);
-  const list = linesOf(await eventually("the others answer", () => page.ctl([2, 3], "member", "list")));
+/** "Replacing a failed etcd member": member4 replaces member1. */
+async function replaceMember(cluster: GuideCluster): Promise<void> {
+  await cluster.stop(1);
+  const list = linesOf(await eventually("the remaining members respond", () => cluster.ctl([2, 3], "member", "list")));
   expect(list).toHaveLength(3);
   const [failed] = list.find((line) => line.includes("member1"))!.split(",");
-  expect(page.ctl([2, 3], "member", "remove", failed)).toMatch(/^Member +[0-9a-f]+ removed from cluster/);
+  expect(cluster.ctl([2, 3], "member", "remove", failed)).toMatch(/^Member +[0-9a-f]+ removed from cluster/);
   const added = await eventually("member4 may be added", () =>
-    page.ctl([2, 3], "member", "add", "member4", `--peer-urls=${page.peerUrl(4)}`),
+    cluster.ctl([2, 3], "member", "add", "member4", `--peer-urls=${cluster.peerUrl(4)}`),
   );
   expect(added).toContain(`ETCD_INITIAL_CLUSTER_STATE="existing"`);
-  await page.start(4, {
-    dataDir: join(page.folder, "data4"),
-    initialCluster: page.listOf(2, 3, 4),
+  await cluster.start(4, {
+    dataDir: join(cluster.folder, "data4"),
+    initialCluster: cluster.listOf(2, 3, 4),
     flags: ["--initial-cluster-state=existing"],
   });
-  await page.allReady();
+  await cluster.allReady();
 }
 
 /** "Backing up an etcd cluster", to `snapshotdb`. */
-function backUp(page: GuideCluster): void {
-  expect(page.ctl([4], "snapshot", "save", "snapshotdb")).toContain("Snapshot saved at snapshotdb\n");
+function backUp(cluster: GuideCluster): void {
+  expect(cluster.ctl([4], "snapshot", "save", "snapshotdb")).toContain("Snapshot saved at snapshotdb\n");
   for (const tool of ["etcdctl", "etcdutl"] as const) {
-    const status = page.offline(tool, "--write-out=table", "snapshot", "status", "snapshotdb");
+    const status = cluster.offline(tool, "--write-out=table", "snapshot", "status", "snapshotdb");
     expect(status).toMatch(new RegExp(`\\| +[0-9a-f]+ \\| +${keys + 1} \\| +${keys} \\| +[0-9.]+ kB \\|`));
   }
 }
 
-function maintain(page: GuideCluster): void {
-  page.ctl([2, 3, 4], "put", "/registry/pods/late", "after the snapshot");
-  expect(page.ctl([2], "compaction", String(keys), "--physical")).toBe(`compacted revision ${keys}\n`);
-  expect(linesOf(page.ctl([2], "defrag", "--cluster"))).toHaveLength(3);
-  expect(page.ctl([2, 3, 4], "alarm", "list")).toBe("");
+function maintain(cluster: GuideCluster): void {
+  cluster.ctl([2, 3, 4], "put", "/registry/pods/late", "after the snapshot");
+  expect(cluster.ctl([2], "compaction", String(keys), "--physical")).toBe(`compacted revision ${keys}\n`);
+  expect(linesOf(cluster.ctl([2], "defrag", "--cluster"))).toHaveLength(3);
+  expect(cluster.ctl([2, 3, 4], "alarm", "list")).toBe("");
 }
 
 /** "Restoring an etcd cluster": everything stops, and every member is restored from one file. */
-async function restore(page: GuideCluster): Promise<void> {
-  await page.stop(2, 3, 4);
-  mkdirSync(join(page.folder, "restored"));
+async function restore(cluster: GuideCluster): Promise<void> {
+  await cluster.stop(2, 3, 4);
+  mkdirSync(join(cluster.folder, "restored"));
   for (const number of [1, 2, 3]) {
     const dataDir = join("restored", `member${number}`);
-    page.offline(
+    cluster.offline(
       number === 3 ? "etcdctl" : "etcdutl",
       "snapshot",
       "restore",
@@ -166,47 +169,50 @@ async function restore(page: GuideCluster): Promise<void> {
       dataDir,
       "snapshotdb",
       `--name=member${number}`,
-      `--initial-cluster=${page.listOf(1, 2, 3)}`,
-      `--initial-advertise-peer-urls=${page.peerUrl(number)}`,
+      `--initial-cluster=${cluster.listOf(1, 2, 3)}`,
+      `--initial-advertise-peer-urls=${cluster.peerUrl(number)}`,
       "--initial-cluster-token=restored",
       `--bump-revision=${bump}`,
       "--mark-compacted",
     );
-    // A member that has data does not look at the list.
-    await page.start(number, { dataDir: join(page.folder, dataDir), initialCluster: `ignored=${page.peerUrl(4)}` });
+    // A member that has data ignores `--initial-cluster`.
+    await cluster.start(number, {
+      dataDir: join(cluster.folder, dataDir),
+      initialCluster: `ignored=${cluster.peerUrl(4)}`,
+    });
   }
-  await page.allReady();
+  await cluster.allReady();
 }
 
-async function expectRestored(page: GuideCluster): Promise<void> {
-  const { members } = JSON.parse(page.ctl([1], "member", "list", "-w", "json")) as { members: { name: string }[] };
+async function expectRestored(cluster: GuideCluster): Promise<void> {
+  const { members } = JSON.parse(cluster.ctl([1], "member", "list", "-w", "json")) as { members: { name: string }[] };
   expect(members.map(({ name }) => name).sort()).toEqual(["member1", "member2", "member3"]);
-  const pairs = page.ctl([2], "get", "/registry/", "--prefix", "--keys-only", "-w", "fields");
+  const pairs = cluster.ctl([2], "get", "/registry/", "--prefix", "--keys-only", "-w", "fields");
   expect(pairs).toContain(`"Revision" : ${bump + keys + 1}`);
   expect(pairs).toContain(`"Count" : ${keys}`);
-  // Who watches from an old revision learns that it has to list anew.
-  const watch = page.tryCtl([3], "watch", "/registry/", "--prefix", "--rev", String(keys));
+  // A watch from an old revision fails as compacted, so its client must relist.
+  const watch = cluster.tryCtl([3], "watch", "/registry/", "--prefix", "--rev", String(keys));
   expect(watch.code).toBe(5);
   expect(watch.stderr).toContain("etcdserver: mvcc: required revision has been compacted");
-  page.ctl([1], "put", "/registry/pods/new", "life goes on");
-  await eventually("all members hold the same", () => {
-    const hashes = linesOf(page.ctl([1], "endpoint", "hashkv", "--cluster"));
+  cluster.ctl([1], "put", "/registry/pods/new", "life goes on");
+  await eventually("all members have equal hashes", () => {
+    const hashes = linesOf(cluster.ctl([1], "endpoint", "hashkv", "--cluster"));
     expect(hashes).toHaveLength(3);
     expect(new Set(hashes.map((line) => line.split(", ").slice(1).join())).size).toBe(1);
   });
 }
 
-describe.skipIf(certificatesMissing !== undefined)(titleOf("the page's worst day"), () => {
-  let page: GuideCluster | undefined;
-  afterEach(() => page?.close());
+describe.skipIf(certificatesMissing !== undefined)(titleOf("the guide's recovery procedures"), () => {
+  let cluster: GuideCluster | undefined;
+  afterEach(() => cluster?.close());
 
   test.each(["https", "http"] as const)("%s: replace, back up, maintain, restore", async (scheme) => {
-    page = new GuideCluster(scheme, await freePorts(8));
-    await found(page);
-    await replaceMember(page);
-    backUp(page);
-    maintain(page);
-    await restore(page);
-    await expectRestored(page);
+    cluster = new GuideCluster(scheme, await freePorts(8));
+    await bootstrap(cluster);
+    await replaceMember(cluster);
+    backUp(cluster);
+    maintain(cluster);
+    await restore(cluster);
+    await expectRestored(cluster);
   });
 });

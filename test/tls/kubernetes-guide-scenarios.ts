@@ -8,12 +8,12 @@ import { TlsMember } from "../support/tls-member.ts";
 
 export let folder: string;
 export let authority: CertificateAuthority;
-let stranger: CertificateAuthority;
+let otherAuthority: CertificateAuthority;
 export let member: TlsMember;
 let crl: string;
 
-/** In the folder, under the guide's names. */
-function place(pair: Pair, name: string): void {
+/** Copies a key pair into the folder under the file names that the guide uses. */
+function copyPair(pair: Pair, name: string): void {
   copyFileSync(pair.cert, join(folder, `${name}.cert`));
   copyFileSync(pair.key, join(folder, `${name}.key`));
 }
@@ -23,11 +23,11 @@ export function useSecuredMember(): void {
   beforeAll(async () => {
     folder = temporaryFolder();
     authority = new CertificateAuthority(folder);
-    stranger = new CertificateAuthority(folder, "stranger");
+    otherAuthority = new CertificateAuthority(folder, "stranger");
     copyFileSync(authority.cert, join(folder, "etcd.ca"));
-    const both = { usage: ["serverAuth", "clientAuth"], names: ["DNS:localhost", "IP:127.0.0.1"] };
-    place(authority.sign("k8sclient", both), "k8sclient");
-    place(authority.sign("peer", both), "peer");
+    const serverAndClient = { usage: ["serverAuth", "clientAuth"], names: ["DNS:localhost", "IP:127.0.0.1"] };
+    copyPair(authority.sign("k8sclient", serverAndClient), "k8sclient");
+    copyPair(authority.sign("peer", serverAndClient), "peer");
     crl = authority.revoke();
     const flags = [
       "--peer-key-file=peer.key",
@@ -75,12 +75,17 @@ export function describeGuideCommands(tool: string): void {
     const endpoint = `--endpoints=https://127.0.0.1:${member.port}`;
     const revoked = authority.sign("revoked");
     const put = (pair: Pair | undefined): number | null => {
-      const own = pair === undefined ? [] : [`--cert=${pair.cert}`, `--key=${pair.key}`];
-      return etcdctl(endpoint, "--cacert=etcd.ca", ...own, "put", "a", "b").code;
+      const pairFlags = pair === undefined ? [] : [`--cert=${pair.cert}`, `--key=${pair.key}`];
+      return etcdctl(endpoint, "--cacert=etcd.ca", ...pairFlags, "put", "a", "b").code;
     };
     expect(put(revoked)).toBe(0);
     authority.revoke(revoked);
-    for (const pair of [undefined, stranger.sign("k8sclient"), authority.sign("old", { isExpired: true }), revoked]) {
+    for (const pair of [
+      undefined,
+      otherAuthority.sign("k8sclient"),
+      authority.sign("old", { isExpired: true }),
+      revoked,
+    ]) {
       expect(put(pair)).toBe(1);
     }
     expect(etcdctl(endpoint, ...identity, "put", "a", "b").code).toBe(0);

@@ -26,10 +26,10 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
 
   test("the HTTP endpoints require a certificate too", async () => {
     const pair = { cert: join(folder, "k8sclient.cert"), key: join(folder, "k8sclient.key") };
-    const page = { port: member.port, path: "/health", authority };
-    expect((await fetchPage({ ...page, pair })).text).toContain('"health":"true"');
-    await expect(fetchPage(page)).rejects.toThrow();
-    await expect(fetchPage({ ...page, port: member.peerPort, path: "/version" })).rejects.toThrow();
-    expect((await fetchPage({ ...page, port: member.peerPort, path: "/version", pair })).status).toBe(200);
+    const request = { port: member.port, path: "/health", authority };
+    expect((await fetchPage({ ...request, pair })).text).toContain('"health":"true"');
+    await expect(fetchPage(request)).rejects.toThrow();
+    await expect(fetchPage({ ...request, port: member.peerPort, path: "/version" })).rejects.toThrow();
+    expect((await fetchPage({ ...request, port: member.peerPort, path: "/version", pair })).status).toBe(200);
   });
 });

@@ -1,6 +1,6 @@
 /**
- * Commands of etcdctl that run for long go on over a restart of their member, which forgets all tokens: for a user with a
- * password, and for one who is known by the certificate.
+ * Long-running etcdctl commands survive a restart of their member, which invalidates all tokens, with both password and
+ * certificate authentication.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -9,28 +9,28 @@ import { CertificateAuthority, certificatesMissing } from "../support/certificat
 import { freePorts, patienceMs, program, removeFolder, temporaryFolder } from "../support/process.ts";
 import { clientFlags, etcdctl, memberFiles, TlsMember, type TlsMemberOptions } from "../support/tls-member.ts";
 
-const title = `long commands of users${certificatesMissing === undefined ? "" : ` (skipped: ${certificatesMissing})`}`;
+const title = `long-running authenticated commands${certificatesMissing === undefined ? "" : ` (skipped: ${certificatesMissing})`}`;
 
 describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienceMs }, () => {
   const folder = temporaryFolder();
   let options: TlsMemberOptions;
   let member: TlsMember;
   let connection: readonly string[];
-  /** Flags of one who is known by the password, and of one who is known by the certificate. */
+  /** The flags for password authentication and for certificate authentication. */
   let identities: Readonly<Record<string, readonly string[]>>;
   const started: LongCommand[] = [];
 
   beforeAll(async () => {
     const authority = new CertificateAuthority(folder);
     const server = authority.sign("server", { usage: ["serverAuth", "clientAuth"], names: ["IP:127.0.0.1"] });
-    const [root, nobody] = [authority.sign("root"), authority.sign("nobody")];
+    const [root, unprivileged] = [authority.sign("root"), authority.sign("nobody")];
     const flags = [...memberFiles(server, authority), "--bcrypt-cost=4", "--auth-token-ttl=1"];
     const ports = (await freePorts(2)) as [number, number];
     options = { folder, flags, ports, peerScheme: "https" };
     member = await TlsMember.start(options);
     connection = [`--endpoints=${member.endpoint}`, "--dial-timeout=30s", "--command-timeout=30s"];
     identities = {
-      password: [...clientFlags(authority, nobody), "--user=root:secret"],
+      password: [...clientFlags(authority, unprivileged), "--user=root:secret"],
       certificate: clientFlags(authority, root),
     };
     for (const step of ["user add root:secret", "user grant-role root root", "auth enable"]) run(...step.split(" "));
@@ -47,32 +47,37 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     expect(code, stderr).toBe(0);
   }
 
-  function start(who: string, ...args: readonly string[]): LongCommand {
-    const command = new LongCommand([...connection, ...identities[who], ...args]);
+  function start(identity: string, ...args: readonly string[]): LongCommand {
+    const command = new LongCommand([...connection, ...identities[identity], ...args]);
     started.push(command);
     return command;
   }
 
-  test("watches, locks, elections and mirrors go on", async () => {
+  test("watches, locks, elections and mirrors survive a member restart", async () => {
     const watch = start("certificate", "watch", "copy/", "--prefix", "--rev=1");
     const destination = identities["password"].map((flag) => flag.replace("--", "--dest-"));
     const mirror = ["make-mirror", "--prefix=k/", "--dest-prefix=copy/", ...destination];
     start("password", ...mirror, member.endpoint);
     const watchByPassword = start("password", "watch", "k/", "--prefix", "--rev=1");
-    const holders = ["password", "certificate"].map((who) => start(who, "lock", who));
+    const holders = ["password", "certificate"].map((identity) => start(identity, "lock", identity));
     const leader = start("password", "elect", "election", "first");
-    const isSeen = (value: string) => Promise.all([watch, watchByPassword].map((one) => one.prints(`${value}\n`)));
+    const waitForEvent = (value: string) =>
+      Promise.all([watch, watchByPassword].map((each) => each.waitForOutput(`${value}\n`)));
     run("put", "k/1", "before");
-    await Promise.all([isSeen("before"), leader.prints("first\n"), ...holders.map((one) => one.prints("/"))]);
+    await Promise.all([
+      waitForEvent("before"),
+      leader.waitForOutput("first\n"),
+      ...holders.map((each) => each.waitForOutput("/")),
+    ]);
     await member.stop();
     member = await TlsMember.start(options);
     run("put", "k/1", "after");
-    await isSeen("after");
-    expect(await Promise.all([...holders, leader].map((one) => one.interrupted()))).toEqual([0, 0, 0]);
+    await waitForEvent("after");
+    expect(await Promise.all([...holders, leader].map((each) => each.interrupt()))).toEqual([0, 0, 0]);
   });
 });
 
-/** An etcdctl that ends when it is told to. */
+/** An etcdctl process that runs until it is interrupted. */
 class LongCommand {
   readonly child: ChildProcess;
   #output = "";
@@ -86,8 +91,8 @@ class LongCommand {
       stream?.on("data", (chunk: Buffer) => (this.#output += chunk.toString()));
   }
 
-  /** Waits until `text` was printed. @throws when it ends before. */
-  async prints(text: string): Promise<void> {
+  /** Waits until `text` is printed. @throws if the process exits first. */
+  async waitForOutput(text: string): Promise<void> {
     const deadline = performance.now() + patienceMs;
     while (!this.#output.includes(text)) {
       if (this.child.exitCode !== null || performance.now() > deadline)
@@ -97,7 +102,7 @@ class LongCommand {
   }
 
   /** @returns the exit code. */
-  async interrupted(): Promise<number | null> {
+  async interrupt(): Promise<number | null> {
     const ended = once(this.child, "exit");
     this.child.kill("SIGINT");
     const [code] = (await ended) as [number | null];

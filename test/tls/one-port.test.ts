@@ -1,4 +1,4 @@
-/** `http` and `https` URLs of one address: etcd binds it once, and clients come either way. */
+/** `http` and `https` URLs with the same address: the member binds it once and serves both. */
 import { connect } from "node:net";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
@@ -12,7 +12,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
   let folder: string;
   let authority: CertificateAuthority;
   let member: TlsMember;
-  let clear: string;
+  let plaintext: string;
   let secure: string;
 
   beforeAll(async () => {
@@ -20,9 +20,9 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     authority = new CertificateAuthority(folder);
     const { cert, key } = authority.sign("server", { usage: ["serverAuth"], names: ["IP:127.0.0.1"] });
     const ports = (await freePorts(2)) as [number, number];
-    [clear, secure] = [`http://127.0.0.1:${ports[0]}`, `https://127.0.0.1:${ports[0]}`];
-    // The same URL twice is no mistake either.
-    const urls = `--listen-client-urls=${secure},${clear},${clear}`;
+    [plaintext, secure] = [`http://127.0.0.1:${ports[0]}`, `https://127.0.0.1:${ports[0]}`];
+    // A duplicate URL is also allowed.
+    const urls = `--listen-client-urls=${secure},${plaintext},${plaintext}`;
     member = await TlsMember.start({ folder, ports, flags: [urls, `--cert-file=${cert}`, `--key-file=${key}`] });
   });
 
@@ -31,9 +31,9 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     removeFolder(folder);
   });
 
-  test("calls and pages are there by both", async () => {
+  test("gRPC and HTTP are served with and without TLS", async () => {
     const large = "v".repeat(1_000_000);
-    await withClient(clear, (client) => put(client, "a", large));
+    await withClient(plaintext, (client) => put(client, "a", large));
     const read = etcdctl([
       `--endpoints=${secure}`,
       ...clientFlags(authority, undefined),
@@ -42,26 +42,26 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
       "--print-value-only",
     ]);
     expect([read.code, read.stdout.length]).toEqual([0, large.length + 1]);
-    await withClient(clear, async (client) => expect((await get(client, "a"))?.length).toBe(large.length));
-    expect(await (await fetch(`${clear}/health`)).text()).toBe('{"health":"true","reason":""}');
+    await withClient(plaintext, async (client) => expect((await get(client, "a"))?.length).toBe(large.length));
+    expect(await (await fetch(`${plaintext}/health`)).text()).toBe('{"health":"true","reason":""}');
     expect((await fetchPage({ port: member.port, path: "/health", authority })).text).toContain('"true"');
   });
 
-  test("who says nothing, or nonsense, is no trouble for others", async () => {
+  test("a silent or malformed connection does not affect other clients", async () => {
     const silent = connect(member.port, "127.0.0.1");
-    const rude = connect(member.port, "127.0.0.1");
-    rude.on("error", () => undefined);
+    const malformed = connect(member.port, "127.0.0.1");
+    malformed.on("error", () => undefined);
     await new Promise((resolve) => {
-      rude.once("close", resolve);
-      rude.resume();
-      rude.end(Buffer.from([22, 3, 1, 0, 2, 1, 1]));
+      malformed.once("close", resolve);
+      malformed.resume();
+      malformed.end(Buffer.from([22, 3, 1, 0, 2, 1, 1]));
     });
-    expect((await fetch(`${clear}/livez`)).status).toBe(200);
+    expect((await fetch(`${plaintext}/livez`)).status).toBe(200);
     silent.destroy();
   });
 
-  test("the log names both", () => {
-    const address = clear.slice("http://".length);
+  test("the log reports both listeners", () => {
+    const address = plaintext.slice("http://".length);
     const line = { traffic: "grpc+http", address };
     expect(member.lines("serving client traffic securely")).toMatchObject([line]);
     expect(member.lines("serving client traffic insecurely; this is strongly discouraged!")).toMatchObject([line]);

@@ -1,4 +1,4 @@
-/** The certificates that docs/operations/tls.md makes, with the commands of the Kubernetes page as they are written there. */
+/** The certificates that docs/operations/tls.md creates work with the exact commands of the Kubernetes etcd guide. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -16,8 +16,8 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     folder = temporaryFolder();
     const guide = readFileSync(join(root, "docs", "operations", "tls.md"), "utf8");
     const recipe = /\n## Create certificates\n.*?\n```bash\n(.*?)\n```/s.exec(guide)?.[1] ?? "exit 1";
-    const made = runToEnd("bash", ["-eu", "-c", recipe], { cwd: folder });
-    expect(made.code, made.stderr).toBe(0);
+    const result = runToEnd("bash", ["-eu", "-c", recipe], { cwd: folder });
+    expect(result.code, result.stderr).toBe(0);
     const flags = [
       "--peer-key-file=peer.key",
       "--peer-cert-file=peer.cert",
@@ -37,9 +37,9 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
   });
 
   test.each([
-    ["its example", "server.crt", "server.key", "ca.crt"],
+    ["the guide's example", "server.crt", "server.key", "ca.crt"],
     ["an API server", "k8sclient.cert", "k8sclient.key", "ca.cert"],
-  ])("%s gets in with %s", (_who, cert, key, ca) => {
+  ])("%s is accepted with %s", (_title, cert, key, ca) => {
     const args = [`--endpoints=127.0.0.1:${member.port}`, `--cert=${cert}`, `--key=${key}`, `--cacert=${ca}`];
     const listed = runToEnd(program("etcdctl"), [...args, "member", "list"], { cwd: folder });
     expect(listed.stdout, listed.stderr).toMatch(/^[0-9a-f]+, started, default, /);

@@ -18,7 +18,7 @@ export type TraceEvent =
   | { readonly kind: "phase"; readonly name: string };
 
 export class Recorder {
-  /** Makes a process record its changes. Descriptors are not told apart by process, so run one at a time. */
+  /** Makes a process record its changes. The trace does not distinguish the descriptors of different processes, so run one at a time. */
   readonly env: Record<string, string>;
   readonly #path: string;
 

@@ -1,4 +1,4 @@
-/** `--auto-tls` and `--peer-auto-tls`: certificates that a member makes for itself. */
+/** `--auto-tls` and `--peer-auto-tls`: self-signed certificates that a member generates. */
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -9,7 +9,7 @@ import { handshake, titleOf, TlsFixture } from "../../support/tls-fixture.ts";
 import { clientFlags, etcdctl } from "../../support/tls-member.ts";
 
 describe.skipIf(certificatesMissing !== undefined)(
-  titleOf("certificates that a member makes"),
+  titleOf("self-signed certificates"),
   { timeout: 2 * patienceMs },
   () => {
     let tls: TlsFixture;
@@ -20,14 +20,14 @@ describe.skipIf(certificatesMissing !== undefined)(
     afterEach(() => tls.stopMembers());
     afterAll(() => tls.close());
 
-    test("are made once, for the hosts it listens on, and for as long as asked", async () => {
+    test("are generated once, for the listen hosts, with the requested validity", async () => {
       const flags = ["--auto-tls", "--self-signed-cert-validity=2"];
       const member = await tls.start(flags);
       const cert = join(member.dataDir, "fixtures", "client", "cert.pem");
-      const made = readFileSync(cert);
-      const at = `--endpoints=${member.endpoint}`;
-      expect(etcdctl([at, `--cacert=${cert}`, "put", "a", "b"]).stdout).toBe("OK\n");
-      expect(etcdctl([at, "--insecure-skip-tls-verify", "get", "a"]).code).toBe(0);
+      const generated = readFileSync(cert);
+      const endpointFlag = `--endpoints=${member.endpoint}`;
+      expect(etcdctl([endpointFlag, `--cacert=${cert}`, "put", "a", "b"]).stdout).toBe("OK\n");
+      expect(etcdctl([endpointFlag, "--insecure-skip-tls-verify", "get", "a"]).code).toBe(0);
 
       const openssl = (...args: string[]) => spawnSync("openssl", args, { encoding: "utf8" });
       const { stdout: text } = openssl("x509", "-in", cert, "-noout", "-text");
@@ -38,29 +38,29 @@ describe.skipIf(certificatesMissing !== undefined)(
       expect(openssl("x509", "-in", cert, "-noout", "-checkend", almostTwoYears).status).toBe(0);
 
       await member.stop();
-      const again = await tls.start(flags, { dataDir: member.dataDir, ports: [member.port, member.peerPort] });
-      expect(readFileSync(cert)).toEqual(made);
-      expect(again.lines("automatically generate certificates")).toEqual([]);
-      expect(etcdctl([at, `--cacert=${cert}`, "get", "a"]).stdout).toBe("a\nb\n");
+      const restarted = await tls.start(flags, { dataDir: member.dataDir, ports: [member.port, member.peerPort] });
+      expect(readFileSync(cert)).toEqual(generated);
+      expect(restarted.lines("automatically generate certificates")).toEqual([]);
+      expect(etcdctl([endpointFlag, `--cacert=${cert}`, "get", "a"]).stdout).toBe("a\nb\n");
     });
 
-    test("a validity of no years stops the start with etcd's words", async () => {
+    test("a validity of 0 years fails the start with etcd's message", async () => {
       const member = await tls.launch(["--auto-tls", "--self-signed-cert-validity=0"]);
       expect(await member.end()).toBe(1);
       expect(await member.says("failed to get client self-signed certs")).toBe(true);
       expect(await member.says("selfSignedCertValidity is invalid,it should be greater than 0")).toBe(true);
     });
 
-    test("given certificates come first", async () => {
+    test("certificate files take precedence", async () => {
       const member = await tls.start([...tls.clientSide(), "--auto-tls"]);
       expect(member.lines("ignoring client auto TLS since certs given")).toHaveLength(1);
       const { authority, client } = tls;
-      const shown = await handshake(member, { authority, pair: client }, (socket) => socket.getPeerCertificate());
-      expect(shown?.subject.CN).toBe("server");
+      const certificate = await handshake(member, { authority, pair: client }, (socket) => socket.getPeerCertificate());
+      expect(certificate?.subject.CN).toBe("server");
       expect(readdirSync(member.dataDir)).not.toContain("fixtures");
     });
 
-    test("--client-cert-auth still holds", async () => {
+    test("--client-cert-auth is still enforced", async () => {
       const member = await tls.start(["--auto-tls", `--trusted-ca-file=${tls.authority.cert}`, "--client-cert-auth"]);
       const put = (...flags: string[]): number | null =>
         etcdctl([`--endpoints=${member.endpoint}`, "--insecure-skip-tls-verify", ...flags, "put", "a", "b"]).code;
@@ -68,26 +68,26 @@ describe.skipIf(certificatesMissing !== undefined)(
       expect(put("--command-timeout=1s")).toBe(1);
     });
 
-    test("members with self-made certificates make a cluster", async () => {
+    test("members with self-signed certificates form a cluster", async () => {
       const members = await tls.launchPair(() => ({ clientScheme: "http", flags: ["--peer-auto-tls"] }));
       for (const member of members) await member.ready();
       expect(etcdctl([`--endpoints=${members[0].endpoint}`, "put", "a", "b"]).stdout).toBe("OK\n");
       expect(etcdctl([`--endpoints=${members[1].endpoint}`, "get", "a"]).stdout).toBe("a\nb\n");
     });
 
-    test("members with self-made certificates find together though they are asked for proofs, and say so", async () => {
-      const proofs = [
+    test("--peer-auto-tls ignores the peer authentication flags, and logs a warning", async () => {
+      const authFlags = [
         "--peer-client-cert-auth",
         `--peer-trusted-ca-file=${tls.authority.cert}`,
         "--peer-cert-allowed-cn=a",
       ];
-      const members = await tls.launchPair(() => ({ clientScheme: "http", flags: ["--peer-auto-tls", ...proofs] }));
+      const members = await tls.launchPair(() => ({ clientScheme: "http", flags: ["--peer-auto-tls", ...authFlags] }));
       for (const member of members) await member.ready();
       expect(etcdctl([`--endpoints=${members[0].endpoint}`, "put", "a", "b"]).stdout).toBe("OK\n");
       const [line] = members[0].lines(
         "with --peer-auto-tls every host that reaches the peer port is let in; these flags change nothing",
       );
-      for (const proof of proofs) expect(JSON.stringify(line)).toContain(proof.split("=")[0]);
+      for (const authFlag of authFlags) expect(JSON.stringify(line)).toContain(authFlag.split("=")[0]);
     });
   },
 );

@@ -1,4 +1,4 @@
-/** TLS flags of the side for clients, by real members: whom they let in, and whom they turn away. */
+/** The TLS flags of the client listeners, on real members: which clients are accepted and which are rejected. */
 import { chmodSync, copyFileSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
@@ -19,7 +19,7 @@ describe.skipIf(certificatesMissing !== undefined)(
     afterEach(() => tls.stopMembers());
     afterAll(() => tls.close());
 
-    test("--client-crl-file: a revoked certificate gets in until it is listed, without a restart", async () => {
+    test("--client-crl-file: a certificate is rejected as soon as it is listed, without a restart", async () => {
       const { authority, client } = tls;
       const revoked = authority.sign("revoked");
       const list = authority.revoke();
@@ -37,7 +37,7 @@ describe.skipIf(certificatesMissing !== undefined)(
       expect(await member.says("x509: malformed crl")).toBe(true);
     });
 
-    test("--client-crl-file holds on the HTTP listener of its own too", async () => {
+    test("--client-crl-file also applies to a separate HTTP listener", async () => {
       const { authority, client } = tls;
       const revoked = authority.sign("revoked-http");
       const [httpPort] = await freePorts(1);
@@ -47,9 +47,9 @@ describe.skipIf(certificatesMissing !== undefined)(
         `--listen-client-http-urls=https://127.0.0.1:${httpPort}`,
       ]);
       expect(await member.says("serving client traffic securely")).toBe(true);
-      const page = { port: httpPort, path: "/version", authority };
-      expect((await fetchPage({ ...page, pair: client })).status).toBe(200);
-      await expect(fetchPage({ ...page, pair: revoked })).rejects.toThrow();
+      const request = { port: httpPort, path: "/version", authority };
+      expect((await fetchPage({ ...request, pair: client })).status).toBe(200);
+      await expect(fetchPage({ ...request, pair: revoked })).rejects.toThrow();
     });
 
     test("--client-cert-allowed-hostname: the certificate must be for one of the hosts", async () => {
@@ -58,19 +58,19 @@ describe.skipIf(certificatesMissing !== undefined)(
       expect(await tls.letsIn(member, authority.sign("api", { names: ["DNS:api.example"] }))).toBe(true);
       expect(await tls.letsIn(member, authority.sign("api-ip", { names: ["IP:192.0.2.9"] }))).toBe(true);
       expect(await tls.letsIn(member, client)).toBe(false);
-      // A common name is no host name.
+      // A common name does not count as a host name.
       expect(await tls.letsIn(member, authority.sign("api.example"))).toBe(false);
       expect(await member.says("client certificate authentication failed")).toBe(true);
     });
 
     test("--client-cert-file and --client-key-file are read when the member starts", async () => {
       const { cert, key } = tls.client;
-      const own = [`--client-cert-file=${cert}`, `--client-key-file=${key}`];
-      const member = await tls.start([...tls.clientSide(), ...own]);
+      const clientPairFlags = [`--client-cert-file=${cert}`, `--client-key-file=${key}`];
+      const member = await tls.start([...tls.clientSide(), ...clientPairFlags]);
       expect(await tls.letsIn(member, tls.client)).toBe(true);
     });
 
-    test("https and http listeners, and an https one for metrics, live side by side", async () => {
+    test("https and http client listeners and an https metrics listener work together", async () => {
       const { authority, client } = tls;
       const [clientPort, peerPort, plainPort, metricsPort] = await freePorts(4);
       const urls = `--listen-client-urls=https://127.0.0.1:${clientPort},http://127.0.0.1:${plainPort}`;
@@ -80,9 +80,9 @@ describe.skipIf(certificatesMissing !== undefined)(
       const secure = [`--endpoints=${member.endpoint}`, ...clientFlags(authority, client)];
       expect(etcdctl([...secure, "put", "a", "b"]).stdout).toBe("OK\n");
       expect(etcdctl([`--endpoints=http://127.0.0.1:${plainPort}`, "get", "a"]).stdout).toBe("a\nb\n");
-      const page = { port: metricsPort, path: "/metrics", authority };
-      expect((await fetchPage({ ...page, pair: client })).text).toContain("etcd_server_has_leader 1");
-      await expect(fetchPage(page)).rejects.toThrow();
+      const request = { port: metricsPort, path: "/metrics", authority };
+      expect((await fetchPage({ ...request, pair: client })).text).toContain("etcd_server_has_leader 1");
+      await expect(fetchPage(request)).rejects.toThrow();
 
       expect(await member.says("serving metrics")).toBe(true);
       expect(member.lines("serving client traffic securely")).toHaveLength(1);
@@ -95,7 +95,7 @@ describe.skipIf(certificatesMissing !== undefined)(
     test("a configuration file sets TLS as the flags do", async () => {
       const { authority, client, folder, server } = tls;
       const [clientPort, peerPort] = await freePorts(2);
-      const side = [
+      const transportSecurity = [
         `  cert-file: ${server.cert}`,
         `  key-file: ${server.key}`,
         `  trusted-ca-file: ${authority.cert}`,
@@ -112,9 +112,9 @@ describe.skipIf(certificatesMissing !== undefined)(
         "cipher-suites: [TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384]",
         "tls-max-version: TLS1.2",
         "client-transport-security:",
-        ...side,
+        ...transportSecurity,
         "peer-transport-security:",
-        ...side,
+        ...transportSecurity,
       ];
       writeFileSync(file, lines.join("\n"));
       const member = await tls.start([`--config-file=${file}`], { ports: [clientPort, peerPort] });
@@ -127,7 +127,7 @@ describe.skipIf(certificatesMissing !== undefined)(
       expect(await tls.letsPeerIn(member, outsider)).toBe(false);
     });
 
-    test("a key that everybody can read is warned of, once", async () => {
+    test("a world-readable key causes one warning", async () => {
       const key = join(tls.folder, "open.key");
       copyFileSync(tls.server.key, key);
       chmodSync(key, 0o644);
@@ -138,14 +138,14 @@ describe.skipIf(certificatesMissing !== undefined)(
       expect(warnings.map((line) => line["key-file"])).toEqual([key]);
     });
 
-    test("nobody else can read the data directory", async () => {
+    test("only the owner can read the data directory", async () => {
       const { dataDir } = await tls.start(["--auto-tls", "--peer-auto-tls"], { peerScheme: "https" });
       const names = ["", ...readdirSync(dataDir, { recursive: true, encoding: "utf8" })];
       expect(names).toContain(join("member", "snap", "db"));
       for (const name of names) {
         const status = statSync(join(dataDir, name));
-        const wanted = status.isDirectory() ? 0o700 : name.endsWith("cert.pem") ? 0o644 : 0o600;
-        expect([name, (status.mode & 0o777).toString(8)]).toEqual([name, wanted.toString(8)]);
+        const expected = status.isDirectory() ? 0o700 : name.endsWith("cert.pem") ? 0o644 : 0o600;
+        expect([name, (status.mode & 0o777).toString(8)]).toEqual([name, expected.toString(8)]);
       }
     });
   },

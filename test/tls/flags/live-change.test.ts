@@ -1,4 +1,4 @@
-/** Certificates and authorities that are replaced in their files while the members run. */
+/** Certificate and CA files are replaced while the members run. */
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -7,7 +7,7 @@ import { patienceMs } from "../../support/process.ts";
 import { handshake, titleOf, TlsFixture } from "../../support/tls-fixture.ts";
 import { clientFlags, etcdctl } from "../../support/tls-member.ts";
 
-/** The files of one member: its certificate, its key, and whom it trusts. */
+/** The certificate, key and trusted CA files of one member. */
 class MemberFiles {
   readonly cert: string;
   readonly key: string;
@@ -19,7 +19,7 @@ class MemberFiles {
     [this.cert, this.key, this.#trusted] = ["crt", "key", "ca"].map((end) => join(folder, `live-${name}.${end}`));
   }
 
-  /** For both sides. */
+  /** The flags for both the client and the peer listener. */
   get flags(): string[] {
     return ["", "peer-"].flatMap((side) => [
       `--${side}cert-file=${this.cert}`,
@@ -37,7 +37,7 @@ class MemberFiles {
   }
 }
 
-describe.skipIf(certificatesMissing !== undefined)(titleOf("changes of certificates"), () => {
+describe.skipIf(certificatesMissing !== undefined)(titleOf("certificate rotation"), () => {
   let tls: TlsFixture;
 
   beforeAll(() => {
@@ -49,7 +49,7 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("changes of certifica
   });
 
   test(
-    "both sides of both members move to another authority without a restart",
+    "the client and peer listeners of both members rotate to another CA without a restart",
     async () => {
       const { authority: old, client, folder } = tls;
       const next = new CertificateAuthority(folder, "next");
@@ -59,7 +59,7 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("changes of certifica
       await Promise.all([first.ready(), second.ready()]);
       expect(await tls.letsIn(first, client)).toBe(true);
 
-      // First everybody trusts both authorities, then each gets a certificate of the new one, then the old one goes.
+      // First all members trust both CAs, then each gets a certificate from the new CA, then the old CA is removed.
       for (const each of files) each.install(old, [old, next]);
       for (const each of files) each.install(next, [old, next]);
       for (const each of files) each.install(next, [next]);
@@ -67,16 +67,16 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("changes of certifica
       expect(await tls.letsIn(first, client)).toBe(false);
       const newClient = next.sign("k8sclient");
       const hello = { authority: next, pair: newClient };
-      const shown = await handshake(first, hello, (socket) => socket.getPeerCertificate());
-      expect(shown?.issuer.CN).toBe("next");
+      const certificate = await handshake(first, hello, (socket) => socket.getPeerCertificate());
+      expect(certificate?.issuer.CN).toBe("next");
 
-      // A restarted member knows the new authority alone, and the one that has never stopped takes it in.
+      // A restarted member trusts only the new CA, and the member that kept running accepts it.
       await second.stop();
       const { name, port, peerPort, dataDir, initialCluster } = second;
       const options = { name, ports: [port, peerPort], dataDir, initialCluster, peerScheme: "https" } as const;
-      const again = await tls.start(files[1].flags, options);
+      const restarted = await tls.start(files[1].flags, options);
       const identity = clientFlags(next, newClient);
-      expect(etcdctl([`--endpoints=${again.endpoint}`, ...identity, "put", "rotated", "yes"]).stdout).toBe("OK\n");
+      expect(etcdctl([`--endpoints=${restarted.endpoint}`, ...identity, "put", "rotated", "yes"]).stdout).toBe("OK\n");
       expect(etcdctl([`--endpoints=${first.endpoint}`, ...identity, "get", "rotated"]).stdout).toBe("rotated\nyes\n");
     },
     2 * patienceMs,

@@ -1,4 +1,7 @@
-/** TLS flags of the side for peers, by real members: whom they let in, and what they show to each other. */
+/**
+ * The TLS flags of the peer listener, on real members: which peers are accepted, and which certificate a member
+ * presents.
+ */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { certificatesMissing } from "../../support/certificates.ts";
 import { patienceMs } from "../../support/process.ts";
@@ -36,39 +39,39 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("TLS flags for peers"
     expect(await tls.letsPeerIn(member, tls.client)).toBe(false);
   });
 
-  test("a peer's certificate must be for the address it comes from", async () => {
+  test("a peer's certificate must be valid for its source address", async () => {
     const member = await start();
     expect(await tls.letsPeerIn(member, tls.server)).toBe(true);
-    // For no host, which is good everywhere, as in etcd.
+    // As in etcd, a certificate without SANs is accepted from any address.
     expect(await tls.letsPeerIn(member, tls.client)).toBe(true);
     const elsewhere = tls.authority.sign("elsewhere", { names: ["IP:192.0.2.1"] });
     expect(await tls.letsPeerIn(member, elsewhere)).toBe(false);
     expect(await member.says("x509: certificate is valid for 192.0.2.1, not 127.0.0.1")).toBe(true);
-    const nobody = tls.authority.sign("nobody", { names: ["DNS:nobody.invalid"] });
-    expect(await tls.letsPeerIn(member, nobody)).toBe(false);
+    const unresolvable = tls.authority.sign("nobody", { names: ["DNS:nobody.invalid"] });
+    expect(await tls.letsPeerIn(member, unresolvable)).toBe(false);
   });
 
   test.each(["--peer-skip-client-san-verification", "--experimental-peer-skip-client-san-verification"])(
-    "%s: unless this is given",
+    "%s disables the source address check",
     async (flag) => {
       const elsewhere = tls.authority.sign("elsewhere-too", { names: ["IP:192.0.2.1"] });
       expect(await tls.letsPeerIn(await start(flag), elsewhere)).toBe(true);
     },
   );
 
-  test("--peer-client-cert-file and --peer-client-key-file are what a member shows to the others", async () => {
+  test("a member presents --peer-client-cert-file and --peer-client-key-file to its peers", async () => {
     const forServers = tls.authority.sign("server-only", { usage: ["serverAuth"], names: ["IP:127.0.0.1"] });
     const { cert, key } = tls.authority.sign("peer-client");
     const plain = [...tls.peerSide(forServers), "--peer-cert-allowed-cn=server-only,peer-client"];
-    const withOwn = [...plain, `--peer-client-cert-file=${cert}`, `--peer-client-key-file=${key}`];
+    const withClientPair = [...plain, `--peer-client-cert-file=${cert}`, `--peer-client-key-file=${key}`];
 
-    // The second one has nothing to show but its server's certificate, which is not for clients.
-    const flags = [withOwn, plain];
+    // The second member can present only its server certificate, which lacks the clientAuth usage.
+    const flags = [withClientPair, plain];
     const [first] = await tls.launchPair((index) => ({ clientScheme: "http", flags: flags[index] }));
     expect(await first.says("x509: certificate specifies an incompatible key usage")).toBe(true);
     await tls.stopMembers();
 
-    const members = await tls.launchPair(() => ({ clientScheme: "http", flags: withOwn }));
+    const members = await tls.launchPair(() => ({ clientScheme: "http", flags: withClientPair }));
     for (const member of members) await member.ready();
     expect(etcdctl([`--endpoints=${members[0].endpoint}`, "put", "a", "b"]).stdout).toBe("OK\n");
   });

@@ -1,13 +1,13 @@
-/** TLS flags that contradict each other, or name what is not there: the member does not start, and says why as etcd does. */
+/** With contradictory TLS flags or missing files, the member refuses to start with etcd's message. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { certificatesMissing } from "../../support/certificates.ts";
 import { patienceMs, program, runToEnd } from "../../support/process.ts";
 import { titleOf, TlsFixture } from "../../support/tls-fixture.ts";
 
 const halfClientPair = "ClientKeyFile and ClientCertFile must both be present or both absent";
-const notThere = "open /nowhere: no such file or directory";
+const missingFile = "open /nowhere: no such file or directory";
 
-describe.skipIf(certificatesMissing !== undefined)(titleOf("refused TLS flags"), { timeout: 2 * patienceMs }, () => {
+describe.skipIf(certificatesMissing !== undefined)(titleOf("invalid TLS flags"), { timeout: 2 * patienceMs }, () => {
   let tls: TlsFixture;
 
   beforeAll(() => {
@@ -26,11 +26,11 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("refused TLS flags"),
     ["--tls-min-version=TLS1.1", 'unexpected TLS version \\"TLS1.1\\" (must be one of: TLS1.2, TLS1.3)'],
     ["--tls-min-version=TLS1.3 --tls-max-version=TLS1.2", "min version (TLS1.3) is greater than max version (TLS1.2)"],
     ["--client-cert-file=/nowhere", `${halfClientPair}: key: , cert: /nowhere]`],
-    ["--client-cert-file=/nowhere --client-key-file=/nowhere", notThere],
+    ["--client-cert-file=/nowhere --client-key-file=/nowhere", missingFile],
     ["--peer-client-key-file=/nowhere", `${halfClientPair}: key: /nowhere, cert: ]`],
-    ["--peer-client-cert-file=/nowhere --peer-client-key-file=/nowhere", notThere],
-    ["--peer-trusted-ca-file=/nowhere", notThere],
-    ["--client-crl-file=/nowhere", notThere],
+    ["--peer-client-cert-file=/nowhere --peer-client-key-file=/nowhere", missingFile],
+    ["--peer-trusted-ca-file=/nowhere", missingFile],
+    ["--client-crl-file=/nowhere", missingFile],
     [
       "--peer-cert-allowed-cn=a --peer-cert-allowed-hostname=b --peer-cert-file=x --peer-key-file=y",
       'AllowedCNs and AllowedHostnames are mutually exclusive (cns=[\\"a\\"], hostnames=[\\"b\\"])',

@@ -1,4 +1,4 @@
-/** `--tls-min-version`, `--tls-max-version` and `--cipher-suites`: what a handshake with a real member agrees on. */
+/** `--tls-min-version`, `--tls-max-version` and `--cipher-suites`: what a handshake with a real member negotiates. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { certificatesMissing } from "../../support/certificates.ts";
 import { patienceMs } from "../../support/process.ts";
@@ -16,30 +16,30 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("TLS versions"), { ti
 
   const start = (...flags: string[]): Promise<TlsMember> => tls.start([...tls.clientSide(), ...flags]);
 
-  /** Version and suite; undefined when there is none for both. */
-  const agreed = (member: TlsMember, abilities: Omit<Hello, "authority"> = {}): Promise<string | undefined> =>
+  /** The negotiated version and cipher suite; undefined if the handshake fails. */
+  const negotiate = (member: TlsMember, clientOptions: Omit<Hello, "authority"> = {}): Promise<string | undefined> =>
     handshake(
       member,
-      { authority: tls.authority, pair: tls.client, ...abilities },
+      { authority: tls.authority, pair: tls.client, ...clientOptions },
       (socket) => `${socket.getProtocol()} ${socket.getCipher().name}`,
     );
 
-  test("a highest version and suites: TLS 1.2 with the suites named and no others", async () => {
+  test("with a maximum version and cipher suites, only TLS 1.2 with those suites is accepted", async () => {
     const member = await start("--tls-max-version=TLS1.2", "--cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384");
-    expect(await agreed(member)).toBe("TLSv1.2 ECDHE-ECDSA-AES256-GCM-SHA384");
+    expect(await negotiate(member)).toBe("TLSv1.2 ECDHE-ECDSA-AES256-GCM-SHA384");
     const other = { ciphers: "ECDHE-ECDSA-AES128-GCM-SHA256", maxVersion: "TLSv1.2" } as const;
-    expect(await agreed(member, other)).toBeUndefined();
-    expect(await agreed(member, { minVersion: "TLSv1.3" })).toBeUndefined();
+    expect(await negotiate(member, other)).toBeUndefined();
+    expect(await negotiate(member, { minVersion: "TLSv1.3" })).toBeUndefined();
     expect(await member.says("tls: no cipher suite supported by both client and server")).toBe(true);
     expect(await tls.letsIn(member, tls.client)).toBe(true);
   });
 
   test.each([
-    ["a lowest version of 1.3", "--tls-min-version=TLS1.3"],
-    ["suites of TLS 1.3 alone, as in Go", "--cipher-suites=TLS_AES_128_GCM_SHA256"],
-  ])("%s: nothing older", async (_what, flag) => {
+    ["a minimum version of 1.3", "--tls-min-version=TLS1.3"],
+    ["only TLS 1.3 cipher suites, as in Go", "--cipher-suites=TLS_AES_128_GCM_SHA256"],
+  ])("%s: older versions are rejected", async (_what, flag) => {
     const member = await start(flag);
-    expect(await agreed(member)).toMatch(/^TLSv1\.3 /);
-    expect(await agreed(member, { maxVersion: "TLSv1.2" })).toBeUndefined();
+    expect(await negotiate(member)).toMatch(/^TLSv1\.3 /);
+    expect(await negotiate(member, { maxVersion: "TLSv1.2" })).toBeUndefined();
   });
 });
