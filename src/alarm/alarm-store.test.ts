@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { AlarmType, decodeAlarmMember, encodeAlarmMember } from "./alarm-store.ts";
 
-test("a row's key is the AlarmMember message, zero fields left out", () => {
+test("a row's key is the AlarmMember message with zero fields omitted", () => {
   const hex = (memberId: bigint, alarm: number): string =>
     Buffer.from(encodeAlarmMember({ memberId, alarm })).toString("hex");
   expect(hex(0x1234n, AlarmType.NoSpace)).toBe("08b4241001");
@@ -9,7 +9,7 @@ test("a row's key is the AlarmMember message, zero fields left out", () => {
   expect(hex(0xffff_ffff_ffff_ffffn, AlarmType.None)).toBe("08ffffffffffffffffff01");
 });
 
-test("keys read back, and others are refused", () => {
+test("keys round-trip, and malformed keys are rejected", () => {
   for (const member of [
     { memberId: 0n, alarm: 2 },
     { memberId: 0xdead_beef_dead_beefn, alarm: 1 },

@@ -1,8 +1,8 @@
 /**
- * Alarms that are raised: which member has run out of space, which one holds corrupt data. Replicated through Raft and
- * kept in the `alarm` bucket, one row per alarm: the key is the encoded AlarmMember, the value empty.
+ * Active alarms: which members have run out of space or hold corrupt data. Replicated through Raft and stored in the
+ * `alarm` bucket, one row per alarm: the key is the encoded AlarmMember, and the value is empty.
  *
- *     AlarmMember: field 1 memberID (varint u64), field 2 alarm (varint); zero fields are left out
+ *     AlarmMember: field 1 memberID (varint u64), field 2 alarm (varint); zero fields are omitted
  *
  * Only the apply loop changes it. Source: etcd server/etcdserver/api/v3alarm/alarms.go.
  */
@@ -16,13 +16,13 @@ export const AlarmType = { None: 0, NoSpace: 1, Corrupt: 2 } as const;
 export interface AlarmMember {
   /** 0n stands for the whole cluster. */
   readonly memberId: bigint;
-  /** One of {@link AlarmType}; a client may have put any number here. */
+  /** Normally an {@link AlarmType}, but a client may send any number. */
   readonly alarm: number;
 }
 
 export class AlarmStore {
   readonly #backend: Backend;
-  /** By type, then member. Small: members times types. */
+  /** Keyed by alarm type, then by member ID. */
   readonly #raised = new Map<number, Map<bigint, AlarmMember>>();
 
   private constructor(backend: Backend) {
@@ -36,7 +36,7 @@ export class AlarmStore {
     return store;
   }
 
-  /** Reads the alarms again: the database was replaced by that of a snapshot. @throws {CorruptionError} as `open`. */
+  /** Reloads the alarms after a snapshot has replaced the database. @throws {CorruptionError} like {@link open}. */
   reload(): void {
     this.#raised.clear();
     this.#backend.range(buckets.alarm, emptyBytes, undefined, 0, (key) => {
@@ -50,7 +50,7 @@ export class AlarmStore {
     return this.#raised.has(alarm);
   }
 
-  /** Whether this member has raised it. */
+  /** Whether the given member has raised this alarm. */
   isRaisedBy(memberId: bigint, alarm: number): boolean {
     return this.#raised.get(alarm)?.has(memberId) === true;
   }
@@ -64,25 +64,25 @@ export class AlarmStore {
     return found.sort((a, b) => a.alarm - b.alarm || (a.memberId < b.memberId ? -1 : 1));
   }
 
-  /** @returns the alarm, whether it is new or was raised before. */
+  /** Idempotent. @returns the new or existing alarm. */
   activate(memberId: bigint, alarm: number): AlarmMember {
-    const known = this.#raised.get(alarm)?.get(memberId);
-    if (known !== undefined) return known;
+    const existing = this.#raised.get(alarm)?.get(memberId);
+    if (existing !== undefined) return existing;
     const member = { memberId, alarm };
     this.#add(member);
     this.#backend.put(buckets.alarm, encodeAlarmMember(member), emptyBytes);
     return member;
   }
 
-  /** @returns the alarm that was taken back; undefined when it was not raised. */
+  /** @returns the cleared alarm, or undefined if it was not raised. */
   deactivate(memberId: bigint, alarm: number): AlarmMember | undefined {
     const members = this.#raised.get(alarm);
-    const known = members?.get(memberId);
-    if (members === undefined || known === undefined) return undefined;
+    const existing = members?.get(memberId);
+    if (members === undefined || existing === undefined) return undefined;
     members.delete(memberId);
     if (members.size === 0) this.#raised.delete(alarm);
-    this.#backend.delete(buckets.alarm, encodeAlarmMember(known));
-    return known;
+    this.#backend.delete(buckets.alarm, encodeAlarmMember(existing));
+    return existing;
   }
 
   #add(member: AlarmMember): void {
@@ -92,7 +92,7 @@ export class AlarmStore {
   }
 }
 
-/** The row's key. */
+/** Encodes the key of an alarm's row. */
 export function encodeAlarmMember({ memberId, alarm }: AlarmMember): Uint8Array {
   const bytes: number[] = [];
   if (memberId !== 0n) pushVarint(bytes, 0x08, memberId);

@@ -6,17 +6,17 @@
  */
 import { PagedNumbers } from "../base/paged-numbers.ts";
 
-const listedMax = 64;
-/** The slot of no lease. */
+const listLengthMax = 64;
+/** The slot number that means "no lease". */
 export const noLease = 0;
 
 export class Attachments {
-  /** By item. */
+  /** The lease slot of each item. */
   readonly #owners = new PagedNumbers(Uint32Array);
-  /** By item: the next item of its list, or its position in its lease's array. */
+  /** For each item: the next item in its list, or its position in its lease's array. */
   readonly #links = new PagedNumbers(Uint32Array);
-  /** By slot. */
-  readonly #firsts = new PagedNumbers(Uint32Array);
+  /** The list head of each lease slot. */
+  readonly #heads = new PagedNumbers(Uint32Array);
   readonly #counts = new PagedNumbers(Uint32Array);
   readonly #arrays = new Map<number, number[]>();
 
@@ -30,7 +30,7 @@ export class Attachments {
 
   /** Unordered. The result may be live: detaching then moves its last item into the gap. */
   itemsOf(slot: number): readonly number[] {
-    return this.#arrays.get(slot) ?? this.#listed(slot);
+    return this.#arrays.get(slot) ?? this.#walkList(slot);
   }
 
   /** Whether {@link itemsOf} returns a live array instead of a copy. */
@@ -38,14 +38,14 @@ export class Attachments {
     return this.#arrays.has(slot);
   }
 
-  /** Detaches the item from its lease, if any, and attaches it to `slot`. @returns whether that is a lease. */
+  /** Detaches the item from its lease, if any, and attaches it to `slot`. @returns false if `slot` is {@link noLease}. */
   set(item: number, slot: number): boolean {
     this.#detach(item);
     if (slot === noLease) return false;
     const count = this.#counts.get(slot);
-    const items = this.#arrays.get(slot) ?? (count < listedMax ? undefined : this.#toArray(slot));
-    this.#links.set(item, items === undefined ? this.#firsts.get(slot) : items.push(item) - 1);
-    this.#firsts.set(slot, item);
+    const items = this.#arrays.get(slot) ?? (count < listLengthMax ? undefined : this.#toArray(slot));
+    this.#links.set(item, items === undefined ? this.#heads.get(slot) : items.push(item) - 1);
+    this.#heads.set(slot, item);
     this.#counts.set(slot, count + 1);
     this.#owners.set(item, slot);
     return true;
@@ -67,21 +67,21 @@ export class Attachments {
   }
 
   #unlink(slot: number, item: number, next: number): void {
-    let previous = this.#firsts.get(slot);
-    if (previous === item) return this.#firsts.set(slot, next);
+    let previous = this.#heads.get(slot);
+    if (previous === item) return this.#heads.set(slot, next);
     while (this.#links.get(previous) !== item) previous = this.#links.get(previous);
     this.#links.set(previous, next);
   }
 
-  #listed(slot: number): number[] {
+  #walkList(slot: number): number[] {
     const items: number[] = [];
     const count = this.#counts.get(slot);
-    for (let item = this.#firsts.get(slot); items.length < count; item = this.#links.get(item)) items.push(item);
+    for (let item = this.#heads.get(slot); items.length < count; item = this.#links.get(item)) items.push(item);
     return items;
   }
 
   #toArray(slot: number): number[] {
-    const items = this.#listed(slot);
+    const items = this.#walkList(slot);
     for (const [position, item] of items.entries()) this.#links.set(item, position);
     this.#arrays.set(slot, items);
     return items;

@@ -1,12 +1,12 @@
-/** A binary heap of lease slots by due time. It remembers where each slot is, so moving one costs O(log n). */
+/** A binary min-heap of lease slots, ordered by due time. It tracks each slot's position, so rescheduling costs O(log n). */
 import { PagedNumbers } from "../base/paged-numbers.ts";
 
 export class DueHeap {
-  /** By place. */
+  /** Indexed by heap position. */
   readonly #slots = new PagedNumbers(Uint32Array);
   readonly #dueMs = new PagedNumbers(Float64Array);
-  /** By slot. The root is at place 1; 0 means absent. */
-  readonly #places = new PagedNumbers(Uint32Array);
+  /** The heap position of each slot. The root is at position 1; 0 means absent. */
+  readonly #positions = new PagedNumbers(Uint32Array);
   #size = 0;
 
   get size(): number {
@@ -25,29 +25,29 @@ export class DueHeap {
 
   /** Adds the slot, or moves it if it is present. */
   schedule(slot: number, dueMs: number): void {
-    this.#settle(slot, dueMs, this.#places.get(slot) || ++this.#size);
+    this.#sift(slot, dueMs, this.#positions.get(slot) || ++this.#size);
   }
 
   /** Does nothing if the slot is absent. */
   remove(slot: number): void {
-    const place = this.#places.get(slot);
-    if (place === 0) return;
-    this.#places.set(slot, 0);
+    const position = this.#positions.get(slot);
+    if (position === 0) return;
+    this.#positions.set(slot, 0);
     const last = this.#size--;
-    if (place !== last) this.#settle(this.#slots.get(last), this.#dueMs.get(last), place);
+    if (position !== last) this.#sift(this.#slots.get(last), this.#dueMs.get(last), position);
   }
 
-  /** Moves the gap at `from` up or down to where `dueMs` belongs, and fills it. */
-  #settle(slot: number, dueMs: number, from: number): void {
+  /** Sifts the gap at `from` up or down to where `dueMs` belongs, and fills it. */
+  #sift(slot: number, dueMs: number, from: number): void {
     const due = this.#dueMs;
-    let place = from;
-    while (place > 1 && due.get(place >>> 1) > dueMs) place = this.#move(place >>> 1, place);
-    for (let child = 2 * place; child <= this.#size; child = 2 * place) {
+    let position = from;
+    while (position > 1 && due.get(position >>> 1) > dueMs) position = this.#move(position >>> 1, position);
+    for (let child = 2 * position; child <= this.#size; child = 2 * position) {
       if (child < this.#size && due.get(child + 1) < due.get(child)) child++;
       if (due.get(child) >= dueMs) break;
-      place = this.#move(child, place);
+      position = this.#move(child, position);
     }
-    this.#put(slot, dueMs, place);
+    this.#put(slot, dueMs, position);
   }
 
   /** @returns the new gap. */
@@ -56,9 +56,9 @@ export class DueHeap {
     return from;
   }
 
-  #put(slot: number, dueMs: number, place: number): void {
-    this.#slots.set(place, slot);
-    this.#dueMs.set(place, dueMs);
-    this.#places.set(slot, place);
+  #put(slot: number, dueMs: number, position: number): void {
+    this.#slots.set(position, slot);
+    this.#dueMs.set(position, dueMs);
+    this.#positions.set(slot, position);
   }
 }

@@ -1,4 +1,4 @@
-/** Rows of the `lease` bucket: 8-byte big-endian id → `leasepb.Lease` {1 ID, 2 TTL, 3 RemainingTTL}, zeros left out. */
+/** Rows of the `lease` bucket: 8-byte big-endian ID → `leasepb.Lease` {1 ID, 2 TTL, 3 RemainingTTL}, zero fields omitted. */
 import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
 import { buckets } from "../storage/backend/bucket.ts";
@@ -6,13 +6,13 @@ import { scanBucket } from "../storage/backend/scan-bucket.ts";
 import type { BackendWriter } from "../storage/backend/schema.ts";
 import { Lease as LeaseMessage } from "../wire/gen/leasepb/lease.ts";
 
-/** What the lessor needs of the backend. */
+/** The backend operations that the lessor uses. */
 export interface LeaseBackend extends BackendReader, BackendWriter {}
 
 export interface LeaseRow {
   readonly id: bigint;
   readonly ttlSeconds: number;
-  /** From the last checkpoint; 0 when none. */
+  /** Set by the last checkpoint; 0 if there is none. */
   readonly remainingTtlSeconds: number;
 }
 
@@ -32,7 +32,7 @@ export function writeLeaseRow(writer: BackendWriter, lease: LeaseRow): void {
   writer.put(buckets.lease, leaseKey(lease.id), message.finish());
 }
 
-/** Gives every lease of an offline database its full TTL. */
+/** Resets every lease in an offline database to its full TTL. */
 export function clearCheckpoints(backend: LeaseBackend): void {
   const leases: LeaseRow[] = [];
   runAtOnce(readLeaseRows(backend, new WorkMeter(Infinity), (lease) => leases.push(lease)));

@@ -17,7 +17,7 @@ test("leases are found by ID through growth and removal, and their slots are reu
   expect([table.size, [...table.slots()].length]).toEqual([20_000, 20_000]);
 });
 
-test("the next lease in a slot inherits no key", () => {
+test("a lease that reuses a slot inherits no keys", () => {
   const table = new LeaseTable({ low: 1, high: 2 });
   const slot = table.set(rowOf(1n), 0);
   table.attach(1n, 9);
@@ -26,7 +26,7 @@ test("the next lease in a slot inherits no key", () => {
   expect([table.attachments.itemsOf(slot), table.attachments.ownerOf(9)]).toEqual([[], noLease]);
 });
 
-test("attachments equal a plain model, whether a lease has few items or many", () => {
+test("attachments match a reference model, for leases with few items and with many", () => {
   const run = fc.record({ first: fc.nat(100), count: fc.nat(150), stride: fc.nat(3), slot: fc.nat(3) });
   const property = fc.property(fc.array(run, { minLength: 10, maxLength: 30 }), (runs) => {
     const attachments = new Attachments();

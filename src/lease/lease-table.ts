@@ -8,7 +8,7 @@ import { PagedNumbers } from "../base/paged-numbers.ts";
 import { Attachments, noLease } from "./attachments.ts";
 import type { LeaseRow } from "./lease-rows.ts";
 
-/** One lease ID in three forms. */
+/** Three views of one lease ID. */
 const scratch = new BigInt64Array(1);
 const scratchWords = new Uint32Array(scratch.buffer);
 const scratchBytes = new Uint8Array(scratch.buffer);
@@ -23,7 +23,7 @@ export class LeaseTable {
   /** The lessor's epoch in which `expiryMs` is valid. */
   readonly epoch = new PagedNumbers(Uint32Array);
   readonly attachments = new Attachments();
-  /** Two for each slot. */
+  /** The lease ID, as two words per slot. */
   readonly #idWords = new PagedNumbers(Uint32Array);
   /** {@link inUse}, or the next free slot. */
   readonly #nextFree = new PagedNumbers(Uint32Array);
@@ -54,14 +54,14 @@ export class LeaseTable {
     return this.#size === 0 ? noLease : Math.max(this.#byId.find(scratchBytes, this.#hash(id)), noLease);
   }
 
-  /** 0n for {@link noLease}. */
+  /** Returns 0n for {@link noLease}. */
   idOf(slot: number): bigint {
     scratchWords[0] = this.#idWords.get(2 * slot);
     scratchWords[1] = this.#idWords.get(2 * slot + 1);
     return scratch[0];
   }
 
-  /** Adds a lease that does not expire yet, or replaces the one with its ID. @returns its slot. */
+  /** Adds a lease without an expiry time, or replaces the lease with the same ID. @returns its slot. */
   set({ id, ttlSeconds, remainingTtlSeconds }: LeaseRow, epoch: number): number {
     const slot = this.find(id) || this.#add(id);
     this.ttlSeconds.set(slot, ttlSeconds);
@@ -72,7 +72,7 @@ export class LeaseTable {
   }
 
   remove(slot: number): void {
-    // Its keys are normally deleted by now. None may pass to the slot's next lease.
+    // Its keys are normally deleted by now. Detach any that remain, or the next lease in this slot would inherit them.
     for (const item of this.attachments.itemsOf(slot).slice()) this.attachments.set(item, noLease);
     this.#byId.remove(this.#hash(this.idOf(slot)), slot);
     this.#nextFree.set(slot, this.#firstFree);

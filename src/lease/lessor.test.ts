@@ -10,8 +10,8 @@ import { Lessor, type LessorOptions } from "./lessor.ts";
 
 const options: LessorOptions = { minTtlSeconds: 2, persistCheckpoints: false };
 
-function open(more: Partial<LessorOptions> = {}, backend = new MemoryBackend()): Lessor {
-  const lessor = Lessor.open(backend, { ...options, ...more });
+function open(overrides: Partial<LessorOptions> = {}, backend = new MemoryBackend()): Lessor {
+  const lessor = Lessor.open(backend, { ...options, ...overrides });
   Store.open(new MemoryBackend(), lessor);
   return lessor;
 }
@@ -26,7 +26,7 @@ function reasonOf(run: () => void): string {
   return "none";
 }
 
-test("grants are checked, raised to the minimum TTL, and stored as etcd stores them", () => {
+test("grants are validated, raised to the minimum TTL, and stored in etcd's format", () => {
   const backend = new MemoryBackend();
   const lessor = open({}, backend);
   expect(reasonOf(() => lessor.grant(0n, 5, 0))).toBe("leaseNotFound");
@@ -45,7 +45,7 @@ test("grants are checked, raised to the minimum TTL, and stored as etcd stores t
   expect(runAtOnce(open({}, backend).leaseIds())).toEqual([0x7fff_ffff_ffff_fff1n]);
 });
 
-test("only the primary watches expiry; promotion gives every lease its time again plus the extension", () => {
+test("only the primary expires leases; promotion resets every TTL and adds the extension", () => {
   const lessor = open();
   lessor.grant(1n, 10, 0);
   expect(lessor.takeExpired(1e12, 10)).toEqual([]);
@@ -59,7 +59,7 @@ test("only the primary watches expiry; promotion gives every lease its time agai
   expect(lessor.remainingSeconds(2n, 0)).toBeUndefined();
 });
 
-test("expired leases come in batches, soonest first, and again after a pause until they are revoked", () => {
+test("expired leases are returned in batches, earliest first, and again after the retry interval until revoked", () => {
   const lessor = open({ expiredRetryMs: 7000 });
   lessor.promote(0, 0);
   for (let id = 1n; id <= 5n; id++) lessor.grant(id, 20 - Number(id), 0);
@@ -70,7 +70,7 @@ test("expired leases come in batches, soonest first, and again after a pause unt
   expect(new Set(lessor.takeExpired(27_000, 10))).toEqual(new Set([1n, 2n, 3n, 4n]));
 });
 
-test("a renewal starts the time again; of an expired lease it must wait for the revocation", () => {
+test("a renewal resets the TTL; renewing an expired lease must wait for its revocation", () => {
   const lessor = open();
   lessor.promote(0, 0);
   lessor.grant(1n, 10, 0);
@@ -84,7 +84,7 @@ test("a renewal starts the time again; of an expired lease it must wait for the 
   expect(reasonOf(() => lessor.renew(1n, 20_000))).toBe("leaseNotFound");
 });
 
-test("checkpoints are offered while a lease runs, and what they leave counts at the next promotion", () => {
+test("checkpoints fall due periodically, and the checkpointed TTL applies at the next promotion", () => {
   const backend = new MemoryBackend();
   const lessor = open({ checkpointIntervalMs: 300_000, persistCheckpoints: true }, backend);
   lessor.promote(0, 0);
@@ -102,7 +102,7 @@ test("checkpoints are offered while a lease runs, and what they leave counts at 
   expect(reopened.remainingSeconds(1n, 0)).toBe(700);
 });
 
-test("a checkpoint is not written unless checkpoints persist", () => {
+test("a checkpoint is written only if persistCheckpoints is set", () => {
   const backend = new MemoryBackend();
   const lessor = open({}, backend);
   lessor.grant(1n, 1000, 0);
@@ -113,7 +113,7 @@ test("a checkpoint is not written unless checkpoints persist", () => {
   expect(open({}, backend).lookup(1n)?.remainingTtlSeconds).toBe(10);
 });
 
-test("promotion schedules many leases in steps, and their times are correct meanwhile", () => {
+test("promotion schedules many leases in steps, and their expiry times are correct meanwhile", () => {
   const lessor = open();
   const count = 5000;
   for (let id = 1; id <= count; id++) lessor.grant(BigInt(id), 60, 0);
@@ -142,7 +142,7 @@ test("the leases of a snapshot are read in steps", () => {
   expect(open({}, backend).leaseCount).toBe(2100);
 });
 
-test("leases are listed soonest expiry first, and keys of a lease in byte order", () => {
+test("leases are listed by expiry time, and the keys of a lease in byte order", () => {
   const lessor = Lessor.open(new MemoryBackend(), options);
   const store = Store.open(new MemoryBackend(), lessor);
   lessor.promote(0, 0);
@@ -158,7 +158,7 @@ test("leases are listed soonest expiry first, and keys of a lease in byte order"
   expect(runAtOnce(lessor.keysOf(1n))).toEqual([new Uint8Array([3]), new Uint8Array([200])]);
 });
 
-test("the heap gives entries in order of due time through any schedule, move and removal", () => {
+test("the heap returns entries by due time after any sequence of inserts, reschedules and removals", () => {
   const step = fc.record({ entry: fc.nat(9), due: fc.nat(50), remove: fc.boolean() });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {

@@ -1,12 +1,12 @@
 /**
- * Leases: granted and revoked by applied log entries, equal on all members; expiry is only watched by the primary (the
- * leader), which proposes the revocations.
+ * Leases. Applied log entries grant and revoke them identically on all members. Only the primary (the leader) tracks
+ * expiry, and it proposes the revocations.
  *
- * Pure: every time is an argument, in milliseconds of one monotonic clock. The server calls {@link Lessor.takeExpired}
- * and {@link Lessor.takeCheckpoints} from its 500 ms tick and proposes what they give.
+ * The lessor has no clock: every time is an argument, in milliseconds of one monotonic clock. The server calls {@link
+ * Lessor.takeExpired} and {@link Lessor.takeCheckpoints} from its 500 ms tick and proposes the results.
  *
- * A lease knows the keys attached to it by the store's numbers for them (see LeaseBook in src/mvcc). Nothing of expiry
- * is stored: after a restart or a change of leader a lease gets its whole TTL again, or what the last checkpoint left.
+ * A lease refers to its keys by the store's item numbers (see LeaseBook in src/mvcc). Expiry times are not persisted:
+ * after a restart or a leader change, a lease gets its full TTL again, or the remaining TTL of its last checkpoint.
  * Source: etcd server/lease/{lessor,lease,lease_queue}.go.
  */
 import { assert } from "../base/assert.ts";
@@ -24,18 +24,18 @@ import { LeaseTable } from "./lease-table.ts";
 
 /** etcd's MaxLeaseTTL. */
 const ttlSecondsMax = 9_000_000_000;
-/** Leases that a promotion schedules itself; {@link Lessor.scheduleRemaining} handles the rest. */
+/** Number of leases that a promotion schedules synchronously; {@link Lessor.scheduleRemaining} handles the rest. */
 const scheduledImmediatelyMax = 512;
 const defaultExpiredRetryMs = 3000;
 
 export interface LessorOptions {
   /** Shorter grants are raised to this: ceil(1.5 × election timeout). */
   readonly minTtlSeconds: number;
-  /** Whether remaining TTLs of checkpoints go to the lease's row (cluster version ≥ 3.6, or configured). May change later. */
+  /** Whether checkpoints are written to the lease's row (cluster version ≥ 3.6, or configured). May change later. */
   readonly persistCheckpoints: boolean;
-  /** Pause between checkpoints of a lease (etcd: 300,000); 0 (default): none are scheduled. */
+  /** Interval between checkpoints of a lease (etcd: 300,000). The default, 0, disables checkpoints. */
   readonly checkpointIntervalMs?: number;
-  /** Pause before an expired lease is offered again. Default 3000. */
+  /** Delay before {@link Lessor.takeExpired} returns an unrevoked lease again. Default 3000. */
   readonly expiredRetryMs?: number;
   readonly meter?: WorkMeter;
   /** Random in production, so that clients cannot choose IDs that collide. */
@@ -45,9 +45,9 @@ export interface LessorOptions {
 /** A copy of a lease's state. */
 export interface Lease {
   readonly id: bigint;
-  /** As granted and stored. */
+  /** The granted TTL. */
   readonly ttlSeconds: number;
-  /** From the last checkpoint; 0 when none. */
+  /** Set by the last checkpoint; 0 if there is none. */
   readonly remainingTtlSeconds: number;
   readonly keyCount: number;
 }
@@ -57,14 +57,14 @@ export interface LeaseCheckpoint {
   readonly remainingTtlSeconds: number;
 }
 
-/** What the lessor asks of the store; the shape of LeasedKeys in src/mvcc/lease-book.ts. */
+/** The store operations that the lessor uses. Mirrors LeasedKeys in src/mvcc/lease-book.ts. */
 interface AttachedKeys {
   keyOf(item: number): Uint8Array;
   listKeys(leaseId: bigint, items: readonly number[]): Steps<Uint8Array[]>;
   deleteKeys(items: readonly number[]): Steps<void>;
 }
 
-/** The leases of a database that is not in use yet; keys are attached to them as to a lessor. */
+/** The leases of a database that is not in use yet. Keys are attached with the same method as on a lessor. */
 export type PreparedLeases = LeaseTable;
 
 export class Lessor {
@@ -86,10 +86,10 @@ export class Lessor {
   /** The slots that the last promotion has yet to schedule. */
   #unscheduled: Iterator<number, unknown> | undefined;
 
-  /** For metrics: plain numbers that only grow, and the TTLs of grants. */
+  /** For metrics: monotonic counters, and a histogram of granted TTLs. */
   readonly counters = { granted: 0, revoked: 0, renewed: 0, ttlSeconds: new Histogram(exponentialBounds(1, 2, 24)) };
   persistCheckpoints: boolean;
-  /** Called after a lease is gone. Set by the server, for renewals that wait for a revocation. */
+  /** Called after a lease is revoked. The server sets it, for renewals that wait for a revocation. */
   onRevoked: ((id: bigint) => void) | undefined = undefined;
 
   private constructor(backend: LeaseBackend, options: LessorOptions) {
@@ -110,12 +110,12 @@ export class Lessor {
     return lessor;
   }
 
-  /** {@link load} without a pause. */
+  /** Runs {@link load} synchronously. */
   static open(backend: LeaseBackend, options: LessorOptions): Lessor {
     return runAtOnce(Lessor.load(backend, options));
   }
 
-  /** Reads the leases of the database of a snapshot, which is not in use yet; see {@link adopt}. */
+  /** Reads the leases from a snapshot's database, which is not in use yet; see {@link adopt}. */
   *prepare(reader: BackendReader): Steps<PreparedLeases> {
     const leases = new LeaseTable(this.#hashSeed);
     yield* readLeaseRows(reader, this.#meter, (row) => {
@@ -124,7 +124,7 @@ export class Lessor {
     return leases;
   }
 
-  /** Goes on with what was prepared: the database was replaced by that one. The store, which adopts too, binds again. */
+  /** Switches to the prepared leases after the database has been replaced. The store must then call {@link bind} again. */
   adopt(leases: PreparedLeases): void {
     this.demote();
     this.#leases = leases;
@@ -161,8 +161,8 @@ export class Lessor {
   }
 
   /**
-   * Applies a revocation: the attached keys go in one write transaction, in key order (members must agree on subs), and
-   * the lease's row with them.
+   * Applies a revocation. Deletes the attached keys in one write transaction, in key order so that all members assign
+   * the same sub-revisions, and then the lease's row.
    *
    * @throws {EtcdError} `leaseNotFound`.
    */
@@ -180,7 +180,7 @@ export class Lessor {
     this.onRevoked?.(id);
   }
 
-  /** Applies a checkpoint: what is left counts from the next promotion on. Unknown ids are ignored. */
+  /** Applies a checkpoint. The remaining TTL takes effect at the next promotion. Unknown IDs are ignored. */
   checkpoint(id: bigint, remainingTtlSeconds: number, nowMs: number): void {
     const slot = this.#find(id);
     if (slot === noLease) return;
@@ -189,7 +189,7 @@ export class Lessor {
     if (this.#isPrimary) this.#scheduleCheckpoint(slot, nowMs);
   }
 
-  /** Makes this member watch expiry: every lease gets its time again, plus `extendMs` (the election timeout). */
+  /** Makes this member the primary: every lease's TTL restarts, extended by `extendMs` (the election timeout). */
   promote(extendMs: number, nowMs: number): void {
     this.demote();
     this.#isPrimary = true;
@@ -199,7 +199,7 @@ export class Lessor {
     for (let count = 0; count < scheduledImmediatelyMax && this.hasUnscheduled; count++) this.#scheduleNext();
   }
 
-  /** Whether {@link takeExpired} and {@link takeCheckpoints} may miss leases. Their times are correct regardless. */
+  /** Whether {@link takeExpired} and {@link takeCheckpoints} may miss leases. Expiry times are correct regardless. */
   get hasUnscheduled(): boolean {
     return this.#unscheduled !== undefined;
   }
@@ -221,10 +221,10 @@ export class Lessor {
   }
 
   /**
-   * Renews on the primary ({@link isPrimary} is the caller's to check). When checkpoints are on and
-   * `remainingTtlSeconds` is set, the caller first proposes a checkpoint of 0 for it, as etcd does.
+   * Renews a lease. The caller must check {@link isPrimary}. If checkpoints are enabled and `remainingTtlSeconds` is
+   * set, the caller first proposes a checkpoint of 0, as etcd does.
    *
-   * @returns "expired" when it is over but not revoked yet: wait for {@link onRevoked} (then it is not found) or for demotion.
+   * @returns "expired" if the lease has expired but is not revoked yet: wait for {@link onRevoked} or for demotion.
    * @throws {EtcdError} `leaseNotFound`.
    */
   renew(id: bigint, nowMs: number): Lease | "expired" {
@@ -242,20 +242,23 @@ export class Lessor {
     return slot === noLease ? undefined : this.#leaseAt(slot, id);
   }
 
-  /** Whole seconds left, cut toward zero (so 0 or less once it is over); undefined for an unknown lease. */
+  /** Remaining whole seconds, truncated toward zero (0 or less once expired); undefined for an unknown lease. */
   remainingSeconds(id: bigint, nowMs: number): number | undefined {
     const slot = this.#find(id);
     return slot === noLease ? undefined : Math.trunc((this.#leases.expiryMs.get(slot) - nowMs) / 1000);
   }
 
-  /** The attached keys as of the first step, sorted, as views of bytes that never change; empty for an unknown lease. */
+  /** The attached keys as of the first step, sorted, as views of immutable bytes; empty for an unknown lease. */
   *keysOf(id: bigint): Steps<Uint8Array[]> {
     const slot = this.#leases.find(id);
     if (slot === noLease || this.#keys === undefined) return [];
     return yield* this.#keys.listKeys(id, this.#leases.attachments.itemsOf(slot));
   }
 
-  /** Unordered views. Keys may be attached and detached during the iteration: one that stays is visited at least once. */
+  /**
+   * Yields views of the keys, unordered. Keys may be attached and detached during the iteration; a key that stays
+   * attached is visited at least once.
+   */
   *attachedKeys(id: bigint): Iterable<Uint8Array> {
     const keys = this.#keys;
     const { attachments } = this.#leases;
@@ -267,7 +270,7 @@ export class Lessor {
     for (let at = items.length - 1; at >= 0; at = Math.min(at, items.length) - 1) yield keys.keyOf(items[at]);
   }
 
-  /** Ids of all leases, soonest expiry first. */
+  /** The IDs of all leases, earliest expiry first. */
   *leaseIds(): Steps<bigint[]> {
     const leases = this.#leases;
     const ids: bigint[] = [];
@@ -292,7 +295,10 @@ export class Lessor {
     return sorted;
   }
 
-  /** Leases over at `nowMs`, at most `limit`; each is offered again after a pause until revoked. */
+  /**
+   * Up to `limit` leases that have expired at `nowMs`. Each is returned again after `expiredRetryMs` until it is
+   * revoked.
+   */
   takeExpired(nowMs: number, limit: number): bigint[] {
     const expired: bigint[] = [];
     while (expired.length < limit && this.#expiries.firstDueMs <= nowMs) {
@@ -303,7 +309,7 @@ export class Lessor {
     return expired;
   }
 
-  /** Whether a lease that was taken as expired still is: not if it was granted again, or its primary changed since. */
+  /** Rechecks a lease from {@link takeExpired}. False if it has since been granted again or the primary has changed. */
   isExpired(id: bigint, nowMs: number): boolean {
     const slot = this.#find(id);
     return slot !== noLease && this.#leases.expiryMs.get(slot) <= nowMs;
@@ -313,7 +319,7 @@ export class Lessor {
     return this.#checkpoints.firstDueMs <= nowMs;
   }
 
-  /** Checkpoints due at `nowMs`, at most `limit` (etcd: 1000 an entry), to be proposed. */
+  /** Up to `limit` checkpoints that are due at `nowMs`, for the caller to propose (etcd: 1000 per entry). */
   takeCheckpoints(nowMs: number, limit: number): LeaseCheckpoint[] {
     const due: LeaseCheckpoint[] = [];
     const leases = this.#leases;
@@ -332,7 +338,7 @@ export class Lessor {
     return this.#leases.find(leaseId) !== noLease;
   }
 
-  /** For the store, once after each reading of the leases: how to come back to keys. */
+  /** For the store, once after each load of the leases: gives the lessor access to the keys. */
   bind(keys: AttachedKeys): void {
     assert(this.#keys === undefined, "lessor bound to two stores");
     this.#keys = keys;
@@ -350,7 +356,7 @@ export class Lessor {
     return true;
   }
 
-  /** For the store: 0n when the key is attached to none. */
+  /** For the store: the key's lease, or 0n if it has none. */
   leaseOf(item: number): bigint {
     return this.#leases.idOf(this.#leases.attachments.ownerOf(item));
   }
@@ -381,7 +387,7 @@ export class Lessor {
     this.#checkpoints.schedule(slot, nowMs + this.#checkpointIntervalMs);
   }
 
-  /** The slot of a lease, with valid times, or {@link noLease}. */
+  /** The slot of a lease, with its expiry time brought up to date, or {@link noLease}. */
   #find(id: bigint): number {
     const slot = this.#leases.find(id);
     if (slot !== noLease) this.#updateEpoch(slot);

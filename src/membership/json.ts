@@ -1,7 +1,7 @@
 /**
- * JSON as Go reads and writes it. Member ids stand as bare decimals up to 2^64 - 1, which `JSON.parse` would round, so
- * {@link parseJson} turns every number into its text first; {@link quote} escapes what Go's encoder escapes, because
- * the bytes go into the log and into files that Go compares and hashes.
+ * JSON compatible with Go's encoding/json. Member IDs are bare decimals up to 2^64 - 1, which `JSON.parse` would round,
+ * so {@link parseJson} first turns every number into a string. {@link quoteJson} escapes the same characters as Go's
+ * encoder, because the bytes end up in the Raft log and in files that upstream etcd compares and hashes.
  */
 
 /** Parses JSON with numbers as strings of their digits. @throws {SyntaxError} when `text` is not JSON. */
@@ -37,7 +37,7 @@ function endOfString(text: string, start: number): number {
 
 const goEscapes = /[<>&\u2028\u2029]/g;
 
-/** A JSON string with Go's escapes: those of JSON, and `<`, `>`, `&`, U+2028, U+2029. */
+/** A JSON string escaped like Go's encoder does it: the standard escapes, plus `<`, `>`, `&`, U+2028 and U+2029. */
 export function quoteJson(text: string): string {
   return JSON.stringify(text).replace(
     goEscapes,
@@ -56,7 +56,7 @@ export function asObject(value: unknown): Readonly<Record<string, unknown>> {
   return value as Readonly<Record<string, unknown>>;
 }
 
-/** A list of strings; absent and null give an empty one. @throws {SyntaxError} for anything else. */
+/** A list of strings; empty for an absent or null value. @throws {SyntaxError} for anything else. */
 export function asStrings(value: unknown): string[] {
   if (value === undefined || value === null) return [];
   if (!Array.isArray(value) || !value.every((item) => typeof item === "string")) {
@@ -65,7 +65,7 @@ export function asStrings(value: unknown): string[] {
   return value;
 }
 
-/** A string; absent gives an empty one. @throws {SyntaxError} for anything else. */
+/** A string; empty for an absent or null value. @throws {SyntaxError} for anything else. */
 export function asString(value: unknown): string {
   if (value === undefined || value === null) return "";
   if (typeof value !== "string") throw new SyntaxError("not a string");

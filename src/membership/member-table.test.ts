@@ -19,7 +19,7 @@ function change(type: ConfChangeType, subject: ClusterMember, isPromote = false)
 
 const { AddNode, RemoveNode, UpdateNode, AddLearnerNode } = ConfChangeType;
 
-test("members are added once, under URLs of their own", () => {
+test("adding a member with a duplicate ID or peer URL is rejected", () => {
   const table = new MemberTable();
   const added = change(AddNode, member(1n));
   expect(table.validate(added, 1)).toBeUndefined();
@@ -29,7 +29,7 @@ test("members are added once, under URLs of their own", () => {
   expect(table.list()).toEqual([member(1n)]);
 });
 
-test("a removed id never comes back", () => {
+test("a removed ID cannot be added or removed again", () => {
   const table = new MemberTable([member(1n), member(2n)]);
   table.apply(change(RemoveNode, member(2n)));
   expect(table.removedIds()).toEqual([2n]);
@@ -37,7 +37,7 @@ test("a removed id never comes back", () => {
   expect(table.validate(change(RemoveNode, member(2n)), 1)).toBe("memberNotFound");
 });
 
-test("learners are limited, and only learners are promoted", () => {
+test("the number of learners is limited, and only a learner can be promoted", () => {
   const table = new MemberTable([member(1n)]);
   const learner = member(2n, { isLearner: true });
   expect(table.validate(change(AddLearnerNode, learner), 0)).toBe("tooManyLearners");

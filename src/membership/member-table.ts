@@ -1,6 +1,6 @@
 /**
- * Who belongs to the cluster, as a pure table: which configuration changes are valid on it, and what they do. All
- * members apply the same changes in the same order, so all results here must be the same everywhere. Source: etcd
+ * The cluster's members, as an in-memory table that validates and applies configuration changes. All members apply the
+ * same changes in the same order, so every result must be deterministic. Source: etcd
  * server/etcdserver/api/membership/cluster.go, `ValidateConfigurationChange` and the methods below it.
  */
 import { assert, unreachable } from "../base/assert.ts";
@@ -8,7 +8,7 @@ import type { ReasonName } from "../wire/errors.ts";
 import { type ConfChange, ConfChangeType } from "../wire/raft/types.ts";
 import { type ClusterMember, parseConfChangeContext } from "./member.ts";
 
-/** Why a change is refused when it is applied; the first of a pair is what the client is told. */
+/** The error that the client receives when a configuration change is rejected at apply time. */
 export type ConfChangeRefusal = Extract<
   ReasonName,
   "memberExists" | "memberNotFound" | "peerUrlExists" | "memberNotLearner" | "tooManyLearners"
@@ -31,12 +31,12 @@ export class MemberTable {
     return this.#removed.has(id);
   }
 
-  /** Ascending by id. */
+  /** Sorted by ID. */
   list(): ClusterMember[] {
     return [...this.#members.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   }
 
-  /** Ascending. */
+  /** Sorted. */
   removedIds(): bigint[] {
     return [...this.#removed].sort((a, b) => (a < b ? -1 : 1));
   }
@@ -46,40 +46,40 @@ export class MemberTable {
   }
 
   /**
-   * Undefined when the change may be made. A removed id never comes back: its refusal is reported as `memberNotFound`,
-   * which is what clients of etcd get for it.
+   * Returns undefined if the change is valid. A removed ID can never be reused; that is reported as `memberNotFound`,
+   * the error that etcd's clients get.
    *
    * @param maxLearners - the limit for a change that adds a learner and does not carry its proposer's limit.
    * @throws {SyntaxError} when the context is not a member's JSON.
    */
   validate(change: ConfChange, maxLearners: number): ConfChangeRefusal | undefined {
     if (this.#removed.has(change.nodeId)) return "memberNotFound";
-    const known = this.#members.get(change.nodeId);
+    const existing = this.#members.get(change.nodeId);
     switch (change.type) {
       case ConfChangeType.AddNode:
       case ConfChangeType.AddLearnerNode: {
         const { member, isPromote, maxLearners: limit = maxLearners } = parseConfChangeContext(change.context);
         if (isPromote) {
-          if (known === undefined) return "memberNotFound";
-          return known.isLearner ? undefined : "memberNotLearner";
+          if (existing === undefined) return "memberNotFound";
+          return existing.isLearner ? undefined : "memberNotLearner";
         }
-        if (known !== undefined) return "memberExists";
-        if (this.#usesUrlOf(member)) return "peerUrlExists";
+        if (existing !== undefined) return "memberExists";
+        if (this.#hasPeerUrlConflict(member)) return "peerUrlExists";
         if (!member.isLearner || change.type !== ConfChangeType.AddLearnerNode) return undefined;
         return this.#learnerCount() + 1 > limit ? "tooManyLearners" : undefined;
       }
       case ConfChangeType.RemoveNode:
-        return known === undefined ? "memberNotFound" : undefined;
+        return existing === undefined ? "memberNotFound" : undefined;
       case ConfChangeType.UpdateNode:
-        if (known === undefined) return "memberNotFound";
-        return this.#usesUrlOf(parseConfChangeContext(change.context).member) ? "peerUrlExists" : undefined;
+        if (existing === undefined) return "memberNotFound";
+        return this.#hasPeerUrlConflict(parseConfChangeContext(change.context).member) ? "peerUrlExists" : undefined;
       default:
         return unreachable(change.type);
     }
   }
 
   /**
-   * Carries out a valid change. @returns the member as it is now; undefined when the change removed it.
+   * Applies a valid change. @returns the updated member, or undefined if the change removed it.
    * @throws {SyntaxError} when the context is not a member's JSON.
    */
   apply(change: ConfChange): ClusterMember | undefined {
@@ -96,16 +96,16 @@ export class MemberTable {
     return member;
   }
 
-  /** Replaces fields of a known member. */
+  /** Replaces fields of an existing member. */
   update(id: bigint, changes: Partial<Omit<ClusterMember, "id">>): ClusterMember {
-    const known = this.#members.get(id);
-    assert(known !== undefined, "an update must name a known member");
-    const member = { ...known, ...changes };
+    const existing = this.#members.get(id);
+    assert(existing !== undefined, "an update must name a known member");
+    const member = { ...existing, ...changes };
     this.#members.set(id, member);
     return member;
   }
 
-  #usesUrlOf(candidate: ClusterMember): boolean {
+  #hasPeerUrlConflict(candidate: ClusterMember): boolean {
     for (const member of this.#members.values()) {
       if (member.id !== candidate.id && member.peerUrls.some((url) => candidate.peerUrls.includes(url))) return true;
     }

@@ -17,7 +17,7 @@ const voter: ClusterMember = {
   clientUrls: ["http://10.0.0.1:2379"],
 };
 
-test("a member's JSON is what Go writes: ids as bare decimals, empty fields left out", () => {
+test("a member's JSON matches upstream etcd: IDs as bare decimals, empty fields omitted", () => {
   expect(memberToJson(voter)).toBe(
     '{"id":18446744073709551601,"peerURLs":["http://10.0.0.1:2380"],"name":"m1","clientURLs":["http://10.0.0.1:2379"]}',
   );
@@ -25,7 +25,7 @@ test("a member's JSON is what Go writes: ids as bare decimals, empty fields left
   expect(memberToJson(unstarted)).toBe('{"id":5,"peerURLs":["http://10.0.0.1:2380"],"isLearner":true}');
 });
 
-test("a promotion names the id and no URLs", () => {
+test("the context of a promotion has the ID and no URLs", () => {
   const context = confChangeContextToJson({ member: { ...voter, name: "", clientUrls: [] }, isPromote: true });
   expect(context).toBe('{"id":18446744073709551601,"peerURLs":null,"isPromote":true}');
   expect(parseConfChangeContext(bytes(context))).toEqual({
@@ -34,13 +34,13 @@ test("a promotion names the id and no URLs", () => {
   });
 });
 
-test("ids beyond 2^53 survive reading, digits inside texts are left alone", () => {
+test("parsing preserves IDs above 2^53 and leaves digits inside strings unchanged", () => {
   const odd = { ...voter, name: 'a "quoted" 12,34: name \\', peerUrls: ["http://[::1]:2380/?a=1&b=2"] };
   expect(memberToJson(odd)).toContain("\\u0026b=2");
   expect(parseMember(bytes(memberToJson(odd)))).toEqual(odd);
 });
 
-test("what is not a member's JSON is refused", () => {
+test("malformed member JSON is rejected", () => {
   for (const text of ["", "[]", "{", '{"id":"x"}', '{"id":1,"peerURLs":{}}', '{"peerURLs":[]}']) {
     expect(() => parseMember(bytes(text)), text).toThrow(SyntaxError);
   }

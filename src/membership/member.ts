@@ -1,10 +1,10 @@
 /**
- * One member of the cluster, and its JSON in the three places where etcd keeps it: the `members` bucket, the context of
- * a configuration change in the log, and the v2 store inside `.snap` files (v2store.ts).
+ * A cluster member, and its JSON in the three places where etcd stores it: the `members` bucket, the context of a
+ * ConfChange entry, and the v2 store inside `.snap` files (v2store.ts).
  *
- *     {"id":8161,"peerURLs":["http://10.0.0.1:2380"],"isLearner":true,"name":"m1","clientURLs":["http://10.0.0.1:2379"]}
+ * {"id":8161,"peerURLs":["http://10.0.0.1:2380"],"isLearner":true,"name":"m1","clientURLs":["http://10.0.0.1:2379"]}
  *
- * `isLearner`, `name` and `clientURLs` are left out when empty; a promotion adds `"isPromote":true` and has null URLs.
+ * `isLearner`, `name` and `clientURLs` are omitted when empty; a promotion adds `"isPromote":true` and has null URLs.
  * Source: etcd server/etcdserver/api/membership/member.go.
  */
 import { asBuffer } from "../base/bytes.ts";
@@ -14,7 +14,7 @@ export interface ClusterMember {
   readonly id: bigint;
   readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
-  /** Empty until the member has published itself: it has not been started yet. */
+  /** Empty until the member has started and published its attributes. */
   readonly name: string;
   readonly clientUrls: readonly string[];
 }
@@ -27,7 +27,7 @@ export interface ConfChangeContext {
   readonly maxLearners?: number | undefined;
 }
 
-/** Lowercase hex without leading zeros, as etcd prints ids. */
+/** Lowercase hex without leading zeros, as etcd prints IDs. */
 export function formatId(id: bigint): string {
   return id.toString(16);
 }
@@ -38,7 +38,7 @@ export function parseId(text: string): bigint {
   return BigInt(`0x${text}`);
 }
 
-/** As etcd's log shows a member. */
+/** Formats a member as in etcd's server log. */
 export function memberToText({ id, peerUrls, isLearner, name, clientUrls }: ClusterMember): string {
   const raft = `{PeerURLs:[${peerUrls.join(" ")}] IsLearner:${isLearner}}`;
   return `{ID:${formatId(id)} RaftAttributes:${raft} Attributes:{Name:${name} ClientURLs:[${clientUrls.join(" ")}]}}`;
@@ -49,7 +49,7 @@ export function memberToJson(member: ClusterMember): string {
   return `{${memberFields(member, member.peerUrls)}}`;
 }
 
-/** The context of a configuration change. A promotion names the id alone. */
+/** The context of a configuration change. A promotion carries only the ID. */
 export function confChangeContextToJson(context: ConfChangeContext): string {
   const { member, isPromote, maxLearners } = context;
   if (isPromote) return `{${memberFields(member, undefined)},"isPromote":true}`;
@@ -80,14 +80,14 @@ export function raftAttributesToJson(member: ClusterMember): string {
   return `{"peerURLs":${quoteList(member.peerUrls)}${member.isLearner ? ',"isLearner":true' : ""}}`;
 }
 
-/** @throws {SyntaxError} when the bytes are not such JSON. */
+/** @throws {SyntaxError} when the bytes are not a member's JSON. */
 export function parseConfChangeContext(bytes: Uint8Array): ConfChangeContext {
   const fields = asObject(parseJson(asBuffer(bytes).toString("utf8")));
   const maxLearners = fields["maxLearners"] === undefined ? undefined : Number(asString(fields["maxLearners"]));
   return { member: memberFromFields(fields), isPromote: fields["isPromote"] === true, maxLearners };
 }
 
-/** @throws {SyntaxError} when the bytes are not such JSON. */
+/** @throws {SyntaxError} when the bytes are not a member's JSON. */
 export function parseMember(bytes: Uint8Array): ClusterMember {
   return memberFromFields(asObject(parseJson(asBuffer(bytes).toString("utf8"))));
 }

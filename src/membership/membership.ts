@@ -1,5 +1,5 @@
 /**
- * The cluster's membership, version and downgrade as this member has applied them, kept in the backend:
+ * The cluster's membership, version and downgrade state as applied on this member, stored in the backend:
  *
  *     members            <hex id>         member JSON
  *     members_removed    <hex id>         removed
@@ -7,7 +7,7 @@
  *     cluster            downgrade        {"target-version":"3.5.0","enabled":true}
  *
  * Rows are written in the backend batch of the entry that causes them. Only the apply loop calls the methods that
- * change something. Source: etcd server/storage/schema/membership.go and server/etcdserver/api/membership/cluster.go.
+ * modify state. Source: etcd server/storage/schema/membership.go and server/etcdserver/api/membership/cluster.go.
  */
 import { asBuffer, emptyBytes } from "../base/bytes.ts";
 import { CorruptionError } from "../base/corruption.ts";
@@ -22,7 +22,7 @@ import { formatMinor, formatVersion, parseVersion, type Version } from "./versio
 
 export interface DowngradeInfo {
   readonly enabled: boolean;
-  /** Text of a version such as `3.5.0`; empty when not enabled. */
+  /** A version such as `3.5.0`; empty when no downgrade is enabled. */
   readonly targetVersion: string;
 }
 
@@ -35,11 +35,11 @@ export class Membership {
   #table: MemberTable;
   readonly #maxLearners: number;
   #clusterVersion: Version | undefined;
-  /** `3.6`. */
+  /** See {@link pastClusterVersions}. */
   readonly #pastVersions = new Set<string>();
   #downgrade: DowngradeInfo;
 
-  /** After a change of the cluster version or of the downgrade. Runs while the entry is applied. */
+  /** Called after the cluster version or the downgrade state changes, while the entry is being applied. */
   onVersionChange: (() => void) | undefined = undefined;
 
   private constructor(backend: Backend, table: MemberTable, maxLearners: number) {
@@ -50,20 +50,20 @@ export class Membership {
     this.#downgrade = readDowngrade(backend);
   }
 
-  /** @throws {CorruptionError} when a row is not what etcd writes. */
+  /** @throws {CorruptionError} when a row is not in etcd's format. */
   static open(backend: Backend, maxLearners: number): Membership {
     return new Membership(backend, readMemberTable(backend), maxLearners);
   }
 
-  /** Reads everything again: the database was replaced by that of a snapshot. @throws {CorruptionError} as {@link open}. */
+  /** Reloads everything after a snapshot has replaced the database. @throws {CorruptionError} like {@link open}. */
   reload(): void {
     this.#table = readMemberTable(this.#backend);
-    this.#noteClusterVersion(readClusterVersion(this.#backend));
+    this.#recordClusterVersion(readClusterVersion(this.#backend));
     this.#downgrade = readDowngrade(this.#backend);
     this.onVersionChange?.();
   }
 
-  /** Ascending by id. */
+  /** Sorted by ID. */
   members(): ClusterMember[] {
     return this.#table.list();
   }
@@ -80,12 +80,12 @@ export class Membership {
     return this.#table.isRemoved(id);
   }
 
-  /** Undefined until the cluster has decided. */
+  /** Undefined until the cluster version has been decided. */
   get clusterVersion(): Version | undefined {
     return this.#clusterVersion;
   }
 
-  /** Minor versions that the cluster has had before this one while the member ran, such as `3.6`. */
+  /** Earlier cluster versions since this member started, as minor versions such as `3.6`. */
   pastClusterVersions(): string[] {
     return [...this.#pastVersions];
   }
@@ -104,7 +104,7 @@ export class Membership {
     return this.#table.validate(change, this.maxLearners);
   }
 
-  /** Applies a valid change. @returns the member as it is now; undefined when it was removed. */
+  /** Applies a valid change. @returns the updated member, or undefined if it was removed. */
   apply(change: ConfChange): ClusterMember | undefined {
     const member = this.#table.apply(change);
     if (member !== undefined) {
@@ -117,7 +117,7 @@ export class Membership {
     return undefined;
   }
 
-  /** What a member says about itself. @returns false when the member is unknown; nothing is changed then. */
+  /** Stores the attributes that a member published. @returns false, without any change, if the member is unknown. */
   setAttributes(id: bigint, attributes: { readonly name: string; readonly clientUrls: readonly string[] }): boolean {
     if (this.#table.get(id) === undefined) return false;
     this.#writeMember(this.#table.update(id, attributes));
@@ -125,12 +125,12 @@ export class Membership {
   }
 
   setClusterVersion(version: Version): void {
-    this.#noteClusterVersion(version);
+    this.#recordClusterVersion(version);
     this.#backend.put(buckets.cluster, clusterVersionKey, text(formatVersion(version)));
     this.onVersionChange?.();
   }
 
-  #noteClusterVersion(version: Version | undefined): void {
+  #recordClusterVersion(version: Version | undefined): void {
     if (this.#clusterVersion !== undefined) this.#pastVersions.add(formatMinor(this.#clusterVersion));
     if (version !== undefined) this.#pastVersions.delete(formatMinor(version));
     this.#clusterVersion = version;
@@ -144,24 +144,24 @@ export class Membership {
   }
 
   /** Repairs a bug of etcd 3.5 (etcd-io/etcd#19557): a promotion that reached the v2 store but not the backend. */
-  promoteAsIn(oldTable: MemberTable): ClusterMember[] {
+  promoteAsIn(v2Table: MemberTable): ClusterMember[] {
     const repaired: ClusterMember[] = [];
     for (const member of this.#table.list()) {
-      const old = oldTable.get(member.id);
-      if (!member.isLearner || old === undefined || old.isLearner) continue;
+      const v2Member = v2Table.get(member.id);
+      if (!member.isLearner || v2Member === undefined || v2Member.isLearner) continue;
       repaired.push(this.promote(member.id));
     }
     return repaired;
   }
 
-  /** Makes a known learner a voter, whatever the log says. @returns the member as it is now. */
+  /** Promotes an existing learner directly, without a ConfChange entry. @returns the updated member. */
   promote(id: bigint): ClusterMember {
     const promoted = this.#table.update(id, { isLearner: false });
     this.#writeMember(promoted);
     return promoted;
   }
 
-  /** Payload of a `.snap` file for the state as applied now. */
+  /** The v2 store payload of a `.snap` file, for the currently applied state. */
   toOldStore(): Uint8Array {
     return encodeV2Store(this.#table, this.#clusterVersion);
   }
@@ -171,12 +171,12 @@ export class Membership {
   }
 }
 
-/** Payload of a snapshot whose database is `image`. @throws {CorruptionError} when a row is not what etcd writes. */
+/** The v2 store payload of a snapshot whose database is `image`. @throws {CorruptionError} when a row is malformed. */
 export function oldStoreOf(image: MembershipRows): Uint8Array {
   return encodeV2Store(readMemberTable(image), readClusterVersion(image));
 }
 
-/** What is read of a database. */
+/** The read-only part of a database that the membership is loaded from. */
 export type MembershipRows = Pick<Backend, "get" | "range">;
 
 export function readMemberTable(rows: MembershipRows): MemberTable {

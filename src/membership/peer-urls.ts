@@ -1,11 +1,11 @@
-/** Peer URLs as people give them: one by one, and as the list of a whole cluster. Source: etcd client/pkg/types. */
+/** Parses peer URLs, singly and in the `--initial-cluster` format. Source: etcd client/pkg/types. */
 import { isHostPort } from "../base/host-port.ts";
 import { Url } from "../base/url.ts";
 
 /**
- * One URL that members or clients listen at, as etcd keeps it: the scheme in small letters, odd signs encoded.
+ * Validates a peer or client URL and normalizes it as etcd does: lowercase scheme, special characters percent-encoded.
  *
- * @throws {Error} with etcd's text when it is none.
+ * @throws {Error} with etcd's message if the URL is invalid.
  */
 export function checkUrl(value: string): string {
   const text = trimSpace(value);
@@ -19,7 +19,7 @@ export function checkUrl(value: string): string {
   return url.toString();
 }
 
-/** As Go's `strings.TrimSpace`. JavaScript's `trim` also removes U+FEFF, and keeps U+0085. */
+/** Equivalent to Go's `strings.TrimSpace`. JavaScript's `trim` differs: it removes U+FEFF and keeps U+0085. */
 export function trimSpace(text: string): string {
   const isSpace = (at: number): boolean => /\p{White_Space}/u.test(text[at]);
   let [start, end] = [0, text.length];
@@ -28,16 +28,16 @@ export function trimSpace(text: string): string {
   return text.slice(start, end);
 }
 
-/** Sorted; one that was given twice stands twice. @throws {Error} with etcd's text, also when there is none. */
+/** Sorts the URLs and keeps duplicates. @throws {Error} with etcd's message if a URL is invalid or the list is empty. */
 export function checkUrls(texts: readonly string[]): string[] {
   if (texts.length === 0) throw new Error("no valid URLs given");
   return texts.map(checkUrl).sort();
 }
 
-/** For all URLs of a request together. Parsing is not sliced, and precedes authentication. */
+/** Limit on the total length of a request's URLs. Parsing is not sliced, and precedes authentication. */
 const requestUrlsLengthMax = 16 * 1024;
 
-/** As {@link checkUrls}, for URLs from the network. Undefined if they are invalid or too long. */
+/** Like {@link checkUrls}, for URLs from the network. Returns undefined if they are invalid or too long. */
 export function parsePeerUrls(texts: readonly string[]): string[] | undefined {
   if (texts.reduce((length, text) => length + text.length, 0) > requestUrlsLengthMax) return undefined;
   try {
@@ -47,17 +47,17 @@ export function parsePeerUrls(texts: readonly string[]): string[] | undefined {
   }
 }
 
-/** A member of a cluster that does not exist yet. */
+/** A member of the initial cluster. */
 export interface NamedUrls {
   readonly name: string;
-  /** Sorted. One that was given twice stands twice: the caller refuses it. */
+  /** Sorted. Duplicates are kept, for the caller to reject. */
   readonly peerUrls: readonly string[];
 }
 
 /**
- * `name=url,name=url2,other=url`: a name may stand several times, once for each of its URLs.
+ * Parses `name=url,name=url2,other=url`. A name appears once for each of its URLs.
  *
- * @throws {Error} with etcd's text.
+ * @throws {Error} with etcd's message.
  */
 export function parseUrlsMap(text: string): NamedUrls[] {
   const urlsByName = new Map<string, string[]>();
@@ -73,7 +73,7 @@ export function parseUrlsMap(text: string): NamedUrls[] {
   return [...urlsByName].map(([name, peerUrls]) => ({ name, peerUrls: peerUrls.sort() }));
 }
 
-/** The same as one text, sorted. */
+/** The inverse of {@link parseUrlsMap}. The output is sorted. */
 export function formatUrlsMap(members: readonly NamedUrls[]): string {
   const pairs = members.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`));
   return pairs.sort().join(",");

@@ -11,7 +11,7 @@ const started = {
 };
 const learner = { id: 0x1fn, peerUrls: ["http://127.0.0.1:1"], isLearner: true, name: "", clientUrls: [] };
 
-test("members, removed ids and the cluster version come back from the payload", () => {
+test("members, removed IDs and the cluster version round-trip through the payload", () => {
   const payload = encodeV2Store(new MemberTable([started, learner], [7n, 0xabcn]), { major: 3, minor: 6, patch: 0 });
   const store = decodeV2Store(payload);
   expect(store.table.list()).toEqual([learner, started]);
@@ -31,7 +31,7 @@ test("the payload has etcd's paths and values", () => {
   expect(json.Root.Children["1"].Children).toEqual({});
 });
 
-test("what etcd writes around the tree does not disturb", () => {
+test("the fields that etcd writes next to the tree are ignored", () => {
   const tree = (children: unknown): unknown => ({ Path: "/", CreatedIndex: 0, Value: "", Children: children });
   const text = JSON.stringify({
     Root: tree({ "0": tree({ version: { ...(tree(null) as object), Value: "3.5.0" } }), "1": tree({}) }),
@@ -43,7 +43,7 @@ test("what etcd writes around the tree does not disturb", () => {
   expect(decodeV2Store(Buffer.from(text)).clusterVersion).toEqual({ major: 3, minor: 5, patch: 0 });
 });
 
-test("keys from before 3.0 are named, empty remains of old authentication are not", () => {
+test("v2 user keys are reported, but empty leftovers of v2 authentication are not", () => {
   const tree = (children: unknown): unknown => ({ Path: "/", Value: "", Children: children });
   const store = (root: unknown): Uint8Array => Buffer.from(JSON.stringify({ Root: tree(root) }));
   expect(decodeV2Store(store({ "1": tree({ foo: tree(null) }) })).foreignPaths).toEqual(["/1/foo"]);

@@ -8,8 +8,8 @@
  *     /0/version                           3.6.0                                 once decided
  *     /1                                   (empty directory)
  *
- * The tree alone is what etcd needs (3.5.30 was seen to take it): its watcher history, counters and indexes are left
- * out, and readers of them start from zero. Source: etcd server/etcdserver/api/v2store and membership/storev2.go.
+ * etcd needs only the tree (verified with 3.5.30). The watcher history, counters and indexes are omitted, so etcd
+ * starts them from zero. Source: etcd server/etcdserver/api/v2store and membership/storev2.go.
  */
 import { asBuffer } from "../base/bytes.ts";
 import { MemberTable } from "./member-table.ts";
@@ -29,11 +29,10 @@ interface Node {
 /** Go's zero time: the node never expires. */
 const PERMANENT = "0001-01-01T00:00:00Z";
 
-/** What {@link decodeV2Store} finds. */
 export interface V2Store {
   readonly table: MemberTable;
   readonly clusterVersion: Version | undefined;
-  /** Paths of user data from before 3.0, which this program cannot keep. */
+  /** Paths of user data written through the v2 API, which quorate cannot preserve. */
   readonly foreignPaths: readonly string[];
 }
 
@@ -73,7 +72,7 @@ function directory(path: string, children: Readonly<Record<string, Node>>): Node
   return { Path: path, CreatedIndex: 0, ModifiedIndex: 0, ExpireTime: PERMANENT, Value: "", Children: children };
 }
 
-/** @throws {SyntaxError} when the payload is not such a store. */
+/** @throws {SyntaxError} when the payload is not a valid v2 store. */
 export function decodeV2Store(payload: Uint8Array): V2Store {
   const root = childrenOf(asObject(parseJson(asBuffer(payload).toString("utf8")))["Root"]);
   const cluster = childrenOf(root["0"]);
@@ -100,7 +99,7 @@ function memberOf(id: string, node: unknown): ClusterMember {
   };
 }
 
-/** Old authentication data under `/2` may be left there as empty directories and switches. */
+/** Lists v2 user data. Empty directories and flags under `/2` are leftovers of v2 authentication and are ignored. */
 function foreignPaths(root: Readonly<Record<string, unknown>>): string[] {
   const found: string[] = [];
   for (const [name, node] of Object.entries(root)) {

@@ -1,4 +1,4 @@
-/** Versions as far as etcd compares them: `major.minor.patch`, anything after a dash or plus ignored. */
+/** Versions as etcd compares them: `major.minor.patch`. Anything after a dash or plus is ignored. */
 
 export interface Version {
   readonly major: number;
@@ -6,14 +6,14 @@ export interface Version {
   readonly patch: number;
 }
 
-/** The etcd release that a member says it is as long as nothing asks for a newer one. */
+/** The etcd release that a member reports unless a newer one is required. */
 export const usualVersion: Version = { major: 3, minor: 6, patch: 18 };
-/** The newest release whose behaviour and formats this program has. */
+/** The newest etcd release whose behaviour and formats quorate implements. */
 export const newestVersion: Version = { major: 3, minor: 7, patch: 5 };
-/** What `--version` prints. Scripts decide by it which flags and methods exist. */
+/** What `--version` prints. Scripts use it to decide which flags and methods exist. */
 export const etcdVersion = formatVersion(usualVersion);
 export const apiVersion = formatMinor(usualVersion);
-/** The cluster version that is decided on while the members' versions are unknown. */
+/** The cluster version that is chosen while the members' versions are unknown. */
 export const minClusterVersion: Version = { major: 3, minor: 0, patch: 0 };
 
 /** Accepts `3.6.17`, and `3.6` as `3.6.0`. Undefined for anything else. */
@@ -27,7 +27,7 @@ export function formatVersion(version: Version): string {
   return `${version.major}.${version.minor}.${version.patch}`;
 }
 
-/** `3.6`: how logs and metrics name a cluster version. */
+/** Formats as `3.6`, the form in which logs and metrics show a cluster version. */
 export function formatMinor(version: Version): string {
   return `${version.major}.${version.minor}`;
 }
@@ -42,14 +42,14 @@ export function toMinor(version: Version): Version {
   return { major: version.major, minor: version.minor, patch: 0 };
 }
 
-/** Whether etcd 3.7's behaviour is asked for where it differs from that of 3.6. */
+/** Whether `version` selects etcd 3.7's behaviour where it differs from 3.6's. */
 export function isNew(version: Version | undefined): boolean {
   return version !== undefined && isOlderMinor(usualVersion, version);
 }
 
-/** The release that a member of at least these versions says it is. */
-export function releaseFor(wanted: readonly (Version | undefined)[]): Version {
-  return wanted.some(isNew) ? newestVersion : usualVersion;
+/** The etcd release that a member reports when it must support all of these versions. */
+export function releaseFor(required: readonly (Version | undefined)[]): Version {
+  return required.some(isNew) ? newestVersion : usualVersion;
 }
 
 /** True when `version` is older than `other` by at least one minor. */

@@ -13,10 +13,7 @@ export interface Change {
   readonly kv: Uint8Array;
   readonly main: number;
   readonly sub: number;
-  /**
-   * True for a put that created the key in this transaction: its event has no prev_kv, even when one was deleted just
-   * before.
-   */
+  /** True for a put that created the key. Its event has no prev_kv, even if the same transaction deleted the key first. */
   readonly isCreate: boolean;
 }
 

@@ -70,7 +70,7 @@ export class Compaction {
   #slabsLeft = 0;
   #keepsAnything = false;
   #nextRow: RowPosition = { main: 0, sub: 0 };
-  #batchLeft = 0;
+  #batchRowsLeft = 0;
   #batchBytes = 0;
   #hasher = new RowHasher();
   /** The slice that is waiting for rows. */
@@ -111,8 +111,8 @@ export class Compaction {
     this.#queue.push({ revision, previousRevision: core.compactRevision, previousWasFinished, callbacks });
     core.compactRevision = revision;
     writeScheduledCompact(core.rows, revision);
-    this.#pass("compactBeforeCommitScheduledCompact");
-    core.commit(() => void this.#pass("compactAfterCommitScheduledCompact"));
+    this.#passFailpoint("compactBeforeCommitScheduledCompact");
+    core.commit(() => void this.#passFailpoint("compactAfterCommitScheduledCompact"));
     core.onWork?.();
   }
 
@@ -143,7 +143,7 @@ export class Compaction {
       case "finishing":
         return this.#finish(job);
       case "finished":
-        return this.#leave(job);
+        return this.#complete(job);
       default:
         return unreachable(this.#phase);
     }
@@ -162,7 +162,7 @@ export class Compaction {
     this.#nextSlot = 0;
     this.#keepsAnything = false;
     this.#nextRow = { main: 0, sub: 0 };
-    this.#batchLeft = this.#batchRows;
+    this.#batchRowsLeft = this.#batchRows;
     this.#hasher = new RowHasher();
   }
 
@@ -196,44 +196,44 @@ export class Compaction {
 
   *#stepRows(job: Job, maxUnits: number): Waits<StepResult> {
     const { rows } = this.#core;
-    const most = Math.min(maxUnits, this.#batchLeft);
+    const rowsMax = Math.min(maxUnits, this.#batchRowsLeft);
     const dropped: { main: number; sub: number; isTombstone: boolean }[] = [];
-    let looked = 0;
+    let visited = 0;
     let bytes = 0;
     let keptBytes = 0;
-    let isOver = true;
+    let reachedEnd = true;
     let last = 0;
     let lastSub = 0;
     const visit: RowVisitor = (main, sub, isTombstone, value) => {
-      if (looked === most || bytes >= sliceBytesMax) {
-        isOver = false;
+      if (visited === rowsMax || bytes >= sliceBytesMax) {
+        reachedEnd = false;
         return false;
       }
-      looked++;
+      visited++;
       bytes += value.length;
       last = main;
       lastSub = sub;
       const isKept = this.#isKept(main, sub, value);
       if (isKept) keptBytes += value.length;
       else dropped.push({ main, sub, isTombstone });
-      if (this.#counts(job, main, isTombstone, isKept)) this.#hasher.add(main, sub, isTombstone, value);
+      if (this.#isHashed(job, main, isTombstone, isKept)) this.#hasher.add(main, sub, isTombstone, value);
       return true;
     };
     yield* this.#scan({ from: this.#nextRow, to: { main: job.revision + 1, sub: 0 }, mode: "uncached" }, visit);
     for (const { main, sub, isTombstone } of dropped) rows.deleteRow(main, sub, isTombstone);
     this.#core.counters.compactedRows += dropped.length;
-    if (isOver) {
+    if (reachedEnd) {
       this.#phase = "finishing";
-      return this.#pass("compactBeforeSetFinishedCompact") ? this.#finish(job) : "idle";
+      return this.#passFailpoint("compactBeforeSetFinishedCompact") ? this.#finish(job) : "idle";
     }
     this.#nextRow = { main: last, sub: lastSub + 1 };
-    this.#batchLeft -= looked;
+    this.#batchRowsLeft -= visited;
     if (dropped.length > 0) this.#batchBytes += keptBytes;
-    if (this.#batchLeft > 0 && this.#batchBytes < batchBytesMax) return "more";
-    this.#batchLeft = this.#batchRows;
+    if (this.#batchRowsLeft > 0 && this.#batchBytes < batchBytesMax) return "more";
+    this.#batchRowsLeft = this.#batchRows;
     this.#batchBytes = 0;
-    this.#pass("compactBeforeCommitBatch");
-    this.#core.commit(() => void this.#pass("compactAfterCommitBatch"));
+    this.#passFailpoint("compactBeforeCommitBatch");
+    this.#core.commit(() => void this.#passFailpoint("compactAfterCommitBatch"));
     return "pause";
   }
 
@@ -256,7 +256,7 @@ export class Compaction {
     return slot >= 0 && index.isOldest(slot, main, sub);
   }
 
-  #counts(job: Job, main: number, isTombstone: boolean, isKept: boolean): boolean {
+  #isHashed(job: Job, main: number, isTombstone: boolean, isKept: boolean): boolean {
     if (isTombstone && main === job.previousRevision) return false;
     return main > job.previousRevision || isKept || !this.#keepsAnything;
   }
@@ -264,10 +264,10 @@ export class Compaction {
   #finish(job: Job): StepResult {
     writeFinishedCompact(this.#core.rows, job.revision);
     this.#phase = "finished";
-    return this.#pass("compactAfterSetFinishedCompact") ? this.#leave(job) : "idle";
+    return this.#passFailpoint("compactAfterSetFinishedCompact") ? this.#complete(job) : "idle";
   }
 
-  #leave(job: Job): StepResult {
+  #complete(job: Job): StepResult {
     if (isVerified("assert")) attempt(() => this.#checkCompacted(job.revision));
     if (job.previousWasFinished) {
       const { revision, previousRevision } = job;
@@ -293,7 +293,7 @@ export class Compaction {
       { main: revision + 1, sub: 0 },
       (_main, _sub, _isTombstone, value) => {
         const key = Buffer.from(this.#pair.read(value).key).toString("latin1");
-        assert(!seen.has(key), "a compaction leaves one row of a key");
+        assert(!seen.has(key), "compaction must leave at most one row per key");
         seen.add(key);
         return --left > 0;
       },
@@ -301,7 +301,7 @@ export class Compaction {
   }
 
   /** @returns false if the failpoint sleeps; compaction resumes afterward. */
-  #pass(point: FailpointName): boolean {
+  #passFailpoint(point: FailpointName): boolean {
     const held = this.#core.failpoints[point]?.hold();
     if (held === undefined) return true;
     this.#holds++;

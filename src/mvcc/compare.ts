@@ -14,8 +14,8 @@ export function holdsForKey(view: ReadView, compare: Compare): boolean | undefin
   const { index } = view.core;
   const slot = index.find(compare.key);
   if (slot < 0 || !index.findAt(slot, view.revision)) return holdsWithoutKey(view, compare);
-  const sign = attempt(() => order(view, compare, slot, index.foundMain, index.foundSub));
-  return sign instanceof Wait ? undefined : isResult(compare, sign);
+  const sign = attempt(() => compareField(view, compare, slot, index.foundMain, index.foundSub));
+  return sign instanceof Wait ? undefined : matchesResult(compare, sign);
 }
 
 /** A compare over a range holds if it holds for every key. */
@@ -23,19 +23,19 @@ export function* holdsForRange(view: ReadView, compare: Compare): Steps<boolean>
   let holds = true;
   const reads = compare.target === CompareTarget.Value ? "values" : "old rows";
   const count = yield* view.scan(compare, view.revision, reads, (slot, main, sub) => {
-    holds = isResult(compare, order(view, compare, slot, main, sub));
+    holds = matchesResult(compare, compareField(view, compare, slot, main, sub));
     return holds;
   });
   return count === 0 ? holdsWithoutKey(view, compare) : holds;
 }
 
-/** The numbers of a missing key are zero, and every comparison of its value fails. */
+/** For a missing key, the numeric fields are zero and every value comparison fails. */
 function holdsWithoutKey(view: ReadView, compare: Compare): boolean {
-  return compare.target !== CompareTarget.Value && isResult(compare, order(view, compare, noSlot, 0, 0));
+  return compare.target !== CompareTarget.Value && matchesResult(compare, compareField(view, compare, noSlot, 0, 0));
 }
 
 /** The sign of the key's field minus the compare's operand. */
-function order(view: ReadView, compare: Compare, slot: number, main: number, sub: number): number {
+function compareField(view: ReadView, compare: Compare, slot: number, main: number, sub: number): number {
   switch (compare.target) {
     case CompareTarget.Version:
       return (slot === noSlot ? 0 : view.version(slot, main, sub)) - compare.version;
@@ -52,7 +52,7 @@ function order(view: ReadView, compare: Compare, slot: number, main: number, sub
   }
 }
 
-function isResult(compare: Compare, sign: number): boolean {
+function matchesResult(compare: Compare, sign: number): boolean {
   switch (compare.result) {
     case CompareResult.Equal:
       return sign === 0;

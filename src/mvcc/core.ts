@@ -13,7 +13,7 @@ import type { BackendReader, RowUse } from "../storage/backend/bucket.ts";
 
 /** Counters for metrics. They only increase, unless documented otherwise. */
 export interface StoreCounters {
-  /** Reads of a range, compares and previous pairs included, as etcd counts them. */
+  /** Range reads, including compares and previous pairs, as etcd counts them. */
   ranges: number;
   puts: number;
   deletes: number;
@@ -46,7 +46,7 @@ export interface CoreParts {
   readonly leases: LeaseBook;
   readonly failpoints: FailpointSlots;
   readonly meter?: WorkMeter;
-  /** The counters of the core that this one replaces. */
+  /** The counters of the replaced core, which carry over. */
   readonly counters?: StoreCounters;
 }
 

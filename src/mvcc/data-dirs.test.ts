@@ -1,8 +1,9 @@
 /**
- * Databases written by etcd (test/fixtures/data-dirs), opened as a store: revision, HashKV at several revisions, the keyspace
- * at several revisions, the whole history with previous pairs, and leases must be what etcd itself showed on them.
+ * Opens databases written by etcd (test/fixtures/data-dirs) as a store. The revision, HashKV and the keyspace at
+ * several revisions, the whole history with previous pairs, and the leases must match what etcd reported for them.
  *
- * Only directories whose member had committed everything to its database; the rest needs the log, hence a whole member.
+ * Covers only directories whose member had committed everything to its database. The rest need WAL replay, and
+ * therefore a whole member.
  */
 import { createHash } from "node:crypto";
 import { join } from "node:path";
@@ -18,7 +19,7 @@ import { EtcdError } from "../wire/errors.ts";
 import { Store } from "./store.ts";
 import { PairReader } from "./stored-pair.ts";
 
-interface HashAnswer {
+interface HashResponse {
   readonly revision: number;
   readonly code?: number;
   readonly hash?: number;
@@ -31,10 +32,10 @@ interface Keyspace {
   readonly dump_sha256: string;
 }
 
-interface Shown {
+interface RecordedState {
   readonly revision: number;
   readonly compact_revision: number;
-  readonly hashkv: readonly HashAnswer[];
+  readonly hashkv: readonly HashResponse[];
   readonly keyspace: Keyspace;
   readonly keyspace_at: readonly Keyspace[];
   readonly history: { readonly from: number; readonly events: number; readonly sha256: string };
@@ -56,8 +57,8 @@ function openBackend(path: string): Promise<Backend> {
 
 const sha256 = (text: string): string => createHash("sha256").update(text).digest("hex");
 
-/** One line of the fixtures' dump rule. */
-function dumped(stored: Uint8Array): Record<string, unknown> {
+/** Formats a pair as one line of the fixtures' keyspace dump. */
+function dumpPair(stored: Uint8Array): Record<string, unknown> {
   const pair = new PairReader().read(stored);
   const fields = {
     key: base64(pair.key),
@@ -76,7 +77,7 @@ function keyspaceHash(store: Store, revision: number): string {
   return sha256(
     store
       .range(request)
-      .response.kvs.map((kv) => `${JSON.stringify(dumped(kv))}\n`)
+      .response.kvs.map((kv) => `${JSON.stringify(dumpPair(kv))}\n`)
       .join(""),
   );
 }
@@ -84,13 +85,13 @@ function keyspaceHash(store: Store, revision: number): string {
 function historyHash(store: Store, from: number): string {
   let lines = "";
   for (const [change, previous] of historyOf(store, from)) {
-    const prev = previous === undefined ? null : dumped(previous);
-    lines += `${JSON.stringify({ type: change.kind.toUpperCase(), kv: dumped(change.kv), prev })}\n`;
+    const prev = previous === undefined ? null : dumpPair(previous);
+    lines += `${JSON.stringify({ type: change.kind.toUpperCase(), kv: dumpPair(change.kv), prev })}\n`;
   }
   return sha256(lines);
 }
 
-function hashAnswer(store: Store, revision: number): HashAnswer {
+function hashResponse(store: Store, revision: number): HashResponse {
   try {
     const job = store.hashKv(revision);
     while (!job.step(100));
@@ -113,7 +114,7 @@ const committed = [
   "member-churn",
 ];
 
-test.each(committed)("the database of %s shows what etcd showed", async (name) => {
+test.each(committed)("the database of %s has the contents that etcd reported", async (name) => {
   const directory = join(work, name);
   unpackFixture(`data-dirs/${name}/data.tar.gz`, directory);
   const backend = await openBackend(join(directory, "data/member/snap/db"));
@@ -121,17 +122,17 @@ test.each(committed)("the database of %s shows what etcd showed", async (name) =
   const store = Store.open(backend, lessor);
   while (store.stepCompaction(100) !== "idle");
   const { expect: expected } = JSON.parse(fixtureText(`data-dirs/${name}/expected.json`)) as {
-    expect: { shows: Shown };
+    expect: { shows: RecordedState };
   };
   const { shows } = expected;
 
   expect(store.currentRevision).toBe(shows.revision);
   expect(store.compactRevision).toBe(shows.compact_revision);
-  for (const answer of shows.hashkv) {
-    const { revision, code, hash, compact_revision } = answer;
-    const wanted =
+  for (const recorded of shows.hashkv) {
+    const { revision, code, hash, compact_revision } = recorded;
+    const expectedHash =
       code === undefined ? { revision, hash, compact_revision: compact_revision ?? "0" } : { revision, code };
-    expect(hashAnswer(store, revision)).toEqual(wanted);
+    expect(hashResponse(store, revision)).toEqual(expectedHash);
   }
   for (const keyspace of [shows.keyspace, ...shows.keyspace_at]) {
     if (keyspace.code === undefined) expect(keyspaceHash(store, keyspace.revision ?? 0)).toBe(keyspace.dump_sha256);

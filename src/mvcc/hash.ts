@@ -3,9 +3,9 @@
  * whatever the progress of a compaction, so that members can be compared. etcd server/storage/mvcc/hash.go; the rules:
  *
  *   - rows above the hashed revision do not count;
- *   - rows at or below the compact revision count only when they are kept: the revision of a key that is current at the
- *     hashed revision. Where no key exists at the hashed revision etcd counts every row it finds, and so the progress of a
- *     compaction; here it is every row that a finished compaction leaves, which is what etcd finds when it is done;
+ *   - a row at or below the compact revision counts only if it is its key's current revision at the hashed
+ *     revision. If no key exists at the hashed revision, etcd counts every row it finds, so its result depends on the
+ *     compaction's progress. quorate counts the rows that a finished compaction leaves, which is etcd's final result;
  *   - a tombstone exactly at the compact revision does not count, because etcd before 3.5.16 deleted it.
  *
  * A compaction computes a hash as it runs (the second rule, with the rows it keeps). The last ten such hashes are
@@ -33,7 +33,7 @@ export interface KeyValueHash {
 export type HashSource = "file" | "cache";
 
 /** Number of cached compaction hashes, as in etcd. */
-const rememberedMax = 10;
+const cachedHashesMax = 10;
 /** A step ends after this many bytes, which take a millisecond or two. */
 const stepBytesMax = 1 << 20;
 const bucketName = new Uint8Array(Buffer.from("key", "latin1"));
@@ -69,11 +69,11 @@ export class CompactionHashes {
   remember(hash: KeyValueHash): void {
     this.#hashes.push(hash);
     this.#hashes.sort((a, b) => a.revision - b.revision);
-    this.#hashes = this.#hashes.slice(-rememberedMax);
+    this.#hashes = this.#hashes.slice(-cachedHashesMax);
   }
 }
 
-/** Whether a key exists at `revision`. Like etcd, it overlooks one that this revision deleted and then put again. */
+/** Whether any key exists at `revision`. Like etcd, it ignores a key that this revision deleted and then put again. */
 function* keepsAnyKey({ index, ranges }: Core, revision: number): Steps<boolean> {
   let isFound = false;
   yield* ranges.scan({ key: emptyBytes, rangeEnd: new Uint8Array(1) }, revision, (slot, main) => {
@@ -91,7 +91,7 @@ export class HashJob {
   /** A row that may be compacted counts only if it is current at this revision. */
   #keptRevision: number;
   /** Finds out whether any key exists at the revision, before the first row is hashed. */
-  #findingKey: Steps<boolean> | undefined;
+  #keySearch: Steps<boolean> | undefined;
   readonly #scanMode: ScanMode;
   readonly #hasher = new RowHasher();
   readonly #pair = new PairReader();
@@ -100,36 +100,36 @@ export class HashJob {
   #result: KeyValueHash | undefined;
 
   /**
-   * @param known - a cached hash, which completes the job immediately. @throws {EtcdError} `compacted`,
-   *   `futureRevision`.
+   * @param cached - a cached hash, which completes the job immediately.
+   * @throws {EtcdError} `compacted`, `futureRevision`.
    */
-  constructor(core: Core, revision: number, known: KeyValueHash | undefined, source: HashSource = "file") {
+  constructor(core: Core, revision: number, cached: KeyValueHash | undefined, source: HashSource = "file") {
     this.#core = core;
     this.#scanMode = source === "file" ? "uncached" : "transient";
     this.#compactRevision = core.compactRevision;
-    this.#result = known;
+    this.#result = cached;
     // A negative revision (only 0 means now) is accepted by etcd, and lies below every row.
     this.#revision =
-      known?.revision ?? (revision < 0 ? revision : core.readableRevision(revision, core.currentRevision));
+      cached?.revision ?? (revision < 0 ? revision : core.readableRevision(revision, core.currentRevision));
     this.#keptRevision = Math.min(this.#revision, this.#compactRevision);
-    if (known !== undefined) return;
-    this.#findingKey = keepsAnyKey(core, this.#revision);
+    if (cached !== undefined) return;
+    this.#keySearch = keepsAnyKey(core, this.#revision);
     this.#view = core.rows.pin();
     core.addIndexReader(this.#keptRevision);
   }
 
   /** Only after {@link step} has returned true. */
   get result(): KeyValueHash {
-    assert(this.#result !== undefined, "hash asked for before it is done");
+    assert(this.#result !== undefined, "hash result read before the job finished");
     return this.#result;
   }
 
-  /** As {@link advance}, with reads that block. */
+  /** Like {@link advance}, with blocking reads. */
   step(maxRows: number): boolean {
     return runAtOnce(this.advance(maxRows));
   }
 
-  /** Hashes up to `maxRows` more rows, fewer when they are big; true when the hash is known. */
+  /** Hashes up to `maxRows` more rows, or fewer if they are large. Returns true when the hash is complete. */
   advance(maxRows: number): Waits<boolean> {
     let rows = 0;
     let bytes = 0;
@@ -151,7 +151,7 @@ export class HashJob {
     if (this.#result !== undefined) return true;
     const view = this.#view;
     assert(view !== undefined, "step of a closed hash job");
-    if (!this.#settleKeptRevision()) return false;
+    if (!this.#resolveKeptRevision()) return false;
     let isSpent = false;
     let stopped = false;
     const visit: RowVisitor = (main, sub, isTombstone, value) => {
@@ -161,7 +161,7 @@ export class HashJob {
         return false;
       }
       isSpent = spend(value.length);
-      if (this.#counts(main, sub, isTombstone, value)) this.#hasher.add(main, sub, isTombstone, value);
+      if (this.#isHashed(main, sub, isTombstone, value)) this.#hasher.add(main, sub, isTombstone, value);
       return true;
     };
     yield* scanRows(
@@ -176,10 +176,10 @@ export class HashJob {
   }
 
   /** @returns false if it needs another step. */
-  #settleKeptRevision(): boolean {
-    const found = this.#findingKey?.next();
+  #resolveKeptRevision(): boolean {
+    const found = this.#keySearch?.next();
     if (found?.done === false) return false;
-    this.#findingKey = undefined;
+    this.#keySearch = undefined;
     if (found?.value === true) {
       this.#core.addIndexReader(this.#revision);
       this.#core.removeIndexReader(this.#keptRevision);
@@ -196,7 +196,7 @@ export class HashJob {
     this.#core.removeIndexReader(this.#keptRevision);
   }
 
-  #counts(main: number, sub: number, isTombstone: boolean, value: Uint8Array): boolean {
+  #isHashed(main: number, sub: number, isTombstone: boolean, value: Uint8Array): boolean {
     if (main > this.#compactRevision) return true;
     if (isTombstone) return false;
     const { index } = this.#core;

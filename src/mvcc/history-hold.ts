@@ -7,22 +7,22 @@ import { type Core, requireRow, type SlowReader } from "./core.ts";
 import { type ChangeChunk, readChanges } from "./history.ts";
 import { lengthOfRow } from "./stored-pair.ts";
 
-const notesPerPage = 1024;
+const revisionsPerPage = 1024;
 
 /** Delays the physical part of a compaction, so the holder must never wait for a client. */
 export class HistoryHold {
   readonly #core: Core;
   /** The compact revision when the hold began. */
   readonly #floor: number;
-  #held: number;
+  #heldRevision: number;
 
   /** @throws {EtcdError} `compacted`. */
   constructor(core: Core, from: number) {
     if (from < core.compactRevision) throw new EtcdError("compacted");
     this.#core = core;
     this.#floor = core.compactRevision;
-    this.#held = Math.max(from - 1, this.#floor);
-    core.addIndexReader(this.#held);
+    this.#heldRevision = Math.max(from - 1, this.#floor);
+    core.addIndexReader(this.#heldRevision);
   }
 
   /** The first changes from `from` on and before revision `end`. */
@@ -30,14 +30,14 @@ export class HistoryHold {
     return readChanges(this.#core, () => this.#core.rows, from, { main: end, sub: 0 });
   }
 
-  /** The pair that `change` replaced: a view, valid until the next row is read. */
+  /** The pair that `change` replaced, as a view that is valid until the next row is read. */
   previous(change: Change): Uint8Array | undefined {
     const { index, rows } = this.#core;
     if (change.main <= this.#floor || !findPrevious(this.#core, change)) return undefined;
     return requireRow(rows, index.foundMain, index.foundSub, "last");
   }
 
-  /** Reads the row of {@link previous} ahead. @returns whether the wait accepts more. */
+  /** Prefetches the row for {@link previous}. @returns whether `wait` accepts more reads. */
   readPreviousAhead(wait: Wait, change: Change): boolean {
     const { index, rows } = this.#core;
     return (
@@ -54,24 +54,27 @@ export class HistoryHold {
 
   /** Releases the revisions before `from`. */
   advance(from: number): void {
-    const before = this.#held;
-    this.#held = Math.max(from - 1, before);
-    this.#core.addIndexReader(this.#held);
+    const before = this.#heldRevision;
+    this.#heldRevision = Math.max(from - 1, before);
+    this.#core.addIndexReader(this.#heldRevision);
     this.#core.removeIndexReader(before);
   }
 
   release(): void {
-    this.#core.removeIndexReader(this.#held);
+    this.#core.removeIndexReader(this.#heldRevision);
   }
 }
 
-/** One revision, read as slowly as clients accept it. A compaction or a snapshot does not wait for it: it pins its rows then. */
+/**
+ * One revision, read at the pace of its clients. Compaction and snapshot installation do not wait for it; it pins its
+ * rows instead.
+ */
 export class RetainedRevision implements SlowReader {
   readonly main: number;
   readonly #core: Core;
   readonly #isCompactRevision: boolean;
   /** Main and sub of each previous pair, by the sub of the change; main 0 means none. */
-  readonly #notes = new Map<number, Float64Array>();
+  readonly #previousRevisions = new Map<number, Float64Array>();
   #view: PinnedView | undefined;
   #references = 1;
 
@@ -104,10 +107,10 @@ export class RetainedRevision implements SlowReader {
   notePrevious(change: Change): number | undefined {
     const { index } = this.#core;
     if (this.#isCompactRevision || !findPrevious(this.#core, change)) return undefined;
-    const number = Math.floor(change.sub / notesPerPage);
-    let page = this.#notes.get(number);
-    if (page === undefined) this.#notes.set(number, (page = new Float64Array(2 * notesPerPage)));
-    const offset = 2 * (change.sub % notesPerPage);
+    const number = Math.floor(change.sub / revisionsPerPage);
+    let page = this.#previousRevisions.get(number);
+    if (page === undefined) this.#previousRevisions.set(number, (page = new Float64Array(2 * revisionsPerPage)));
+    const offset = 2 * (change.sub % revisionsPerPage);
     page[offset] = index.foundMain;
     page[offset + 1] = index.foundSub;
     return lengthOfRow(index.rowBytesAt(index.find(change.key), page[offset]));
@@ -115,19 +118,19 @@ export class RetainedRevision implements SlowReader {
 
   /** A view, valid until the next row is read. */
   previous({ sub }: Change): Uint8Array | undefined {
-    const noted = this.#noted(sub);
-    return noted && requireRow(this.#view ?? this.#core.rows, noted.main, noted.sub, "transient");
+    const revision = this.#previousRevision(sub);
+    return revision && requireRow(this.#view ?? this.#core.rows, revision.main, revision.sub, "transient");
   }
 
-  /** Reads the row of {@link previous} ahead. @returns whether the wait accepts more. */
+  /** Prefetches the row for {@link previous}. @returns whether `wait` accepts more reads. */
   readPreviousAhead(wait: Wait, { sub }: Change): boolean {
-    const noted = this.#noted(sub);
-    return noted === undefined || (this.#view ?? this.#core.rows).readAhead(wait, noted.main, noted.sub);
+    const revision = this.#previousRevision(sub);
+    return revision === undefined || (this.#view ?? this.#core.rows).readAhead(wait, revision.main, revision.sub);
   }
 
-  #noted(sub: number): Revision | undefined {
-    const page = this.#notes.get(Math.floor(sub / notesPerPage));
-    const offset = 2 * (sub % notesPerPage);
+  #previousRevision(sub: number): Revision | undefined {
+    const page = this.#previousRevisions.get(Math.floor(sub / revisionsPerPage));
+    const offset = 2 * (sub % revisionsPerPage);
     return page === undefined || page[offset] === 0 ? undefined : { main: page[offset], sub: page[offset + 1] };
   }
 

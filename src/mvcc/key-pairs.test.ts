@@ -11,7 +11,7 @@ import { Store } from "./store.ts";
 import { PairReader } from "./stored-pair.ts";
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
-const keysOf = (more: Partial<RangeRequest> = {}): RangeRequest => ({
+const keysOnlyRequest = (overrides: Partial<RangeRequest> = {}): RangeRequest => ({
   key: bytes("key"),
   rangeEnd: bytes("kez"),
   limit: 0,
@@ -25,10 +25,10 @@ const keysOf = (more: Partial<RangeRequest> = {}): RangeRequest => ({
   maxModRevision: 0,
   minCreateRevision: 0,
   maxCreateRevision: 0,
-  ...more,
+  ...overrides,
 });
 
-/** Counts the rows that are read, through pinned views too. */
+/** Counts row reads, including reads through pinned views. */
 class CountingBackend extends MemoryBackend {
   static reads = 0;
 
@@ -42,64 +42,64 @@ class CountingBackend extends MemoryBackend {
   }
 }
 
-function filled(count: number): Store {
+function storeWithKeys(count: number): Store {
   const backend = new CountingBackend();
   const lessor = Lessor.open(backend, { minTtlSeconds: 2, persistCheckpoints: false });
   const store = Store.open(backend, lessor);
   lessor.grant(9n, 10, 0);
-  const put = (key: string, more: Partial<PutRequest> = {}): void => {
-    const plain = { value: bytes("value"), lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
-    store.applyPut({ key: bytes(key), ...plain, ...more });
+  const put = (key: string, overrides: Partial<PutRequest> = {}): void => {
+    const defaults = { value: bytes("value"), lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
+    store.applyPut({ key: bytes(key), ...defaults, ...overrides });
   };
   for (let index = 0; index < count; index++) put(`key${String(index).padStart(5, "0")}`);
   put("key00001", { lease: 9n });
   return store;
 }
 
-function readsOf(run: () => unknown): number {
+function countReads(run: () => unknown): number {
   const before = CountingBackend.reads;
   run();
   return CountingBackend.reads - before;
 }
 
-// The checks read the rows, to compare.
+// Disable the assertions, which read rows to verify the pairs.
 beforeEach(() => setVerify(""));
 afterEach(() => setVerify("all"));
 
-test("a range of keys reads no row, keeps the lease, and reads those that have changed since its revision", () => {
-  const store = filled(3);
+test("a keys-only range includes the lease, and reads only the rows of keys modified after its revision", () => {
+  const store = storeWithKeys(3);
   const show = (request: RangeRequest): unknown =>
     store.range(request).response.kvs.map((row) => {
       const pair = new PairReader().read(row);
       const { createRevision, modRevision, version, lease } = pair;
       return [Buffer.from(pair.key).toString(), createRevision, modRevision, version, lease, pair.value.length];
     });
-  expect(readsOf(() => show(keysOf()))).toBe(0);
-  expect(show(keysOf())).toEqual([
+  expect(countReads(() => show(keysOnlyRequest()))).toBe(0);
+  expect(show(keysOnlyRequest())).toEqual([
     ["key00000", 2, 2, 1, 0n, 0],
     ["key00001", 3, 5, 2, 9n, 0],
     ["key00002", 4, 4, 1, 0n, 0],
   ]);
-  expect(readsOf(() => show(keysOf({ sortTarget: SortTarget.Mod, minModRevision: 3 })))).toBe(0);
-  expect(readsOf(() => show(keysOf({ revision: 4 })))).toBe(1);
-  expect(show(keysOf({ revision: 4, limit: 2 }))).toEqual([
+  expect(countReads(() => show(keysOnlyRequest({ sortTarget: SortTarget.Mod, minModRevision: 3 })))).toBe(0);
+  expect(countReads(() => show(keysOnlyRequest({ revision: 4 })))).toBe(1);
+  expect(show(keysOnlyRequest({ revision: 4, limit: 2 }))).toEqual([
     ["key00000", 2, 2, 1, 0n, 0],
     ["key00001", 3, 3, 1, 0n, 0],
   ]);
-  expect(readsOf(() => show(keysOf({ sortTarget: SortTarget.Value })))).toBe(3);
-  const inTxn = { compare: [], success: [{ kind: "range" as const, range: keysOf() }], failure: [] };
-  expect(readsOf(() => runAtOnce(store.readTxn(inTxn)))).toBe(0);
+  expect(countReads(() => show(keysOnlyRequest({ sortTarget: SortTarget.Value })))).toBe(3);
+  const inTxn = { compare: [], success: [{ kind: "range" as const, range: keysOnlyRequest() }], failure: [] };
+  expect(countReads(() => runAtOnce(store.readTxn(inTxn)))).toBe(0);
 });
 
-test.each(["as a whole", "sorted", "as a stream"])("a list of many keys %s reads none of their rows", (form) => {
-  const store = filled(500);
+test.each(["buffered", "sorted", "streamed"])("a keys-only list of many keys (%s) reads no rows", (form) => {
+  const store = storeWithKeys(500);
   const pairs: Uint8Array[] = [];
-  const reads = readsOf(() => {
-    if (form !== "as a stream") {
+  const reads = countReads(() => {
+    if (form !== "streamed") {
       const sortOrder = form === "sorted" ? SortOrder.Descend : SortOrder.None;
-      pairs.push(encodedPairs(runAtOnce(store.rangeInSteps(keysOf({ sortOrder }), 0))));
+      pairs.push(encodedPairs(runAtOnce(store.rangeInSteps(keysOnlyRequest({ sortOrder }), 0))));
     } else {
-      const range = runAtOnce(store.streamRange(keysOf()));
+      const range = runAtOnce(store.streamRange(keysOnlyRequest()));
       while (range.left > 0) runAtOnce(range.next(1000, Infinity, (pair) => pairs.push(pair)));
       range.close();
     }
@@ -110,14 +110,14 @@ test.each(["as a whole", "sorted", "as a stream"])("a list of many keys %s reads
   expect(size).toBeLessThan(500 * 24);
 });
 
-test("keys of any length are listed right", () => {
+test("keys of any length are listed correctly", () => {
   const store = Store.open(new MemoryBackend());
-  const plain = { value: bytes("value"), lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
+  const defaults = { value: bytes("value"), lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
   for (const length of [1, 60, 117, 118, 119, 130, 20_000, 70_000]) {
-    store.applyPut({ key: bytes(`key${"x".repeat(length)}`), ...plain });
+    store.applyPut({ key: bytes(`key${"x".repeat(length)}`), ...defaults });
   }
-  const whole = encodedPairs(runAtOnce(store.rangeInSteps(keysOf(), 0)));
+  const whole = encodedPairs(runAtOnce(store.rangeInSteps(keysOnlyRequest(), 0)));
   const { kvs } = RangeResponse.decode(new Uint8Array(whole));
-  const expected = store.range(keysOf()).response.kvs.map((row) => KeyValue.decode(row));
+  const expected = store.range(keysOnlyRequest()).response.kvs.map((row) => KeyValue.decode(row));
   expect(kvs).toEqual(expected);
 });

@@ -28,8 +28,8 @@ export function valueBytesOf(core: Core, key: Uint8Array): number | undefined {
   if (slot < 0 || !index.findAt(slot, currentRevision)) return undefined;
   const { foundMain: main } = index;
   const lease = index.isLeased(slot) ? core.leases.leaseOf(slot) : 0n;
-  const others = sizeOfKeyPair(key.length, index.createRevision(slot), main, index.version(slot), lease);
-  const field = lengthOfRow(index.rowBytesAt(slot, main)) - others;
+  const nonValueBytes = sizeOfKeyPair(key.length, index.createRevision(slot), main, index.version(slot), lease);
+  const field = lengthOfRow(index.rowBytesAt(slot, main)) - nonValueBytes;
   // The field is a tag, the length and the value.
   let bytes = Math.max(field - 2, 0);
   while (bytes > 0 && sizeOfLength(bytes) > field) bytes--;
@@ -67,7 +67,7 @@ export function pairWithoutValue(core: Core, rows: BackendReader, slot: number, 
 }
 
 /**
- * Appends the pairs `list[from, to)` as fields to `memory`, each as {@link pairWithoutValue} gives it.
+ * Appends the pairs `list[from, to)` as fields to `memory`, each encoded like {@link pairWithoutValue}.
  *
  * @returns the index of the first pair that does not fit.
  */
@@ -91,7 +91,7 @@ export function writeWithoutValues(
       for (let index = first; index < at; index++) {
         const pair = pairWithoutValue(core, rows, slot[index], main[index], sub[index]);
         end += sizeOfLength(pair.length);
-        assert(compareBytes(bytes.subarray(end - pair.length, end), pair) === 0, "a pair is written as it is read");
+        assert(compareBytes(bytes.subarray(end - pair.length, end), pair) === 0, "the two pair encoders must agree");
       }
       assert(end === memory.end, "pairs are written contiguously");
     }

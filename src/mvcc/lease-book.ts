@@ -11,7 +11,7 @@ export interface LeaseBook {
   /** Replaces the key's lease. Returns false if the lease is unknown: the key then has no lease. */
   attach(leaseId: bigint, item: number): boolean;
   detach(leaseId: bigint, item: number): boolean;
-  /** 0n when the key is attached to none. */
+  /** Returns 0n if the key has no lease. */
   leaseOf(item: number): bigint;
   /** Called once, before the first attach: gives the lessor access to the keys. */
   bind(keys: LeasedKeys): void;

@@ -1,6 +1,6 @@
 /**
- * Replays histories recorded from etcd (test/fixtures/random-history) on store and lessor alone and compares every answer.
- * Steps that etcd's API layer refuses before the store sees them are left to the tests of the services.
+ * Replays histories recorded from etcd (test/fixtures/random-history) against the store and the lessor, and compares
+ * every response. Steps that etcd's API layer rejects before they reach the store are covered by the service tests.
  */
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
@@ -38,7 +38,7 @@ interface Step {
   readonly then?: readonly Step[];
 }
 
-const refusedByApi = new Set<string>(
+const rejectedByApi = new Set<string>(
   (["emptyKey", "valueProvided", "leaseProvided", "duplicateKey", "tooManyOps"] as const).map(
     (reason) => reasons[reason].message,
   ),
@@ -61,14 +61,14 @@ class Replay {
 
   run(step: Step): Json {
     try {
-      return this.#answer(step);
+      return this.#execute(step);
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error;
       return { error: { code: error.code, message: error.message } };
     }
   }
 
-  #answer({ m, req, then }: Step): Json {
+  #execute({ m, req, then }: Step): Json {
     const store = this.#store;
     switch (m) {
       case "KV/Range":
@@ -110,16 +110,16 @@ class Replay {
     }
   }
 
-  /** Answers directly and with deferred pairs, which must agree. */
+  /** Serves the range both inline and with deferred pairs, and checks that the results agree. */
   #range(request: RangeRequest): Json {
     const { revision, response } = this.#store.range(request);
-    const answer = rangeJson(revision, response);
-    if (request.countOnly) return answer;
+    const json = rangeJson(revision, response);
+    if (request.countOnly) return json;
     const deferred = runAtOnce(this.#store.rangeInSteps(request, 0));
     expect(deferred.response).toMatchObject({ more: response.more, count: response.count });
     expect(base64(encodedPairs(deferred))).toBe(base64(encodedPairs({ revision, response })));
     expect(this.#backend.openViews).toBe(0);
-    return answer;
+    return json;
   }
 
   #txn(request: TxnRequest): Json {
@@ -132,10 +132,10 @@ class Replay {
 
   #timeToLive(id: bigint, withKeys: boolean): Json {
     const lease = this.#lessor.lookup(id);
-    const head = { header: header(this.#store.currentRevision), ID: `${id}` };
-    if (lease === undefined) return { ...head, TTL: "-1" };
+    const common = { header: header(this.#store.currentRevision), ID: `${id}` };
+    if (lease === undefined) return { ...common, TTL: "-1" };
     const keys = withKeys ? runAtOnce(this.#lessor.keysOf(id)).map(base64).sort() : []; // the recording sorts the base64 text
-    return { ...head, TTL: "<TTL>", grantedTTL: `${lease.ttlSeconds}`, ...(keys.length > 0 && { keys }) };
+    return { ...common, TTL: "<TTL>", grantedTTL: `${lease.ttlSeconds}`, ...(keys.length > 0 && { keys }) };
   }
 
   #hashKv(revision: number): Json {
@@ -149,13 +149,13 @@ class Replay {
   #watch(req: Json, then: readonly Step[]): Json {
     const created = { header: header(this.#store.currentRevision), created: true, canceled: false };
     const start = Number(req["start_revision"] ?? 0) || this.#store.currentRevision + 1;
-    const answers = then.map((each) => this.#answer(each));
+    const responses = then.map((each) => this.#execute(each));
     const isCompacted = start < this.#store.compactRevision;
     const events = isCompacted ? [] : this.#events(req, start);
     const end = isCompacted
       ? { canceled: true, compact_revision: `${this.#store.compactRevision}` }
       : { canceled: false };
-    return { created, answers, events, end };
+    return { created, responses, events, end };
   }
 
   #events(req: Json, start: number): Json[] {
@@ -176,7 +176,7 @@ class Replay {
     return events;
   }
 
-  /** A store opened anew on the same rows. */
+  /** Opens a new store on the same rows. */
   reopened(): Store {
     const lessor = Lessor.open(this.#backend, { minTtlSeconds: 2, persistCheckpoints: false });
     return Store.open(this.#backend, lessor);
@@ -189,27 +189,28 @@ class Replay {
 
 function isInRange(key: Uint8Array, start: Uint8Array, end: Uint8Array): boolean {
   if (end.length === 0) return compareBytes(key, start) === 0;
-  const isToTheEnd = end.length === 1 && end[0] === 0;
-  return compareBytes(key, start) >= 0 && (isToTheEnd || compareBytes(key, end) < 0);
+  const isOpenEnded = end.length === 1 && end[0] === 0;
+  return compareBytes(key, start) >= 0 && (isOpenEnded || compareBytes(key, end) < 0);
 }
 
-/** The recorded answer; that of a watch has a field `then`, which an object of ours must not (it would look like a promise). */
+/** The recorded response. A watch's field `then` becomes `responses`, because an object with `then` looks like a promise. */
 function expectedOf({ m, res }: Step): Json {
   if (m !== "watch") return res;
-  const { then: answers, ...rest } = res;
-  return { ...rest, answers };
+  const { then: responses, ...rest } = res;
+  return { ...rest, responses };
 }
 
 /**
- * What etcd 3.5 says, which was recorded: of a transaction's faults it tells one of a put before one of a range; 3.6 and we
- * tell the first. Refused requests change nothing, so the question may be asked twice.
+ * Emulates etcd 3.5, from which the histories were recorded. If a transaction has several errors, 3.5 reports a put's
+ * error before a range's, whereas 3.6 and quorate report the first. A rejected request changes nothing, so it can run
+ * twice.
  */
-function answerOf35(replay: Replay, step: Step): Json {
-  const answer = replay.run(step);
-  if (step.m !== "KV/Txn" || answer["error"] === undefined) return answer;
+function runLikeEtcd35(replay: Replay, step: Step): Json {
+  const json = replay.run(step);
+  if (step.m !== "KV/Txn" || json["error"] === undefined) return json;
   const recorded = (step.res["error"] as Json | undefined)?.["code"];
-  const isOfPut = recorded === Code.InvalidArgument || recorded === Code.NotFound;
-  return isOfPut ? replay.run({ ...step, req: withoutRanges(step.req) }) : answer;
+  const isPutError = recorded === Code.InvalidArgument || recorded === Code.NotFound;
+  return isPutError ? replay.run({ ...step, req: withoutRanges(step.req) }) : json;
 }
 
 function withoutRanges(txn: Json): Json {
@@ -230,7 +231,7 @@ const histories = [
   "h6-binary-keys",
 ];
 
-test.each(histories)("every answer of %s is etcd's", (name) => {
+test.each(histories)("every response in %s matches etcd's", (name) => {
   const [, ...lines] = gunzipSync(readFileSync(new URL(`${name}.jsonl.gz`, folder)))
     .toString("utf8")
     .trim()
@@ -240,20 +241,20 @@ test.each(histories)("every answer of %s is etcd's", (name) => {
   for (const line of lines) {
     const step = JSON.parse(line) as Step;
     const message = (step.res["error"] as Json | undefined)?.["message"];
-    if (refusedByApi.has(message as string)) continue;
-    expect(answerOf35(replay, step), `step ${step.i}: ${line.slice(0, 2000)}`).toEqual(expectedOf(step));
+    if (rejectedByApi.has(message as string)) continue;
+    expect(runLikeEtcd35(replay, step), `step ${step.i}: ${line.slice(0, 2000)}`).toEqual(expectedOf(step));
     compared++;
   }
   expect(compared).toBeGreaterThan(lines.length * 0.8);
 
   const { store } = replay;
-  const again = replay.reopened();
-  expect(again.currentRevision).toBe(store.currentRevision);
-  expect(again.compactRevision).toBe(store.compactRevision);
-  expect(again.keyCount).toBe(store.keyCount);
+  const reopened = replay.reopened();
+  expect(reopened.currentRevision).toBe(store.currentRevision);
+  expect(reopened.compactRevision).toBe(store.compactRevision);
+  expect(reopened.keyCount).toBe(store.keyCount);
   const all = rangeRequest({ key: "AA==", range_end: "AA==" });
   for (let revision = Math.max(store.compactRevision, 1); revision <= store.currentRevision; revision += 17) {
     const at = { ...all, revision };
-    expect(again.range(at).response.kvs.map(pairJson)).toEqual(store.range(at).response.kvs.map(pairJson));
+    expect(reopened.range(at).response.kvs.map(pairJson)).toEqual(store.range(at).response.kvs.map(pairJson));
   }
 });

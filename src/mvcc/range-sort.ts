@@ -9,7 +9,7 @@ import { compareByValue } from "./value-ranks.ts";
 /** Compares the pairs at two positions of a selection. */
 type Less = (a: number, b: number) => boolean;
 
-/** Whether the result is not in ascending key order. A target without an order sorts ascending, as upstream. */
+/** Whether the requested order differs from ascending key order. A target without an order sorts ascending, as in etcd. */
 export function needsSort({ sortOrder, sortTarget }: RangeRequest): boolean {
   if (sortOrder === SortOrder.Descend) return true;
   return sortTarget !== SortTarget.Key && (sortOrder === SortOrder.None || sortOrder === SortOrder.Ascend);

@@ -40,7 +40,7 @@ export function* answerRange(view: ReadView, request: RangeRequest): Steps<Answe
   return view.answer(view.revision, yield* executeRange(view, request, revision));
 }
 
-/** @param revision - what to read at; the caller has checked that it is readable. */
+/** @param revision - the revision to read at; the caller has checked that it is readable. */
 export function* executeRange(view: ReadView, request: RangeRequest, revision: number): Steps<RangeResponse> {
   const count = yield* view.core.ranges.scan(request, revision);
   if (request.countOnly || count === 0) return { kvs: noPairs, more: false, count };
@@ -146,10 +146,10 @@ function isWithin(revision: number, min: number, max: number): boolean {
 /** Asserts that a returned pair lies in the requested range and is not newer than the requested revision. */
 function checkRead({ key, modRevision, createRevision }: PairReader, request: RangeRequest, revision: number): void {
   const { rangeEnd } = request;
-  assert(modRevision <= revision, "a read sees nothing later than its revision");
-  assert(createRevision <= modRevision, "a key is made before it is changed");
+  assert(modRevision <= revision, "a returned pair must not be newer than the read revision");
+  assert(createRevision <= modRevision, "create revision must not exceed mod revision");
   const order = compareBytes(key, request.key);
-  assert(rangeEnd.length === 0 ? order === 0 : order >= 0, "a read begins at its key");
-  const isToTheEnd = rangeEnd.length === 1 && rangeEnd[0] === 0;
-  assert(rangeEnd.length === 0 || isToTheEnd || compareBytes(key, rangeEnd) < 0, "a read ends before the range's end");
+  assert(rangeEnd.length === 0 ? order === 0 : order >= 0, "a returned key must not precede the range");
+  const isOpenEnded = rangeEnd.length === 1 && rangeEnd[0] === 0;
+  assert(rangeEnd.length === 0 || isOpenEnded || compareBytes(key, rangeEnd) < 0, "a returned key must precede the range end");
 }

@@ -18,7 +18,7 @@ export interface RowPin {
   release(): void;
 }
 
-export interface Answer<Response> {
+/** A response from the store, with the revision at which it was produced. */ export interface Answer<Response> {
   /** For the response header. */
   readonly revision: number;
   readonly response: Response;
@@ -38,7 +38,7 @@ export class ReadView implements RowPin {
   /** The store's revisions when the request began. */
   readonly revision: number;
   readonly compactRevision: number;
-  /** The request is an entry, for which all later entries wait. Rows that only its response needs must not delay it. */
+  /** The request is a Raft entry, so all later entries wait for it. Rows that only its response needs must not delay it. */
   isInApply = false;
   #inlineBytesLeft: number;
   #deferredPairs = 0;
@@ -74,7 +74,7 @@ export class ReadView implements RowPin {
       yield first.value;
       return yield* steps;
     } finally {
-      // It has not been delegated to if the job is cancelled in its first pause.
+      // If the job is cancelled at its first yield, `yield*` has not started and cannot close `steps`.
       (steps as Steps<T | undefined>).return(undefined);
       this.core.removeIndexReader(this.compactRevision);
       this.release();
@@ -96,7 +96,7 @@ export class ReadView implements RowPin {
     this.#deferredPairs += pairs;
   }
 
-  /** Call it after the request's last write, so that the pin includes it. @throws {EtcdError} `responseTooLarge`. */
+  /** Call after the request's last write, so that the pin includes that write. @throws {EtcdError} `responseTooLarge`. */
   answer<Response>(revision: number, response: Response): Answer<Response> {
     if (this.#inlineBytesLeft >= 0) return { revision, response };
     if (this.isOverLimit) throw new EtcdError("responseTooLarge");
@@ -130,20 +130,20 @@ export class ReadView implements RowPin {
     for (let at = 0; (at = yield* readingEach(at, count, visitInStep, readAhead)) < count;) yield;
   }
 
-  /** As {@link readInSteps}, for a `visit` that reads the row at each position of `list`. */
+  /** Like {@link readInSteps}, for a `visit` that reads the row at each position of `list`. */
   readEach(list: Pick<RevisionList, "main" | "sub">, count: number, visit: (at: number) => void): Steps<void> {
     return this.readInSteps(count, visit, (wait, at) => this.rows.readAhead(wait, list.main[at], list.sub[at]));
   }
 
-  /** Reads a row ahead, unless the index has all its fields but the value. */
+  /** Prefetches a row, unless it is the key's newest row, for which the index has every field except the value. */
   readOldAhead(wait: Wait, slot: number, main: number, sub: number): boolean {
     return this.core.index.isNewest(slot, main, sub) || this.rows.readAhead(wait, main, sub);
   }
 
   /**
-   * As `KeyRanges.scan`, for a visitor that may read the key's row before it changes anything.
+   * Like `KeyRanges.scan`, for a visitor that may read the key's row before it changes anything.
    *
-   * @param reads - which rows it reads.
+   * @param reads - which rows the visitor reads.
    */
   *scan(range: KeyRange, revision: number, reads: "values" | "old rows", visit: KeyVisitor): Steps<number> {
     const { ranges, index } = this.core;
@@ -151,9 +151,9 @@ export class ReadView implements RowPin {
     for (let { key } = range, count = 0; ;) {
       let missed: readonly [slot: number, main: number, sub: number] | undefined;
       count += yield* ranges.scan({ key, rangeEnd }, revision, (slot, main, sub) => {
-        const goesOn = attempt(() => visit(slot, main, sub));
-        if (goesOn instanceof Wait) missed = [slot, main, sub];
-        return goesOn === true;
+        const shouldContinue = attempt(() => visit(slot, main, sub));
+        if (shouldContinue instanceof Wait) missed = [slot, main, sub];
+        return shouldContinue === true;
       });
       if (missed === undefined) return count;
       const found = missed;
@@ -188,7 +188,7 @@ export class ReadView implements RowPin {
     return this.core.pair.read(this.row(main, sub, "transient"));
   }
 
-  /** The index has this for the newest revision of a key only. */
+  /** The index stores the version only for a key's newest revision. */
   version(slot: number, main: number, sub: number): number {
     const { index } = this.core;
     return index.isNewest(slot, main, sub) ? index.version(slot) : this.pair(main, sub).version;

@@ -18,9 +18,9 @@ const rowsPerStepDefault = 2_000;
 const rowBytesShift = 10;
 
 export interface RestoreSource {
-  /** The database; the core's own, or one that will become it. */
+  /** The core's own database, or the database that will replace it. */
   readonly rows: BackendReader;
-  /** Where keys are attached: the core's leases, or those that will become them. */
+  /** Where keys are attached: the core's leases, or the leases that will replace them. */
   readonly leases: Pick<LeaseBook, "attach">;
   /** Rows read between two yields. */
   readonly rowsPerStep?: number;
@@ -28,9 +28,9 @@ export interface RestoreSource {
 }
 
 /**
- * Sets current and compact revision of `core`.
+ * Also sets the current revision and the compact revision of `core`.
  *
- * @returns the revision of a compaction to run again, if any.
+ * @returns the revision of an unfinished compaction, if any.
  */
 export function* restore(core: Core, source: RestoreSource): Steps<number | undefined> {
   const { rows } = source;

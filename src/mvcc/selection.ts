@@ -11,9 +11,12 @@ import type { ReadView } from "./read-view.ts";
 import { lengthOfRow } from "./stored-pair.ts";
 
 const chunkBytes = 128 << 10;
-/** An overwritten key is cut out of its row, which may be far larger than the key: a chunk has at most 32 of them. */
+/**
+ * An overwritten key is extracted from its row, which may be far larger than the key, so a chunk has at most 32 such
+ * keys.
+ */
 const oldKeyCostBytes = chunkBytes / 32;
-/** A row may have to be read from the file, however small it is: a chunk has at most 512. */
+/** Even a small row may need a disk read, so a chunk has at most 512 rows. */
 const rowCostBytes = chunkBytes / 512;
 
 export class Selection implements DeferredPairs {
@@ -26,7 +29,10 @@ export class Selection implements DeferredPairs {
   readonly #size: Uint32Array;
   readonly #view: ReadView;
   readonly #keysOnly: boolean;
-  /** The first keys whose rows had to be read for their size, by position, so that a small response reads them once. */
+  /**
+   * Caches, by position, the first keys whose rows had to be read for their size, so that a small response reads each
+   * row once.
+   */
   #oldKeys: Map<number, Uint8Array> | undefined;
 
   constructor(view: ReadView, capacity: number, keysOnly: boolean) {

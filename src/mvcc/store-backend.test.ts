@@ -1,4 +1,4 @@
-/** The store on the real backend: what is read after a compaction and a restart is what was there before. */
+/** The store on the real backend: reads return the same data after a compaction and a restart. */
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { runAtOnce } from "../base/steps.ts";
@@ -29,7 +29,7 @@ function hashOf(store: Store): number {
   return job.result.hash;
 }
 
-test("revisions, leases and hashes outlive a compaction, a commit and a restart on a real database", async () => {
+test("revisions, leases and hashes survive a compaction, a commit and a restart on a real database", async () => {
   const directory = temporaryDirectory();
   const path = join(directory, "db");
   const first = await open(path);

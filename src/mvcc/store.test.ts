@@ -15,9 +15,9 @@ import { PairReader } from "./stored-pair.ts";
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, "latin1"));
 const text = (view: Uint8Array): string => Buffer.from(view).toString("latin1");
-const toTheEnd = "\0";
+const openEnd = "\0";
 
-function rangeOf(key: string, rangeEnd = "", more: Partial<RangeRequest> = {}): RangeRequest {
+function rangeOf(key: string, rangeEnd = "", overrides: Partial<RangeRequest> = {}): RangeRequest {
   return {
     key: bytes(key),
     rangeEnd: bytes(rangeEnd),
@@ -32,11 +32,11 @@ function rangeOf(key: string, rangeEnd = "", more: Partial<RangeRequest> = {}): 
     maxModRevision: 0,
     minCreateRevision: 0,
     maxCreateRevision: 0,
-    ...more,
+    ...overrides,
   };
 }
 
-function putOf(key: string, value: string, more: Partial<PutRequest> = {}): PutRequest {
+function putOf(key: string, value: string, overrides: Partial<PutRequest> = {}): PutRequest {
   return {
     key: bytes(key),
     value: bytes(value),
@@ -44,21 +44,21 @@ function putOf(key: string, value: string, more: Partial<PutRequest> = {}): PutR
     prevKv: false,
     ignoreValue: false,
     ignoreLease: false,
-    ...more,
+    ...overrides,
   };
 }
 
-const putOp = (key: string, value: string, more: Partial<PutRequest> = {}): RequestOp => ({
+const putOp = (key: string, value: string, overrides: Partial<PutRequest> = {}): RequestOp => ({
   kind: "put",
-  put: putOf(key, value, more),
+  put: putOf(key, value, overrides),
 });
 const deleteOp = (key: string, rangeEnd = ""): RequestOp => ({
   kind: "deleteRange",
   deleteRange: { key: bytes(key), rangeEnd: bytes(rangeEnd), prevKv: false },
 });
-const rangeOp = (key: string, rangeEnd = "", more: Partial<RangeRequest> = {}): RequestOp => ({
+const rangeOp = (key: string, rangeEnd = "", overrides: Partial<RangeRequest> = {}): RequestOp => ({
   kind: "range",
-  range: rangeOf(key, rangeEnd, more),
+  range: rangeOf(key, rangeEnd, overrides),
 });
 
 function txnOf(success: RequestOp[]): TxnRequest {
@@ -100,7 +100,7 @@ interface ModelPair {
   readonly version: number;
 }
 
-/** The slow obvious store: the whole map at every revision. */
+/** The reference model: a copy of the whole map at every revision. */
 class Model {
   readonly states: Map<string, ModelPair>[] = [new Map(), new Map()];
 
@@ -127,7 +127,7 @@ class Model {
   show(start: string, end: string, revision: number): string[] {
     const state = this.states[revision];
     return [...state.keys()]
-      .filter((key) => (end === "" ? key === start : key >= start && (end === toTheEnd || key < end)))
+      .filter((key) => (end === "" ? key === start : key >= start && (end === openEnd || key < end)))
       .sort()
       .map((key) => {
         const { value, create, mod, version } = state.get(key)!;
@@ -157,7 +157,7 @@ const command = fc.oneof(
     arbitrary: fc.record({
       kind: fc.constant("range" as const),
       key,
-      end: fc.oneof(key, fc.constant(""), fc.constant(toTheEnd)),
+      end: fc.oneof(key, fc.constant(""), fc.constant(openEnd)),
       back: fc.nat(12),
     }),
   },
@@ -166,19 +166,19 @@ const command = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("reopen" as const) }) },
 );
 
-test("the store answers as a map kept at every revision does, with compactions running in slices between writes and across reopening", () => {
+test("the store matches the reference model, with sliced compactions between writes and across reopening", () => {
   fc.assert(
     fc.property(fc.array(command, { maxLength: 80 }), (commands) => {
       const sliced = new MemoryBackend();
-      const plain = new MemoryBackend();
+      const unslicedBackend = new MemoryBackend();
       let store = Store.open(sliced, undefined, { compactionBatchRows: 3 });
-      const twin = Store.open(plain);
+      const unsliced = Store.open(unslicedBackend);
       const model = new Model();
       for (const step of commands) {
         switch (step.kind) {
           case "put":
             model.apply([step]);
-            for (const each of [store, twin]) each.applyPut(putOf(step.key, step.value));
+            for (const each of [store, unsliced]) each.applyPut(putOf(step.key, step.value));
             break;
           case "delete": {
             const matching = model
@@ -186,7 +186,7 @@ test("the store answers as a map kept at every revision does, with compactions r
               .map((line) => ({ key: line.slice(0, line.indexOf("=")) }));
             model.apply(matching);
             const request = { key: bytes(step.key), rangeEnd: bytes(step.end), prevKv: false };
-            for (const each of [store, twin])
+            for (const each of [store, unsliced])
               expect(runAtOnce(each.applyDeleteRange(request)).response.deleted).toBe(matching.length);
             break;
           }
@@ -195,7 +195,7 @@ test("the store answers as a map kept at every revision does, with compactions r
             const ops = step.changes.map((change) =>
               change.value === undefined ? deleteOp(change.key) : putOp(change.key, change.value),
             );
-            for (const each of [store, twin]) runAtOnce(each.applyTxn(txnOf(ops), true));
+            for (const each of [store, unsliced]) runAtOnce(each.applyTxn(txnOf(ops), true));
             break;
           }
           case "range": {
@@ -210,8 +210,8 @@ test("the store answers as a map kept at every revision does, with compactions r
             const revision = model.revision - step.back;
             if (revision <= store.compactRevision || revision < 1) break;
             store.compact(revision);
-            twin.compact(revision);
-            runCompactions(twin);
+            unsliced.compact(revision);
+            runCompactions(unsliced);
             break;
           }
           case "step":
@@ -222,29 +222,30 @@ test("the store answers as a map kept at every revision does, with compactions r
             break;
         }
         expect(store.currentRevision).toBe(model.revision);
-        expect(store.compactRevision).toBe(twin.compactRevision);
+        expect(store.compactRevision).toBe(unsliced.compactRevision);
         expect(store.keyCount).toBe(model.states.at(-1)!.size);
       }
-      // A remembered hash is a member's own; all others must agree whatever the progress of the compaction.
+      // Skip the compact revision, whose hash may be cached. Every other hash must be independent of compaction
+      // progress.
       for (let revision = Math.max(1, store.compactRevision + 1); revision <= model.revision; revision++) {
-        expect(hashOf(store, revision, 2)).toBe(hashOf(twin, revision));
+        expect(hashOf(store, revision, 2)).toBe(hashOf(unsliced, revision));
       }
       runCompactions(store, 2);
       expect(sliced.rows.map(({ main, sub }) => `${main}.${sub}`)).toEqual(
-        plain.rows.map(({ main, sub }) => `${main}.${sub}`),
+        unslicedBackend.rows.map(({ main, sub }) => `${main}.${sub}`),
       );
       const again = Store.open(sliced);
       for (let revision = Math.max(1, store.compactRevision); revision <= model.revision; revision++) {
-        const all = rangeOf("\0", toTheEnd, { revision });
-        expect(show(again, all)).toEqual(model.show("\0", toTheEnd, revision));
-        if (revision > store.compactRevision) expect(hashOf(again, revision)).toBe(hashOf(twin, revision));
+        const all = rangeOf("\0", openEnd, { revision });
+        expect(show(again, all)).toEqual(model.show("\0", openEnd, revision));
+        if (revision > store.compactRevision) expect(hashOf(again, revision)).toBe(hashOf(unsliced, revision));
       }
     }),
     { numRuns: 300 },
   );
 });
 
-test("a compaction makes older revisions unreadable at once, and its mark durable before any row goes", () => {
+test("a compaction makes older revisions unreadable immediately, and commits its marker before it deletes any row", () => {
   const backend = new MemoryBackend();
   const store = Store.open(backend);
   for (let round = 0; round < 3; round++) store.applyPut(putOf("foo", `${round}`));
@@ -266,7 +267,7 @@ test("an interrupted compaction at revision 0 is still in force after a restart"
   expect(Store.open(backend).compactRevision).toBe(0);
 });
 
-test("the size of a value is known without its row", () => {
+test("the size of a value is computed without reading its row", () => {
   const store = Store.open(new MemoryBackend());
   expect(store.valueBytesOf(bytes("key"))).toBeUndefined();
   for (const length of [0, 1, 126, 127, 128, 129, 16_383, 16_384, 16_385]) {
@@ -275,7 +276,7 @@ test("the size of a value is known without its row", () => {
   }
 });
 
-test("a store reopened in the middle of a compaction finishes it, and does not remember its hash", () => {
+test("a store reopened during a compaction finishes it, and does not cache its hash", () => {
   const backend = new MemoryBackend();
   const store = Store.open(backend, undefined, { compactionBatchRows: 2 });
   for (let round = 0; round < 8; round++) store.applyPut(putOf("foo", `${round}`));
@@ -292,7 +293,7 @@ test("a store reopened in the middle of a compaction finishes it, and does not r
   runCompactions(store);
 });
 
-test("whenDone of a compaction comes after its last commit", async () => {
+test("a compaction calls whenDone after its last commit", async () => {
   const backend = new MemoryBackend();
   const store = Store.open(backend);
   store.applyPut(putOf("foo", "1"));
@@ -304,7 +305,7 @@ test("whenDone of a compaction comes after its last commit", async () => {
   expect(await done).toBe(1);
 });
 
-test("large values are measured a few at a time where each has to be read for that", () => {
+test("a range yields between large values only if it has to read them", () => {
   const store = Store.open(new MemoryBackend());
   for (let number = 0; number < 10; number++) store.applyPut(putOf(`key${number}`, "v".repeat(600_000)));
   const yieldsOf = (changes: Partial<RangeRequest>): number =>
@@ -313,15 +314,15 @@ test("large values are measured a few at a time where each has to be read for th
   expect(yieldsOf({ minModRevision: 1 })).toBe(0);
 });
 
-test("a compaction waits for a hash and for a cursor that still reads the index below it", () => {
+test("a compaction waits for a hash job and for a cursor that still read older revisions from the index", () => {
   const store = Store.open(new MemoryBackend(), undefined, { meter: new WorkMeter(1) });
   for (let round = 0; round < 20; round++) store.applyPut(putOf(`key${round}`, "1"));
   for (let round = 0; round < 20; round++) store.applyPut(putOf(`key${round}`, "2"));
   const before = hashOf(store, 21);
-  let worked = 0;
+  let onWorkCalls = 0;
   const job = store.hashKv(21);
-  const cursor = store.rangeInSteps(rangeOf("\0", toTheEnd, { revision: 21 }));
-  store.onWork = () => worked++;
+  const cursor = store.rangeInSteps(rangeOf("\0", openEnd, { revision: 21 }));
+  store.onWork = () => onWorkCalls++;
   job.step(5);
   cursor.next();
   store.compact(30);
@@ -330,20 +331,20 @@ test("a compaction waits for a hash and for a cursor that still reads the index 
   while (!job.step(5));
   expect(job.result.hash).toBe(before);
   expect(store.stepCompaction(100)).toBe("idle");
-  const answer = runAtOnce(cursor);
-  expect(worked).toBe(4); // ordered, hash begun, hash done, cursor measured
+  const result = runAtOnce(cursor);
+  expect(onWorkCalls).toBe(4); // compaction scheduled, hash started, hash finished, cursor finished
   runCompactions(store);
   expect(store.pendingCompactions).toBe(0);
-  // The cursor reads on from its pinned view.
-  expect(answer.response.deferred).toBeDefined();
+  // The cursor keeps reading from its pinned view.
+  expect(result.response.deferred).toBeDefined();
   expect(
-    RangeResponse.decode(encodedPairs(answer))
+    RangeResponse.decode(encodedPairs(result))
       .kvs.map(({ value }) => text(value))
       .join(""),
   ).toBe("1".repeat(20));
 });
 
-test("only the last ten compaction hashes are remembered", () => {
+test("only the last ten compaction hashes are cached", () => {
   const store = Store.open(new MemoryBackend());
   for (let round = 0; round < 12; round++) {
     store.applyPut(putOf("foo", `${round}`));
@@ -356,7 +357,7 @@ test("only the last ten compaction hashes are remembered", () => {
   expect(store.hashKv(13).result).toEqual(store.compactionHashes[9]);
 });
 
-test("changes of one transaction come in execution order with the bytes of their events", () => {
+test("the changes of a transaction are reported in execution order, with their encoded pairs", () => {
   const store = Store.open(new MemoryBackend());
   const seen: string[] = [];
   const line = ({ kind, key: changed, kv, main, sub, isCreate }: Change): string => {
@@ -365,7 +366,7 @@ test("changes of one transaction come in execution order with the bytes of their
   };
   store.onCommit = (main, changes = []) => seen.push(`${main}:`, ...changes.map(line));
   store.applyPut(putOf("a", "1"));
-  runAtOnce(store.applyTxn(txnOf([putOp("a", "2"), deleteOp("a", toTheEnd), putOp("b", "3")]), true));
+  runAtOnce(store.applyTxn(txnOf([putOp("a", "2"), deleteOp("a", openEnd), putOp("b", "3")]), true));
   runAtOnce(store.applyDeleteRange({ key: bytes("none"), rangeEnd: bytes(""), prevKv: false }));
   const expected = [
     "put a 2.0 create mod 2 value 1",
@@ -389,32 +390,32 @@ test("an unchecked top-level range fails the response and not the writes; a nest
   };
   const request = txnOf([rangeOp("foo", "", { revision: 2 }), putOp("x", "y")]);
   const proposer = open();
-  const other = open();
+  const follower = open();
   expect(reasonOf(() => runAtOnce(proposer.applyTxn(request, true)))).toBe("compacted");
   expect(proposer.currentRevision).toBe(4);
   expect(reasonOf(() => runAtOnce(proposer.applyTxn(request, true, rules)))).toBe("compacted");
-  expect(runAtOnce(other.applyTxn(request, false, rules)).revision).toBe(5);
+  expect(runAtOnce(follower.applyTxn(request, false, rules)).revision).toBe(5);
   expect(proposer.currentRevision).toBe(5);
-  expect(hashOf(proposer, 0)).toBe(hashOf(other, 0));
+  expect(hashOf(proposer, 0)).toBe(hashOf(follower, 0));
 
   const nested = txnOf([{ kind: "txn", txn: request }, putOp("z", "y")]);
-  for (const store of [proposer, other])
+  for (const store of [proposer, follower])
     expect(reasonOf(() => runAtOnce(store.applyTxn(nested, store === proposer, rules)))).toBe("compacted");
   expect(proposer.currentRevision).toBe(5);
 });
 
-test("of several faults in a transaction the first one in its order is told", () => {
+test("a transaction with several errors reports the first in operation order", () => {
   const store = Store.open(new MemoryBackend());
   for (let round = 0; round < 3; round++) store.applyPut(putOf("foo", `${round}`));
   store.compact(4);
-  const faults: Record<string, RequestOp> = {
+  const failingOps: Record<string, RequestOp> = {
     compacted: rangeOp("foo", "", { revision: 2 }),
     futureRevision: rangeOp("foo", "", { revision: 9 }),
     keyNotFound: putOp("none", "", { ignoreValue: true, lease: 9n }),
     leaseNotFound: putOp("foo", "1", { lease: 9n }),
   };
-  for (const [reason, first] of Object.entries(faults)) {
-    for (const second of Object.values(faults)) {
+  for (const [reason, first] of Object.entries(failingOps)) {
+    for (const second of Object.values(failingOps)) {
       const nested: RequestOp = { kind: "txn", txn: txnOf([first]) };
       for (const request of [
         txnOf([first, second]),
@@ -428,24 +429,24 @@ test("of several faults in a transaction the first one in its order is told", ()
   expect(store.currentRevision).toBe(4);
 });
 
-test("a put with ignore_value of a key that the transaction itself deleted does nothing and fails the answer", () => {
+test("a put with ignore_value of a key that the same transaction deleted does nothing and fails the response", () => {
   const store = Store.open(new MemoryBackend());
   store.applyPut(putOf("foo", "1"));
-  const request = txnOf([deleteOp("\0", toTheEnd), putOp("foo", "", { ignoreValue: true }), putOp("bar", "2")]);
+  const request = txnOf([deleteOp("\0", openEnd), putOp("foo", "", { ignoreValue: true }), putOp("bar", "2")]);
   expect(reasonOf(() => runAtOnce(store.applyTxn(request, true)))).toBe("keyNotFound");
-  expect(show(store, rangeOf("\0", toTheEnd))).toEqual(["bar=2@3/3/1"]);
+  expect(show(store, rangeOf("\0", openEnd))).toEqual(["bar=2@3/3/1"]);
 });
 
-test("the pairs of a large range are deferred, and are those of its revision", () => {
+test("the pairs of a large range are deferred, and still reflect the range's revision", () => {
   const backend = new MemoryBackend();
   const store = Store.open(backend);
   for (let number = 0; number < 200; number++) store.applyPut(putOf(`key${number}`, "v".repeat(number)));
   const request = rangeOf("key", "kez");
   const expected = encodedPairs(store.range(request));
-  const answer = runAtOnce(store.rangeInSteps(request, 1000));
-  expect(answer.response).toMatchObject({ kvs: [], count: 200 });
+  const result = runAtOnce(store.rangeInSteps(request, 1000));
+  expect(result.response).toMatchObject({ kvs: [], count: 200 });
   runAtOnce(store.applyDeleteRange({ key: bytes("key"), rangeEnd: bytes("kez"), prevKv: false }));
-  expect(text(encodedPairs(answer))).toBe(text(expected));
+  expect(text(encodedPairs(result))).toBe(text(expected));
   expect(backend.openViews).toBe(0);
 });
 
@@ -464,7 +465,7 @@ test("leases follow their keys through puts, deletes, revocation and reopening",
   const options = { minTtlSeconds: 2, persistCheckpoints: false };
   const lessor = Lessor.open(backend, options);
   const store = Store.open(backend, lessor);
-  const keysOf = (of: Lessor, id: bigint): string[] => runAtOnce(of.keysOf(id)).map(text);
+  const keysOf = (source: Lessor, id: bigint): string[] => runAtOnce(source.keysOf(id)).map(text);
   lessor.grant(1n, 10, 0);
   lessor.grant(2n, 10, 0);
   expect(reasonOf(() => store.applyPut(putOf("x", "", { lease: 9n })))).toBe("leaseNotFound");
@@ -490,16 +491,16 @@ test("leases follow their keys through puts, deletes, revocation and reopening",
   runAtOnce(store.applyDeleteRange({ key: bytes("d"), rangeEnd: bytes(""), prevKv: false }));
   expect(keysOf(lessor, 2n)).toEqual([]);
   runAtOnce(lessor.revoke(2n));
-  expect(store.currentRevision).toBe(10); // nothing was attached: no revision
+  expect(store.currentRevision).toBe(10); // no keys were attached, so there is no new revision
 });
 
-test("a row without a pair, as a restore with a bumped revision writes, is read and never shown", () => {
+test("an empty row, as written by a restore with a bumped revision, sets the revision and is never returned", () => {
   const backend = new MemoryBackend();
   backend.putRow(2, 0, false, new Uint8Array([0x0a, 1, 0x61, 0x10, 2, 0x18, 2, 0x20, 1]));
   backend.putRow(1000, 0, false, new Uint8Array(0));
   const store = Store.open(backend);
   expect(store.currentRevision).toBe(1000);
-  expect(show(store, rangeOf("\0", toTheEnd))).toEqual(["a=@2/2/1"]);
+  expect(show(store, rangeOf("\0", openEnd))).toEqual(["a=@2/2/1"]);
 });
 
 test("counters count operations as etcd's metrics do", () => {

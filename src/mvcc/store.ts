@@ -2,10 +2,10 @@
  * The multi-version key-value store: a key index in memory over rows of the backend's `key` bucket.
  *
  * A revision is `main.sub`: main counts write transactions that changed something (the first one gets 2), sub the
- * changes inside one. The row of a revision is the encoded `KeyValue`; the index knows for each key its revisions, so
+ * changes inside one. The row of a revision is the encoded `KeyValue`; the index has the revisions of each key, so
  * that a read is an index lookup and one row lookup, and a count needs no row at all.
  *
- * Pure: no clock, no timers. Long work (compaction, hashes, big ranges) comes as step functions that the server calls in
+ * It has no clock or timers. Long work (compaction, hashes, large ranges) is split into steps that the server runs in
  * slices. A read sees the revision of its first step. The steps of a write must run to their end before the next write, and
  * the backend must not commit between them. Requests must stay unchanged until the last step.
  *
@@ -96,7 +96,7 @@ export class Store {
     return store;
   }
 
-  /** {@link load} without a pause. */
+  /** Runs {@link load} synchronously. */
   static open(rows: RowStore, leases: LeaseBook = noLeases, options: StoreOptions = {}): Store {
     return runAtOnce(Store.load(rows, leases, options));
   }
@@ -110,11 +110,11 @@ export class Store {
    * @throws {CorruptionError} from a step, when a row cannot be read.
    */
   *prepare(rows: BackendReader, leases: Pick<LeaseBook, "attach">): Steps<PreparedStore> {
-    const { rows: own, leases: book, failpoints, meter, counters, slowReaders } = this.#core;
+    const { rows: ownRows, leases: ownLeases, failpoints, meter, counters, slowReaders } = this.#core;
     this.#core.isLeaving = true;
     for (const reader of slowReaders) reader.pin();
     const index = new KeyIndex(this.#options.hashSeed);
-    const core = new Core({ rows: own, index, leases: book, failpoints, meter, counters });
+    const core = new Core({ rows: ownRows, index, leases: ownLeases, failpoints, meter, counters });
     const unfinished = yield* this.#restore(core, rows, leases);
     return { core, unfinished };
   }
@@ -125,10 +125,10 @@ export class Store {
    * compaction is queued. `onCommit` is not called.
    */
   adopt({ core, unfinished }: PreparedStore): void {
-    const before = this.#core;
-    core.onCommit = before.onCommit;
-    core.onWork = before.onWork;
-    core.onCompacted = before.onCompacted;
+    const previous = this.#core;
+    core.onCommit = previous.onCommit;
+    core.onWork = previous.onWork;
+    core.onCompacted = previous.onCompacted;
     const abandoned = this.#compaction;
     this.#core = core;
     this.#write = new WriteTxn(core);
@@ -136,7 +136,7 @@ export class Store {
     const batchRows = this.#options.compactionBatchRows ?? defaultCompactionBatchRows;
     this.#compaction = new Compaction(core, this.#hashes, batchRows);
     this.#bind(unfinished);
-    before.leases = noLeases;
+    previous.leases = noLeases;
     abandoned.abandon();
   }
 
@@ -176,7 +176,7 @@ export class Store {
     return totalUsage(this.#core.index);
   }
 
-  /** The largest keys, and those with the most revisions. @param count - maximum length of each list. */
+  /** The largest keys, and the keys with the most revisions. @param count - maximum length of each list. */
   topKeys(count: number): Steps<TopKeys> {
     return topKeys(this.#core.index, count);
   }
@@ -195,7 +195,7 @@ export class Store {
     this.#core.onCommit = callback;
   }
 
-  /** Called when {@link stepCompaction} has something to do (again). Set by the server. */
+  /** Called when {@link stepCompaction} has work to do. Set by the server. */
   set onWork(callback: (() => void) | undefined) {
     this.#core.onWork = callback;
   }
@@ -217,13 +217,13 @@ export class Store {
    */
   *rangeInSteps(request: RangeRequest, inlineBytes?: number): Steps<Answer<RangeResponse>> {
     // One key is read from the state in which its row is available, so it pins nothing while it waits.
-    const answer = request.rangeEnd.length === 0 ? yield* reading(() => this.#readKey(request)) : undefined;
-    if (answer !== undefined) return answer;
+    const result = request.rangeEnd.length === 0 ? yield* reading(() => this.#readKey(request)) : undefined;
+    if (result !== undefined) return result;
     const view = new ReadView(this.#core, inlineBytes);
     return yield* view.isolate(answerRange(view, request));
   }
 
-  /** A whole range without a pause and without deferred pairs: for tools, and ranges that are known to be small. */
+  /** Reads a whole range synchronously, without deferred pairs. For tools, and for ranges that are known to be small. */
   range(request: RangeRequest): Answer<RangeResponse> {
     return this.#readKey(request) ?? runAtOnce(this.rangeInSteps(request, Infinity));
   }
@@ -242,9 +242,10 @@ export class Store {
   }
 
   /**
-   * A range to be read as its client takes it, in key order whatever the request says. The caller must `close()` it.
+   * A range that is read at its client's pace, in key order regardless of the sort options. The caller must `close()`
+   * it.
    *
-   * @throws {EtcdError} as {@link range}.
+   * @throws {EtcdError} like {@link range}.
    */
   *streamRange(request: RangeRequest): Steps<StreamedRange> {
     return yield* StreamedRange.open(this.#core, request);
@@ -265,7 +266,9 @@ export class Store {
   }
 
   /**
-   * The fast path of a put. @returns undefined, having written nothing, if it has to wait for the previous row: {@link finishPut}.
+   * The fast path of a put.
+   *
+   * @returns undefined, having written nothing, if it has to wait for the previous row; then call {@link finishPut}.
    * @throws {EtcdError} `leaseNotFound`, `keyNotFound`; nothing is written.
    */
   tryPut(request: PutRequest, isProposer: boolean): Answer<PutResponse> | undefined {
@@ -276,10 +279,10 @@ export class Store {
     return applyPutInSteps(this.#core, this.#write, request, isProposer);
   }
 
-  /** A put whose reads block: for tools and tests. @throws {EtcdError} as {@link tryPut}. */
+  /** A put with blocking reads, for tools and tests. @throws {EtcdError} like {@link tryPut}. */
   applyPut(request: PutRequest): Answer<PutResponse> {
-    const answer = this.tryPut(request, true);
-    if (answer !== undefined) return answer;
+    const result = this.tryPut(request, true);
+    if (result !== undefined) return result;
     const prevKv = request.prevKv ? currentRow(this.#core, request.key, this.currentRevision) : undefined;
     return { revision: runAtOnce(this.finishPut(request, false)).revision, response: { prevKv } };
   }
@@ -311,14 +314,14 @@ export class Store {
   /**
    * Makes revisions below `revision` unreadable immediately, makes that durable, and queues the deletion of their rows.
    *
-   * @param whenDone - called when the rows are gone and that is durable.
+   * @param whenDone - called when the deletion of the rows is durable.
    * @throws {EtcdError} `compacted`, `futureRevision`.
    */
   compact(revision: number, whenDone?: () => void): void {
     this.#compaction.order(revision, whenDone);
   }
 
-  /** Calls back when the rows of all compactions scheduled so far are gone and that is durable. */
+  /** Calls back when all compactions scheduled so far are finished and durable. */
   whenCompacted(callback: () => void): void {
     this.#compaction.whenAllDone(callback);
   }

@@ -3,8 +3,8 @@
  *
  *     1 key bytes | 2 create_revision | 3 mod_revision | 4 version | 5 value bytes | 6 lease (int64 varint)
  *
- * Ascending order, zero fields left out. A tombstone holds only the key. Another writer may have used another order or
- * unknown fields; reading accepts any order and skips what it does not know.
+ * Fields are in ascending order, and zero fields are omitted. A tombstone holds only the key. Another writer may differ,
+ * so the reader accepts any order and skips unknown fields.
  */
 import { emptyBytes } from "../base/bytes.ts";
 import { CorruptionError } from "../base/corruption.ts";
@@ -175,7 +175,7 @@ export class PairReader {
     return this.#bytes.length - (this.#valueEnd - this.#valueFieldStart);
   }
 
-  /** The pair without its value field, as keys_only shows it; owned unless there is no value. */
+  /** The pair without its value field, as keys_only returns it. A copy, unless the pair has no value. */
   withoutValue(): Uint8Array {
     if (this.#valueFieldStart === this.#valueEnd) return this.#bytes;
     const stripped = new Uint8Array(this.sizeWithoutValue);

@@ -27,8 +27,8 @@ const request: RangeRequest = {
 };
 
 function put(store: Store, index: number, value: string): void {
-  const plain = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
-  store.applyPut({ key: bytes(keyOf(index)), value: bytes(value), ...plain });
+  const defaults = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
+  store.applyPut({ key: bytes(keyOf(index)), value: bytes(value), ...defaults });
 }
 
 const del = (store: Store, index: number): unknown =>
@@ -43,7 +43,7 @@ const step = fc.oneof(
   { weight: 5, arbitrary: fc.record({ kind: fc.constant("step" as const), units: fc.integer({ min: 5, max: 100 }) }) },
 );
 
-test("whatever is written and compacted between two reads, a stream gives what a range gave when it began", () => {
+test("a stream returns the state at its start, regardless of writes and compactions between reads", () => {
   const run = fc.property(
     fc.boolean(),
     fc.nat(3),
@@ -53,18 +53,18 @@ test("whatever is written and compacted between two reads, a stream gives what a
       const store = Store.open(backend);
       for (let index = 0; index < keys; index++) put(store, index, "first");
       for (let index = 0; index < keys; index += 3) del(store, index);
-      const asked = { ...request, keysOnly, revision: store.currentRevision - age };
-      const expected = store.range(asked).response.kvs.map((row) => Buffer.from(row).toString("latin1"));
-      const stream = runAtOnce(store.streamRange(asked));
+      const streamRequest = { ...request, keysOnly, revision: store.currentRevision - age };
+      const expected = store.range(streamRequest).response.kvs.map((row) => Buffer.from(row).toString("latin1"));
+      const stream = runAtOnce(store.streamRange(streamRequest));
       const seen: string[] = [];
       const read = (pairs: number): void => {
         runAtOnce(stream.next(pairs, Infinity, (row) => void seen.push(Buffer.from(row).toString("latin1"))));
       };
-      for (const one of steps) {
-        if (one.kind === "read") read(one.pairs);
-        else if (one.kind === "put") put(store, one.index, "later");
-        else if (one.kind === "delete") del(store, one.index);
-        else if (one.kind === "step") store.stepCompaction(one.units);
+      for (const action of steps) {
+        if (action.kind === "read") read(action.pairs);
+        else if (action.kind === "put") put(store, action.index, "later");
+        else if (action.kind === "delete") del(store, action.index);
+        else if (action.kind === "step") store.stepCompaction(action.units);
         else if (store.compactRevision < store.currentRevision) store.compact(store.currentRevision);
       }
       while (stream.left > 0) read(7);
@@ -77,7 +77,7 @@ test("whatever is written and compacted between two reads, a stream gives what a
   fc.assert(run, { numRuns: 100 });
 });
 
-test("a stream goes on when the database of a snapshot takes the place of the one it reads", () => {
+test("a stream continues after a snapshot has replaced the database", () => {
   const backend = new MemoryBackend();
   const store = Store.open(backend);
   for (let index = 0; index < keys; index++) put(store, index, "first");

@@ -19,13 +19,13 @@ import { pairWithoutValue } from "./key-pairs.ts";
 /**
  * Maximum number of revisions recorded ahead of a compaction (64 MiB). A longer range fails, as any range does in etcd.
  */
-const keysNotedMax = 4 << 20;
+const recordedKeysMax = 4 << 20;
 
 export class StreamedRange implements SlowReader {
   /** The store's revision when the range began, for the response header. */
   readonly revision: number;
   readonly readRevision: number;
-  /** Keys of the range, whatever the limit. */
+  /** Number of keys in the range, ignoring the limit. */
   count = 0;
   /** The limit excludes some keys. */
   isCut = false;
@@ -35,7 +35,7 @@ export class StreamedRange implements SlowReader {
   /** Fills `#found`; undefined once it is complete. */
   #scan: Steps<number> | undefined;
   readonly #keysOnly: boolean;
-  /** Revisions that were looked up. Those from `#next` onward are not yet returned. */
+  /** Revisions that were looked up. Entries from `#next` onward are not yet returned. */
   #found = new RevisionList();
   #next = 0;
   #view: PinnedView | undefined;
@@ -81,7 +81,7 @@ export class StreamedRange implements SlowReader {
   *next(pairsMax: number, bytesMax: number, visit: (pair: Uint8Array) => void): Waits<void> {
     const leftAfter = this.left - Math.min(pairsMax, this.left);
     let bytes = 0;
-    const wantsMore = (): boolean => this.left > leftAfter && bytes < bytesMax;
+    const needsMore = (): boolean => this.left > leftAfter && bytes < bytesMax;
     const read = (at: number): boolean => {
       const rows = this.#view ?? this.#core.rows;
       const { main, sub, slot } = this.#found;
@@ -92,9 +92,9 @@ export class StreamedRange implements SlowReader {
       this.#next++;
       this.left--;
       visit(pair);
-      return wantsMore();
+      return needsMore();
     };
-    for (let hasScanned = false; wantsMore();) {
+    for (let hasScanned = false; needsMore();) {
       if (this.#next < this.#found.length) {
         yield* readingEach(this.#next, this.#found.length, read, (wait, at) => this.#readAhead(wait, at));
         continue;
@@ -123,12 +123,12 @@ export class StreamedRange implements SlowReader {
   leaveIndex(): boolean {
     this.pin();
     const ahead = this.#found.length - this.#next;
-    if (this.#scan !== undefined && ahead < Math.min(this.left, keysNotedMax)) this.#lookUp();
+    if (this.#scan !== undefined && ahead < Math.min(this.left, recordedKeysMax)) this.#lookUp();
     else this.#core.slowReaders.delete(this);
     return !this.#core.slowReaders.has(this);
   }
 
-  /** Releases what it holds. Idempotent. */
+  /** Releases the pinned view. Idempotent. */
   close(): void {
     this.#core.slowReaders.delete(this);
     this.#view?.release();

@@ -1,7 +1,8 @@
 /**
- * What happens before a transaction writes: all compares, nested ones too, are evaluated on the state before it, and the
- * operations on the chosen branches are checked. The plan alone decides whether the transaction is executed, so it does
- * not know whether a client waits for the response. Source: etcd server/etcdserver/txn/txn.go.
+ * Plans a transaction before it writes: evaluates all compares, including nested ones, on the state before the
+ * transaction, and checks the operations on the chosen branches. The plan alone decides whether the transaction is
+ * executed, so it must not depend on whether a client waits for the response. Source: etcd
+ * server/etcdserver/txn/txn.go.
  */
 import { withItem } from "../base/short-list.ts";
 import type { Steps } from "../base/steps.ts";
@@ -14,9 +15,9 @@ import type { ReadView } from "./read-view.ts";
 export interface TxnRules {
   /** Whether a top-level range can reject a transaction. A nested range always can. */
   readonly checksTopRanges: boolean;
-  /** Whether the error of any put wins over the error of an earlier range. */
+  /** Whether any put's error takes precedence over the error of an earlier range. */
   readonly checksPutsFirst: boolean;
-  /** Whether a put's missing lease wins over its missing key. */
+  /** Whether a put reports a missing lease before a missing key. */
   readonly checksLeaseFirst: boolean;
 }
 

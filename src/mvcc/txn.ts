@@ -47,13 +47,13 @@ export function applyPut(
 ): Answer<PutResponse> | undefined {
   const { key, lease, ignoreValue, ignoreLease } = request;
   if (lease !== 0n && !core.leases.has(lease)) throw new EtcdError("leaseNotFound");
-  const wantsPrevious = request.prevKv && isProposer;
+  const needsPrevious = request.prevKv && isProposer;
   const previous =
-    wantsPrevious || keepsPart(request) ? attempt(() => currentRow(core, key, core.currentRevision)) : undefined;
+    needsPrevious || keepsValueOrLease(request) ? attempt(() => currentRow(core, key, core.currentRevision)) : undefined;
   if (previous instanceof Wait) return undefined;
   if ((ignoreValue || ignoreLease) && previous === undefined) throw new EtcdError("keyNotFound");
   executePut(core, write.begin(), request, previous);
-  return { revision: write.end(), response: wantsPrevious ? { prevKv: previous } : noPrevious };
+  return { revision: write.end(), response: needsPrevious ? { prevKv: previous } : noPrevious };
 }
 
 /** For a put whose key exists, and whose previous row is not in memory. */
@@ -74,7 +74,7 @@ function viewOfEntry(core: Core): ReadView {
   return view;
 }
 
-function keepsPart({ ignoreValue, ignoreLease }: PutRequest): boolean {
+function keepsValueOrLease({ ignoreValue, ignoreLease }: PutRequest): boolean {
   return ignoreValue || ignoreLease;
 }
 
@@ -140,7 +140,7 @@ function* execute(run: Run, txn: TxnRequest): Steps<TxnResponse> {
   const succeeded = path[run.entered++];
   let responses: ResponseOp[] = [];
   for (const op of succeeded ? txn.success : txn.failure) {
-    const isPlainPut = op.kind === "put" && !op.put.prevKv && !keepsPart(op.put);
+    const isPlainPut = op.kind === "put" && !op.put.prevKv && !keepsValueOrLease(op.put);
     const response = isPlainPut ? putOp(run, op.put, noPrevious, undefined) : yield* executeOp(run, op);
     if (response !== undefined) responses = withItem(responses, response);
     if (run.isProposer) view.admit(0, 0);
@@ -152,10 +152,10 @@ function* execute(run: Run, txn: TxnRequest): Steps<TxnResponse> {
 function* executeOp(run: Run, op: RequestOp): Steps<ResponseOp | undefined> {
   const { view, write } = run;
   const revision = write.readRevision;
-  const isWanted = run.isProposer && run.error === undefined && !view.isOverLimit;
+  const needsResponse = run.isProposer && run.error === undefined && !view.isOverLimit;
   switch (op.kind) {
     case "range": {
-      if (!isWanted) return undefined;
+      if (!needsResponse) return undefined;
       run.error = errorOfRange(view, op.range);
       if (run.error !== undefined) return undefined;
       write.countRange();
@@ -163,9 +163,9 @@ function* executeOp(run: Run, op: RequestOp): Steps<ResponseOp | undefined> {
       return { kind: "range", revision, range };
     }
     case "put":
-      return yield* putInSteps(run, op.put, isWanted);
+      return yield* putInSteps(run, op.put, needsResponse);
     case "deleteRange": {
-      const deleteRange = yield* executeDeleteRange(view, write, op.deleteRange, isWanted);
+      const deleteRange = yield* executeDeleteRange(view, write, op.deleteRange, needsResponse);
       return { kind: "deleteRange", revision: write.readRevision, deleteRange };
     }
     case "txn":
@@ -179,13 +179,13 @@ function* executeOp(run: Run, op: RequestOp): Steps<ResponseOp | undefined> {
 type PutRun = Pick<Run, "view" | "write" | "error">;
 type PutOp = Extract<ResponseOp, { kind: "put" }>;
 
-function* putInSteps(run: PutRun, request: PutRequest, isWanted: boolean): Steps<PutOp> {
+function* putInSteps(run: PutRun, request: PutRequest, needsResponse: boolean): Steps<PutOp> {
   const { view, write } = run;
   const { key, prevKv } = request;
   const revision = write.readRevision;
   const whole = wholeRange({ key, rangeEnd: emptyBytes });
-  const { kvs, deferred } = prevKv && isWanted ? yield* executeRange(view, whole, revision) : notRead;
-  const previous = keepsPart(request) ? yield* reading(() => currentRow(view.core, key, revision)) : undefined;
+  const { kvs, deferred } = prevKv && needsResponse ? yield* executeRange(view, whole, revision) : notRead;
+  const previous = keepsValueOrLease(request) ? yield* reading(() => currentRow(view.core, key, revision)) : undefined;
   return putOp(run, request, { prevKv: kvs.at(0), deferred }, previous);
 }
 
@@ -200,7 +200,7 @@ function putOp(run: PutRun, request: PutRequest, put: PutResponse, previous: Uin
 /**
  * Returns false, and does nothing, if ignore_value or ignore_lease is set and the key does not exist.
  *
- * @param previous - the key's row, if one of them is set.
+ * @param previous - the key's row, if either option is set.
  */
 function executePut(core: Core, write: WriteTxn, request: PutRequest, previous: Uint8Array | undefined): boolean {
   const { key, ignoreValue, ignoreLease } = request;
@@ -221,10 +221,10 @@ function* executeDeleteRange(
   view: ReadView,
   write: WriteTxn,
   request: DeleteRangeRequest,
-  isWanted: boolean,
+  needsResponse: boolean,
 ): Steps<DeleteRangeResponse> {
   if (request.prevKv) write.countRange();
   const { kvs, deferred } =
-    request.prevKv && isWanted ? yield* executeRange(view, wholeRange(request), write.readRevision) : notRead;
+    request.prevKv && needsResponse ? yield* executeRange(view, wholeRange(request), write.readRevision) : notRead;
   return { deleted: yield* write.deleteRange(request), prevKvs: kvs, deferred };
 }

@@ -9,7 +9,7 @@ import { wholeRange } from "./range.ts";
 import { Store } from "./store.ts";
 
 test.each([SortOrder.Ascend, SortOrder.Descend])(
-  "values that differ only behind their prefixes sort as upstream (order %i)",
+  "values that differ only after their cached prefixes sort as in upstream etcd (order %i)",
   (sortOrder) => {
     const random = new SeededRandom(sortOrder);
     const store = Store.open(new MemoryBackend());

@@ -1,6 +1,6 @@
 /**
- * Orders the values of a range that do not all fit into memory. The first bytes of each are kept, and rows are read again only where
- * those are equal. A comparison inside a sort could not wait for the disk, so the values are ranked first, by a quicksort that
+ * Orders the values of a range that do not all fit into memory. A prefix of each value is kept, and rows are read again only where
+ * prefixes tie. A comparison inside a sort could not wait for the disk, so the values are ranked first, by a quicksort that
  * compares a whole partition with its pivot.
  */
 import { asBuffer, compareBytes, copyBytes } from "../base/bytes.ts";
@@ -16,7 +16,7 @@ const comparedInLoopMax = 32;
 /** The first bytes of the values, by position in the selection. */
 class Prefixes {
   /** Whether any value may be longer than its prefix. */
-  areCut = false;
+  areTruncated = false;
   readonly #share: number;
   readonly #bytes: Buffer;
   readonly #starts: Uint32Array;
@@ -32,7 +32,7 @@ class Prefixes {
     const prefix = value.subarray(0, this.#share);
     this.#bytes.set(prefix, this.#starts[at]);
     this.#starts[at + 1] = this.#starts[at] + prefix.length;
-    this.areCut ||= prefix.length === this.#share;
+    this.areTruncated ||= prefix.length === this.#share;
   }
 
   lengthOf(at: number): number {
@@ -52,7 +52,7 @@ export function* compareByValue(view: ReadView, pairs: Selection): Steps<(a: num
   const { main, sub, length } = pairs;
   const prefixes = new Prefixes(pairs);
   yield* view.readEach(pairs, length, (at) => prefixes.add(at, view.pair(main[at], sub[at]).value));
-  if (prefixes.areCut) {
+  if (prefixes.areTruncated) {
     const ranks = yield* rankValues(view, pairs, prefixes);
     return (a, b) => ranks[a] < ranks[b];
   }
@@ -86,9 +86,9 @@ function* rankValues(view: ReadView, { main, sub, length }: Selection, prefixes:
       (at) => {
         const position = part[at];
         meter.charge(prefixes.lengthOf(position) / 1024);
-        const known = prefixes.compare(position, pivot);
-        if (known === undefined) pivotValue ??= copyBytes(valueAt(pivot));
-        signs[position] = Math.sign(known ?? compareBytes(valueAt(position), pivotValue!));
+        const prefixOrder = prefixes.compare(position, pivot);
+        if (prefixOrder === undefined) pivotValue ??= copyBytes(valueAt(pivot));
+        signs[position] = Math.sign(prefixOrder ?? compareBytes(valueAt(position), pivotValue!));
       },
       (wait, at) =>
         prefixes.compare(part[at], pivot) !== undefined || view.rows.readAhead(wait, main[part[at]], sub[part[at]]),

@@ -30,7 +30,7 @@ export class WriteTxn {
     this.#core = core;
   }
 
-  /** Revision that reads inside see: the begin revision, or one more once something changed. */
+  /** The revision that reads inside the transaction see: the begin revision, or the next one after the first change. */
   get readRevision(): number {
     return this.#changeCount > 0 ? this.#begin + 1 : this.#begin;
   }
@@ -66,23 +66,23 @@ export class WriteTxn {
     this.#operations++;
     const main = this.#begin + 1;
     const sub = this.#changeCount++;
-    const known = index.find(key);
+    const existingSlot = index.find(key);
     let create = main;
     let version = 1;
     let oldLease = 0n;
-    if (known >= 0 && index.isLive(known)) {
-      create = index.createRevision(known);
-      version = index.version(known) + 1;
-      if (index.isLeased(known)) oldLease = leases.leaseOf(known);
+    if (existingSlot >= 0 && index.isLive(existingSlot)) {
+      create = index.createRevision(existingSlot);
+      version = index.version(existingSlot) + 1;
+      if (index.isLeased(existingSlot)) oldLease = leases.leaseOf(existingSlot);
     }
     const row = pairs.encode(key, create, main, version, value, leaseId);
     this.#core.rows.putRow(main, sub, false, row);
     this.#core.meter.chargeBytes(row.length);
-    const slot = index.put(known, key, main, sub, leaseId !== 0n, sizeOfRow(row));
+    const slot = index.put(existingSlot, key, main, sub, leaseId !== 0n, sizeOfRow(row));
     if (oldLease !== leaseId) {
       if (oldLease !== 0n) this.#detach(oldLease, slot);
-      // The lease was checked before. One kept by ignore_lease may be gone only when the database was inconsistent
-      // already at startup. etcd panics here; quorate keeps the ID in the row.
+      // The lease was checked earlier. A lease kept by ignore_lease can be missing only if the database was already
+      // inconsistent at startup. etcd panics here; quorate keeps the ID in the row.
       if (leaseId !== 0n) leases.attach(leaseId, slot);
     }
     this.#add({ kind: "put", key: index.key(slot), kv: row, main, sub, isCreate: create === main });
@@ -133,13 +133,13 @@ export class WriteTxn {
   #checkPut(slot: number, key: Uint8Array, main: number, sub: number): void {
     const { index, rows, pair } = this.#core;
     assert(index.find(key) === slot, "the index has the key");
-    assert(index.isLive(slot), "a key that was put is there");
+    assert(index.isLive(slot), "a key must be live after a put");
     const row = rows.getRow(main, sub, false);
-    assert(row !== undefined, "a revision has its row");
+    assert(row !== undefined, "a put must write a row");
     const stored = pair.read(row);
-    assert(compareBytes(stored.key, key) === 0, "a row is of its key");
-    assert(stored.modRevision === main, "a row names its revision");
-    assert(stored.createRevision === index.createRevision(slot), "row and index agree when the key was made");
+    assert(compareBytes(stored.key, key) === 0, "the row must contain the put's key");
+    assert(stored.modRevision === main, "the row's mod revision must be the put's revision");
+    assert(stored.createRevision === index.createRevision(slot), "row and index agree on the create revision");
     assert(stored.version === index.version(slot), "row and index agree on the key's version");
   }
 

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { Columns } from "./columns.ts";
 
-test("create revisions and versions that do not fit four bytes are kept, and forgotten when smaller ones follow", () => {
+test("create revisions and versions that exceed four bytes round-trip, and smaller values replace them", () => {
   const columns = new Columns();
   const slot = columns.allocate();
   const main = 2 ** 50;

@@ -10,7 +10,7 @@ import { RevisionList } from "./revision-list.ts";
 const empty = new Uint8Array(0);
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, "latin1"));
 
-/** One index driven by the commands of a script, each answered by lines of text. */
+/** Runs the commands of a script against one index. Each command returns lines of text. */
 class Script {
   #index = new KeyIndex();
   #main = 1;
@@ -92,7 +92,7 @@ interface Entry {
   readonly tombstone: boolean;
 }
 
-/** Sorted array of keys, each with its list of revisions: what the index must equal. */
+/** The reference model: each key with its list of revisions. */
 class Model {
   readonly keys = new Map<string, Entry[]>();
 
@@ -161,7 +161,7 @@ function reload(model: Model): KeyIndex {
   return index;
 }
 
-test("the index answers as a sorted array of histories does, through compactions and reloads", () => {
+test("the index matches the reference model across compactions and reloads", () => {
   fc.assert(
     fc.property(fc.array(command, { maxLength: 150 }), (commands) => {
       let index = new KeyIndex({ low: 1, high: 2 });
@@ -192,12 +192,12 @@ test("the index answers as a sorted array of histories does, through compactions
           expect(countKeys(index, bytes(step.start), bytes(step.end), at)).toBe(expected.length);
           list.clear();
           expect(collectKeys(index, bytes(step.start), bytes(step.end), at, step.limit, list)).toBe(expected.length);
-          const shown = step.limit > 0 ? expected.slice(0, step.limit) : expected;
-          const found = Array.from({ length: list.length }, (_, place) => [
-            Buffer.from(index.key(list.slot[place])).toString("latin1"),
-            list.main[place],
+          const limited = step.limit > 0 ? expected.slice(0, step.limit) : expected;
+          const found = Array.from({ length: list.length }, (_, position) => [
+            Buffer.from(index.key(list.slot[position])).toString("latin1"),
+            list.main[position],
           ]);
-          expect(found).toEqual(shown.map(([key, entry]) => [key, entry.main]));
+          expect(found).toEqual(limited.map(([key, entry]) => [key, entry.main]));
         }
         expect(index.liveCount).toBe(model.range("", "\0", main).length);
       }
@@ -206,7 +206,7 @@ test("the index answers as a sorted array of histories does, through compactions
   );
 });
 
-test("thousands of keys split chunks and segments and stay in order; removed ones give their memory back", () => {
+test("thousands of keys split chunks and segments and stay in order; the memory of removed keys is reused", () => {
   const index = new KeyIndex({ low: 7, high: 9 });
   const count = 20_000;
   const name = (number: number): Uint8Array => bytes(`/registry/pods/${(number * 7919) % count}/${number}`);
@@ -230,7 +230,7 @@ test("thousands of keys split chunks and segments and stay in order; removed one
   expect(countKeys(index, bytes("\0"), bytes("\0"), main)).toBe(count / 10);
   for (let number = 0; number < count; number++) expect(index.find(name(number)) >= 0).toBe(number % 10 === 0);
 
-  // As many other keys fit where the removed ones were (histories of the tombstones cost a little).
+  // The same number of new keys fits in the freed memory, apart from a little for the tombstones' histories.
   for (let number = 0; number < count; number++) {
     if (number % 10 > 0)
       index.put(-1, bytes(`/registry/jobs/${(number * 7919) % count}/${number}`), main++, 0, false, 1);
@@ -254,7 +254,7 @@ test("a bulk load sorts keys that share long prefixes, are prefixes of each othe
   expect(sorted).toEqual([...new Set(keys)].sort());
 });
 
-test("a bulk load of many keys sorts them as their bytes compare, in many steps", () => {
+test("a bulk load of many keys sorts them in byte order, in many steps", () => {
   let seed = 12345;
   const random = (below: number): number => {
     seed = (Math.imul(seed, 1103515245) + 12345) >>> 0;

@@ -9,12 +9,12 @@
  * revision pool, which most keys do not touch. The key's value at revision r is the newest entry with main <= r; the
  * key does not exist if that is a tombstone.
  *
- * `compactSlot(c)` keeps from the newest entry with main <= c on; when that is a tombstone it stays only if its main is
+ * `compactSlot(c)` drops everything before the newest entry with main <= c. A tombstone there stays only if its main is
  * c itself (a watcher may still start there). So:
  *
  *     compact 2: { 2, 3, 4(t) } { 6 }     compact 3: { 3, 4(t) } { 6 }     compact 4: { 4(t) } { 6 }     compact 5: { 6 }
  *
- * Source: etcd server/storage/mvcc/{index,key_index}.go. Where etcd walks, this searches; results are equal. One case
+ * Source: etcd server/storage/mvcc/{index,key_index}.go. etcd scans, quorate bisects; the results are equal. One case
  * differs: a key put again in the very transaction that deleted it, compacted at that revision. etcd loses the row and
  * crashes on the next read; here the put stays.
  */
@@ -48,7 +48,7 @@ export class KeyIndex {
   #liveCount = 0;
   #isLoading = false;
 
-  /** Outputs of {@link findAt}: two numbers, without an object for them. */
+  /** The results of {@link findAt}, kept in fields to avoid an allocation. */
   foundMain = 0;
   foundSub = 0;
 
@@ -63,7 +63,7 @@ export class KeyIndex {
     return this.#liveCount;
   }
 
-  /** Every slot number is below it. */
+  /** An exclusive upper bound on slot numbers. */
   get slotCount(): number {
     return this.#columns.slotCount;
   }
@@ -175,7 +175,7 @@ export class KeyIndex {
     if (slot < 0) return this.#create(key, main, flagged, bytes);
     const version = this.version(slot);
     const create = version === 0 ? main : this.createRevision(slot);
-    const before = this.#pushNewest(slot, main, flagged, bytes);
+    const previousBytes = this.#pushNewest(slot, main, flagged, bytes);
     this.#columns.setCreate(slot, create);
     this.#columns.setVersion(slot, version + 1);
     const chunk = this.order.chunkOf(slot);
@@ -186,7 +186,7 @@ export class KeyIndex {
       chunk.live++;
       this.#liveCount++;
     } else {
-      chunk.liveBytes -= before;
+      chunk.liveBytes -= previousBytes;
     }
     chunk.maxMain = main;
     return slot;
@@ -195,12 +195,12 @@ export class KeyIndex {
   /** Records the deletion of a live key. */
   tombstone(slot: number, main: number, sub: number, bytes: number): void {
     assert(this.isLive(slot), "tombstone on a deleted key");
-    const before = this.#pushNewest(slot, main, (sub | tombstoneBit) >>> 0, bytes);
+    const previousBytes = this.#pushNewest(slot, main, (sub | tombstoneBit) >>> 0, bytes);
     this.#columns.setVersion(slot, 0);
     const chunk = this.order.chunkOf(slot);
     chunk.rows++;
     chunk.bytes += bytes;
-    chunk.liveBytes -= before;
+    chunk.liveBytes -= previousBytes;
     chunk.live--;
     chunk.maxMain = main;
     this.#liveCount--;
@@ -225,7 +225,7 @@ export class KeyIndex {
     return true;
   }
 
-  /** Whether revision `main`, in which the key was put, had deleted it before. */
+  /** Whether revision `main` deleted the key before it put the key again. */
   wasDeletedIn(slot: number, main: number): boolean {
     const page = this.#columns.page(slot);
     const at = this.#columns.at(slot);
@@ -234,14 +234,14 @@ export class KeyIndex {
     return index >= 0 && this.#pool.main(history, index) === main && this.#pool.sub(history, index) >= tombstoneBit;
   }
 
-  /** Whether the key's newest revision is this one. A slot that was given to another key has a later one. */
+  /** Whether the key's newest revision is `main.sub`. A slot that was reused for another key has a later revision. */
   isNewest(slot: number, main: number, sub: number): boolean {
     const page = this.#columns.page(slot);
     const at = this.#columns.at(slot);
     return page.main[at] === main && (page.words[2 * at] & subMask) === sub;
   }
 
-  /** Whether the key's oldest revision is this one. After compaction at c it is the only one with main <= c. */
+  /** Whether the key's oldest revision is `main.sub`. After compaction at c, no other revision has main <= c. */
   isOldest(slot: number, main: number, sub: number): boolean {
     const page = this.#columns.page(slot);
     const at = this.#columns.at(slot);
@@ -261,7 +261,7 @@ export class KeyIndex {
     const at = this.#columns.at(slot);
     const history = page.history[at];
     if (page.main[at] <= main) {
-      this.#forget(slot, this.#pool.count(history));
+      this.#subtractOldest(slot, this.#pool.count(history));
       // The newest revision is the one to keep, or the tombstone that ends the key.
       const isTombstone = page.words[2 * at] >= tombstoneBit;
       if (isTombstone && page.main[at] < main) {
@@ -276,13 +276,13 @@ export class KeyIndex {
     if (index < 0) return false;
     const isDropped = this.#pool.sub(history, index) >= tombstoneBit && this.#pool.main(history, index) < main;
     const dropCount = isDropped ? index + 1 : index;
-    this.#forget(slot, dropCount);
+    this.#subtractOldest(slot, dropCount);
     page.history[at] = this.#pool.dropOldest(history, dropCount);
     return !isDropped;
   }
 
   /** Subtracts a key's oldest revisions from the chunk totals. */
-  #forget(slot: number, dropCount: number): void {
+  #subtractOldest(slot: number, dropCount: number): void {
     if (dropCount === 0) return;
     const chunk = this.order.chunkOf(slot);
     chunk.rows -= dropCount;
@@ -298,7 +298,7 @@ export class KeyIndex {
     return this.#slabs.slabCount;
   }
 
-  /** From here to {@link endLoad} only {@link load} may be called; the index must be empty. */
+  /** Starts a bulk load into an empty index. Until {@link endLoad}, only {@link load} may be called. */
   beginLoad(): void {
     assert(this.#columns.slotCount === 0, "bulk load into an index that is not empty");
     this.#isLoading = true;
@@ -431,7 +431,7 @@ export class KeyIndex {
     const oldSub = page.words[2 * at];
     assert(
       main > oldMain || (main === oldMain && (flaggedSub & subMask) > (oldSub & subMask)),
-      "revision of a key goes back",
+      "the revisions of a key must increase",
     );
     const oldBytes = page.words[2 * at + 1];
     page.history[at] = this.#pool.append(page.history[at], oldMain, (oldSub & ~leasedBit) >>> 0, oldBytes);

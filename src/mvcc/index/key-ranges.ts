@@ -58,8 +58,8 @@ export class KeyRanges {
     const index = this.#index;
     const meter = this.#meter;
     const { chunks } = index.order;
-    const isToTheEnd = rangeEnd.length === 1 && rangeEnd[0] === 0;
-    const to = isToTheEnd ? { chunk: chunks.length, position: 0 } : this.#lowerBound(rangeEnd);
+    const isOpenEnded = rangeEnd.length === 1 && rangeEnd[0] === 0;
+    const to = isOpenEnded ? { chunk: chunks.length, position: 0 } : this.#lowerBound(rangeEnd);
     let { chunk, position } = this.#lowerBound(progress.key);
     for (; chunk <= to.chunk && chunk < chunks.length; chunk++, position = 0) {
       const { slots, length, live, maxMain } = chunks[chunk];

@@ -9,7 +9,7 @@
  * and is named by its address: slab number in the upper 16 bits, offset / 2 in the lower 16. A key too long to share a
  * slab gets one of its own. Written bytes never change: a view of a key stays valid even after its slab is evacuated.
  *
- * Removing only marks. {@link evacuate} moves the live keys of a mostly dead slab to the tail, one slab per call.
+ * Removal only marks an entry. {@link evacuate} moves the live keys of a mostly dead slab to the tail, one slab per call.
  */
 import { assert } from "../../base/assert.ts";
 
@@ -19,9 +19,9 @@ const headerBytes = 2;
 const sharedBytesMax = slabBytes / 8;
 /** 16 bits of an address, without {@link unusedAddress}: 8 GiB of keys. */
 const slabsMax = 0xffff;
-const freed = 0x8000;
+const freedBit = 0x8000;
 const lengthMask = 0x7fff;
-const alone = 0x7fff;
+const dedicatedSlab = 0x7fff;
 
 /** Notified of the new address of a moved key. */
 export interface KeyOwner {
@@ -49,7 +49,7 @@ export class KeySlabs {
   /** Copies `key` in; returns its address. */
   add(key: Uint8Array): number {
     const size = entrySize(key.length);
-    if (size > sharedBytesMax) return this.#addAlone(key);
+    if (size > sharedBytesMax) return this.#addDedicated(key);
     if (this.#tailEnd + size > slabBytes) {
       this.#tail = this.#newSlab(slabBytes);
       this.#tailEnd = 0;
@@ -63,10 +63,10 @@ export class KeySlabs {
     return ((slab << 16) | (offset >>> 1)) >>> 0;
   }
 
-  #addAlone(key: Uint8Array): number {
+  #addDedicated(key: Uint8Array): number {
     const size = headerBytes + key.length;
     const slab = this.#newSlab(size);
-    this.#halves[slab][0] = alone;
+    this.#halves[slab][0] = dedicatedSlab;
     this.#bytes[slab].set(key, headerBytes);
     this.#live[slab] = size;
     return (slab << 16) >>> 0;
@@ -76,9 +76,9 @@ export class KeySlabs {
     const slab = address >>> 16;
     const halves = this.#halves[slab];
     const half = address & 0xffff;
-    assert(halves[half] < freed, "key removed twice");
-    this.#live[slab] -= halves[half] === alone ? this.#live[slab] : entrySize(halves[half]);
-    halves[half] |= freed;
+    assert(halves[half] < freedBit, "key removed twice");
+    this.#live[slab] -= halves[half] === dedicatedSlab ? this.#live[slab] : entrySize(halves[half]);
+    halves[half] |= freedBit;
     if (this.#live[slab] === 0 && slab !== this.#tail) this.#dropSlab(slab);
   }
 
@@ -91,12 +91,12 @@ export class KeySlabs {
   length(address: number): number {
     const slab = address >>> 16;
     const length = this.#halves[slab][address & 0xffff] & lengthMask;
-    return length === alone ? this.#bytes[slab].length - headerBytes : length;
+    return length === dedicatedSlab ? this.#bytes[slab].length - headerBytes : length;
   }
 
   /**
-   * Copies a key of `length` bytes to `target`. A list does it for every key: copying eight bytes at a time takes a
-   * sixth of the time of single ones, and a third of that of a view with a native copy.
+   * Copies a key of `length` bytes to `target`. A list calls this for every key. Copying eight bytes at a time is six
+   * times as fast as copying bytewise, and three times as fast as creating a view for a native copy.
    *
    * @returns the offset after the copy.
    */
@@ -183,11 +183,11 @@ export class KeySlabs {
     while (this.#live[slab] > 0) {
       const header = halves[offset >>> 1];
       const length = header & lengthMask;
-      if (header < freed) {
+      if (header < freedBit) {
         const start = offset + headerBytes;
         const key = bytes.subarray(start, start + length);
         owner.keyMoved(key, this.add(key));
-        halves[offset >>> 1] |= freed;
+        halves[offset >>> 1] |= freedBit;
         this.#live[slab] -= entrySize(length);
       }
       offset += entrySize(length);
@@ -221,7 +221,7 @@ export class KeySlabs {
   }
 }
 
-/** No key has this address: there is no slab of this number. */
+/** An address that no key can have, because its slab number is never allocated. */
 export const unusedAddress = 0xffff_ffff;
 
 /** Copies eight bytes as a double, which preserves all bits unless the value is NaN. */

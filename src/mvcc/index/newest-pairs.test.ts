@@ -8,16 +8,16 @@ import { RevisionList } from "./revision-list.ts";
 
 const tag = 0x12;
 
-test("pairs are written as their rows are, whatever the length of keys and numbers", () => {
-  // Eight such bytes, taken for a double, are no number.
-  const odd = [0x7f, 0xff, 0xf0, 0xf8];
+test("pairs are encoded like their rows, for any key length and any size of the numbers", () => {
+  // Eight of these bytes can form a NaN when read as a double.
+  const nanBytes = [0x7f, 0xff, 0xf0, 0xf8];
   const lengths = [...Array.from({ length: 300 }, (_, at) => at + 2), 16_383, 16_384, 17_000, 40_000];
   const creates = [2, 127, 128, 16_383, 2 ** 14, 2 ** 21 - 1, 2 ** 21, 2 ** 28 - 1, 2 ** 28, 2 ** 32, 2 ** 52];
   const index = new KeyIndex();
   const list = new RevisionList();
   const expected = new PairMemory(1 << 18);
   for (const [at, length] of lengths.entries()) {
-    const key = Uint8Array.from({ length }, (_, place) => (place === 0 ? at : odd[(place * at + (place >> 3)) & 3]));
+    const key = Uint8Array.from({ length }, (_, position) => (position === 0 ? at : nanBytes[(position * at + (position >> 3)) & 3]));
     const create = creates[at % creates.length];
     const puts = [1, 127, 128][at % 3];
     let slot = index.find(key);
@@ -34,7 +34,7 @@ test("pairs are written as their rows are, whatever the length of keys and numbe
   expect(Buffer.compare(memory.bytes, expected.bytes)).toBe(0);
 });
 
-test("it stops before a key that has changed since, one with a lease, one that is deleted, and where the room ends", () => {
+test("writing stops before a modified, leased or deleted key, and when the buffer is full", () => {
   const index = new KeyIndex();
   const list = new RevisionList();
   const put = (name: string, main: number, isLeased = false): void => {

@@ -13,7 +13,7 @@ import type { KeySlabs } from "./key-slabs.ts";
 import type { RevisionList } from "./revision-list.ts";
 
 /** Maximum size of a field without its key: five tags, two lengths and three numbers. */
-const aroundKeyBytesMax = 48;
+const overheadBytesMax = 48;
 
 /** The output buffer, as bytes and as a DataView. */
 export class PairMemory {
@@ -66,7 +66,7 @@ export class NewestPairs {
       const create = columns.create(slot);
       const address = page.address[at];
       const length = slabs.length(address);
-      if (create === 0 || end + length + aroundKeyBytesMax > bytes.length) break;
+      if (create === 0 || end + length + overheadBytesMax > bytes.length) break;
       const start = end + 2;
       bytes[end] = tag;
       bytes[start] = keyTag;
@@ -95,14 +95,14 @@ function writeLongLength(bytes: Uint8Array, start: number, end: number): number 
   return end + moved;
 }
 
-/** As {@link writeVarint}, for values that are nearly always below 128. */
+/** Like {@link writeVarint}, for values that are nearly always below 128. */
 function writeSmall(bytes: Uint8Array, offset: number, value: number): number {
   if (value >= 0x80) return writeVarint(bytes, offset, value);
   bytes[offset] = value;
   return offset + 1;
 }
 
-/** As {@link writeVarint}, for values that nearly always take three or four bytes. */
+/** Like {@link writeVarint}, for values that nearly always take three or four bytes. */
 function writeRevision(bytes: Uint8Array, offset: number, value: number): number {
   if (value < 0x4000 || value >= 0x1000_0000) return writeVarint(bytes, offset, value);
   const word = value | 0;

@@ -3,7 +3,7 @@
  * sequentially. Digits that are the same in all keys cost no pass. For {@link sortSlots}.
  */
 
-/** Six digits of 11 bits cover the 64, the upper one of each word having 10. */
+/** Each 32-bit word has three digits, of 11, 11 and 10 bits. */
 const digitBits = 11;
 const digitMask = (1 << digitBits) - 1;
 const digitShifts = [0, 11, 22];
@@ -31,18 +31,18 @@ export class RadixSorter {
     this.#otherSlots = new Uint32Array(lengthMax);
   }
 
-  /** Sorts `[0, length)` of the three arrays, which may be other arrays afterwards. */
+  /** Sorts `[0, length)` of the three arrays. The fields may refer to different arrays afterwards. */
   *sort(length: number): Generator<undefined, void, undefined> {
-    for (const ofHigh of [false, true]) {
+    for (const isHighWord of [false, true]) {
       for (const shift of digitShifts) {
-        const words = ofHigh ? this.high : this.low;
+        const words = isHighWord ? this.high : this.low;
         this.#counts.fill(0);
         for (let start = 0; start < length; start += elementsPerStep) {
           this.#count(words, shift, start, Math.min(length, start + elementsPerStep));
           yield;
         }
         if (this.#counts[(words[0] >>> shift) & digitMask] === length) continue;
-        this.#countsToPlaces();
+        this.#countsToOffsets();
         for (let start = 0; start < length; start += elementsPerStep) {
           this.#distribute(words, shift, start, Math.min(length, start + elementsPerStep));
           yield;
@@ -57,27 +57,27 @@ export class RadixSorter {
     for (let index = start; index < end; index++) counts[(words[index] >>> shift) & digitMask]++;
   }
 
-  #countsToPlaces(): void {
+  #countsToOffsets(): void {
     const counts = this.#counts;
-    let place = 0;
+    let offset = 0;
     for (let digit = 0; digit < counts.length; digit++) {
       const count = counts[digit];
-      counts[digit] = place;
-      place += count;
+      counts[digit] = offset;
+      offset += count;
     }
   }
 
   #distribute(words: Uint32Array, shift: number, start: number, end: number): void {
-    const places = this.#counts;
+    const offsets = this.#counts;
     const { high, low, slots } = this;
     const otherHigh = this.#otherHigh;
     const otherLow = this.#otherLow;
     const otherSlots = this.#otherSlots;
     for (let index = start; index < end; index++) {
-      const place = places[(words[index] >>> shift) & digitMask]++;
-      otherHigh[place] = high[index];
-      otherLow[place] = low[index];
-      otherSlots[place] = slots[index];
+      const offset = offsets[(words[index] >>> shift) & digitMask]++;
+      otherHigh[offset] = high[index];
+      otherLow[offset] = low[index];
+      otherSlots[offset] = slots[index];
     }
   }
 

@@ -1,7 +1,7 @@
 /** A growing list of (main, sub, slot), reused between reads so that a range allocates nothing for its index part. */
 const initialCapacity = 256;
 /** A list that grew beyond this frees its memory when cleared (1 MiB). */
-const keptCapacity = 65_536;
+const retainedCapacityMax = 65_536;
 
 export class RevisionList {
   main = new Float64Array(initialCapacity);
@@ -19,7 +19,7 @@ export class RevisionList {
 
   clear(): void {
     this.length = 0;
-    if (this.main.length > keptCapacity) this.#allocate(initialCapacity);
+    if (this.main.length > retainedCapacityMax) this.#allocate(initialCapacity);
   }
 
   #allocate(capacity: number): void {

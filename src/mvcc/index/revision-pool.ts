@@ -28,7 +28,7 @@ interface SizeClass {
   blockCount: number;
 }
 
-/** Handle of "no history". Class 0 block 0 is never allocated, so that 0 is free for it. */
+/** The handle for an empty history. Block 0 of class 0 is never allocated, which reserves this value. */
 export const noHistory = 0;
 
 export class RevisionPool {
@@ -79,7 +79,7 @@ export class RevisionPool {
     return this.#page(handle).main[(this.#blockInPage(handle) << (handle >>> classShift)) + index];
   }
 
-  /** With the tombstone bit. */
+  /** Includes the tombstone bit. */
   sub(handle: number, index: number): number {
     return this.#page(handle).words[2 * ((this.#blockInPage(handle) << (handle >>> classShift)) + index)];
   }
@@ -118,7 +118,7 @@ export class RevisionPool {
   dropOldest(handle: number, dropCount: number): number {
     if (dropCount === 0) return handle;
     const left = this.count(handle) - dropCount;
-    assert(left >= 0, "more revisions dropped than kept");
+    assert(left >= 0, "cannot drop more revisions than the history has");
     if (left === 0) {
       this.free(handle);
       return noHistory;

@@ -11,9 +11,9 @@ import { RadixSorter, unitsPerStep } from "./radix-sort.ts";
 
 /** Below this many keys insertion sort wins. */
 const insertionMax = 12;
-/** Up to this many keys quicksort wins; a millisecond. */
+/** Up to this many keys, quicksort is faster. It takes about a millisecond. */
 const quickMax = 2048;
-/** Units of work (see {@link unitsPerStep}) of reading a word of a key, and of sorting one key by quicksort. */
+/** Work units (see {@link unitsPerStep}) for reading one word of a key, and for quicksorting one key. */
 const unitsPerRead = 10;
 const unitsPerQuick = 50;
 const readsPerStep = unitsPerStep / unitsPerRead;
@@ -29,7 +29,7 @@ export interface KeysOfSlots {
 }
 
 /** Keys at `[start, end)` of the slots, which agree in their first `depth` bytes. */
-interface Part {
+interface Partition {
   readonly start: number;
   readonly end: number;
   readonly depth: number;
@@ -37,10 +37,10 @@ interface Part {
 
 /** Sorts in place. The keys must be distinct. */
 export function* sortSlots(slots: Uint32Array, keys: KeysOfSlots): Steps<void> {
-  const small = new Sorter(slots, keys);
-  if (slots.length <= quickMax) return small.sort(0, slots.length, 0);
+  const quickSorter = new QuickSorter(slots, keys);
+  if (slots.length <= quickMax) return quickSorter.sort(0, slots.length, 0);
   const radix = new RadixSorter(slots.length);
-  const parts: Part[] = [{ start: 0, end: slots.length, depth: 0 }];
+  const parts: Partition[] = [{ start: 0, end: slots.length, depth: 0 }];
   for (let part = parts.pop(); part !== undefined; part = parts.pop()) {
     const { start, end } = part;
     const depth = yield* sharedPrefix(slots, keys, part);
@@ -50,12 +50,12 @@ export function* sortSlots(slots: Uint32Array, keys: KeysOfSlots): Steps<void> {
     }
     yield* radix.sort(end - start);
     slots.set(radix.slots.subarray(0, end - start), start);
-    yield* sortEquals({ radix, small, parts }, start, end, depth + 8);
+    yield* sortEquals({ radix, small: quickSorter, parts }, start, end, depth + 8);
   }
 }
 
-/** Bytes that all keys of a part have in common: at least its depth, and else a multiple of four. */
-function* sharedPrefix(slots: Uint32Array, keys: KeysOfSlots, { start, end, depth }: Part): Steps<number> {
+/** Length of the prefix that all keys of a partition share: its depth, or a larger multiple of four. */
+function* sharedPrefix(slots: Uint32Array, keys: KeysOfSlots, { start, end, depth }: Partition): Steps<number> {
   const first = slots[start];
   let shared = keys.length(first) & ~3;
   for (let index = start + 1; index < end && shared > depth; index++) {
@@ -84,9 +84,9 @@ function loadWindows(
   }
 }
 
-/** Sorts each run of keys of `[start, end)` whose windows are equal; large ones become parts. */
+/** Sorts each run of keys in `[start, end)` whose windows are equal. Large runs become new partitions. */
 function* sortEquals(
-  { radix, small, parts }: { radix: RadixSorter; small: Sorter; parts: Part[] },
+  { radix, small: quickSorter, parts }: { radix: RadixSorter; small: QuickSorter; parts: Partition[] },
   start: number,
   end: number,
   depth: number,
@@ -97,10 +97,10 @@ function* sortEquals(
     let to = from + 1;
     while (to < end && high[to - start] === high[from - start] && low[to - start] === low[from - start]) to++;
     if (to - from > 1) {
-      // A window of keys that end inside it has zeros there.
-      const rest = (low[from - start] & 0xff) === 0 ? small.takeEnded(from, to, depth) : from;
+      // If a key ends inside the window, the rest of the window is zero.
+      const rest = (low[from - start] & 0xff) === 0 ? quickSorter.takeEnded(from, to, depth) : from;
       if (to - rest > quickMax) parts.push({ start: rest, end: to, depth });
-      else if (to - rest > 1) small.sort(rest, to, depth);
+      else if (to - rest > 1) quickSorter.sort(rest, to, depth);
       units += Math.min(to - from, quickMax) * unitsPerQuick;
     }
     units += to - from;
@@ -111,10 +111,10 @@ function* sortEquals(
   }
 }
 
-class Sorter {
+class QuickSorter {
   readonly #slots: Uint32Array;
   readonly #keys: KeysOfSlots;
-  /** For each slot the word at the depth of the part it is in. */
+  /** For each slot, the key's word at the depth of its partition. */
   readonly #words: Uint32Array;
 
   constructor(slots: Uint32Array, keys: KeysOfSlots) {
@@ -129,7 +129,7 @@ class Sorter {
     this.#partition(start, end, depth);
   }
 
-  /** As {@link sort}, with the words of `depth` loaded. */
+  /** Like {@link sort}, with the words at `atDepth` already loaded. */
   #partition(first: number, last: number, atDepth: number): void {
     let start = first;
     let end = last;
@@ -183,8 +183,8 @@ class Sorter {
       const length = this.#keys.length(this.#slots[index]);
       if (length > depth) continue;
       this.#swap(index, ended);
-      let place = ended++;
-      while (place > start && this.#keys.length(this.#slots[place - 1]) > length) this.#swap(place, --place);
+      let position = ended++;
+      while (position > start && this.#keys.length(this.#slots[position - 1]) > length) this.#swap(position, --position);
     }
     return ended;
   }
@@ -194,15 +194,15 @@ class Sorter {
     for (let index = start + 1; index < end; index++) {
       const slot = slots[index];
       const key = this.#keys.view(slot);
-      let place = index;
-      while (place > start) {
-        const before = slots[place - 1];
+      let position = index;
+      while (position > start) {
+        const before = slots[position - 1];
         const common = this.#keys.commonPrefix(before, key, depth);
         if (this.#keys.orderAfter(before, key, common) < 0) break;
-        slots[place] = before;
-        place--;
+        slots[position] = before;
+        position--;
       }
-      slots[place] = slot;
+      slots[position] = slot;
     }
   }
 

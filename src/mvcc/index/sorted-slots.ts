@@ -109,13 +109,13 @@ export class SortedSlots {
     }
   }
 
-  /** The key of a slot in the order has moved. */
+  /** Records that the slot's key has moved to `address`. */
   moved(slot: number, address: number): void {
     const chunk = this.chunkOf(slot);
     if (chunk.slots[0] === slot) chunk.firstAddress = address;
   }
 
-  /** Adds a chunk at the end, of at most {@link bulkSlots} slots sorted by key; `maxMain` is the caller's to set. */
+  /** Appends a chunk of at most {@link bulkSlots} slots, sorted by key. The caller must set `maxMain`. */
   append(sorted: Uint32Array): Chunk {
     const chunk = this.#newChunk();
     chunk.slots.set(sorted);
@@ -174,7 +174,7 @@ export class SortedSlots {
     chunk.liveBytes += page.words[2 * at + 1];
   }
 
-  /** The chunk that holds `key` or would: the last one whose first key is not above it, else the first. */
+  /** The chunk that holds or would hold `key`: the last chunk whose first key is <= `key`, or else the first chunk. */
   #chunkFor(key: Uint8Array): number {
     let low = -1;
     let high = this.chunks.length;

@@ -16,22 +16,22 @@ function reportOf(sizes: Readonly<Record<string, number>>, historyBytes = 0): Us
 
 const minuteMs = 60_000;
 
-test("growth is known after half a minute, and forgets what was long ago", () => {
+test("a growth rate is available after 30 seconds, and old samples expire", () => {
   const growth = new Growth();
-  const of = (name: string) => growth.of({ prefix: bytes(name), isKey: false });
+  const rateOf = (name: string) => growth.of({ prefix: bytes(name), isKey: false });
   growth.note(0, reportOf({ "/a/": 1000, "/b/": 500 }));
   growth.note(20_000, reportOf({ "/a/": 1000, "/b/": 500 }));
   expect(growth.ofAll()).toBeUndefined();
   growth.note(minuteMs, reportOf({ "/a/": 1600, "/b/": 500 }));
-  expect(of("/a/")).toBeGreaterThan(500);
-  expect(of("/b/")).toBe(0);
-  expect(of("/c/")).toBeUndefined();
+  expect(rateOf("/a/")).toBeGreaterThan(500);
+  expect(rateOf("/b/")).toBe(0);
+  expect(rateOf("/c/")).toBeUndefined();
   for (let sample = 0; sample < 90; sample++) {
     growth.note(2 * minuteMs + sample * 10_000, reportOf({ "/a/": 5000 - sample * 10 }));
   }
-  expect(of("/a/")).toBeCloseTo(-60);
+  expect(rateOf("/a/")).toBeCloseTo(-60);
   expect(growth.ofAll()).toBeCloseTo(-60);
-  expect(of("/b/")).toBeUndefined();
+  expect(rateOf("/b/")).toBeUndefined();
 });
 
 test("compactions every five minutes do not look like growth", () => {
@@ -39,11 +39,11 @@ test("compactions every five minutes do not look like growth", () => {
   for (let sample = 0; sample < 200; sample++) {
     growth.note(sample * 10_000, reportOf({ "/a/": 100e6 }, (sample % 30) * 1e6));
     if (sample < 100) continue;
-    expect(Math.abs(growth.ofAll() ?? NaN)).toBeLessThan(6e6 / 5); // it writes 6 MB a minute
+    expect(Math.abs(growth.ofAll() ?? NaN)).toBeLessThan(6e6 / 5); // the workload writes 6 MB a minute
   }
 });
 
-test("what begins to grow is seen at its speed five minutes later", () => {
+test("new growth is reported at its full rate after five minutes", () => {
   const growth = new Growth();
   for (let sample = 0; sample < 100; sample++) {
     growth.note(sample * 10_000, reportOf({ "/a/": 100e6 + Math.max(0, sample - 69) * 1e6 }));
@@ -51,7 +51,7 @@ test("what begins to grow is seen at its speed five minutes later", () => {
   expect(growth.ofAll()).toBeCloseTo(6e6, -6);
 });
 
-test("prefixes that come and go take no more than their room", () => {
+test("the number of tracked prefixes stays bounded under churn", () => {
   const growth = new Growth();
   for (let sample = 0; sample < 60; sample++) {
     const sizes = Object.fromEntries(Array.from({ length: 150 }, (_, at) => [`/${sample}/${at}/`, 1]));

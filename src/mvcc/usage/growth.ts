@@ -9,16 +9,16 @@ import type { PrefixUsage, Usage, UsageReport } from "./usage.ts";
 
 const liveWindowMs = 300_000;
 /** Samples retained per prefix: 15 minutes at one sample every ten seconds. */
-const samplesKept = 90;
+const samplesMax = 90;
 /** Minimum time span; over a shorter one, a single large write would appear as growth. */
 const spanMinMs = 30_000;
 /** Maximum number of tracked prefixes, 1.5 KiB each. */
 const seriesMax = 256;
 
-/** By sample number modulo {@link samplesKept}; NaN where it was not among the largest. */
+/** Indexed by sample number modulo {@link samplesMax}; NaN where the prefix was not among the largest. */
 class Series {
-  readonly live = new Float64Array(samplesKept).fill(NaN);
-  readonly history = new Float64Array(samplesKept).fill(NaN);
+  readonly live = new Float64Array(samplesMax).fill(NaN);
+  readonly history = new Float64Array(samplesMax).fill(NaN);
   lastSample = 0;
 
   set(at: number, { liveBytes, historyBytes }: Pick<Usage, "liveBytes" | "historyBytes">): void {
@@ -30,7 +30,7 @@ class Series {
 const absent = { liveBytes: NaN, historyBytes: NaN };
 
 export class Growth {
-  readonly #times = new Float64Array(samplesKept);
+  readonly #times = new Float64Array(samplesMax);
   readonly #total = new Series();
   readonly #prefixes = new Map<string, Series>();
   #samples = 0;
@@ -39,13 +39,13 @@ export class Growth {
   /** Records a sample taken at the monotonic time `nowMs`. */
   note(nowMs: number, { total, prefixes, main }: UsageReport): void {
     const sample = this.#samples++;
-    const at = sample % samplesKept;
+    const at = sample % samplesMax;
     this.#nowMs = nowMs;
     this.#times[at] = nowMs;
     this.#total.set(at, total);
     for (const [name, series] of this.#prefixes) {
       series.set(at, absent);
-      if (sample - series.lastSample >= samplesKept) this.#prefixes.delete(name);
+      if (sample - series.lastSample >= samplesMax) this.#prefixes.delete(name);
     }
     const named = (main === undefined ? prefixes : [...prefixes, main]).map((usage) => ({
       name: nameOf(usage),
@@ -54,7 +54,7 @@ export class Growth {
     // Process tracked prefixes first, so that new ones evict only prefixes that are no longer reported.
     named.sort((a, b) => Number(this.#prefixes.has(b.name)) - Number(this.#prefixes.has(a.name)));
     for (const { name, usage } of named) {
-      const series = this.#follow(name);
+      const series = this.#track(name);
       series.set(at, usage);
       series.lastSample = sample;
     }
@@ -76,9 +76,9 @@ export class Growth {
     return series === undefined ? undefined : this.#slopeOf(series);
   }
 
-  #follow(name: string): Series {
-    const known = this.#prefixes.get(name);
-    if (known !== undefined) return known;
+  #track(name: string): Series {
+    const existing = this.#prefixes.get(name);
+    if (existing !== undefined) return existing;
     if (this.#prefixes.size >= seriesMax) this.#dropOldest();
     const series = new Series();
     this.#prefixes.set(name, series);
@@ -97,15 +97,15 @@ export class Growth {
   }
 
   #slopeOf({ live, history }: Series): number | undefined {
-    const ofLive = this.#slope(live, this.#nowMs - liveWindowMs);
-    const ofHistory = this.#slope(history, -Infinity);
-    return ofLive === undefined || ofHistory === undefined ? undefined : ofLive + ofHistory;
+    const liveSlope = this.#slope(live, this.#nowMs - liveWindowMs);
+    const historySlope = this.#slope(history, -Infinity);
+    return liveSlope === undefined || historySlope === undefined ? undefined : liveSlope + historySlope;
   }
 
   /** The least-squares slope, per minute. */
   #slope(bytes: Float64Array, sinceMs: number): number | undefined {
     const samples: number[] = [];
-    for (let at = 0; at < samplesKept; at++) {
+    for (let at = 0; at < samplesMax; at++) {
       if (!Number.isNaN(bytes[at]) && this.#times[at] >= sinceMs) samples.push(at);
     }
     const times = samples.map((at) => this.#times[at]);

@@ -22,7 +22,7 @@ function listed(index: KeyIndex): string[] {
   );
 }
 
-test("the largest prefixes are those that say what fills the database", () => {
+test("the listed prefixes are the most specific ones that account for the data", () => {
   const entries: [string, number][] = [["compact_rev_key", 10]];
   for (let node = 0; node < 790; node++) entries.push([`/registry/minions/node-${node}`, 100]);
   for (let pod = 0; pod < 100; pod++) entries.push([`/registry/pods/namespace-${pod}/web`, 100]);
@@ -37,7 +37,7 @@ test("the largest prefixes are those that say what fills the database", () => {
   `);
 });
 
-test("many parts of one size are named together, and a key that is most of its folder by itself", () => {
+test("a parent of many equal prefixes is listed, and so is a key that is most of its folder", () => {
   const entries: [string, number][] = [["/registry/configmaps/default/huge", 30_000]];
   for (let pod = 0; pod < 500; pod++) entries.push([`/registry/pods/namespace-${pod % 50}/${pod}`, 1_000]);
   const names = listed(indexOf(entries)).map((line) => line.split(" ")[0]);
@@ -49,17 +49,17 @@ test("many parts of one size are named together, and a key that is most of its f
   ]);
 });
 
-test("keys are cut at the separator that most of them have, or behind their first letters", () => {
-  const named = (key: (number: number) => string): string[] =>
+test("keys are split at the separator that most of them contain, or else after their leading letters", () => {
+  const prefixesOf = (key: (number: number) => string): string[] =>
     listed(indexOf(Array.from({ length: 300 }, (_, number) => [key(number), 10]))).map((line) => line.split(" ")[0]);
-  expect(named((number) => `${number % 2 === 0 ? "user" : "session"}:${number}:x`)).toEqual(["session:", "user:"]);
-  expect(named((number) => `${number % 2 === 0 ? "user" : "session"}${number}`)).toEqual(["session", "user"]);
+  expect(prefixesOf((number) => `${number % 2 === 0 ? "user" : "session"}:${number}:x`)).toEqual(["session:", "user:"]);
+  expect(prefixesOf((number) => `${number % 2 === 0 ? "user" : "session"}${number}`)).toEqual(["session", "user"]);
   const binary = String.fromCharCode(3);
-  expect(named((number) => binary + String.fromCharCode(1 + (number >> 4), 1 + (number & 15)))).toEqual([binary]);
-  expect(named((number) => "/".repeat(2_000) + number)).toEqual(["/".repeat(16)]);
+  expect(prefixesOf((number) => binary + String.fromCharCode(1 + (number >> 4), 1 + (number & 15)))).toEqual([binary]);
+  expect(prefixesOf((number) => "/".repeat(2_000) + number)).toEqual(["/".repeat(16)]);
 });
 
-test("the words of the refusal", () => {
+test("the summary in a NOSPACE error gives the prefix, its growth rate and the time until full", () => {
   const growth = new Growth();
   const entries: [string, number][] = [];
   for (let minute = 0; minute < 3; minute++) {
@@ -68,12 +68,12 @@ test("the words of the refusal", () => {
     growth.note(minute * 60_000, runAtOnce(largestPrefixes(indexOf(entries))));
   }
   const report = runAtOnce(largestPrefixes(indexOf(entries)));
-  const filling = whatFills(report, growth, { usedBytes: 30e6, limitBytes: 430e6 });
-  expect(describeUsage(filling)).toBe("80 % is /registry/minions/, growing 8.0 MB a minute, full in 40 minutes");
+  const summary = whatFills(report, growth, { usedBytes: 30e6, limitBytes: 430e6 });
+  expect(describeUsage(summary)).toBe("80 % is /registry/minions/, growing 8.0 MB a minute, full in 40 minutes");
 });
 
-/** With so many keys most chunks have less than this part, and are added by their sums alone. */
-const leastShare = 0.06;
+/** With this many keys, most chunks hold less than this share and are added by their totals alone. */
+const minShare = 0.06;
 const manyKeys = 12_000;
 
 interface Folder {
@@ -84,10 +84,10 @@ interface Folder {
   largestKey: readonly [name: string, bytes: number];
 }
 
-/** The rule as it is written down, over a map of all prefixes: needs memory for each of them. */
+/** The reference model: applies the listing rule directly to a map of all prefixes. */
 function largestByMap(entries: ReadonlyMap<string, number>): string[] {
   const folders = new Map<string, Folder>();
-  const least = leastShare * [...entries.values()].reduce((sum, size) => sum + size, 0);
+  const minBytes = minShare * [...entries.values()].reduce((sum, size) => sum + size, 0);
   for (const [key, size] of entries) {
     const names = ["", ...Array.from(key.matchAll(/\//g), ({ index }) => key.slice(0, index + 1))];
     for (const name of names) {
@@ -106,11 +106,11 @@ function largestByMap(entries: ReadonlyMap<string, number>): string[] {
       to.listedBytes += bytesListed;
       to.largestListed = Math.max(to.largestListed, largest);
     };
-    if (largestKey[1] >= least && largestKey[1] * 2 > size) {
+    if (largestKey[1] >= minBytes && largestKey[1] * 2 > size) {
       found.push(`${largestKey[1]} ${largestKey[0]}`);
       list(folder, largestKey[1], largestKey[1]);
     }
-    const isListed = size >= least && ((size - folder.listedBytes) * 2 >= size || folder.largestListed * 5 < size);
+    const isListed = size >= minBytes && ((size - folder.listedBytes) * 2 >= size || folder.largestListed * 5 < size);
     if (isListed) found.push(`${size} ${name} ${keys}`);
     if (name === "") break;
     const parent = folders.get(name.replace(/[^/]*\/$/, ""));
@@ -120,7 +120,7 @@ function largestByMap(entries: ReadonlyMap<string, number>): string[] {
   return found.sort();
 }
 
-test("the walk finds what a map of all prefixes finds, over folders of every size", () => {
+test("the walk matches the reference model for folders of every size", () => {
   const shape = fc.record({
     tops: fc.integer({ min: 1, max: 300 }),
     folders: fc.constantFrom(1, 7, 90, 1_000, manyKeys),
@@ -143,7 +143,7 @@ test("the walk finds what a map of all prefixes finds, over folders of every siz
       index.beginLoad();
       [...entries].forEach(([key, size], at) => index.load(bytes(key), at + 2, 0, false, at + 2, 1, false, size));
       runAtOnce(index.endLoad());
-      const found = runAtOnce(largestPrefixes(index, leastShare)).prefixes.map(
+      const found = runAtOnce(largestPrefixes(index, minShare)).prefixes.map(
         ({ prefix, isKey, keys, liveBytes }) =>
           `${liveBytes} ${Buffer.from(prefix).toString("latin1")}${isKey ? "" : ` ${keys}`}`,
       );

@@ -12,7 +12,7 @@
  *   - at least half of it is outside them, or
  *   - none of them has a fifth of it: 50 namespaces of the same size are better named `/registry/pods/`.
  *
- * So `/registry/` is left out, where one resource has a fifth. A key is listed when it is more than half of its folder.
+ * So `/registry/` is omitted if one resource has a fifth of it. A key is listed when it is over half of its folder.
  * At most about 200 prefixes can qualify, so the walk needs the same memory for ten keys and for ten million.
  *
  * The index keeps the sums of each chunk of 512 keys. Where no prefix that ends or begins in a chunk can be large
@@ -45,10 +45,10 @@ class Level implements Usage {
   liveBytes = 0;
   historyRows = 0;
   historyBytes = 0;
-  /** Bytes of what is listed below it, and of the largest of these. */
+  /** Total bytes of the listed prefixes below this one, and the bytes of the largest of them. */
   listedBytes = 0;
   largestListed = 0;
-  /** The largest key that is in no longer prefix; undefined while none is large enough to be listed. */
+  /** The largest key directly under this prefix; undefined while no key is large enough to be listed. */
   largestKey: PrefixUsage | undefined = undefined;
 
   open(end: number): void {
@@ -71,7 +71,7 @@ class Level implements Usage {
   }
 }
 
-/** Everything in the index: a step for every 512 keys. */
+/** Total usage of the index. Sums one entry per chunk of up to 512 keys. */
 export function totalUsage({ order }: KeyIndex): Usage {
   let [keys, liveBytes, rows, bytes] = [0, 0, 0, 0];
   for (const chunk of order.chunks) {
@@ -86,12 +86,12 @@ export function totalUsage({ order }: KeyIndex): Usage {
 /**
  * Keys created or deleted during the scan may or may not be counted.
  *
- * @param leastShare - the part of all bytes from which a prefix is listed.
+ * @param minShare - the minimum share of all bytes that a listed prefix has.
  */
-export function* largestPrefixes(index: KeyIndex, leastShare: number = listedShare): Steps<UsageReport> {
+export function* largestPrefixes(index: KeyIndex, minShare: number = listedShare): Steps<UsageReport> {
   const total = totalUsage(index);
-  const walk = new PrefixWalk(index, bytesOf(total) * leastShare);
-  while (!walk.isOver) {
+  const walk = new PrefixWalk(index, bytesOf(total) * minShare);
+  while (!walk.isDone) {
     walk.step();
     yield;
   }
@@ -102,10 +102,10 @@ export function* largestPrefixes(index: KeyIndex, leastShare: number = listedSha
 class PrefixWalk {
   largestResource: PrefixUsage | undefined = undefined;
   readonly #index: KeyIndex;
-  readonly #division: PrefixSeparator;
+  readonly #separator: PrefixSeparator;
   readonly #listedMin: number;
   readonly #listed: PrefixUsage[] = [];
-  /** The open prefixes are `#path.subarray(0, level.end)` for the levels up to `#depth`. The first is of all keys. */
+  /** The open prefixes are `#path.subarray(0, level.end)` for the levels up to `#depth`. Level 0 covers all keys. */
   readonly #levels = Array.from({ length: levelsMax + 1 }, () => new Level());
   #depth = 0;
   #path: Uint8Array = new Uint8Array(0);
@@ -115,44 +115,44 @@ class PrefixWalk {
   constructor(index: KeyIndex, listedMin: number) {
     this.#index = index;
     this.#listedMin = Math.max(listedMin, 1);
-    this.#division = new PrefixSeparator(sampleKeys(index));
+    this.#separator = new PrefixSeparator(sampleKeys(index));
   }
 
-  get isOver(): boolean {
+  get isDone(): boolean {
     return this.#next === undefined;
   }
 
   step(): void {
     const { order } = this.#index;
-    const place: OrderPosition = { chunk: 0, position: 0 };
-    order.lowerBound(this.#next!, place);
-    let looked = 0;
-    for (; place.chunk < order.chunks.length; place.chunk++, place.position = 0) {
-      const chunk = order.chunks[place.chunk];
-      if (looked >= keysPerStep) {
-        this.#next = this.#index.key(chunk.slots[place.position]);
+    const cursor: OrderPosition = { chunk: 0, position: 0 };
+    order.lowerBound(this.#next!, cursor);
+    let scanned = 0;
+    for (; cursor.chunk < order.chunks.length; cursor.chunk++, cursor.position = 0) {
+      const chunk = order.chunks[cursor.chunk];
+      if (scanned >= keysPerStep) {
+        this.#next = this.#index.key(chunk.slots[cursor.position]);
         return;
       }
-      if (place.position === 0 && this.#addWhole(place.chunk)) {
-        looked += keysPerWholeChunk;
+      if (cursor.position === 0 && this.#addChunkTotals(cursor.chunk)) {
+        scanned += keysPerWholeChunk;
         continue;
       }
-      for (let at = place.position; at < chunk.length; at++) this.#addKey(chunk.slots[at]);
-      looked += chunk.length;
+      for (let at = cursor.position; at < chunk.length; at++) this.#addKey(chunk.slots[at]);
+      scanned += chunk.length;
     }
     this.#next = undefined;
   }
 
   end(): PrefixUsage[] {
     while (this.#depth >= 0) this.#leave();
-    // Copies: reports are kept for a while, and a view of a key holds 128 KiB of them.
+    // Copy the prefixes: reports are long-lived, and a view of a key would retain its 128 KiB slab.
     return this.#listed
       .map((one) => ({ ...one, prefix: copyBytes(one.prefix) }))
       .sort((a, b) => bytesOf(b) - bytesOf(a));
   }
 
-  /** Adds a chunk by its sums, if nothing that is to be listed begins or ends in it. @returns whether that was so. */
-  #addWhole(at: number): boolean {
+  /** Adds a chunk by its totals, unless a listable prefix may begin or end in it. @returns whether the chunk was added. */
+  #addChunkTotals(at: number): boolean {
     const chunk = this.#index.order.chunks[at];
     if (chunk.bytes >= this.#listedMin) return false;
     const first = this.#index.key(chunk.slots[0]);
@@ -184,7 +184,7 @@ class PrefixWalk {
   /** Whether the shortest prefix of `last` longer than `length`, which begins in the chunk, may become large enough. */
   #mayGrow(last: Uint8Array, length: number, at: number): boolean {
     const { chunks } = this.#index.order;
-    const end = this.#division.next(last, this.#lastEnd(last, length));
+    const end = this.#separator.next(last, this.#lastEnd(last, length));
     if (end === 0) return false;
     let bytes = chunks[at].bytes;
     for (const next of chunks.slice(at + 1, at + 1 + chunksAheadMax)) {
@@ -199,7 +199,7 @@ class PrefixWalk {
   /** Length of the longest prefix of `key` that is not longer than `length`. */
   #lastEnd(key: Uint8Array, length: number): number {
     let end = 0;
-    for (let next = this.#division.next(key, 0); next > 0 && next <= length; next = this.#division.next(key, next)) {
+    for (let next = this.#separator.next(key, 0); next > 0 && next <= length; next = this.#separator.next(key, next)) {
       end = next;
     }
     return end;
@@ -217,14 +217,14 @@ class PrefixWalk {
     level.largestKey = { prefix: key, isKey: true, ...usage };
   }
 
-  /** Leaves the prefixes that `key` does not begin with, and opens its own, up to a length. */
+  /** Leaves the prefixes that `key` does not begin with, and opens the prefixes of `key` up to length `longest`. */
   #enter(key: Uint8Array, longest = Infinity): void {
     const levels = this.#levels;
     const common = Math.min(commonLength(this.#path, key), longest);
     while (levels[this.#depth].end > common) this.#leave();
     this.#path = key;
     while (this.#depth < levelsMax) {
-      const end = this.#division.next(key, levels[this.#depth].end);
+      const end = this.#separator.next(key, levels[this.#depth].end);
       if (end === 0 || end > longest) return;
       levels[++this.#depth].open(end);
     }
@@ -246,8 +246,8 @@ class PrefixWalk {
       this.#listed.push(largestKey);
       level.addListed(bytesOf(largestKey), bytesOf(largestKey));
     }
-    const saysMore = (bytes - level.listedBytes) * 2 >= bytes || level.largestListed * 5 < bytes;
-    const isListed = bytes >= this.#listedMin && saysMore;
+    const isInformative = (bytes - level.listedBytes) * 2 >= bytes || level.largestListed * 5 < bytes;
+    const isListed = bytes >= this.#listedMin && isInformative;
     if (isListed) {
       const { keys, liveBytes, historyRows, historyBytes } = level;
       const prefix = this.#path.subarray(0, level.end);
@@ -263,15 +263,15 @@ class PrefixWalk {
   }
 }
 
-/** Some keys, evenly spread over all. */
+/** Samples keys evenly across the index. */
 function sampleKeys(index: KeyIndex): Uint8Array[] {
   const { chunks } = index.order;
   const sample: Uint8Array[] = [];
-  const ofChunk = Math.ceil(sampledKeys / Math.max(chunks.length, 1));
+  const perChunk = Math.ceil(sampledKeys / Math.max(chunks.length, 1));
   const chunkStride = Math.ceil(chunks.length / sampledKeys);
   for (let at = 0; at < chunks.length; at += chunkStride) {
     const { slots, length } = chunks[at];
-    const stride = Math.ceil(length / ofChunk);
+    const stride = Math.ceil(length / perChunk);
     for (let position = 0; position < length; position += stride) sample.push(index.key(slots[position]));
   }
   return sample;

@@ -23,7 +23,7 @@ function even(count: number, folder: (index: number) => string, keys: number): R
 }
 
 test.each(["/registry", "/kubernetes.io", "/tenant/registry"])(
-  "the largest of many resources is named, not %s/",
+  "the summary names the largest of many resources, not %s/",
   (root) => {
     const sizes = { ...even(17, (index) => `${root}/kind${index}`, 5), [`${root}/clusterroles`]: 15 };
     expect(summaryOf(sizes)).toBe(`15 % is ${root}/clusterroles/`);
@@ -46,13 +46,13 @@ test("Services and Endpoints are two resources", () => {
   expect(summaryOf(sizes)).toBe("40 % is /registry/minions/");
 });
 
-test("a namespace with nearly all of its resource, and larger data of another application, are named", () => {
+test("the summary names a namespace that dominates its resource, or another application's larger prefix", () => {
   expect(summaryOf({ "/registry/pods/a": 78, "/registry/pods/b": 2, "/registry/minions": 20 })).toBe(
     "78 % is /registry/pods/a/",
   );
   expect(summaryOf({ "/registry/pods/a": 30, "/calico/ipam": 70 })).toBe("70 % is /calico/ipam/");
 });
 
-test("nothing is named if no resource has a hundredth", () => {
+test("the summary is empty if no resource has 1% of the data", () => {
   expect(summaryOf(even(200, (index) => `/registry/kind${index}`, 2))).toBe("");
 });

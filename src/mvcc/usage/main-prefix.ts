@@ -5,13 +5,13 @@
 import { asBuffer } from "../../base/bytes.ts";
 import { bytesOf, type PrefixUsage } from "./usage.ts";
 
-/** The default `--etcd-prefix`, also below a tenant's directory, and those of OpenShift. */
+/** Matches the default `--etcd-prefix`, optionally below a tenant's directory, and OpenShift's prefixes. */
 const root = String.raw`^(?:/[^/]+)?/(?:registry|kubernetes\.io|openshift\.io)/`;
 /** The name of an API group contains a dot. `services/` holds two resources, `specs` and `endpoints`. */
 const group = String.raw`(?:[^/.]*\.[^/]*/|services/)?`;
 const resourcePattern = new RegExp(`${root}${group}[^/.]+/$`);
 const containerPattern = new RegExp(`^/?$|${root}${group}$`);
-/** A namespace or key with this much of its resource is the more precise name. */
+/** A namespace or key with at least this share of its resource is named instead of the resource. */
 const dominantShare = 0.9;
 
 export function isResource(prefix: Uint8Array): boolean {
@@ -23,7 +23,7 @@ export function isContainer(prefix: Uint8Array): boolean {
   return containerPattern.test(asBuffer(prefix).toString("latin1"));
 }
 
-/** @param listed - largest first. @param resource - the largest one, listed or not. */
+/** @param listed - largest first. @param resource - the largest resource, whether listed or not. */
 export function mainPrefix(listed: readonly PrefixUsage[], resource: PrefixUsage | undefined): PrefixUsage | undefined {
   const largest = listed.find(({ prefix }) => !isContainer(prefix));
   if (resource === undefined || largest === undefined) return resource ?? largest;

@@ -8,7 +8,7 @@ const count = 1_000_000;
 /** A map of a million prefixes takes more than 100 MB. */
 const memoryMax = 20e6;
 
-test("a million prefixes take no memory of their own, and the few large ones among them are found", () => {
+test("a scan of a million prefixes uses bounded memory and finds the few large ones", () => {
   const index = new KeyIndex();
   index.beginLoad();
   let bytes = 0;
@@ -20,12 +20,12 @@ test("a million prefixes take no memory of their own, and the few large ones amo
   }
   runAtOnce(index.endLoad());
   const growth = new Growth();
-  let most = 0;
+  let peakBytes = 0;
   const before = process.memoryUsage().heapUsed;
   for (let round = 0; round < 5; round++) {
     const walk = largestPrefixes(index);
     for (let step = walk.next(); ; step = walk.next()) {
-      most = Math.max(most, process.memoryUsage().heapUsed - before);
+      peakBytes = Math.max(peakBytes, process.memoryUsage().heapUsed - before);
       if (step.done !== true) continue;
       const { total, prefixes } = step.value;
       expect(total).toEqual({ keys: count, liveBytes: bytes, historyRows: 0, historyBytes: 0 });
@@ -35,5 +35,5 @@ test("a million prefixes take no memory of their own, and the few large ones amo
       break;
     }
   }
-  expect(most).toBeLessThan(memoryMax);
+  expect(peakBytes).toBeLessThan(memoryMax);
 });

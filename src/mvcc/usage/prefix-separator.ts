@@ -7,7 +7,7 @@
  */
 const separators: readonly number[] = [...Buffer.from("/:|.,;#\0_-", "latin1")];
 
-/** Longer prefixes are counted with the last shorter one: a key may have a million separators. */
+/** Maximum prefix depth, because a key may have a million separators. Deeper prefixes count toward their ancestor. */
 export const levelsMax = 16;
 /** Later bytes of a key are never read. */
 export const prefixBytesMax = 256;
@@ -16,7 +16,7 @@ export class PrefixSeparator {
   /** Undefined if no separator occurs in most keys. */
   readonly #separator: number | undefined;
 
-  /** @param sample - some keys, spread over all of them. */
+  /** @param sample - keys sampled evenly across the index. */
   constructor(sample: readonly Uint8Array[]) {
     this.#separator = separators.find(
       (separator) =>

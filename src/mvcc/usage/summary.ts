@@ -65,7 +65,7 @@ function minutesUntilFull(leftBytes: number, bytesPerMinute: number | undefined)
   return Math.max(0, leftBytes) / bytesPerMinute;
 }
 
-/** The parts that are known, as one text; empty when none is. */
+/** Formats the known parts of a summary; empty if there are none. */
 export function describeUsage({ prefix, share, bytesPerMinute, minutesLeft }: UsageSummary): string {
   const parts: string[] = [];
   if (prefix !== undefined) parts.push(`${Math.round(share * 100)} % is ${prefix}`);

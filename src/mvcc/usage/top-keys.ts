@@ -4,7 +4,7 @@ import type { KeyIndex } from "../index/key-index.ts";
 import type { Usage } from "./usage.ts";
 
 export interface KeyUsage extends Usage {
-  /** Never written to. */
+  /** Must not be modified. */
   readonly key: Uint8Array;
 }
 
@@ -28,28 +28,28 @@ export function* topKeys(index: KeyIndex, count: number): Steps<TopKeys> {
     if (slot % slotsPerStep === slotsPerStep - 1) yield;
   }
   // Keys may have changed during the scan, so report their current usage.
-  const name = ({ slots }: TopSlots): KeyUsage[] =>
+  const usageOf = ({ slots }: TopSlots): KeyUsage[] =>
     slots.filter((slot) => index.isUsed(slot)).map((slot) => ({ key: index.key(slot), ...index.usage(slot) }));
   return {
-    largest: name(largest).sort((a, b) => b.liveBytes - a.liveBytes),
-    mostRevised: name(mostRevised).sort((a, b) => b.historyRows - a.historyRows),
+    largest: usageOf(largest).sort((a, b) => b.liveBytes - a.liveBytes),
+    mostRevised: usageOf(mostRevised).sort((a, b) => b.historyRows - a.historyRows),
   };
 }
 
-/** The slots with the highest values above zero, in their order. */
+/** The slots with the highest positive values, in descending order. */
 class TopSlots {
   readonly slots: number[] = [];
   readonly #values: number[] = [];
   readonly #count: number;
   /** The minimum value that a new entry must exceed. */
-  #least = 0;
+  #threshold = 0;
 
   constructor(count: number) {
     this.#count = count;
   }
 
   offer(slot: number, value: number): void {
-    if (value <= this.#least) return;
+    if (value <= this.#threshold) return;
     let at = this.slots.length;
     while (at > 0 && this.#values[at - 1] < value) at--;
     this.slots.splice(at, 0, slot);
@@ -58,6 +58,6 @@ class TopSlots {
       this.slots.pop();
       this.#values.pop();
     }
-    if (this.slots.length === this.#count) this.#least = this.#values[this.#count - 1];
+    if (this.slots.length === this.#count) this.#threshold = this.#values[this.#count - 1];
   }
 }

@@ -10,7 +10,7 @@ import type { Usage } from "./usage.ts";
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, "latin1"));
 const text = (view: Uint8Array): string => Buffer.from(view).toString("latin1");
 
-/** The truth: what the rows in the database say, key by key. */
+/** The reference model: each key's usage, computed from the rows in the database. */
 function usageOfRows(rows: MemoryBackend): Map<string, Usage> {
   const pair = new PairReader();
   const keys = new Map<string, { rows: number; bytes: number; live: number }>();
@@ -41,19 +41,19 @@ function sumOf(parts: Iterable<Usage>): Usage {
 }
 
 function compare(store: Store, rows: MemoryBackend): void {
-  const truth = usageOfRows(rows);
-  expect(store.usage).toEqual(sumOf(truth.values()));
+  const expected = usageOfRows(rows);
+  expect(store.usage).toEqual(sumOf(expected.values()));
   const { total, prefixes } = runAtOnce(store.largestPrefixes());
   expect(total).toEqual(store.usage);
   for (const { prefix, isKey, ...figures } of prefixes) {
     const name = text(prefix);
-    const within = [...truth].filter(([key]) => (isKey ? key === name : key.startsWith(name)));
+    const within = [...expected].filter(([key]) => (isKey ? key === name : key.startsWith(name)));
     expect(figures, name).toEqual(sumOf(within.map(([, usage]) => usage)));
   }
   const { largest, mostRevised } = runAtOnce(store.topKeys(3));
-  const [first] = [...truth.values()].map(({ liveBytes }) => liveBytes).sort((a, b) => b - a);
+  const [first] = [...expected.values()].map(({ liveBytes }) => liveBytes).sort((a, b) => b - a);
   expect(largest[0]?.liveBytes ?? 0).toBe(first ?? 0);
-  for (const { key, ...figures } of [...largest, ...mostRevised]) expect(figures).toEqual(truth.get(text(key)));
+  for (const { key, ...figures } of [...largest, ...mostRevised]) expect(figures).toEqual(expected.get(text(key)));
 }
 
 const name = fc
@@ -75,7 +75,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
 
 const put = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
 
-test("the figures are those of the rows after every change, compaction, restart and received snapshot", () => {
+test("usage matches the rows after every change, compaction, restart and received snapshot", () => {
   fc.assert(
     fc.property(fc.array(command, { maxLength: 60 }), (commands) => {
       const rows = new MemoryBackend();

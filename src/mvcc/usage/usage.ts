@@ -14,7 +14,7 @@ export interface Usage {
 
 /** Usage of all keys that begin with `prefix`. */
 export interface PrefixUsage extends Usage {
-  /** Never written to; empty for all keys. */
+  /** Must not be modified. Empty for the prefix of all keys. */
   readonly prefix: Uint8Array;
   /** True for a single key that is as large as a prefix: `prefix` is its name, and longer keys are not counted. */
   readonly isKey: boolean;
@@ -22,7 +22,7 @@ export interface PrefixUsage extends Usage {
 
 export interface UsageReport {
   readonly total: Usage;
-  /** Largest first. One may begin with another, and is then counted in both. */
+  /** Largest first. Prefixes may be nested; a key then counts toward both. */
   readonly prefixes: readonly PrefixUsage[];
   /** The prefix that a summary names (main-prefix.ts). It may be missing from `prefixes`. */
   readonly main?: PrefixUsage | undefined;

@@ -36,7 +36,11 @@ export class EventBatch {
     return this.#byGroup.keys();
   }
 
-  /** Changes must be added in order. Can be repeated after it had to wait for the previous pair. @returns the size of the event for this group. */
+  /**
+   * Changes must be added in order. A call that had to wait for the previous pair can be repeated.
+   *
+   * @returns the size of the event for this group.
+   */
   add(change: Change, group: WatchGroup): number {
     if (change !== this.#lastChange) {
       this.#lastChange = change;
@@ -44,8 +48,8 @@ export class EventBatch {
       this.eventCount++;
     }
     const event = this.#lastEvent;
-    const wantsPrevious = (group.variants & variantsWithPrevious) !== 0;
-    if (wantsPrevious)
+    const needsPrevious = (group.variants & variantsWithPrevious) !== 0;
+    if (needsPrevious)
       event.withPrevious ??= this.#encode(change, change.isCreate ? undefined : this.#previous(change));
     if ((group.variants & ~variantsWithPrevious) !== 0) event.plain ??= this.#encode(change, undefined);
     const events = this.#byGroup.get(group);
@@ -55,7 +59,7 @@ export class EventBatch {
       events.push(event);
       this.references++;
     }
-    return (wantsPrevious ? event.withPrevious : event.plain)!.length;
+    return (needsPrevious ? event.withPrevious : event.plain)!.length;
   }
 
   firstRevision(group: WatchGroup): number {

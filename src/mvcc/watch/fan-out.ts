@@ -1,6 +1,7 @@
 /**
- * Delivers changes to the watchers of one index. Watchers may be removed between any two steps, and added if they start at
- * or after the end of the revisions being delivered. If a read is slow, the watchers that need it leave, so that the others continue.
+ * Delivers changes to the watchers of one index. Watchers may be removed between any two steps, and added if they start
+ * at or after the end of the revisions being delivered. If a disk read is slow, the watchers that need it are evicted
+ * from the index, so that they do not delay the rest.
  */
 import { runAtOnce, type Steps } from "../../base/steps.ts";
 import { attempt, reading, Wait, type Waits, withReadAhead } from "../../base/waits.ts";
@@ -17,9 +18,9 @@ import { sizeOfEvents, type WatchEvents } from "./watch-stream.ts";
 import type { WatchContext } from "./watched-store.ts";
 import type { Watcher } from "./watcher.ts";
 
-/** The events of a batch, and of one revision in it, in steps. Also the work for an immediate delivery. */
+/** Limits the events of a batch, the events of one revision in it, and the work of an immediate delivery, in steps. */
 const batchStepsMax = 4;
-/** A revision with more is not held in memory. */
+/** A larger revision is not held in memory. */
 const revisionBytesMax = 4 * 1024 * 1024;
 const referencesMax = 1 << 18;
 /** As in etcd. */
@@ -32,9 +33,9 @@ export interface FanOutOptions {
   readonly batchBytes: number;
   /** The revision in the header of a response whose events are complete up to `last`. */
   readonly headerRevision: (last: number) => number;
-  /** Takes a watcher that was removed from the index because its stream has no capacity. */
+  /** Called with a watcher that was evicted from the index because its stream has no capacity. */
   readonly blocked: (watcher: Watcher) => void;
-  /** Takes a watcher that was removed from the index because it needs a slow read. Without it, all watchers wait. */
+  /** Called with a watcher that was evicted from the index because it needs a slow read. If absent, all watchers wait. */
   readonly stalled?: (watcher: Watcher) => void;
   /** The watchers share one position in history, so all of them need a slow read of it. */
   readonly isInLockstep?: boolean;
@@ -44,7 +45,7 @@ export class FanOut {
   readonly index = new WatchIndex();
   readonly #context: WatchContext;
   readonly #options: FanOutOptions;
-  /** A read of this batch was slow. No further one is awaited, or the delays would add up. */
+  /** A read for this batch was slow. No further read is awaited, or the delays would add up. */
   #hasTimedOut = false;
 
   constructor(context: WatchContext, options: FanOutOptions) {
@@ -52,7 +53,10 @@ export class FanOut {
     this.#options = options;
   }
 
-  /** Delivers the current revision without a pause. @returns false, having delivered nothing, if that is too much work or needs the disk. */
+  /**
+   * Delivers the current revision synchronously. @returns false, having delivered nothing, if that is too much work or
+   * needs the disk.
+   */
   deliverImmediately(main: number, changes: readonly Change[]): boolean {
     const { store, meter } = this.#context;
     let batch: EventBatch | undefined;
@@ -110,7 +114,7 @@ export class FanOut {
         const { encodedBytes } = batch;
         const readAhead = (wait: Wait): void => {
           for (const later of changes.slice(at)) {
-            if (this.index.match(later.key).some(wantsPrevious) && !history.readPreviousAhead(wait, later)) return;
+            if (this.index.match(later.key).some(needsPrevious) && !history.readPreviousAhead(wait, later)) return;
           }
         };
         yield* this.#match(change, batch, { from, readAhead });
@@ -140,15 +144,18 @@ export class FanOut {
     }
   }
 
-  /** @param main - where the read begins. @returns no changes if the read is slow: the index is empty then. */
+  /**
+   * @param main - the revision at which the read begins. @returns no changes if the read is slow; all watchers are
+   * evicted then.
+   */
   *#readHistory(read: Waits<ChangeChunk>, main: number): Steps<ChangeChunk> {
     const chunk = yield* this.#options.isInLockstep === true ? read : this.#unlessSlow(read);
     if (chunk !== undefined) return chunk;
-    for (const watcher of this.index.drain()) this.#handOver(watcher, watcher.nextRevision <= main);
+    for (const watcher of this.index.drain()) this.#evict(watcher, watcher.nextRevision <= main);
     return { changes: [], next: undefined };
   }
 
-  /** Abandons `read` if it is slow and its watchers can leave. */
+  /** Abandons `read` if it is slow and its watchers can be evicted. */
   *#unlessSlow<T>(read: Waits<T | undefined>): Steps<T | undefined> {
     if (this.#options.stalled === undefined) return yield* read;
     let limited: Wait | undefined;
@@ -167,30 +174,30 @@ export class FanOut {
     }
   }
 
-  #handOver(watcher: Watcher, needsSlowRead: boolean): void {
+  #evict(watcher: Watcher, needsSlowRead: boolean): void {
     const { stalled, blocked } = this.#options;
     (needsSlowRead ? stalled! : blocked)(watcher);
   }
 
-  /** Adds a change whose previous pair is not in memory. If reading it is slow, the group's watchers leave. */
-  *#addFromDisk(add: () => unknown, group: WatchGroup, { from, readAhead }: Reading): Steps<void> {
+  /** Adds a change whose previous pair is not in memory. If the read is slow, the group's watchers are evicted. */
+  *#addFromDisk(add: () => unknown, group: WatchGroup, { from, readAhead }: ReadContext): Steps<void> {
     const isAdded = yield* this.#unlessSlow(reading(() => withReadAhead(add, readAhead) !== undefined));
     if (isAdded !== undefined) return;
     for (let watcher = group.watchers.at(-1); watcher !== undefined; watcher = group.watchers.at(-1)) {
       this.index.remove(watcher);
       watcher.nextRevision = Math.max(watcher.nextRevision, from);
-      this.#handOver(watcher, hasPrevious(watcher.variant));
+      this.#evict(watcher, hasPrevious(watcher.variant));
       if (this.#context.meter.spend(2)) yield;
     }
   }
 
-  *#match(change: Change, events: EventBatch | LargeRevision, how: Reading): Steps<void> {
+  *#match(change: Change, events: EventBatch | LargeRevision, readContext: ReadContext): Steps<void> {
     let after: WatchGroup | undefined;
     do {
       const groups = this.index.match(change.key, after);
       for (const group of groups) {
         const add = (): unknown => events.add(change, group);
-        if (attempt(add) instanceof Wait) yield* this.#addFromDisk(add, group, how);
+        if (attempt(add) instanceof Wait) yield* this.#addFromDisk(add, group, readContext);
       }
       after = groups.at(matchedGroupsMax - 1);
       if (this.#context.meter.spend(1 + groups.length + (change.kv.length >>> 10))) yield;
@@ -240,13 +247,13 @@ export class FanOut {
   }
 }
 
-interface Reading {
+interface ReadContext {
   /** The first revision that is being delivered. */
   readonly from: number;
   readonly readAhead: (wait: Wait) => void;
 }
 
-function wantsPrevious({ variants }: WatchGroup): boolean {
+function needsPrevious({ variants }: WatchGroup): boolean {
   return (variants & variantsWithPrevious) !== 0;
 }
 

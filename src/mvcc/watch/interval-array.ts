@@ -1,5 +1,5 @@
 /**
- * Intervals sorted by start, read as a balanced tree in which every node knows the greatest end below it (an interval tree
+ * Intervals sorted by start, read as a balanced tree in which every node stores the greatest end below it (an interval tree
  * without pointers).
  *
  *     index      0     1     2     3     4     5     6
@@ -10,7 +10,7 @@
  */
 import { compareBytes } from "../../base/bytes.ts";
 
-/** Null: no key reaches it. */
+/** Null means unbounded. */
 export type IntervalEnd = Uint8Array | null;
 
 /** The keys in [start, end). */

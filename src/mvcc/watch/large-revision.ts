@@ -12,7 +12,7 @@ export class LargeRevision {
   readonly #fragmentBytesMax: number;
   /** By group, then by variant. */
   readonly #events = new Map<WatchGroup, (StoredEvents | undefined)[]>();
-  #notedSub = -1;
+  #cachedSub = -1;
   #previousBytes: number | undefined;
 
   constructor(revision: RetainedRevision, fragmentBytesMax: number) {
@@ -49,8 +49,8 @@ export class LargeRevision {
   }
 
   #sizeOfPrevious(change: Change): number | undefined {
-    if (change.sub !== this.#notedSub) this.#previousBytes = this.#revision.notePrevious(change);
-    this.#notedSub = change.sub;
+    if (change.sub !== this.#cachedSub) this.#previousBytes = this.#revision.notePrevious(change);
+    this.#cachedSub = change.sub;
     return this.#previousBytes;
   }
 }

@@ -14,7 +14,7 @@ const blockGroupsMax = 256;
 /** Never empty. */
 class Block implements Interval {
   readonly groups = new IntervalArray<WatchGroup>();
-  /** At or after the ends of its groups. Removals leave it as it is, so that a lookup never recomputes all blocks. */
+  /** An upper bound on the ends of its groups. Removals do not update it, so that a lookup never recomputes all blocks. */
   end: IntervalEnd = emptyBytes;
 
   get start(): Uint8Array {
@@ -37,8 +37,8 @@ export class RangeGroups {
   find(start: Uint8Array, rangeEnd: Uint8Array): WatchGroup | undefined {
     if (this.isEmpty) return undefined;
     const { groups } = this.#blocks.items[this.#blockFor(start, rangeEnd)];
-    const group = groups.items[placeOf(groups.items, start, rangeEnd)];
-    return group !== undefined && orderOf(group, start, rangeEnd) === 0 ? group : undefined;
+    const group = groups.items[lowerBound(groups.items, start, rangeEnd)];
+    return group !== undefined && compareRange(group, start, rangeEnd) === 0 ? group : undefined;
   }
 
   /** No group with the same range may exist. */
@@ -49,7 +49,7 @@ export class RangeGroups {
     const block = this.#blocks.items[at];
     const { groups } = block;
     block.end = laterEnd(block.end, group.end);
-    groups.insert(placeOf(groups.items, start, rangeEnd), group);
+    groups.insert(lowerBound(groups.items, start, rangeEnd), group);
     this.#blocks.changed();
     if (groups.items.length > blockGroupsMax) this.#split(at);
   }
@@ -58,18 +58,18 @@ export class RangeGroups {
   remove({ start, rangeEnd }: WatchGroup): void {
     const at = this.#blockFor(start, rangeEnd);
     const { groups } = this.#blocks.items[at];
-    groups.remove(placeOf(groups.items, start, rangeEnd));
+    groups.remove(lowerBound(groups.items, start, rangeEnd));
     if (groups.items.length === 0) this.#blocks.remove(at);
   }
 
   /** Appends the groups whose range holds `key`, in order and after `after`, until `found` has `limit` entries. */
   match(key: Uint8Array, after: WatchGroup | undefined, found: WatchGroup[], limit: number): void {
     const visit = (group: WatchGroup): boolean =>
-      (after !== undefined && orderOf(group, after.start, after.rangeEnd) === 0) || found.push(group) < limit;
+      (after !== undefined && compareRange(group, after.start, after.rangeEnd) === 0) || found.push(group) < limit;
     this.#blocks.match(key, after === undefined ? 0 : this.#blockFor(after.start, after.rangeEnd), (block) => {
       const { groups } = block;
       this.#tighten(block);
-      return groups.match(key, after === undefined ? 0 : placeOf(groups.items, after.start, after.rangeEnd), visit);
+      return groups.match(key, after === undefined ? 0 : lowerBound(groups.items, after.start, after.rangeEnd), visit);
     });
   }
 
@@ -95,7 +95,7 @@ export class RangeGroups {
     let high = blocks.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (orderOf(blocks[middle].groups.items[0], start, rangeEnd) <= 0) low = middle + 1;
+      if (compareRange(blocks[middle].groups.items[0], start, rangeEnd) <= 0) low = middle + 1;
       else high = middle;
     }
     return low - 1;
@@ -103,17 +103,17 @@ export class RangeGroups {
 }
 
 /** First position whose range is not below the given one. */
-function placeOf(groups: readonly WatchGroup[], start: Uint8Array, rangeEnd: Uint8Array): number {
+function lowerBound(groups: readonly WatchGroup[], start: Uint8Array, rangeEnd: Uint8Array): number {
   let low = 0;
   let high = groups.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (orderOf(groups[middle], start, rangeEnd) < 0) low = middle + 1;
+    if (compareRange(groups[middle], start, rangeEnd) < 0) low = middle + 1;
     else high = middle;
   }
   return low;
 }
 
-function orderOf(group: WatchGroup, start: Uint8Array, rangeEnd: Uint8Array): number {
+function compareRange(group: WatchGroup, start: Uint8Array, rangeEnd: Uint8Array): number {
   return compareBytes(group.start, start) || compareBytes(group.rangeEnd, rangeEnd);
 }

@@ -1,6 +1,6 @@
 /**
- * The events that one watcher receives of a revision too large to hold in memory. Only their positions and total size are
- * recorded; they are read and encoded as the client accepts them.
+ * The events that one watcher receives from a revision too large to hold in memory. Only their positions and total size
+ * are recorded; they are read and encoded as the client accepts them.
  */
 import { assert } from "../../base/assert.ts";
 import { reading, type Wait, withReadAhead } from "../../base/waits.ts";

@@ -30,9 +30,9 @@ export class SyncedWatchers {
   #job: WatchJob | undefined;
   #pausedAt = Infinity;
 
-  constructor(context: WatchContext, leaving: Required<Pick<FanOutOptions, "blocked" | "stalled">>) {
+  constructor(context: WatchContext, onEviction: Required<Pick<FanOutOptions, "blocked" | "stalled">>) {
     this.#context = context;
-    this.#fanOut = new FanOut(context, { batchBytes, headerRevision: (last) => last, isInLockstep: true, ...leaving });
+    this.#fanOut = new FanOut(context, { batchBytes, headerRevision: (last) => last, isInLockstep: true, ...onEviction });
   }
 
   get index(): WatchIndex {

@@ -36,7 +36,7 @@ export class UnsyncedWatchers {
   readonly #ready = new Map<WatchStream, WatchersById>();
   readonly #blocked = new Map<WatchStream, WatchersById>();
   #job: WatchJob | undefined;
-  /** The jobs of stalled watchers, and those of their watchers that wait for a round. */
+  /** The jobs of stalled watchers, each keyed by its watchers that wait for a round. */
   readonly #stalled = new Map<Watcher[], WatchJob>();
   /** The watchers of the job that has not started yet. */
   #newlyStalled: Watcher[] | undefined;
@@ -54,7 +54,7 @@ export class UnsyncedWatchers {
     this.#schedule();
   }
 
-  /** As {@link add}, for a watcher that needs a slow read. */
+  /** Like {@link add}, for a watcher that needs a slow read. */
   addStalled(watcher: Watcher): void {
     if (this.#newlyStalled === undefined) {
       const watchers = (this.#newlyStalled = []);

@@ -16,11 +16,11 @@ import { type WatchEvents, WatchRefused, type WatchSink } from "./watch-stream.t
 import type { Watcher, WatchOptions } from "./watcher.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
-const toTheEnd = new Uint8Array(1);
+const openEnd = new Uint8Array(1);
 
 const text = (view: Uint8Array = emptyBytes): string => Buffer.from(view).toString("latin1");
 
-/** A put is named by its value, `key@main.sub`; a delete is `-key@main`. The previous value follows after `<`. */
+/** Labels a put with its value, `key@main.sub`, and a delete with `-key@main`. The previous value follows `<`. */
 function label(
   kv: { key: Uint8Array; value: Uint8Array; modRevision: number | bigint },
   previous?: { value: Uint8Array },
@@ -38,7 +38,7 @@ class RecordingStore {
   readonly hub: WatchHub;
   readonly changes: [Change, Uint8Array | undefined][] = [];
   readonly #jobs = new Set<Steps<void>>();
-  /** Commits are not reported, like the revisions in a snapshot. */
+  /** While true, commits are not reported to the hub, like the revisions in a snapshot. */
   isSilent = false;
 
   constructor(meter: WorkMeter) {
@@ -79,7 +79,7 @@ class RecordingStore {
 class RecordingSink implements WatchSink {
   hasRoom = true;
   readonly seen = new Map<bigint, string[]>();
-  /** The last revision of which a watcher has received events or progress. */
+  /** The last revision for which each watcher has received events or progress. */
   readonly reached = new Map<bigint, number>();
   readonly compactions = new Map<bigint, number>();
   progress = 0;
@@ -137,7 +137,7 @@ function setUp(unitsPerStep?: number): {
   return { store, hub, sink: new RecordingSink(), drain };
 }
 
-test("a watcher sees what happens after it, and nothing else", () => {
+test("a watcher receives only the events for its key after its creation", () => {
   const { store, hub, sink } = setUp();
   store.write("a");
   hub.openStream(sink).watch(0n, options("a"));
@@ -147,12 +147,12 @@ test("a watcher sees what happens after it, and nothing else", () => {
   expect(sink.seen.get(0n)).toEqual(["a@4.0", "-a@5"]);
 });
 
-test("a watcher with a start revision gets history first, then the present, each event once", () => {
+test("a watcher with a start revision receives history and then live events, each once", () => {
   const { store, hub, sink, drain } = setUp();
   store.write("a");
   store.write("a", "b");
   const stream = hub.openStream(sink);
-  stream.watch(0n, options("a", { rangeEnd: toTheEnd, startRevision: 2 }));
+  stream.watch(0n, options("a", { rangeEnd: openEnd, startRevision: 2 }));
   expect(stream.progress()).toBeUndefined();
   drain();
   expect(stream.progress()).toBe(3);
@@ -160,7 +160,7 @@ test("a watcher with a start revision gets history first, then the present, each
   expect(sink.seen.get(0n)).toEqual(["a@2.0", "a@3.0", "b@3.1", "c@4.0"]);
 });
 
-test("a start revision in the future waits", () => {
+test("a watcher with a future start revision receives nothing until that revision", () => {
   const { store, hub, sink, drain } = setUp();
   const stream = hub.openStream(sink);
   stream.watch(0n, options("a", { startRevision: 4 }));
@@ -184,7 +184,7 @@ test("filters drop events, and a batch that becomes empty is not sent", () => {
   expect(sink.seen.get(1n)).toEqual(["a@2.0"]);
 });
 
-test("a start before the compaction ends the watch with the compact revision", () => {
+test("a start revision before the compact revision ends the watch and reports the compact revision", () => {
   const { store, hub, sink, drain } = setUp();
   for (let count = 0; count < 5; count++) store.write("a");
   store.real.compact(4);
@@ -193,7 +193,7 @@ test("a start before the compaction ends the watch with the compact revision", (
   stream.watch(8n, options("a", { startRevision: 4 }));
   drain();
   expect(sink.compactions).toEqual(new Map([[7n, 4]]));
-  // As in etcd its id is not free before the client cancels it.
+  // As in etcd, the watch ID stays in use until the client cancels it.
   expect(() => stream.watch(7n, options("a"))).toThrow("duplicate watch ID");
   expect(stream.progress()).toBeUndefined();
   expect(stream.cancel(7n)).toBe(true);
@@ -201,7 +201,7 @@ test("a start before the compaction ends the watch with the compact revision", (
   expect(sink.seen.get(8n)).toEqual(["a@4.0", "a@5.0", "a@6.0"]);
 });
 
-test("a stream without room falls back to history and misses nothing", () => {
+test("a stream under backpressure catches up from history and misses nothing", () => {
   const { store, hub, sink, drain } = setUp();
   const stream = hub.openStream(sink);
   stream.watch(0n, options("a"));
@@ -237,7 +237,7 @@ test("the events of one revision stay together even when a slice of history ends
   expect(deliveries.some((count) => count >= 2500)).toBe(true);
 });
 
-test("ids are picked from 0 upward, may be given, and must be free", () => {
+test("watch IDs are assigned from 0 upward or chosen by the client, and must be unique", () => {
   const { hub, sink } = setUp();
   const stream = hub.openStream(sink);
   expect(stream.watch(1n, options("a")).id).toBe(1n);
@@ -248,7 +248,7 @@ test("ids are picked from 0 upward, may be given, and must be free", () => {
   expect(stream.cancel(1n)).toBe(false);
 });
 
-test("an empty range and a negative start are refused", () => {
+test("an empty range and a negative start revision are rejected", () => {
   const { hub, sink } = setUp();
   const stream = hub.openStream(sink);
   expect(() => stream.watch(0n, options("b", { rangeEnd: bytes("a") }))).toThrow("mvcc: watcher range is empty");
@@ -283,47 +283,47 @@ const step = fc.oneof(
       prevKv: fc.boolean(),
     }),
   },
-  { weight: 2, arbitrary: fc.record({ do: fc.constant("room" as const), has: fc.boolean() }) },
+  { weight: 2, arbitrary: fc.record({ do: fc.constant("capacity" as const), has: fc.boolean() }) },
   { weight: 12, arbitrary: fc.record({ do: fc.constant("step" as const), job: fc.nat(5), count: fc.nat(12) }) },
   { weight: 2, arbitrary: fc.constant({ do: "progress" as const }) },
   { weight: 1, arbitrary: fc.constant({ do: "snapshot" as const }) },
   { weight: 1, arbitrary: fc.record({ do: fc.constant("cancel" as const), id: fc.bigInt(0n, 10n) }) },
 );
 
-test("whatever the order of writes, watches and pauses, every watcher sees exactly its events, in order", () => {
+test("every watcher receives exactly its events, in order, for any interleaving of writes, watches and backpressure", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 120, size: "max" }), fc.constantFrom(1, 2, 512), (steps, unitsPerStep) => {
       const { store, hub, sink, drain } = setUp(unitsPerStep);
       const stream = hub.openStream(sink);
       const watches = new Map<bigint, { options: WatchOptions; from: number }>();
-      for (const one of steps) {
-        if (one.do === "write") store.write(...one.keys);
-        else if (one.do === "room") {
-          sink.hasRoom = one.has;
+      for (const action of steps) {
+        if (action.do === "write") store.write(...action.keys);
+        else if (action.do === "capacity") {
+          sink.hasRoom = action.has;
           stream.resume();
-        } else if (one.do === "step") {
-          for (let count = 0; count <= one.count; count++) store.step(one.job);
-        } else if (one.do === "progress") {
+        } else if (action.do === "step") {
+          for (let count = 0; count <= action.count; count++) store.step(action.job);
+        } else if (action.do === "progress") {
           stream.requestProgress();
           for (const watcher of stream.watchers.values()) {
             const revision = stream.progress(watcher);
             if (revision !== undefined) sink.reach(watcher.id, revision);
           }
-        } else if (one.do === "snapshot") {
+        } else if (action.do === "snapshot") {
           store.isSilent = true;
           store.write("a", "c");
           store.isSilent = false;
           hub.resync(store.currentRevision - 1);
-        } else if (one.do === "cancel") {
-          if (stream.cancel(one.id)) watches.delete(one.id);
-        } else if (one.end === "" || one.end === "\0" || one.key < one.end) {
-          const wanted = options(one.key, {
-            rangeEnd: bytes(one.end),
-            startRevision: one.start,
-            noPut: one.noPut,
-            prevKv: one.prevKv,
+        } else if (action.do === "cancel") {
+          if (stream.cancel(action.id)) watches.delete(action.id);
+        } else if (action.end === "" || action.end === "\0" || action.key < action.end) {
+          const watchOptions = options(action.key, {
+            rangeEnd: bytes(action.end),
+            startRevision: action.start,
+            noPut: action.noPut,
+            prevKv: action.prevKv,
           });
-          watches.set(stream.watch(0n, wanted).id, { options: wanted, from: one.start || store.currentRevision + 1 });
+          watches.set(stream.watch(0n, watchOptions).id, { options: watchOptions, from: action.start || store.currentRevision + 1 });
         }
       }
       sink.hasRoom = true;
@@ -332,7 +332,7 @@ test("whatever the order of writes, watches and pauses, every watcher sees exact
       expect(hub.slowWatcherCount).toBe(0);
       for (const [id, watch] of watches) {
         const expected = store.changes.filter(
-          ([change]) => change.main >= watch.from && isWanted(change, watch.options),
+          ([change]) => change.main >= watch.from && matchesWatch(change, watch.options),
         );
         expect(sink.seen.get(id) ?? []).toEqual(
           expected.map(([{ kv }, previous]) =>
@@ -350,22 +350,22 @@ test("whatever the order of writes, watches and pauses, every watcher sees exact
   );
 });
 
-function isWanted(change: Change, { key, rangeEnd, noPut }: WatchOptions): boolean {
+function matchesWatch(change: Change, { key, rangeEnd, noPut }: WatchOptions): boolean {
   if (noPut && change.kind === "put") return false;
   const order = compareBytes(change.key, key);
   if (rangeEnd.length === 0) return order === 0;
-  return order >= 0 && (compareBytes(rangeEnd, toTheEnd) === 0 || compareBytes(change.key, rangeEnd) < 0);
+  return order >= 0 && (compareBytes(rangeEnd, openEnd) === 0 || compareBytes(change.key, rangeEnd) < 0);
 }
 
-test("after the store was replaced by a newer one, watchers get what happened in between, and nothing twice", () => {
+test("after a snapshot replaces the store, watchers receive the events in between exactly once", () => {
   const { store, hub, sink } = setUp();
   const stream = hub.openStream(sink);
-  const options = { rangeEnd: toTheEnd, prevKv: false, noPut: false, noDelete: false };
+  const options = { rangeEnd: openEnd, prevKv: false, noPut: false, noDelete: false };
   const live = stream.watch(0n, { ...options, key: bytes("a"), startRevision: 0 });
   const later = stream.watch(0n, { ...options, key: bytes("a"), startRevision: 5 });
   store.write("a");
   store.write("b");
-  // What a snapshot brings: changes that the hub is not told of.
+  // Simulate a snapshot: changes that are not reported to the hub.
   const before = store.currentRevision;
   store.isSilent = true;
   for (const key of ["c", "d", "e"]) store.write(key);
@@ -377,9 +377,9 @@ test("after the store was replaced by a newer one, watchers get what happened in
   expect(sink.seen.get(later.id)).toEqual(["d@5.0", "e@6.0", "f@7.0"]);
 });
 
-test("after the store was replaced, a watch for a revision to come waits, and does not keep the hub busy", () => {
+test("after a snapshot replaces the store, a watcher with a future start revision waits without keeping the hub busy", () => {
   const { store, hub, sink } = setUp();
-  const options = { rangeEnd: toTheEnd, prevKv: false, noPut: false, noDelete: false };
+  const options = { rangeEnd: openEnd, prevKv: false, noPut: false, noDelete: false };
   const later = hub.openStream(sink).watch(0n, { ...options, key: bytes("a"), startRevision: 5 });
   store.write("a");
   hub.resync(store.currentRevision);

@@ -16,13 +16,13 @@ import type { Watcher, WatcherState } from "./watcher.ts";
 
 /** A stream with more watchers removes them in slices when it closes. */
 const removedImmediatelyMax = 8;
-/** Adding a watcher to an index or removing it. */
+/** Work units for adding a watcher to an index or removing it. */
 const indexUnits = 2;
 
 export class WatchHub implements WatchRegistry {
   eventsDelivered = 0;
   streamCount = 0;
-  /** Called when a stream has no capacity. It may regain it without draining: see {@link retryBlocked}. */
+  /** Called when a stream has no capacity. It may regain capacity without draining: see {@link retryBlocked}. */
   onBlocked: (() => void) | undefined;
   readonly #context: WatchContext;
   readonly #unsynced: UnsyncedWatchers;

@@ -5,9 +5,9 @@ import { Watcher } from "./watcher.ts";
 import type { WatchStream } from "./watch-stream.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
-const padded = (place: number): string => String(place).padStart(4, "0");
+const padded = (keyNumber: number): string => String(keyNumber).padStart(4, "0");
 
-/** @param length - keys from `first` on; 0: that key alone; -1: all of them. */
+/** @param length - the number of keys from `first` on; 0 watches the single key, and -1 has no range end. */
 function watcherOf(id: number, first: number, length: number): Watcher {
   const rangeEnd = length === 0 ? new Uint8Array(0) : length < 0 ? new Uint8Array(1) : bytes(padded(first + length));
   const options = {
@@ -21,7 +21,7 @@ function watcherOf(id: number, first: number, length: number): Watcher {
   return new Watcher(BigInt(id), undefined as unknown as WatchStream, options, 1);
 }
 
-test("a key finds exactly the watchers whose range holds it, while hundreds of ranges come and go", () => {
+test("a key matches exactly the watchers whose range contains it, while hundreds of ranges are added and removed", () => {
   const range = fc.tuple(fc.nat(3000), fc.oneof(fc.nat(20), fc.nat(3000), fc.constant(-1)));
   const step = fc.oneof(
     { weight: 3, arbitrary: fc.record({ add: range }) },
@@ -33,15 +33,15 @@ test("a key finds exactly the watchers whose range holds it, while hundreds of r
       const index = new WatchIndex();
       const present: { watcher: Watcher; first: number; length: number }[] = [];
       let id = 0;
-      const check = (place: number): void => {
+      const check = (keyNumber: number): void => {
         const found: bigint[] = [];
-        const key = bytes(padded(place));
+        const key = bytes(padded(keyNumber));
         for (let groups = index.match(key); ; groups = index.match(key, groups.at(-1))) {
           for (const group of groups) found.push(...group.watchers.map((watcher) => watcher.id));
           if (groups.length < matchedGroupsMax) break;
         }
         const expected = present
-          .filter(({ first, length }) => first <= place && (length < 0 || place < first + Math.max(length, 1)))
+          .filter(({ first, length }) => first <= keyNumber && (length < 0 || keyNumber < first + Math.max(length, 1)))
           .map(({ watcher }) => watcher.id);
         expect(found.length).toBe(expected.length);
         expect(new Set(found)).toEqual(new Set(expected));
@@ -54,14 +54,14 @@ test("a key finds exactly the watchers whose range holds it, while hundreds of r
           present.push({ watcher, first, length });
         } else if ("remove" in each) {
           if (present.length === 0) continue;
-          const [gone] = present.splice(each.remove % present.length, 1);
-          index.remove(gone.watcher);
+          const [removed] = present.splice(each.remove % present.length, 1);
+          index.remove(removed.watcher);
         } else {
           check(each.match);
         }
         expect(index.size).toBe(present.length);
       }
-      for (let place = 0; place < 3100; place += 100) check(place);
+      for (let keyNumber = 0; keyNumber < 3100; keyNumber += 100) check(keyNumber);
       for (const { watcher } of present.splice(0)) index.remove(watcher);
       check(10);
       expect([...index.groups()]).toEqual([]);

@@ -28,7 +28,7 @@ export class WatchIndex {
     yield* this.#byRange.all();
   }
 
-  /** Removes the watchers one by one, under the same condition. */
+  /** Removes and yields the watchers one by one. Watchers may be removed during the iteration, but not added. */
   *drain(): Generator<Watcher, void, undefined> {
     for (const { watchers } of this.groups()) {
       for (let watcher = watchers.at(-1); watcher !== undefined; watcher = watchers.at(-1)) {

@@ -1,4 +1,4 @@
-/** The watches of one client stream, and the rules about their ids. */
+/** The watches of one client stream, and the rules for their IDs. */
 import { compareBytes } from "../../base/bytes.ts";
 import { ShardedMap } from "../../base/sharded-map.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -14,7 +14,7 @@ export function sizeOfEvents(events: readonly Uint8Array[]): number {
   return bytes;
 }
 
-/** What a stream needs of the hub. */
+/** The hub operations that a stream uses. */
 export interface WatchRegistry {
   eventsDelivered: number;
   readonly currentRevision: number;
@@ -44,13 +44,16 @@ export interface WatchSink {
   compacted(watcher: Watcher, compactRevision: number): void;
   /** False under backpressure; the watchers then become unsynced and later catch up from history. */
   readonly hasRoom: boolean;
-  /** As {@link hasRoom} for a response of this size. After a refusal, `hasRoom` is false until that size is accepted. */
+  /**
+   * Like {@link hasCapacity}, for a response of this size. After a rejection, `hasCapacity` is false until that size is
+   * accepted.
+   */
   accepts?(bytes: number): boolean;
 }
 
-/** Why a watch was not created; the text is what the client gets as `cancel_reason`. */
+/** A rejected watch creation. The client receives the message as `cancel_reason`. */
 export class WatchRefused extends Error {
-  override readonly name = "WatchRefused";
+  override readonly name = "WatchRejectedError";
 }
 
 export class WatchStream {
@@ -83,8 +86,8 @@ export class WatchStream {
   watch(id: bigint, options: WatchOptions): Watcher {
     const { key, rangeEnd, startRevision } = options;
     if (startRevision < 0) throw new WatchRefused(new EtcdError("compacted").message);
-    const toTheEnd = rangeEnd.length === 1 && rangeEnd[0] === 0;
-    if (rangeEnd.length > 0 && !toTheEnd && compareBytes(key, rangeEnd) >= 0) {
+    const isOpenEnded = rangeEnd.length === 1 && rangeEnd[0] === 0;
+    if (rangeEnd.length > 0 && !isOpenEnded && compareBytes(key, rangeEnd) >= 0) {
       throw new WatchRefused("mvcc: watcher range is empty");
     }
     if (id !== 0n && this.watchers.has(id)) {

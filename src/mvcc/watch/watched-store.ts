@@ -1,4 +1,4 @@
-/** What watches need of the store and of the event loop. */
+/** The parts of the store and of the scheduler that watches use. */
 import type { Steps, WorkMeter } from "../../base/steps.ts";
 import type { Wait } from "../../base/waits.ts";
 import type { Store } from "../store.ts";
@@ -14,7 +14,7 @@ export interface WatchContext {
   readonly meter: WorkMeter;
   /** The events of a fragment take fewer bytes than this, unless there is only one. */
   readonly fragmentBytesMax: number;
-  /** A wait that is also over once `wait` has lasted longer than other watchers should be delayed. */
+  /** Wraps `wait` with a timeout: the longest that other watchers should be delayed. */
   readonly limit: (wait: Wait) => Wait;
   /** Runs `steps` in slices; the first runs after this returns. */
   readonly defer: (operation: string, steps: Steps<void>) => WatchJob;

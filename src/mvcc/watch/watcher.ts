@@ -24,7 +24,7 @@ export class Watcher {
   /** Unique within its stream. */
   readonly id: bigint;
   readonly stream: WatchStream;
-  /** As {@link keyText}. A string is one small heap object; a byte array is two large ones and a native allocation. */
+  /** In {@link keyText} form. A string is one small heap object; a byte array is two large ones and a native allocation. */
   readonly key: string;
   readonly rangeEnd: string;
   /** See event-variant.ts. */
