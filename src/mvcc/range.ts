@@ -151,5 +151,8 @@ function checkRead({ key, modRevision, createRevision }: PairReader, request: Ra
   const order = compareBytes(key, request.key);
   assert(rangeEnd.length === 0 ? order === 0 : order >= 0, "a returned key must not precede the range");
   const isOpenEnded = rangeEnd.length === 1 && rangeEnd[0] === 0;
-  assert(rangeEnd.length === 0 || isOpenEnded || compareBytes(key, rangeEnd) < 0, "a returned key must precede the range end");
+  assert(
+    rangeEnd.length === 0 || isOpenEnded || compareBytes(key, rangeEnd) < 0,
+    "a returned key must precede the range end",
+  );
 }

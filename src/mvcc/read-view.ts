@@ -18,7 +18,8 @@ export interface RowPin {
   release(): void;
 }
 
-/** A response from the store, with the revision at which it was produced. */ export interface Answer<Response> {
+/** A response from the store, with the revision at which it was produced. */
+export interface Answer<Response> {
   /** For the response header. */
   readonly revision: number;
   readonly response: Response;

@@ -234,11 +234,11 @@ test("the store matches the reference model, with sliced compactions between wri
       expect(sliced.rows.map(({ main, sub }) => `${main}.${sub}`)).toEqual(
         unslicedBackend.rows.map(({ main, sub }) => `${main}.${sub}`),
       );
-      const again = Store.open(sliced);
+      const reopened = Store.open(sliced);
       for (let revision = Math.max(1, store.compactRevision); revision <= model.revision; revision++) {
         const all = rangeOf("\0", openEnd, { revision });
-        expect(show(again, all)).toEqual(model.show("\0", openEnd, revision));
-        if (revision > store.compactRevision) expect(hashOf(again, revision)).toBe(hashOf(unsliced, revision));
+        expect(show(reopened, all)).toEqual(model.show("\0", openEnd, revision));
+        if (revision > store.compactRevision) expect(hashOf(reopened, revision)).toBe(hashOf(unsliced, revision));
       }
     }),
     { numRuns: 300 },
@@ -284,12 +284,12 @@ test("a store reopened during a compaction finishes it, and does not cache its h
   let pauses = 0;
   while (pauses < 2) if (store.stepCompaction(2) === "pause") pauses++;
   expect(backend.rows.length).toBe(4);
-  const again = Store.open(backend);
-  expect(again.pendingCompactions).toBe(1);
-  expect(again.compactRevision).toBe(8);
-  runCompactions(again);
+  const reopened = Store.open(backend);
+  expect(reopened.pendingCompactions).toBe(1);
+  expect(reopened.compactRevision).toBe(8);
+  runCompactions(reopened);
   expect(backend.rows.map(({ main }) => main)).toEqual([8, 9]);
-  expect(again.compactionHashes).toEqual([]);
+  expect(reopened.compactionHashes).toEqual([]);
   runCompactions(store);
 });
 

@@ -49,7 +49,9 @@ export function applyPut(
   if (lease !== 0n && !core.leases.has(lease)) throw new EtcdError("leaseNotFound");
   const needsPrevious = request.prevKv && isProposer;
   const previous =
-    needsPrevious || keepsValueOrLease(request) ? attempt(() => currentRow(core, key, core.currentRevision)) : undefined;
+    needsPrevious || keepsValueOrLease(request)
+      ? attempt(() => currentRow(core, key, core.currentRevision))
+      : undefined;
   if (previous instanceof Wait) return undefined;
   if ((ignoreValue || ignoreLease) && previous === undefined) throw new EtcdError("keyNotFound");
   executePut(core, write.begin(), request, previous);

@@ -13,7 +13,8 @@ export type CampaignKind = "preElection" | "election" | "transfer";
 export const campaignTransfer: Uint8Array = new TextEncoder().encode("CampaignTransfer");
 
 /**
- * Campaigns, unless this node is the leader, is not promotable, holds campaigns or has unapplied ConfChange entries.
+ * Campaigns, unless this node is the leader, is not promotable, has campaigns suspended (`RawNode.holdCampaigns`) or
+ * has unapplied ConfChange entries.
  */
 export function startCampaign(raft: Raft, kind: CampaignKind): void {
   const id = hex(raft.id);
@@ -51,9 +52,9 @@ export function campaign(raft: Raft, kind: CampaignKind): void {
 
   for (const id of raft.tracker.config.voters.all.ids) {
     if (id === raft.id) {
-      const own = createMessage(voteResponseType(type), id);
-      own.term = term;
-      raft.send(own);
+      const selfVote = createMessage(voteResponseType(type), id);
+      selfVote.term = term;
+      raft.send(selfVote);
       continue;
     }
     raft.logger.info(

@@ -31,7 +31,7 @@ function namesOf(prefix: string, values: Readonly<Record<string, number>>): read
   return names;
 }
 
-/** An id in hexadecimal without leading zeros, as in log lines. */
+/** An ID in hexadecimal without leading zeros, as in log lines. */
 export function hex(id: bigint): string {
   return id.toString(16);
 }
@@ -41,7 +41,7 @@ export function describeMessageType(type: MessageType): string {
   return messageNames[type] ?? String(type);
 }
 
-/** `StateLeader` and the like. */
+/** A name such as `StateLeader`. */
 export function describeRole(role: Role): string {
   return roleNames[role];
 }

@@ -4,7 +4,7 @@
 import { sizeOfEntry } from "../wire/raft/entry-codec.ts";
 import type { Entry } from "../wire/raft/types.ts";
 
-/** Bytes of all entries when encoded. */
+/** Total encoded size of the entries, in bytes. */
 export function encodedSize(entries: readonly Entry[]): number {
   let size = 0;
   for (const entry of entries) size += sizeOfEntry(entry);

@@ -36,7 +36,7 @@ export class EntryArchive {
     return this.#sizes[position];
   }
 
-  /** The entry stays valid when its block is reused. */
+  /** The returned entry stays valid after its block is reused. */
   entryAt(position: number, index: number): Entry {
     const buffer = this.#buffers[position];
     const start = this.#starts[position];
@@ -47,7 +47,7 @@ export class EntryArchive {
 
   push({ type, term, data }: Entry): void {
     const isCopied = data.length <= copiedBytesMax;
-    const buffer = isCopied ? this.#blockWithRoom(data.length) : data;
+    const buffer = isCopied ? this.#blockWithSpace(data.length) : data;
     this.#types.push(type);
     this.#terms.push(term);
     this.#buffers.push(buffer);
@@ -65,7 +65,7 @@ export class EntryArchive {
     this.#spares.push(...this.#blocks.splice(0, unused).slice(0, spareBlocksMax - this.#spares.length));
   }
 
-  #blockWithRoom(size: number): Uint8Array {
+  #blockWithSpace(size: number): Uint8Array {
     if (this.#blocks.length === 0 || this.#used + size > blockBytes) {
       this.#blocks.push(this.#spares.pop() ?? new Uint8Array(blockBytes));
       this.#used = 0;

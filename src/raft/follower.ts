@@ -12,15 +12,15 @@ export function stepFollower(raft: Raft, message: Message): boolean {
     case MessageType.Prop:
       return forwardProposal(raft, message);
     case MessageType.App:
-      hearLeader(raft, message);
+      recordLeaderContact(raft, message);
       handleAppend(raft, message);
       break;
     case MessageType.Heartbeat:
-      hearLeader(raft, message);
+      recordLeaderContact(raft, message);
       handleHeartbeat(raft, message);
       break;
     case MessageType.Snap:
-      hearLeader(raft, message);
+      recordLeaderContact(raft, message);
       handleSnapshot(raft, message);
       break;
     case MessageType.TransferLeader:
@@ -49,7 +49,7 @@ export function stepFollower(raft: Raft, message: Message): boolean {
   return true;
 }
 
-function hearLeader(raft: Raft, message: Message): void {
+function recordLeaderContact(raft: Raft, message: Message): void {
   raft.electionElapsed = 0;
   raft.lead = message.from;
 }
@@ -68,9 +68,9 @@ function forwardProposal(raft: Raft, message: Message): boolean {
   return true;
 }
 
-function forward(raft: Raft, message: Message, what: string): void {
+function forward(raft: Raft, message: Message, description: string): void {
   if (raft.lead === NONE) {
-    raft.logger.info(`${hex(raft.id)} no leader at term ${raft.term}; dropping ${what}`);
+    raft.logger.info(`${hex(raft.id)} no leader at term ${raft.term}; dropping ${description}`);
     return;
   }
   raft.send({ ...message, to: raft.lead });

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { Inflights } from "./inflights.ts";
 
-test("the window agrees with a plain list, however it is filled and freed", () => {
+test("the window matches a reference model for any sequence of adds and frees", () => {
   const commands = fc.array(
     fc.oneof(
       fc.record({ add: fc.integer({ min: 1, max: 3 }), bytes: fc.nat({ max: 40 }) }),
@@ -45,7 +45,7 @@ test("the window agrees with a plain list, however it is filled and freed", () =
   );
 });
 
-test("a full window takes no more", () => {
+test("adding to a full window throws", () => {
   const window = new Inflights(1, Infinity);
   window.add(4, 10);
   expect(() => window.add(5, 10)).toThrow("full window");

@@ -43,7 +43,7 @@ export class Inflights {
 
   /** Records a message that ends at `index`. Indexes come in ascending order; the window must not be full. */
   add(index: number, bytes: number): void {
-    assert(!this.full, "no message is added to a full window");
+    assert(!this.full, "cannot add a message to a full window");
     if (this.#count === this.#indexes.length) this.#grow();
     const position = (this.#start + this.#count) % this.#indexes.length;
     this.#indexes[position] = index;

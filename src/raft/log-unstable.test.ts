@@ -5,7 +5,7 @@ import { UnstableLog } from "./log-unstable.ts";
 
 const silent = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 
-function run(first: number, count: number, term: number): Entry[] {
+function entriesFrom(first: number, count: number, term: number): Entry[] {
   return Array.from({ length: count }, (_, i) => ({ type: 0, term, index: first + i, data: new Uint8Array() }));
 }
 
@@ -14,7 +14,7 @@ function snapshotAt(index: number, term: number): Snapshot {
   return { data: new Uint8Array(), metadata: { confState, index, term } };
 }
 
-/** The obvious twin: a map from index to term and a set of what is being written. */
+/** The reference model: a map from index to term, and the set of indexes being written. */
 class Model {
   terms = new Map<number, number>();
   inProgress = new Set<number>();
@@ -58,7 +58,7 @@ class Model {
   }
 }
 
-test("the unstable log agrees with an obvious model", () => {
+test("the unstable log matches the reference model", () => {
   const commands = fc.array(
     fc.oneof(
       fc.record({
@@ -85,10 +85,10 @@ test("the unstable log agrees with an obvious model", () => {
       for (const command of list) {
         switch (command.kind) {
           case "append": {
-            // Not below a snapshot: what it covers is committed.
+            // Never append below a snapshot, whose entries are committed.
             const lowest = (model.snapshot?.metadata.index ?? 0) + 1;
             const first = Math.max(lowest, log.end - command.back, 1);
-            const entries = run(first, command.count, term++);
+            const entries = entriesFrom(first, command.count, term++);
             log.truncateAndAppend(entries);
             model.append(entries);
             break;
@@ -132,10 +132,10 @@ test("the unstable log agrees with an obvious model", () => {
   );
 });
 
-test("a list that was handed out does not change when the log does", () => {
+test("an array returned by nextEntries does not change when the log does", () => {
   const log = new UnstableLog(1, silent);
-  log.truncateAndAppend(run(1, 3, 1));
-  const handedOut = log.nextEntries();
-  log.truncateAndAppend(run(2, 1, 2));
-  expect(handedOut.map((entry) => entry.term)).toEqual([1, 1, 1]);
+  log.truncateAndAppend(entriesFrom(1, 3, 1));
+  const returned = log.nextEntries();
+  log.truncateAndAppend(entriesFrom(2, 1, 2));
+  expect(returned.map((entry) => entry.term)).toEqual([1, 1, 1]);
 });

@@ -84,8 +84,8 @@ export class UnstableLog {
    * acknowledgement is ignored.
    */
   stableTo(index: number, term: number): void {
-    const ourTerm = this.term(index);
-    if (ourTerm === undefined) {
+    const localTerm = this.term(index);
+    if (localTerm === undefined) {
       this.#logger.info(`entry at index ${index} missing from unstable log; ignoring`);
       return;
     }
@@ -93,9 +93,9 @@ export class UnstableLog {
       this.#logger.info(`entry at index ${index} matched unstable snapshot; ignoring`);
       return;
     }
-    if (ourTerm !== term) {
+    if (localTerm !== term) {
       this.#logger.info(
-        `entry at (index,term)=(${index},${term}) mismatched with entry at (${index},${ourTerm}) in unstable log; ignoring`,
+        `entry at (index,term)=(${index},${term}) mismatched with entry at (${index},${localTerm}) in unstable log; ignoring`,
       );
       return;
     }
@@ -105,7 +105,7 @@ export class UnstableLog {
     verify(this.#check);
   }
 
-  /** Storage has the snapshot that ends at `index`. */
+  /** Call when the snapshot that ends at `index` is durable. */
   stableSnapshotTo(index: number): void {
     if (this.snapshot?.metadata.index !== index) return;
     this.snapshot = undefined;
@@ -126,7 +126,7 @@ export class UnstableLog {
    * remain in progress. The array is borrowed; the entries are retained.
    */
   truncateAndAppend(entries: readonly Entry[]): void {
-    assert(entries.length > 0, "there is something to append");
+    assert(entries.length > 0, "cannot append an empty list of entries");
     const first = entries[0].index;
     if (first > this.end) throw new InvariantError(`unstable log ends at ${this.end}, append starts at ${first}`);
     if (first === this.end) {
@@ -154,12 +154,12 @@ export class UnstableLog {
   }
 
   readonly #check = (): void => {
-    assert(this.offset <= this.offsetInProgress, "what is being written begins with the first entry");
-    assert(this.offsetInProgress <= this.end, "what is being written is here");
+    assert(this.offset <= this.offsetInProgress, "offsetInProgress must not precede offset");
+    assert(this.offsetInProgress <= this.end, "offsetInProgress must not exceed the end of the unstable log");
     let term = this.snapshot?.metadata.term ?? 0;
     for (const [position, entry] of this.#entries.entries()) {
-      assert(entry.index === this.offset + position, "entries follow each other");
-      assert(entry.term >= term, "terms do not fall along the log");
+      assert(entry.index === this.offset + position, "entry indexes must be consecutive");
+      assert(entry.term >= term, "entry terms must not decrease");
       term = entry.term;
     }
   };

@@ -85,8 +85,8 @@ export class RaftLog {
 
   /** Whether a log that ends at (`term`, `index`) is at least as up to date as this log (Raft paper 5.4.1). */
   isUpToDate(term: number, index: number): boolean {
-    const ourTerm = this.lastTerm();
-    return term > ourTerm || (term === ourTerm && index >= this.lastIndex());
+    const localTerm = this.lastTerm();
+    return term > localTerm || (term === localTerm && index >= this.lastIndex());
   }
 
   snapshot(): Snapshot | undefined {
@@ -128,11 +128,11 @@ export class RaftLog {
   /** Index of the first entry that is missing from this log or has a different term here; 0 if all match. */
   #findConflict(entries: readonly Entry[]): number {
     for (const { index, term } of entries) {
-      const ourTerm = this.term(index);
-      if (ourTerm === term) continue;
+      const localTerm = this.term(index);
+      if (localTerm === term) continue;
       if (index <= this.lastIndex()) {
         this.#logger.info(
-          `found conflict at index ${index} [existing term: ${ourTerm ?? 0}, conflicting term: ${term}]`,
+          `found conflict at index ${index} [existing term: ${localTerm ?? 0}, conflicting term: ${term}]`,
         );
       }
       return index;
@@ -146,9 +146,9 @@ export class RaftLog {
    */
   findConflictByTerm(index: number, term: number): EntryId {
     for (; index > 0; index--) {
-      const ourTerm = this.term(index);
-      if (ourTerm === undefined) return { index, term: 0 };
-      if (ourTerm <= term) return { index, term: ourTerm };
+      const localTerm = this.term(index);
+      if (localTerm === undefined) return { index, term: 0 };
+      if (localTerm <= term) return { index, term: localTerm };
     }
     return { index: 0, term: 0 };
   }
@@ -156,7 +156,7 @@ export class RaftLog {
   restore(snapshot: Snapshot): void {
     const { index, term } = snapshot.metadata;
     this.#logger.info(`log [${this.toString()}] starts to restore snapshot [index: ${index}, term: ${term}]`);
-    assert(index >= this.committed, "a snapshot takes back nothing that is committed");
+    assert(index >= this.committed, "a snapshot must not lower the commit index");
     this.committed = index;
     this.unstable.restore(snapshot);
   }
@@ -171,7 +171,7 @@ export class RaftLog {
       );
     }
     this.committed = index;
-    verify(this.#checkMarks);
+    verify(this.#checkIndexes);
   }
 
   /**
@@ -208,7 +208,7 @@ export class RaftLog {
         `applying(${index}) is out of range [prevApplying(${this.applying}), committed(${this.committed})]`,
       );
     }
-    assert(index >= this.applying, "entries are handed out once");
+    assert(index >= this.applying, "the applying index must not decrease");
     this.applying = index;
     this.#applyingBytes += bytes;
     // Also pause if the batch was truncated, because the next entry would exceed the limit.
@@ -226,7 +226,7 @@ export class RaftLog {
     this.applying = Math.max(this.applying, index);
     this.#applyingBytes = Math.max(0, this.#applyingBytes - bytes);
     this.#applyingPaused = this.#applyingBytes >= this.applyingBytesMax;
-    verify(this.#checkMarks);
+    verify(this.#checkIndexes);
   }
 
   #maxAppliable(allowUnstable: boolean): number {
@@ -302,9 +302,9 @@ export class RaftLog {
     );
   }
 
-  readonly #checkMarks = (): void => {
-    assert(this.applied <= this.applying, "what is applied was handed out before");
-    assert(this.applying <= this.committed, "only committed entries are handed out");
-    assert(this.committed <= this.lastIndex(), "what is committed is in the log");
+  readonly #checkIndexes = (): void => {
+    assert(this.applied <= this.applying, "applied must not exceed applying");
+    assert(this.applying <= this.committed, "applying must not exceed committed");
+    assert(this.committed <= this.lastIndex(), "committed must not exceed the last index");
   };
 }

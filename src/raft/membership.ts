@@ -17,12 +17,12 @@ import { Tracker } from "./tracker.ts";
  * invariant.
  */
 export function applyConfChange(raft: Raft, change: ConfChangeV2): ConfState {
-  const { config, progress } = changed(raft, change);
+  const { config, progress } = groupAfterChange(raft, change);
   raft.tracker.install(config, progress);
   return enterConfig(raft);
 }
 
-function changed(raft: Raft, change: ConfChangeV2): RaftGroup {
+function groupAfterChange(raft: Raft, change: ConfChangeV2): RaftGroup {
   const changer = new Changer(raft.tracker, raft.log.lastIndex());
   const mode = confChangeMode(change);
   try {
@@ -45,10 +45,10 @@ function changed(raft: Raft, change: ConfChangeV2): RaftGroup {
 /** Restores a saved configuration. The tracker must be empty. */
 export function restoreConfState(raft: Raft, confState: ConfState): void {
   restoreConfig(raft.tracker, confState, raft.log.lastIndex());
-  const reached = enterConfig(raft);
-  if (canonical(confState) !== canonical(reached)) {
+  const restored = enterConfig(raft);
+  if (canonical(confState) !== canonical(restored)) {
     throw new InvariantError(
-      `ConfStates not equivalent after sorting: ${canonical(confState)} and ${canonical(reached)}`,
+      `ConfStates not equivalent after sorting: ${canonical(confState)} and ${canonical(restored)}`,
     );
   }
 }
@@ -105,23 +105,23 @@ export function restoreSnapshot(raft: Raft, snapshot: Snapshot): boolean {
   const { index, term, confState } = snapshot.metadata;
   const { log } = raft;
   if (index <= log.committed) return false;
-  assert(raft.role === "follower", "only a follower takes a snapshot");
+  assert(raft.role === "follower", "only a follower restores a snapshot");
   const id = hex(raft.id);
   // Members of `learnersNext` are also outgoing voters, so they need no separate check.
-  const member =
+  const isMember =
     confState.voters.includes(raft.id) ||
     confState.learners.includes(raft.id) ||
     confState.votersOutgoing.includes(raft.id);
-  if (!member) {
+  if (!isMember) {
     raft.logger.warn(
       `${id} attempted to restore snapshot but it is not in the ConfState ${goConfState(confState)}; ` +
         "should never happen",
     );
     return false;
   }
-  const marks = `${id} [commit: ${log.committed}, lastindex: ${log.lastIndex()}, lastterm: ${log.lastTerm()}]`;
+  const logState = `${id} [commit: ${log.committed}, lastindex: ${log.lastIndex()}, lastterm: ${log.lastTerm()}]`;
   if (log.matchTerm(index, term)) {
-    raft.logger.info(`${marks} fast-forwarded commit to snapshot [index: ${index}, term: ${term}]`);
+    raft.logger.info(`${logState} fast-forwarded commit to snapshot [index: ${index}, term: ${term}]`);
     log.commitTo(index);
     return false;
   }

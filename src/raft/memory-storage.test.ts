@@ -17,30 +17,30 @@ test("archiving changes no result, and entries that were read survive the reuse 
   const share = fc.double({ min: 0, max: 1, noNaN: true });
   const step = fc.record({ sizes, archived: share, compacted: share, low: share, bytesMax: fc.nat(200_000) });
   const property = fc.property(fc.array(step, { minLength: 8, maxLength: 16 }), (steps) => {
-    const [storage, plain] = [new MemoryStorage(), new MemoryStorage()];
+    const [storage, unarchived] = [new MemoryStorage(), new MemoryStorage()];
     const read: { entries: Entry[] | undefined; expected: string[] | undefined }[] = [];
     const indexAt = (part: number): number =>
-      plain.firstIndex() - 1 + Math.round(part * (plain.lastIndex() - plain.firstIndex() + 1));
+      unarchived.firstIndex() - 1 + Math.round(part * (unarchived.lastIndex() - unarchived.firstIndex() + 1));
     for (const { sizes: added, archived, compacted, low, bytesMax } of steps) {
-      const entries = added.map((size, at) => entryOf(plain.lastIndex() + 1 + at, size));
-      for (const each of [storage, plain]) each.append(entries);
+      const entries = added.map((size, at) => entryOf(unarchived.lastIndex() + 1 + at, size));
+      for (const each of [storage, unarchived]) each.append(entries);
       storage.archive(indexAt(archived));
-      const range = [indexAt(low), plain.lastIndex() + 1, bytesMax] as const;
-      read.push({ entries: storage.entries(...range), expected: describe(plain.entries(...range)) });
+      const range = [indexAt(low), unarchived.lastIndex() + 1, bytesMax] as const;
+      read.push({ entries: storage.entries(...range), expected: describe(unarchived.entries(...range)) });
       const cut = indexAt(compacted);
-      if (cut >= plain.firstIndex()) for (const each of [storage, plain]) each.compact(cut);
+      if (cut >= unarchived.firstIndex()) for (const each of [storage, unarchived]) each.compact(cut);
       const state = (each: MemoryStorage): unknown[] => [
         [each.firstIndex(), each.lastIndex(), each.firstWithin(bytesMax)],
         Array.from({ length: each.lastIndex() + 2 }, (_, index) => each.term(index)),
       ];
-      expect(state(storage)).toEqual(state(plain));
+      expect(state(storage)).toEqual(state(unarchived));
     }
     for (const { entries, expected } of read) expect(describe(entries)).toEqual(expected);
   });
   fc.assert(property, { seed: 1, numRuns: 60 });
 });
 
-test("an archived entry no longer refers to the buffer that it arrived in", () => {
+test("an archived entry does not share the buffer that it arrived in", () => {
   const storage = new MemoryStorage();
   const entry = entryOf(1, 100);
   storage.append([entry]);

@@ -91,7 +91,7 @@ export class MemoryStorage implements Storage {
     }
     const start = low - this.#archivedIndex - 1;
     if (start < 0) return this.#entriesFromArchive(low, high, bytesMax);
-    assert(low === high || this.#entries[start].index === low, "an entry stands at its index");
+    assert(low === high || this.#entries[start].index === low, "an entry's index must match its position");
     return this.#entries.slice(start, endOfRun(this.#entries, start, start + high - low, bytesMax));
   }
 

@@ -5,7 +5,7 @@
  *             ack                        snapshot needed
  *   probe ----------> replicate        probe, replicate ----------> snapshot
  *     ^                   |                                            |
- *     +---- reject, ------+            an ack that joins the log again ->  replicate
+ *     +---- reject, ------+            an ack within the leader's log  ->  replicate
  *           unreachable                a report of success or failure  ->  probe
  * ```
  *
@@ -24,7 +24,7 @@ export class Progress {
   state: ProgressState = "probe";
   /** The follower's log is known to equal the leader's up to here. */
   match = 0;
-  /** First entry to send next. Those in (match, next) are in flight. Invariant: match < next. */
+  /** The next entry to send. Entries in (match, next) are in flight. Invariant: match < next. */
   next: number;
   /** The snapshot index that a follower in state `snapshot` was sent; 0 otherwise. */
   pendingSnapshot = 0;
@@ -67,7 +67,7 @@ export class Progress {
 
   /** Asserts that `next` never falls to or below `match`. */
   #checkNext(): void {
-    assert(this.match < this.next, "what a follower has is not sent again");
+    assert(this.match < this.next, "next must be greater than match");
   }
 
   becomeProbe(): void {

@@ -9,7 +9,7 @@
  *                                                            +-- follower.ts
  *   membership.ts: conf changes and snapshots        raw-node.ts: the public API
  *
- *                 no leader heard                 quorum granted
+ *                 election timeout                quorum granted
  *   follower  ------------------> [preCandidate] ----> candidate ----> leader
  *       ^                             |                   |               |
  *       +---- higher term, or a leader in this term, or a lost vote ------+
@@ -37,7 +37,7 @@ export class Raft {
   readonly id: bigint;
   readonly log: RaftLog;
   readonly logger: RaftLogger;
-  /** Replaced when a snapshot brings a configuration of its own. */
+  /** Replaced when a snapshot is restored. */
   tracker: Tracker;
 
   term = 0;
@@ -69,16 +69,16 @@ export class Raft {
    * Leader only: uncommitted payload bytes in the log. It may underestimate after an election, but never overestimates.
    */
   uncommittedBytes = 0;
-  /** Leader: reads waiting for a quorum. */
+  /** Leader only: reads waiting for a quorum. */
   readOnly = new ReadOnly();
-  /** Leader: reads that came before an entry of this term was committed. */
+  /** Leader only: reads that arrived before an entry of this term was committed. */
   postponedReads: Message[] = [];
 
   /**
    * Ticks since the last message from the leader (follower), or since the last election timeout (candidate, leader).
    */
   electionElapsed = 0;
-  /** Leader: ticks since the last heartbeat. */
+  /** Leader only: ticks since the last heartbeat. */
   heartbeatElapsed = 0;
   /** Drawn from [electionTicks, 2 * electionTicks) at each change of role. */
   randomizedElectionTicks = 0;
@@ -102,7 +102,7 @@ export class Raft {
   // ---------------------------------------------------------------------------------------------------------- roles
 
   becomeFollower(term: number, lead: bigint): void {
-    assert(term >= this.term, "terms only rise");
+    assert(term >= this.term, "the term must not decrease");
     this.#reset(term);
     this.lead = lead;
     this.role = "follower";

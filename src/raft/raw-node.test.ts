@@ -40,7 +40,7 @@ function configWith(storage: MemoryStorage, options: Partial<RaftConfig> = {}): 
   };
 }
 
-/** Does the work of Readys until there is none, and returns them. */
+/** Processes Readys until none is left, and returns them. */
 function drain(node: RawNode, storage: MemoryStorage): Ready[] {
   const readys: Ready[] = [];
   while (node.hasReady()) {
@@ -106,7 +106,7 @@ test.each(["RemoveNode", "AddLearnerNode"] as const)(
   },
 );
 
-test("a single voter elects itself after its election timeout and commits what it is given", () => {
+test("a single voter elects itself after its election timeout and commits proposals", () => {
   const storage = storageWith([1n]);
   const node = new RawNode(configWith(storage));
   for (let i = 0; i < 9; i++) node.tick();
@@ -159,7 +159,7 @@ test("a batch is appended as a whole, with one acknowledgement", () => {
   expect(node.status().applied).toBe(9);
 });
 
-test("only a write of term, vote or entries must be synced", () => {
+test("only a write of the term, the vote or entries requires fsync", () => {
   const { node, storage } = singleLeader();
   node.propose(text("a"));
   const [write, commit] = drain(node, storage);
@@ -167,7 +167,7 @@ test("only a write of term, vote or entries must be synced", () => {
   expect(commit).toMatchObject({ mustSync: false, hardState: { term: 1, vote: 1n, commit: 7 }, entries: [] });
 });
 
-test("proposals are dropped with a reason when nobody leads", () => {
+test("proposals are dropped with an error when there is no leader", () => {
   const node = new RawNode(configWith(storageWith([1n, 2n])));
   expect(() => node.propose(text("a"))).toThrow("raft proposal dropped");
   expect(() => node.proposeBatch([text("a")])).toThrow("raft proposal dropped");
@@ -187,14 +187,14 @@ test("proposals beyond the uncommitted limit are dropped, and the log does not c
   expect(node.status().lastIndex).toBe(lastIndex + 1);
 });
 
-test("messages that only the node itself may step are refused from others", () => {
+test("local message types from a peer, and responses from an unknown peer, are rejected", () => {
   const node = new RawNode(configWith(storageWith([1n, 2n])));
   const hup = createMessage(MessageType.Hup, 1n);
   hup.from = 2n;
   expect(() => node.step(hup)).toThrow("raft: cannot step raft local message");
-  const answer = createMessage(MessageType.AppResp, 1n);
-  answer.from = 9n;
-  expect(() => node.step(answer)).toThrow("raft: cannot step as peer not found");
+  const strangerResponse = createMessage(MessageType.AppResp, 1n);
+  strangerResponse.from = 9n;
+  expect(() => node.step(strangerResponse)).toThrow("raft: cannot step as peer not found");
 });
 
 test("a message delivered twice appends twice, and neither copy changes the other", () => {
@@ -211,7 +211,7 @@ test("a message delivered twice appends twice, and neither copy changes the othe
   ]);
 });
 
-test("malformed requests of a peer are dropped", () => {
+test("malformed requests from a peer are dropped", () => {
   const { node } = singleLeader();
   const read = createMessage(MessageType.ReadIndex, 1n);
   read.from = 2n;
@@ -226,7 +226,7 @@ test("malformed requests of a peer are dropped", () => {
   expect(node.hasReady()).toBe(false);
 });
 
-test("reads wait in a queue with a limit", () => {
+test("pending reads beyond the limit are dropped with a warning", () => {
   const storage = storageWith([1n, 2n]);
   let warnings = 0;
   const logger = { ...silent, warn: () => void warnings++ };
@@ -243,7 +243,7 @@ test("reads wait in a queue with a limit", () => {
   expect(warnings).toBe(2);
 });
 
-test("a group is founded with a conf change for each peer, committed in term 1", () => {
+test("bootstrap appends a ConfChange for each peer, committed in term 1", () => {
   const storage = new MemoryStorage();
   const node = new RawNode(configWith(storage));
   node.bootstrap([
@@ -266,7 +266,7 @@ test("a group is founded with a conf change for each peer, committed in term 1",
   expect(node.status().config.voters.toString()).toBe("(1 2)");
 });
 
-test("a restart continues where storage ends, and does not hand out applied entries again", () => {
+test("a restart resumes from storage and does not emit applied entries again", () => {
   const { node, storage } = singleLeader();
   node.propose(text("a"));
   node.propose(text("b"));
@@ -279,7 +279,7 @@ test("a restart continues where storage ends, and does not hand out applied entr
   expect(committed.map((entry) => entry.index)).toEqual([8]);
 });
 
-test("a conf change that the application refuses changes nothing", () => {
+test("a ConfChange that the application rejects is a no-op", () => {
   const { node } = singleLeader();
   const before = node.status().config;
   node.applyConfChange({ id: 1n, type: ConfChangeType.AddNode, nodeId: NONE, context: new Uint8Array() });
@@ -291,13 +291,13 @@ test.each<[string, Partial<RaftConfig>, string]>([
   ["a storage thread's id", { id: LOCAL_APPEND_THREAD }, "cannot use local target as id"],
   ["no heartbeats", { heartbeatTicks: 0 }, "heartbeat tick must be greater than 0"],
   ["elections as fast as heartbeats", { electionTicks: 1 }, "election tick must be greater than heartbeat tick"],
-  ["no window", { inflightCountMax: 0 }, "max inflight messages must be greater than 0"],
+  ["no in-flight messages", { inflightCountMax: 0 }, "max inflight messages must be greater than 0"],
   [
-    "a window below a message",
+    "an in-flight limit below the message size",
     { inflightBytesMax: 5, messageBytesMax: 6 },
     "max inflight bytes must be >= max message size",
   ],
   ["leases without quorum checks", { readOnly: "leaseBased" }, "CheckQuorum must be enabled"],
-])("a configuration with %s is refused", (_name, options, message) => {
+])("a configuration with %s is rejected", (_name, options, message) => {
   expect(() => new RawNode(configWith(storageWith([1n]), options))).toThrow(message);
 });

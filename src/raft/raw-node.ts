@@ -41,7 +41,7 @@ import { tick } from "./tick.ts";
 /** An initial member of a cluster being bootstrapped. */
 export interface Peer {
   readonly id: bigint;
-  /** Goes into the conf change entry that adds it. */
+  /** The context of the ConfChange entry that adds the member. */
   readonly context: Uint8Array;
 }
 
@@ -70,12 +70,12 @@ export class RawNode {
     return this.#raft.term;
   }
 
-  /** The leader, as far as known, or {@link NONE}. */
+  /** The known leader, or {@link NONE}. */
   get lead(): bigint {
     return this.#raft.lead;
   }
 
-  /** Follows a snapshot as soon as that is accepted, before it is installed. */
+  /** Advances as soon as a snapshot is accepted, before the snapshot is installed. */
   get firstIndex(): number {
     return this.#raft.log.firstIndex();
   }
@@ -112,13 +112,13 @@ export class RawNode {
 
   // --------------------------------------------------------------------------------------------------------- inputs
 
-  /** One unit of logical time has passed. */
+  /** Advances logical time by one tick. */
   tick(): void {
     tick(this.#raft);
   }
 
   /**
-   * A message from a peer, or the response of a storage thread. The core keeps its entries.
+   * Steps a message from a peer, or the response of a storage thread. The core retains the message's entries.
    * @throws {RaftError} `stepLocalMessage`, `stepPeerNotFound`, or `proposalDropped` for a forwarded proposal.
    */
   step(message: Message): void {
@@ -184,7 +184,7 @@ export class RawNode {
 
   /** Asks the leader to transfer leadership to `id`. */
   transferLeader(id: bigint): void {
-    this.#stepAbout(MessageType.TransferLeader, id, false);
+    this.#stepFromPeer(MessageType.TransferLeader, id, false);
   }
 
   /**
@@ -210,17 +210,17 @@ export class RawNode {
     this.#raft.holdsCampaigns = held;
   }
 
-  /** The last message to `id` could not be sent. */
+  /** Reports that the last message to `id` could not be sent. */
   reportUnreachable(id: bigint): void {
-    this.#stepAbout(MessageType.Unreachable, id, false);
+    this.#stepFromPeer(MessageType.Unreachable, id, false);
   }
 
-  /** The snapshot for `id` was sent (`ok`) or not. Each `Snap` message must be followed by such a report. */
+  /** Reports whether the snapshot for `id` was sent. Each `Snap` message must be followed by this report. */
   reportSnapshot(id: bigint, ok: boolean): void {
-    this.#stepAbout(MessageType.SnapStatus, id, !ok);
+    this.#stepFromPeer(MessageType.SnapStatus, id, !ok);
   }
 
-  /** The next campaign comes after this many ticks, until the role changes. */
+  /** Overrides the randomized election timeout until the next role change. */
   setRandomizedElectionTicks(ticks: number): void {
     this.#raft.randomizedElectionTicks = ticks;
   }
@@ -283,8 +283,8 @@ export class RawNode {
     const committedEntries = raft.log.nextCommittedEntries(!this.#async);
     const hardState = this.#hardStateChanged() ? raft.hardState() : undefined;
     if (hardState !== undefined) {
-      assert(hardState.term >= this.#hardState.term, "a term that was promised is not taken back");
-      assert(hardState.commit >= this.#hardState.commit, "what is committed stays committed");
+      assert(hardState.term >= this.#hardState.term, "the HardState's term must not decrease");
+      assert(hardState.commit >= this.#hardState.commit, "the HardState's commit index must not decrease");
     }
     const { lead, role } = this.#softState;
     const ready: Ready = {
@@ -363,7 +363,7 @@ export class RawNode {
     if (!step(this.#raft, message)) throw new RaftError("proposalDropped");
   }
 
-  #stepAbout(type: MessageType, id: bigint, reject: boolean): void {
+  #stepFromPeer(type: MessageType, id: bigint, reject: boolean): void {
     const message = createMessage(type, NONE);
     message.from = id;
     message.reject = reject;

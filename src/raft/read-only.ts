@@ -19,7 +19,7 @@ export interface ReadState {
 export interface PendingRead {
   /** The `ReadIndex` message; its one entry holds the context. */
   readonly request: Message;
-  /** The commit index when the request came. */
+  /** The commit index when the request arrived. */
   readonly index: number;
   /** The members that have acknowledged. All values are true; the map has the shape of a vote tally. */
   readonly acks: Map<bigint, boolean>;
@@ -42,7 +42,7 @@ export class ReadOnly {
   readonly #checkOrder = (): void => {
     let last = 0;
     for (const { index } of this.#pending.values()) {
-      assert(index >= last, "a later read is at a later index, so one proof covers all before it");
+      assert(index >= last, "the indexes of pending reads must not decrease");
       last = index;
     }
   };

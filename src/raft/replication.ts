@@ -62,7 +62,7 @@ function maybeSendSnapshot(raft: Raft, member: Progress): boolean {
     raft.logger.debug(`${id} failed to send snapshot to ${to} because snapshot is temporarily unavailable`);
     return false;
   }
-  assert(!isEmptySnapshot(snapshot), "a log without its beginning has a snapshot");
+  assert(!isEmptySnapshot(snapshot), "a compacted log must have a snapshot");
   const { index, term } = snapshot.metadata;
   raft.logger.debug(
     `${id} [firstindex: ${raft.log.firstIndex()}, commit: ${raft.log.committed}] ` +

@@ -1,9 +1,9 @@
 /**
- * Raft's promises on random schedules: messages lost, repeated and reordered, nodes crashed with whatever was not written
- * yet and restarted, members added, demoted and removed, logs compacted. All chance comes from one seed per run.
+ * Raft's safety properties under random schedules: messages are lost, duplicated and reordered; nodes crash, lose their
+ * pending writes and restart; members are added, demoted and removed; logs are compacted. Each run has one random seed.
  *
- * Checked at every step: one leader per term; the entry applied at an index is the same on all nodes, for ever. At the
- * end, when the network is whole: the group commits a proposal, and all logs agree.
+ * Checked at every step: each term has at most one leader, and all nodes apply the same entry at each index. Checked at
+ * the end, after the network has healed: the group commits a proposal, and all logs agree.
  */
 import { expect, test } from "vitest";
 import { isLocalThread, LOCAL_APPEND_THREAD, MessageType } from "../wire/raft/types.ts";
@@ -15,7 +15,7 @@ import { RawNode } from "./raw-node.ts";
 
 const NODES = 5;
 const STEPS = 4_000;
-/** Rounds in which a whole group must have elected a leader and committed; a few elections take some dozen ticks each. */
+/** Rounds within which a healed group must elect a leader and commit. Each election takes a few dozen ticks. */
 const HEALING_ROUNDS = 2_000;
 
 const silent = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
@@ -73,7 +73,7 @@ class Cluster {
     for (const node of this.nodes) this.start(node);
   }
 
-  /** Only what storage holds survives; entries after its snapshot are applied again. */
+  /** Starts or restarts a node from its storage. Entries after its snapshot are applied again. */
   start(node: SimNode): void {
     const { metadata } = node.storage.snapshot();
     node.applied = metadata.index;
@@ -123,8 +123,8 @@ class Cluster {
 
   compact(node: SimNode): void {
     if (node.applied <= node.storage.snapshot().metadata.index) return;
-    // With async writes application may be ahead of the saved commit index; a snapshot must not be, or a restart would
-    // find it beyond what is known to be committed.
+    // With async writes, the applied index may exceed the persisted commit index. A snapshot must not, or a restart
+    // would find it beyond the commit index.
     if (node.applied > node.storage.initialState().hardState.commit) return;
     node.storage.createSnapshot(node.applied, node.confState, new Uint8Array());
     if (node.applied >= node.storage.firstIndex()) node.storage.compact(node.applied);
@@ -177,7 +177,7 @@ class Cluster {
 
   lose(position: number): void {
     const [message] = this.network.splice(position, 1);
-    // The core waits for the fate of each snapshot it sent.
+    // The core waits for a status report on each snapshot that it sent.
     if (message.type === MessageType.Snap) this.nodes[Number(message.from) - 1].raft?.reportSnapshot(message.to, false);
   }
 
@@ -202,13 +202,13 @@ class Cluster {
 
   #apply(node: SimNode, entries: readonly Entry[]): void {
     for (const entry of entries) {
-      // A snapshot may have been installed while these waited for the other thread.
+      // A snapshot may have been installed while these entries waited for the apply thread.
       if (entry.index <= node.applied) continue;
       expect(entry.index).toBe(node.applied + 1);
       const content = `${entry.term} ${entry.type} ${Buffer.from(entry.data).toString("hex")}`;
-      const known = this.#history.get(entry.index);
-      if (known === undefined) this.#history.set(entry.index, content);
-      else expect(content).toBe(known);
+      const recorded = this.#history.get(entry.index);
+      if (recorded === undefined) this.#history.set(entry.index, content);
+      else expect(content).toBe(recorded);
       node.applied = entry.index;
       if (isConfChangeEntry(entry) && node.raft !== undefined) {
         node.confState = node.raft.applyConfChange(decodeConfChangeEntry(entry));
@@ -218,9 +218,9 @@ class Cluster {
 
   #checkLeader(node: SimNode): void {
     if (node.raft?.isLeader !== true) return;
-    const known = this.#leaders.get(node.raft.term);
-    if (known === undefined) this.#leaders.set(node.raft.term, node.id);
-    else expect(node.id).toBe(known);
+    const recorded = this.#leaders.get(node.raft.term);
+    if (recorded === undefined) this.#leaders.set(node.raft.term, node.id);
+    else expect(node.id).toBe(recorded);
   }
 
   #unlessDropped(action: () => void): void {
@@ -237,25 +237,25 @@ function runSchedule(seed: number, features: Features): void {
   const cluster = new Cluster(random, features);
   for (let i = 0; i < STEPS; i++) {
     const node = cluster.nodes[random(NODES)];
-    const dice = random(1000);
-    if (dice < 300 && cluster.network.length > 0) cluster.deliver(random(cluster.network.length), random(20) === 0);
-    else if (dice < 330 && cluster.network.length > 0) cluster.lose(random(cluster.network.length));
-    else if (dice < 560) cluster.takeReady(node);
-    else if (dice < 700) cluster.doAppendWork(node);
-    else if (dice < 800) cluster.doApplyWork(node);
-    else if (dice < 890) node.raft?.tick();
-    else if (dice < 940) cluster.propose(node);
-    else if (dice < 955) cluster.proposeConfChange(node);
-    else if (dice < 962) node.raft?.transferLeader(BigInt(1 + random(NODES)));
-    else if (dice < 970) cluster.compact(node);
-    else if (dice < 975) node.raft?.reportUnreachable(BigInt(1 + random(NODES)));
-    else if (dice < 985) cluster.crash(node);
+    const roll = random(1000);
+    if (roll < 300 && cluster.network.length > 0) cluster.deliver(random(cluster.network.length), random(20) === 0);
+    else if (roll < 330 && cluster.network.length > 0) cluster.lose(random(cluster.network.length));
+    else if (roll < 560) cluster.takeReady(node);
+    else if (roll < 700) cluster.doAppendWork(node);
+    else if (roll < 800) cluster.doApplyWork(node);
+    else if (roll < 890) node.raft?.tick();
+    else if (roll < 940) cluster.propose(node);
+    else if (roll < 955) cluster.proposeConfChange(node);
+    else if (roll < 962) node.raft?.transferLeader(BigInt(1 + random(NODES)));
+    else if (roll < 970) cluster.compact(node);
+    else if (roll < 975) node.raft?.reportUnreachable(BigInt(1 + random(NODES)));
+    else if (roll < 985) cluster.crash(node);
     else if (node.raft === undefined) cluster.start(node);
   }
   heal(cluster);
 }
 
-/** Everybody is back and nothing is lost: a proposal must get through, and all members of the group end up with it. */
+/** Restarts all nodes and stops losing messages. A proposal must then commit, and every member must apply it. */
 function heal(cluster: Cluster): void {
   for (const node of cluster.nodes) if (node.raft === undefined) cluster.start(node);
   for (let round = 0; round < HEALING_ROUNDS; round++) {
@@ -268,36 +268,39 @@ function heal(cluster: Cluster): void {
     for (let pending = cluster.network.length; pending > 0; pending--) cluster.deliver(0, false);
     const leader = cluster.leader();
     if (leader === undefined) continue;
-    // A member that was added after the last snapshot is not in it and cannot use it: make newer ones, as members do.
+    // A member that was added after the last snapshot is not in it and cannot restore it, so keep taking snapshots.
     if (round % 10 === 0) cluster.compact(leader);
     if (round % 20 === 0) cluster.propose(leader);
     const status = leader.raft?.status();
     const members = [...(status?.progress.values() ?? [])];
-    const even = members.every((member) => cluster.nodes[Number(member.id) - 1].applied === status?.lastIndex);
-    if (round > 100 && even && status?.hardState.commit === status?.lastIndex) return;
+    const allApplied = members.every((member) => cluster.nodes[Number(member.id) - 1].applied === status?.lastIndex);
+    if (round > 100 && allApplied && status?.hardState.commit === status?.lastIndex) return;
   }
   throw new Error("the group did not recover");
 }
 
-test.each(Array.from({ length: 32 }, (_, seed) => seed))("promises hold on the schedule of seed %i", (seed) => {
-  const bit = (position: number): boolean => ((seed >> position) & 1) === 1;
-  runSchedule(seed, { async: bit(0), preVote: bit(1), checkQuorum: bit(2), small: bit(3) });
-});
+test.each(Array.from({ length: 32 }, (_, seed) => seed))(
+  "the safety properties hold for the schedule of seed %i",
+  (seed) => {
+    const bit = (position: number): boolean => ((seed >> position) & 1) === 1;
+    runSchedule(seed, { async: bit(0), preVote: bit(1), checkQuorum: bit(2), small: bit(3) });
+  },
+);
 
-test("the checker notices when two nodes apply different entries", () => {
-  // A node that forgets its log after it had acknowledged entries breaks Raft's assumptions, and must be found out.
-  const broken = Array.from({ length: 30 }, (_, seed) => seed).some((seed) => {
+test("the checker detects two nodes applying different entries", () => {
+  // A node that loses its log after acknowledging entries violates Raft's assumptions, which must be detected.
+  const isDetected = Array.from({ length: 30 }, (_, seed) => seed).some((seed) => {
     const random = seeded(seed);
     const cluster = new Cluster(random, { async: false, preVote: false, checkQuorum: false, small: false });
     try {
       for (let i = 0; i < STEPS; i++) {
         const position = random(3);
         const node = cluster.nodes[position];
-        const dice = random(100);
-        if (dice < 50 && cluster.network.length > 0) cluster.deliver(random(cluster.network.length), false);
-        else if (dice < 75) cluster.takeReady(node);
-        else if (dice < 88) node.raft?.tick();
-        else if (dice < 97) cluster.propose(node);
+        const roll = random(100);
+        if (roll < 50 && cluster.network.length > 0) cluster.deliver(random(cluster.network.length), false);
+        else if (roll < 75) cluster.takeReady(node);
+        else if (roll < 88) node.raft?.tick();
+        else if (roll < 97) cluster.propose(node);
         else {
           cluster.crash(node);
           cluster.nodes[position] = new SimNode(node.id, node.confState);
@@ -309,5 +312,5 @@ test("the checker notices when two nodes apply different entries", () => {
       return true;
     }
   });
-  expect(broken).toBe(true);
+  expect(isDetected).toBe(true);
 });

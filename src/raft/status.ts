@@ -15,7 +15,7 @@ export interface RaftStatus {
   readonly leadTransferee: bigint;
   readonly isLearner: boolean;
   readonly config: GroupConfig;
-  /** Copies, in ascending order of id. Empty unless this node is the leader. */
+  /** Copies, sorted by ID. Empty unless this node is the leader. */
   readonly progress: ProgressMap;
 }
 

@@ -4,7 +4,7 @@ import type { Entry, Message } from "../wire/raft/types.ts";
 import type { Raft } from "./raft.ts";
 import type { Ready } from "./ready.ts";
 
-/** The part of a Ready that storage is concerned with. */
+/** The part of a Ready that must be persisted. */
 export type StorageWork = Pick<Ready, "entries" | "hardState" | "snapshot">;
 
 /** Whether there is anything to write, or a response that waits for earlier writes. */
@@ -39,8 +39,8 @@ export function createStorageAppend(raft: Raft, work: StorageWork): Message {
 }
 
 /**
- * Whether the core needs a MsgStorageAppendResp. It does so even without new entries; see
- * {@link createStorageAppendResp}.
+ * Whether the core needs a MsgStorageAppendResp. It may need one even without new entries; see {@link
+ * createStorageAppendResp}.
  */
 export function needsStorageAppendResp(raft: Raft, work: StorageWork): boolean {
   return raft.log.unstable.length > 0 || work.snapshot !== undefined;

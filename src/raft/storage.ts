@@ -9,7 +9,7 @@ import type { ConfState, Entry, HardState, Snapshot } from "../wire/raft/types.t
 export interface Storage {
   /** Read once, when the core is constructed. */
   initialState(): { hardState: HardState; confState: ConfState };
-  /** Index of the first entry that is still there; the one before it is in the snapshot. 1 when nothing was compacted. */
+  /** Index of the first entry that is not compacted; 1 if nothing was compacted. */
   firstIndex(): number;
   /** Index of the last entry, or `firstIndex() - 1` if there is none. */
   lastIndex(): number;

@@ -31,7 +31,7 @@ export const emptyConfig: GroupConfig = {
   learnersNext: MajorityConfig.empty,
 };
 
-/** The progress of every member by id; `undefined` where there is none. */
+/** The progress of every member, by ID. */
 export type ProgressMap = ReadonlyMap<bigint, Progress>;
 
 export interface WindowLimits {
@@ -46,7 +46,7 @@ export class Tracker {
 
   #config: GroupConfig = emptyConfig;
   #progress: ProgressMap = new Map();
-  /** All progresses in ascending order of id, so that iteration is stable and allocates nothing. */
+  /** Cached, so that iteration is stable and allocates nothing. */
   #ordered: readonly Progress[] = [];
   #incoming: readonly Progress[] = [];
   #outgoing: readonly Progress[] = [];
@@ -65,7 +65,7 @@ export class Tracker {
     return this.#progress;
   }
 
-  /** All progresses in ascending order of id. */
+  /** The progress of all members, sorted by ID. */
   get ordered(): readonly Progress[] {
     return this.#ordered;
   }

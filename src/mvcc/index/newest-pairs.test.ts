@@ -17,7 +17,9 @@ test("pairs are encoded like their rows, for any key length and any size of the 
   const list = new RevisionList();
   const expected = new PairMemory(1 << 18);
   for (const [at, length] of lengths.entries()) {
-    const key = Uint8Array.from({ length }, (_, position) => (position === 0 ? at : nanBytes[(position * at + (position >> 3)) & 3]));
+    const key = Uint8Array.from({ length }, (_, position) =>
+      position === 0 ? at : nanBytes[(position * at + (position >> 3)) & 3],
+    );
     const create = creates[at % creates.length];
     const puts = [1, 127, 128][at % 3];
     let slot = index.find(key);

@@ -50,7 +50,7 @@ export function* sortSlots(slots: Uint32Array, keys: KeysOfSlots): Steps<void> {
     }
     yield* radix.sort(end - start);
     slots.set(radix.slots.subarray(0, end - start), start);
-    yield* sortEquals({ radix, small: quickSorter, parts }, start, end, depth + 8);
+    yield* sortEquals({ radix, quickSorter, parts }, start, end, depth + 8);
   }
 }
 
@@ -86,7 +86,7 @@ function loadWindows(
 
 /** Sorts each run of keys in `[start, end)` whose windows are equal. Large runs become new partitions. */
 function* sortEquals(
-  { radix, small: quickSorter, parts }: { radix: RadixSorter; small: QuickSorter; parts: Partition[] },
+  { radix, quickSorter, parts }: { radix: RadixSorter; quickSorter: QuickSorter; parts: Partition[] },
   start: number,
   end: number,
   depth: number,
@@ -184,7 +184,8 @@ class QuickSorter {
       if (length > depth) continue;
       this.#swap(index, ended);
       let position = ended++;
-      while (position > start && this.#keys.length(this.#slots[position - 1]) > length) this.#swap(position, --position);
+      while (position > start && this.#keys.length(this.#slots[position - 1]) > length)
+        this.#swap(position, --position);
     }
     return ended;
   }

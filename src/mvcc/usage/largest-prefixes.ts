@@ -147,7 +147,7 @@ class PrefixWalk {
     while (this.#depth >= 0) this.#leave();
     // Copy the prefixes: reports are long-lived, and a view of a key would retain its 128 KiB slab.
     return this.#listed
-      .map((one) => ({ ...one, prefix: copyBytes(one.prefix) }))
+      .map((usage) => ({ ...usage, prefix: copyBytes(usage.prefix) }))
       .sort((a, b) => bytesOf(b) - bytesOf(a));
   }
 

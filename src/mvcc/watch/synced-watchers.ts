@@ -32,7 +32,12 @@ export class SyncedWatchers {
 
   constructor(context: WatchContext, onEviction: Required<Pick<FanOutOptions, "blocked" | "stalled">>) {
     this.#context = context;
-    this.#fanOut = new FanOut(context, { batchBytes, headerRevision: (last) => last, isInLockstep: true, ...onEviction });
+    this.#fanOut = new FanOut(context, {
+      batchBytes,
+      headerRevision: (last) => last,
+      isInLockstep: true,
+      ...onEviction,
+    });
   }
 
   get index(): WatchIndex {

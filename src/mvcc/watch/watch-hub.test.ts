@@ -323,7 +323,10 @@ test("every watcher receives exactly its events, in order, for any interleaving 
             noPut: action.noPut,
             prevKv: action.prevKv,
           });
-          watches.set(stream.watch(0n, watchOptions).id, { options: watchOptions, from: action.start || store.currentRevision + 1 });
+          watches.set(stream.watch(0n, watchOptions).id, {
+            options: watchOptions,
+            from: action.start || store.currentRevision + 1,
+          });
         }
       }
       sink.hasRoom = true;

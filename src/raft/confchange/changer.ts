@@ -75,7 +75,7 @@ export class Changer {
     if (draft.outgoing.size === 0) throw new ConfChangeError("can't leave a non-joint config");
     for (const id of draft.learnersNext.ids) {
       draft.learners = draft.learners.with(id);
-      member(draft, id).isLearner = true;
+      requireProgress(draft, id).isLearner = true;
     }
     draft.learnersNext = MajorityConfig.empty;
     for (const id of draft.outgoing.ids) {
@@ -197,16 +197,16 @@ function finish(draft: Draft): RaftGroup {
 }
 
 function checkInvariants(draft: Draft): void {
-  for (const id of draft.incoming.ids) member(draft, id);
-  for (const id of draft.outgoing.ids) member(draft, id);
+  for (const id of draft.incoming.ids) requireProgress(draft, id);
+  for (const id of draft.outgoing.ids) requireProgress(draft, id);
   for (const id of draft.learnersNext.ids) {
     assert(draft.outgoing.has(id), "a staged learner still votes in the outgoing half");
-    assert(!member(draft, id).isLearner, "a staged learner is not a learner yet");
+    assert(!requireProgress(draft, id).isLearner, "a staged learner is not a learner yet");
   }
   for (const id of draft.learners.ids) {
     assert(!draft.outgoing.has(id), "a learner does not vote in the outgoing half");
     assert(!draft.incoming.has(id), "a learner does not vote in the incoming half");
-    assert(member(draft, id).isLearner, "a learner is marked as one");
+    assert(requireProgress(draft, id).isLearner, "a learner's progress must have isLearner set");
   }
   if (draft.outgoing.size === 0) {
     assert(draft.learnersNext.size === 0, "learners are staged in joint configurations only");
@@ -214,7 +214,7 @@ function checkInvariants(draft: Draft): void {
   }
 }
 
-function member(draft: Draft, id: bigint): Progress {
+function requireProgress(draft: Draft, id: bigint): Progress {
   const progress = draft.progress.get(id);
   assert(progress !== undefined, "every member has a progress");
   return progress;

@@ -17,7 +17,7 @@ export function formatConfChanges(changes: readonly ConfChangeSingle[]): string 
   return changes.map((change) => `${letters[change.type]}${change.nodeId}`).join(" ");
 }
 
-/** @throws {Error} with the text that etcd-io/raft gives for a token it does not know. */
+/** @throws {Error} with etcd-io/raft's message for an unknown token. */
 export function parseConfChanges(text: string): ConfChangeSingle[] {
   const trimmed = text.trim();
   if (trimmed === "") return [];

@@ -6,7 +6,7 @@ import { MajorityConfig } from "./majority.ts";
 const idSets = fc.uniqueArray(fc.bigInt({ min: 1n, max: 12n }), { maxLength: 9 });
 const ackLists = fc.dictionary(fc.integer({ min: 1, max: 12 }).map(String), fc.nat({ max: 9 }));
 
-/** The slow way: try every index, and count who has it. */
+/** The reference model: tries every index and counts the voters that have it. */
 function slowCommitted(ids: readonly bigint[], acked: ReadonlyMap<bigint, number>): number {
   if (ids.length === 0) return Infinity;
   let best = 0;
@@ -17,7 +17,7 @@ function slowCommitted(ids: readonly bigint[], acked: ReadonlyMap<bigint, number
   return best;
 }
 
-/** The slow way: does some completion of the missing votes win, or lose? */
+/** The reference model: checks whether the missing votes can still change the outcome. */
 function slowVote(ids: readonly bigint[], votes: ReadonlyMap<bigint, boolean>): string {
   const wins = (missing: boolean): boolean =>
     ids.length === 0 || ids.filter((id) => votes.get(id) ?? missing).length * 2 > ids.length;
@@ -25,7 +25,7 @@ function slowVote(ids: readonly bigint[], votes: ReadonlyMap<bigint, boolean>): 
   return wins(true) ? "pending" : "lost";
 }
 
-test("the committed index is that of the slow twin, for majorities and joint quorums", () => {
+test("the committed index matches the reference model, for majorities and joint quorums", () => {
   fc.assert(
     fc.property(idSets, idSets, ackLists, (incoming, outgoing, acks) => {
       const acked = new Map(Object.entries(acks).map(([id, index]) => [BigInt(id), index]));
@@ -40,7 +40,7 @@ test("the committed index is that of the slow twin, for majorities and joint quo
   );
 });
 
-test("the vote result is that of the slow twin, and a joint quorum needs both halves", () => {
+test("the vote result matches the reference model, and a joint quorum needs both halves", () => {
   const voteLists = fc.dictionary(fc.integer({ min: 1, max: 12 }).map(String), fc.boolean());
   fc.assert(
     fc.property(idSets, idSets, voteLists, (incoming, outgoing, given) => {
@@ -55,7 +55,7 @@ test("the vote result is that of the slow twin, and a joint quorum needs both ha
   );
 });
 
-test("sets are in ascending order and without repetition", () => {
+test("voter sets are sorted and have no duplicates", () => {
   expect(MajorityConfig.of([10n, 2n, 10n, 1n]).toString()).toBe("(1 2 10)");
   expect(MajorityConfig.of([1n, 3n]).with(2n).without(1n).toString()).toBe("(2 3)");
 });

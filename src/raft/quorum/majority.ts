@@ -26,7 +26,7 @@ export function majorityIndex(indexes: number[]): number {
   return indexes[count - quorumSize(count)];
 }
 
-/** An immutable set of ids, in ascending order. */
+/** An immutable set of IDs, in ascending order. */
 export class MajorityConfig {
   static readonly empty: MajorityConfig = new MajorityConfig([]);
 
@@ -105,7 +105,7 @@ export class MajorityConfig {
   }
 }
 
-/** For sorting ids in ascending order. */
+/** Compares IDs for sorting in ascending order. */
 export function compareIds(a: bigint, b: bigint): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }

@@ -13,7 +13,7 @@ export interface BackendOptions {
   readonly bufferBytesMax?: number;
   /** `--unsafe-no-fsync`. */
   readonly noSync?: boolean;
-  /** Writes nothing. */
+  /** Opens the database without ever writing to it. */
   readonly readOnly?: boolean;
   /** Required for a database in a data directory. The caller holds it until the backend is closed. */
   readonly lock?: DatabaseLock;

@@ -24,7 +24,7 @@ afterEach(async () => {
   removeDirectory(directory);
 });
 
-/** Commits only when told: the interval is longer than any test. */
+/** Opens a backend that commits only on request: the batch interval is longer than any test. */
 async function openBackend(options: BackendOptions = {}, name = "db"): Promise<Backend> {
   const backend = await Backend.open(disk, clock, log, join(directory, name), {
     batchIntervalMs: 3_600_000,
@@ -54,12 +54,12 @@ function leasesOf(reader: BackendReader): string[] {
 
 function checkFile(name = "db"): string[] {
   const db = BoltDb.open(disk, join(directory, name), { readOnly: true });
-  const faults = checkDatabase(db);
+  const problems = checkDatabase(db);
   db.close();
-  return faults;
+  return problems;
 }
 
-test("writes are seen at once, and after the commit, and after reopening", async () => {
+test("writes are visible immediately, after the commit, and after reopening", async () => {
   let backend = await openBackend();
   backend.putRow(2, 0, false, bytes("two"));
   backend.putRow(3, 0, true, bytes("three"));
@@ -104,7 +104,7 @@ test("the pre-commit hook writes into the batch that it closes", async () => {
   expect(rowsOf(backend)).toHaveLength(50);
 });
 
-test("reaching the batch limit commits in a later turn, not inside the write", async () => {
+test("reaching the batch limit commits in a later event loop iteration, not inside the write", async () => {
   const backend = await openBackend({ batchLimit: 10 });
   let hooks = 0;
   backend.setPreCommitHook(() => hooks++);
@@ -116,7 +116,7 @@ test("reaching the batch limit commits in a later turn, not inside the write", a
   expect(rowsOf(backend)).toHaveLength(38);
 });
 
-test("a backend that buffers too much says so until the disk has caught up", async () => {
+test("a backend reports overload until its buffered writes are on disk", async () => {
   const backend = await openBackend({ bufferBytesMax: 10_000 });
   expect(backend.overloaded).toBe(false);
   for (let main = 2; main < 42; main++) backend.putRow(main, 0, false, new Uint8Array(300));
@@ -163,7 +163,7 @@ test("a pinned view keeps its state through writes, deletes, commits and a defra
   expect(checkFile()).toEqual([]);
 });
 
-test("a defragmentation makes the file dense, keeps every pair and takes writes meanwhile", async () => {
+test("a defragmentation shrinks the file, keeps every pair and accepts concurrent writes", async () => {
   let backend = await openBackend();
   for (let main = 2; main < 5000; main++) backend.putRow(main, 0, false, bytes(`value-${main}`.repeat(20)));
   backend.put(buckets.lease, bytes("l"), bytes("x"));
@@ -189,22 +189,22 @@ test("a defragmentation makes the file dense, keeps every pair and takes writes 
   expect(rowsOf(backend)).toEqual(rows);
 });
 
-test("a snapshot is a sound database of that moment, whatever is written while it is read", async () => {
+test("a snapshot is a valid point-in-time database, despite writes while it is read", async () => {
   const backend = await openBackend();
   for (let main = 2; main < 2000; main++) backend.putRow(main, 0, false, bytes(`value-${main}`.repeat(10)));
   const image = await backend.snapshot();
   const before = rowsOf(backend);
   const copy = new Uint8Array(image.size);
-  const piece = new Uint8Array(10_000);
+  const chunk = new Uint8Array(10_000);
   for (let position = 0; position < image.size;) {
-    const count = await image.read(piece, position);
-    copy.set(piece.subarray(0, count), position);
+    const count = await image.read(chunk, position);
+    copy.set(chunk.subarray(0, count), position);
     position += count;
     for (let main = 2; main < 10; main++) backend.deleteRow(main + position, 0, false);
     backend.putRow(10_000 + position, 0, false, bytes("later"));
     await backend.commit();
   }
-  expect(await image.read(piece, image.size)).toBe(0);
+  expect(await image.read(chunk, image.size)).toBe(0);
   image.close();
   image.close();
   expect(backend.openReaders).toBe(0);
@@ -215,7 +215,7 @@ test("a snapshot is a sound database of that moment, whatever is written while i
   expect(rowsOf(restored)).toEqual(before);
 });
 
-test("the hash covers everything except what it is told to ignore", async () => {
+test("the hash covers everything except the ignored keys", async () => {
   const one = await openBackend({}, "one");
   const two = await openBackend({}, "two");
   for (const backend of [one, two]) backend.putRow(2, 0, false, bytes("v"));
@@ -254,9 +254,9 @@ test("a failed write is fatal: waiters get the error, and nothing more is commit
   expect(rowsOf(backend)).toEqual(["2.0=v", "3.0=lost"]);
   await backend.close();
   broken = false;
-  const again = await openBackend();
-  // The meta page may or may not have been written: both states are whole.
-  expect(rowsOf(again)[0]).toBe("2.0=v");
+  const reopened = await openBackend();
+  // The meta page may or may not have been written; both states are consistent.
+  expect(rowsOf(reopened)[0]).toBe("2.0=v");
 });
 
 test("a defragmented file of large values has almost no free pages", async () => {
@@ -282,7 +282,7 @@ test("a defragmentation holds only a few MiB of large values at a time", async (
   copy.close();
 });
 
-test("when the name of a defragmented file may be forgotten, nothing more is committed", async () => {
+test("a failed directory fsync after a defragmentation is fatal, and nothing more is committed", async () => {
   const failures: string[] = [];
   const failing = { ...bound(disk), syncDirectory: () => Promise.reject(new Error("input/output error")) };
   const onFatal = (error: Error): void => void failures.push(error.message);
@@ -346,7 +346,7 @@ function expectSame(reader: BackendReader, model: Model): void {
   );
 }
 
-test("random writes with commits and pinned views in between agree with a map", async () => {
+test("random writes, commits and pinned views match a reference model", async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 120 }), async (steps) => {
       const name = `db-${open.length}`;

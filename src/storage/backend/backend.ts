@@ -66,7 +66,7 @@ export class Backend implements BackendReader {
   readonly metrics = new BackendMetrics();
   readonly #buffers: WriteBuffers;
   readonly #commits: Commits;
-  readonly #shrinking: Shrinking;
+  readonly #shrinker: Shrinking;
   /** The last requested defragmentation or replacement of the file; never rejects. */
   #fileChange: Promise<void> = Promise.resolve();
   #closing: Promise<void> | undefined;
@@ -92,13 +92,14 @@ export class Backend implements BackendReader {
     const { metrics } = this;
     const buffers = this.#buffers;
     this.#commits = new Commits({ file: this.#file, buffers, clock, log, path, options, metrics });
-    this.#shrinking = new Shrinking(this.#file, this.#commits, clock);
+    this.#shrinker = new Shrinking(this.#file, this.#commits, clock);
   }
 
   /**
    * Opens or creates `path`, with all buckets of a 3.6 database.
    *
-   * @throws {CorruptionError} the file is damaged. @throws {DiskError}
+   * @throws {CorruptionError} if the file is corrupt.
+   * @throws {DiskError}
    */
   static async open(
     disk: Disk,
@@ -109,14 +110,14 @@ export class Backend implements BackendReader {
   ): Promise<Backend> {
     const isReadOnly = options.readOnly === true;
     const bolt = boltOptions(options, initialMmapSize);
-    // A member reads received files while it serves, but creates its own before.
+    // A member opens received files while it is serving, so that must not block. It opens its own file before serving.
     const opening = isReadOnly ? await loadFile(disk, path, bolt) : BoltDb.openInSteps(disk, path, bolt);
     const db = await slicerOf(clock).run("database open", opening);
     const tree = await openTree(db, isReadOnly, slicerOf(clock).pace("database open"));
     return new Backend(disk, clock, log, path, options, [db, tree]);
   }
 
-  /** Adds one row. `value` belongs to the backend from now on. Rows normally come in ascending order (fast path). */
+  /** Adds one row and takes ownership of `value`. Rows normally come in ascending order (fast path). */
   putRow(main: number, sub: number, tombstone: boolean, value: Uint8Array): void {
     if (!this.#buffers.current.appends(main, sub, tombstone)) this.#seal();
     const buffer = this.#buffers.current;
@@ -126,12 +127,12 @@ export class Backend implements BackendReader {
 
   deleteRow(main: number, sub: number, tombstone: boolean): void {
     if (!this.#buffers.current.acceptsDelete(main, sub, tombstone)) this.#seal();
-    const buffer = this.#changeable();
+    const buffer = this.#writableBuffer();
     buffer.deleteRow(main, sub, tombstone);
     if (buffer.operations >= this.#batchLimit) this.#commits.schedule();
   }
 
-  /** `key` and `value` belong to the backend from now on. */
+  /** Takes ownership of `key` and `value`. */
   put(bucket: Bucket, key: Uint8Array, value: Uint8Array): void {
     this.#setPair(bucket, key, value);
   }
@@ -165,8 +166,8 @@ export class Backend implements BackendReader {
   }
 
   /**
-   * Called right before a batch is closed, in its own event loop iteration or inside `commit()`: never between the
-   * writes of one synchronous piece of work. It writes consistent_index, term and confState with `put`.
+   * The hook is called right before a batch is closed, in its own event loop iteration or inside `commit()`: never
+   * between the writes of one synchronous operation. It writes consistent_index, term and confState with `put`.
    */
   setPreCommitHook(hook: () => void): void {
     this.#commits.hook = hook;
@@ -181,7 +182,7 @@ export class Backend implements BackendReader {
     return this.#commits.commit();
   }
 
-  /** The buffer contains part of an entry: no commit starts before {@link resumeCommits}. */
+  /** Call while the buffer contains part of an entry: no commit starts before {@link resumeCommits}. */
   pauseCommits(): void {
     this.#commits.pause();
   }
@@ -190,7 +191,7 @@ export class Backend implements BackendReader {
     this.#commits.resume();
   }
 
-  /** The buffer contains part of an entry that failed: nothing is committed again, not even by {@link close}. */
+  /** Call if the buffer contains part of a failed entry: nothing is committed again, not even by {@link close}. */
   abortCommits(error: Error): void {
     this.#commits.abort(error);
   }
@@ -233,12 +234,12 @@ export class Backend implements BackendReader {
     return this.#commits.missedByCopy !== undefined;
   }
 
-  /** Pinned views, snapshots and other open readers. */
+  /** Number of pinned views, snapshots and other open readers. */
   get openReaders(): number {
     return this.#pins;
   }
 
-  /** Commits done since the start. */
+  /** Number of commits since the backend was opened. */
   get commits(): number {
     return this.#commits.count;
   }
@@ -301,7 +302,7 @@ export class Backend implements BackendReader {
     return this.#changeFile(() => this.#defragmentNow());
   }
 
-  /** One at a time: a copy of the old file must never be renamed over a file that has replaced it. */
+  /** Serializes file changes: a copy of the old file must never be renamed over a file that has replaced it. */
   #changeFile(change: () => Promise<void>): Promise<void> {
     const done = this.#fileChange.then(change);
     this.#fileChange = done.catch(() => undefined);
@@ -310,7 +311,7 @@ export class Backend implements BackendReader {
 
   /** Estimates the space that {@link shrink} can reclaim and its write cost compared with defragmentation. Cheap. */
   planShrink(spareBytes?: number): ShrinkPlan {
-    return this.#shrinking.plan(spareBytes);
+    return this.#shrinker.plan(spareBytes);
   }
 
   /**
@@ -321,7 +322,7 @@ export class Backend implements BackendReader {
    * Must not be called concurrently. Waits for a running defragmentation.
    */
   shrink(options?: ShrinkOptions): Promise<ShrinkStep> {
-    return this.#shrinking.step(options);
+    return this.#shrinker.step(options);
   }
 
   /**
@@ -440,14 +441,14 @@ export class Backend implements BackendReader {
   }
 
   #setPair(bucket: Bucket, key: Uint8Array, value: Uint8Array | undefined): void {
-    assert(bucket !== buckets.key, "backend: rows are written by their revision");
-    const buffer = this.#changeable();
+    assert(bucket !== buckets.key, "backend: the key bucket must be written with putRow and deleteRow");
+    const buffer = this.#writableBuffer();
     buffer.setPair(bucket, key, value);
     if (buffer.operations >= this.#batchLimit) this.#commits.schedule();
   }
 
   /** The current write buffer. If a view has pinned it, it is sealed and a new one is returned. */
-  #changeable(): WriteBuffer {
+  #writableBuffer(): WriteBuffer {
     assert(this.#options.readOnly !== true, "backend: opened for reading only");
     if (this.#buffers.current.pinned) this.#seal();
     return this.#buffers.current;

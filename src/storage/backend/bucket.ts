@@ -14,7 +14,7 @@ function bucket(index: number, name: string): Bucket {
   return { index, name, bytes: new Uint8Array(Buffer.from(name, "latin1")) };
 }
 
-/** Every bucket of a 3.6 database, in the byte order of their names (the order in which they lie in the file). */
+/** Every bucket of a 3.6 database, in the byte order of their names, which is their order in the file. */
 export const buckets = {
   alarm: bucket(0, "alarm"),
   auth: bucket(1, "auth"),
@@ -39,9 +39,8 @@ export interface RowPosition {
 }
 
 /**
- * Visits one row of the `key` bucket. `value` is the stored `KeyValue` message: a view, valid as long as it is
- * referenced, which pins the 4 KiB page (or up to 1 MiB of a scan) that it lies in: copy what is kept. Return false to
- * stop.
+ * Visits one row of the `key` bucket. `value` is a view of the stored `KeyValue` message. It stays valid while it is
+ * referenced, but pins its 4 KiB page (or up to 1 MiB of a scan), so copy it to retain it. Return false to stop.
  */
 export type RowVisitor = (main: number, sub: number, tombstone: boolean, value: Uint8Array) => boolean;
 
@@ -72,7 +71,7 @@ export interface BackendReader {
    * @returns an immutable view that pins its page; copy it to retain it.
    */
   getRow(main: number, sub: number, tombstone?: boolean, use?: RowUse): Uint8Array | undefined;
-  /** Adds a row to what a wait of this reader reads ahead. @returns whether it accepts more. */
+  /** Adds a row to the prefetch of a `wait` that this reader threw. @returns whether `wait` accepts more reads. */
   readAhead(wait: Wait, main: number, sub: number): boolean;
   /**
    * Visits the rows of `[from, to)` in order; `to` undefined = to the end. The visitor must not write to the backend.
@@ -80,7 +79,7 @@ export interface BackendReader {
   scanRows(from: RowPosition, to: RowPosition | undefined, visit: RowVisitor, mode?: ScanMode): void;
   /** The position of the newest row, or undefined when there is none. */
   lastRow(): RowPosition | undefined;
-  /** A pair of a bucket other than `key`. A view. */
+  /** A view of a value in a bucket other than `key`. */
   get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined;
   /** Visits up to `limit` (0 = all) pairs of `[start, end)` of a bucket other than `key`; `end` undefined = to its end. */
   range(bucket: Bucket, start: Uint8Array, end: Uint8Array | undefined, limit: number, visit: PairVisitor): void;

@@ -57,7 +57,7 @@ export class BufferedRows implements AppendSource {
     return this.length === 0 || this.compare(this.length - 1, main, sub, tombstone) < 0;
   }
 
-  /** Requires {@link isAfterLast}. Keeps the memory of `value`. */
+  /** Requires {@link isAfterLast}. Retains the buffer of `value`. */
   append(main: number, sub: number, tombstone: boolean, value: Uint8Array): void {
     const at = (this.length & pageMask) * columns;
     if (at === 0) this.#pages.push(new Float64Array(columns << pageShift));

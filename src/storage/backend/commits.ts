@@ -2,8 +2,8 @@
  * Schedules database commits. A batch is closed on a timer, when it is large or on request, and is merged into the tree
  * concurrently with new writes. Only one activity runs on the file at a time; others wait for it.
  *
- * During a defragmentation, writes stay buffered for the new file. Only if half of the buffer is full are they committed to the
- * old one, and the copy then has to catch up.
+ * During a defragmentation, writes stay buffered for the new file. They are committed to the old file only if the buffer
+ * is half full, and the copy then has to catch up.
  */
 import { assert } from "../../base/assert.ts";
 import { asError } from "../../base/errors.ts";
@@ -32,14 +32,14 @@ interface Waiter {
 }
 
 /** Additional work on the file that runs within a commit. */
-interface Rider extends Waiter {
+interface CommitTask extends Waiter {
   readonly work: (tx: Tx, pace: Pace) => Promise<void>;
 }
 
-/** What the file is busy with; one thing at a time. */
+/** The current activity on the file. Activities are mutually exclusive. */
 type Activity =
   | { readonly kind: "idle" }
-  /** A failpoint before the pre-commit hook sleeps. */
+  /** A failpoint before the pre-commit hook is sleeping. */
   | { readonly kind: "held"; readonly ended: Promise<void> }
   /** `ended` never rejects. */
   | { readonly kind: "commit"; readonly ended: Promise<void> }
@@ -66,11 +66,11 @@ export interface CommitsParts {
 export class Commits {
   /** @see Backend.setPreCommitHook */
   hook: () => void = () => undefined;
-  /** Commits done since the start. */
+  /** Number of commits since the backend was opened. */
   count = 0;
   /**
-   * Defined during a defragmentation: what was committed to the old file and is not yet in the copy, oldest first. New rows are not
-   * kept, because they can be read from the end of the old file.
+   * Defined during a defragmentation: the writes that were committed to the old file and are not yet in the copy,
+   * oldest first. New rows are omitted, because they can be read from the end of the old file.
    */
   missedByCopy: WriteBuffer[] | undefined;
   readonly #parts: CommitsParts;
@@ -81,10 +81,10 @@ export class Commits {
   #activity: Activity = idle;
   #waiters: Waiter[] = [];
   #drainWaiters: Waiter[] = [];
-  #rider: Rider | undefined;
+  #task: CommitTask | undefined;
   #isDue = false;
   #isStopped = false;
-  #wantsSwitch = false;
+  #isSwitchPending = false;
   #isPaused = false;
   /** The batch interval elapsed during a pause. */
   #isOverdue = false;
@@ -133,16 +133,16 @@ export class Commits {
    * Adds work to the next commit, which runs even if there are no writes. Resolves when it is durable. A no-op after
    * {@link stop}.
    */
-  ride(work: Rider["work"]): Promise<void> {
-    assert(this.#rider === undefined, "backend: one rider at a time");
+  ride(work: CommitTask["work"]): Promise<void> {
+    assert(this.#task === undefined, "backend: one commit task at a time");
     if (this.#activity.kind === "failure") return Promise.reject(this.#activity.error);
     if (this.#isStopped) return Promise.resolve();
     return new Promise((resolve, reject) => {
-      this.#rider = { work, resolve, reject };
+      this.#task = { work, resolve, reject };
     });
   }
 
-  /** Commits regardless of the interval, and resolves once {@link room} is positive. */
+  /** Commits regardless of the interval, and resolves once {@link bufferCapacity} is positive. */
   drained(): Promise<void> {
     if (this.room > 0) return Promise.resolve();
     if (this.#activity.kind === "failure") return Promise.reject(this.#activity.error);
@@ -179,7 +179,7 @@ export class Commits {
   }
 
   get #hasWork(): boolean {
-    return this.#parts.buffers.hasWrites || this.#rider !== undefined;
+    return this.#parts.buffers.hasWrites || this.#task !== undefined;
   }
 
   #tick(): void {
@@ -207,11 +207,11 @@ export class Commits {
   }
 
   #mayCommit(): boolean {
-    if (this.#activity.kind !== "idle" || this.#isPaused || this.#wantsSwitch) return false;
+    if (this.#activity.kind !== "idle" || this.#isPaused || this.#isSwitchPending) return false;
     if (this.missedByCopy !== undefined && this.#parts.buffers.bytes < this.#bufferBytesMax / 2) return false;
     if (this.#failpoints === failpointsOff) return true;
     const { commitBeforePreCommitHook: before, commitAfterPreCommitHook: after } = this.#failpoints;
-    const held = [before?.ahead(), after?.ahead()].filter((one) => one !== undefined);
+    const held = [before?.ahead(), after?.ahead()].filter((delay) => delay !== undefined);
     if (held.length === 0) return true;
     this.#activity = { kind: "held", ended: Promise.all(held).then(() => this.end("held")) };
     return false;
@@ -223,9 +223,9 @@ export class Commits {
 
   /** Waits until the file is idle, and keeps it so until {@link endDefragmentation}. @throws the error of a failed commit, by rejection. */
   async beginSwitch(): Promise<void> {
-    this.#wantsSwitch = true;
+    this.#isSwitchPending = true;
     while (this.#activity.kind === "commit" || this.#activity.kind === "held") await this.#activity.ended;
-    this.#wantsSwitch = false;
+    this.#isSwitchPending = false;
     if (this.#activity.kind === "failure") throw this.#activity.error;
     this.begin({ kind: "switch" });
   }
@@ -254,18 +254,18 @@ export class Commits {
   #startCommit(): void {
     assert(this.#activity.kind === "idle", "backend: one commit at a time");
     const buffers = this.#parts.buffers.beginMerge();
-    const rider = this.#rider;
-    this.#rider = undefined;
-    const waiters = rider === undefined ? this.#waiters : [...this.#waiters, rider];
+    const task = this.#task;
+    this.#task = undefined;
+    const waiters = task === undefined ? this.#waiters : [...this.#waiters, task];
     this.#waiters = [];
-    const ended = this.#commitBuffers(buffers, rider).then(
+    const ended = this.#commitBuffers(buffers, task).then(
       (tree) => this.#committed(buffers, tree, waiters),
       (error: unknown) => this.fail(error, waiters),
     );
     this.#activity = { kind: "commit", ended };
   }
 
-  async #commitBuffers(buffers: readonly WriteBuffer[], rider: Rider | undefined): Promise<TreeReader> {
+  async #commitBuffers(buffers: readonly WriteBuffer[], task: CommitTask | undefined): Promise<TreeReader> {
     const started = this.#parts.clock.monotonic();
     const pace = slicerOf(this.#parts.clock).pace("backend commit");
     // Let the event loop iteration that closed the batch end first.
@@ -275,7 +275,7 @@ export class Commits {
     const tx = this.#parts.file.db.begin(true);
     if (afterStartDBTxn !== undefined) await afterStartDBTxn.pass();
     for (const buffer of buffers) await pace.run(mergeBuffer(tx, buffer));
-    if (rider !== undefined) await rider.work(tx, pace);
+    if (task !== undefined) await task.work(tx, pace);
     const merged = this.#parts.clock.monotonic();
     const { beforeCommit, afterCommit } = this.#failpoints;
     if (beforeCommit !== undefined) await beforeCommit.pass();
@@ -303,9 +303,9 @@ export class Commits {
       this.#drainWaiters = [];
     }
     if (!this.#mayCommit()) return;
-    const called = this.#isOverdue || this.#waiters.length > 0 || this.#drainWaiters.length > 0;
+    const isRequested = this.#isOverdue || this.#waiters.length > 0 || this.#drainWaiters.length > 0;
     const { current, sealedCount } = this.#parts.buffers;
-    if (!called && current.operations < this.#batchLimit && sealedCount < sealedBuffersMax) return;
+    if (!isRequested && current.operations < this.#batchLimit && sealedCount < sealedBuffersMax) return;
     this.#runHook();
     if (this.#hasWork) this.#startCommit();
     else {
@@ -326,8 +326,8 @@ export class Commits {
   abort(error: Error, waiters: readonly Waiter[] = []): void {
     this.#activity = { kind: "failure", error };
     for (const { reject } of [...waiters, ...this.#waiters, ...this.#drainWaiters]) reject(error);
-    this.#rider?.reject(error);
-    this.#rider = undefined;
+    this.#task?.reject(error);
+    this.#task = undefined;
     this.#waiters = [];
     this.#drainWaiters = [];
   }

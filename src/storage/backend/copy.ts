@@ -13,9 +13,9 @@ export interface SnapshotImage {
   readonly size: number;
   /** Fills `target` from `position`; returns the count, short only at the end. */
   read(target: Uint8Array, position: number): Promise<number>;
-  /** A pair of a bucket other than `key`, as the image has it. A view. */
+  /** A view of a value in a bucket other than `key`, as of the image. */
   get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined;
-  /** Visits up to `limit` (0 = all) pairs of `[start, end)` of a bucket other than `key`, as the image has them. */
+  /** Visits up to `limit` (0 = all) pairs of `[start, end)` of a bucket other than `key`, as of the image. */
   range(bucket: Bucket, start: Uint8Array, end: Uint8Array | undefined, limit: number, visit: PairVisitor): void;
   /** The newest row; its main revision is the revision of the image. Undefined if there are no rows. */
   lastRow(): Waits<RowPosition | undefined>;
@@ -24,15 +24,15 @@ export interface SnapshotImage {
 }
 
 /**
- * The file as one transaction sees it. Both metas point to the same tree, the second with the txid before; free pages are
- * copied as they are. Memory: two pages.
+ * The file as one transaction sees it. Both meta pages point to the same tree, the second with the previous txid. Free
+ * pages are copied unchanged. Uses two pages of memory.
  */
 export function snapshotImage(db: BoltDb, tree: TreeReader): SnapshotImage {
   const tx = db.begin(false);
   const { meta } = tx;
-  const head = new Uint8Array(meta.pageSize * 2);
-  head.set(encodeMetaPage(meta, 0));
-  head.set(encodeMetaPage({ ...meta, txid: meta.txid - 1 }, 1), meta.pageSize);
+  const metaPages = new Uint8Array(meta.pageSize * 2);
+  metaPages.set(encodeMetaPage(meta, 0));
+  metaPages.set(encodeMetaPage({ ...meta, txid: meta.txid - 1 }, 1), meta.pageSize);
   const size = meta.highWater * meta.pageSize;
   const reader = new LayeredReader([], tree.of(tx));
   let open = true;
@@ -45,8 +45,8 @@ export function snapshotImage(db: BoltDb, tree: TreeReader): SnapshotImage {
       assert(open, "snapshot: the image is closed");
       const count = Math.min(target.length, size - position);
       if (count <= 0) return 0;
-      if (position < head.length) {
-        const part = head.subarray(position, Math.min(head.length, position + count));
+      if (position < metaPages.length) {
+        const part = metaPages.subarray(position, Math.min(metaPages.length, position + count));
         target.set(part);
         return part.length;
       }

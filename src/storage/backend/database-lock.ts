@@ -1,4 +1,4 @@
-/** How the backend replaces its file without letting another process in. */
+/** Lets the backend replace its file while no other process can open it. */
 import type { Disk } from "../../platform/disk.ts";
 
 export interface DatabaseLock {
@@ -8,7 +8,7 @@ export interface DatabaseLock {
   releaseReplaced(): Promise<void>;
 }
 
-/** For a database that no other process knows about, such as a temporary copy. */
+/** For a database that no other process can open, such as a temporary copy. */
 export function withoutLock(disk: Disk, path: string): DatabaseLock {
   return { replace: (from) => disk.renameAsync(from, path), releaseReplaced: () => Promise.resolve() };
 }

@@ -12,7 +12,7 @@ import { buckets } from "./bucket.ts";
 import { mergeBuffer, sequentialFill } from "./merge.ts";
 import type { WriteBuffer } from "./write-buffer.ts";
 
-/** Rows between two commits of the copy, as in etcd: bounds what is in memory. */
+/** Rows per commit of the copy, as in etcd. Bounds memory use. */
 const rowsPerCommit = 10_000;
 /** A transaction holds its values twice, as read and as new pages, and must fit the smallest memory budget. */
 const bytesPerCommit = 4 << 20;
@@ -44,12 +44,13 @@ export class DenseCopy {
   }
 
   /**
-   * Adds the rows that were committed to the source since, and then its other writes.
+   * Copies the rows that were committed to the source since the last pass, and then applies its other writes.
    *
-   * @param missed - those writes. They are removed as they are applied. The copy may already contain the oldest of them.
+   * @param missed - those writes. They are removed as they are applied. The copy may already contain the oldest of
+   * them.
    */
   async catchUp(missed: WriteBuffer[]): Promise<void> {
-    // Rows of commits that are added from now on may come too late for this pass.
+    // Commits that arrive from now on may have rows that this pass misses, so leave them for the next pass.
     let count = missed.length;
     await this.#copy(isRowBucket);
     for (; count > 0; count--) {

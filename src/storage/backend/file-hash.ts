@@ -1,4 +1,4 @@
-/** etcd's `Hash`: CRC-32C over all buckets, for each its name, then every key and value. Sliced. */
+/** etcd's `Hash`: CRC-32C over each bucket's name, followed by its keys and values. Runs in slices. */
 import { updateCrc32c } from "../../base/crc32c.ts";
 import type { Steps } from "../../base/steps.ts";
 import { reading } from "../../base/waits.ts";
@@ -8,7 +8,7 @@ import type { Tx } from "../bbolt/tx.ts";
 /** Rows between two clock checks. */
 const rowsPerClockCheck = 64;
 
-/** @param ignore - names pairs that do not count. */
+/** @param ignore - returns true for pairs that are not hashed. */
 export function* hashBuckets(tx: Tx, ignore: (bucket: string, key: Uint8Array) => boolean): Steps<number> {
   let hash = 0;
   let count = 0;

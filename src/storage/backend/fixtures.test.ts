@@ -1,4 +1,4 @@
-/** Databases that a real etcd wrote: what is in them, and how damaged ones are met. */
+/** Opens databases that upstream etcd wrote: checks their contents, and the errors for corrupt files. */
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -55,7 +55,7 @@ function factsOf(path: string): Record<string, { keys: number; sha256: string }>
   return facts;
 }
 
-/** Opens, changes, defragments and checks: a foreign file must also bear being written to. */
+/** Checks that a file from upstream etcd stays valid through writes and a defragmentation. */
 async function expectWritable(path: string): Promise<void> {
   const backend = await Backend.open(disk, clock, log, path, { batchIntervalMs: 3_600_000 });
   const last = backend.lastRow()?.main ?? 1;
@@ -79,10 +79,10 @@ async function expectWritable(path: string): Promise<void> {
   db.close();
 }
 
-const damaged = ["db-both-metas-bad", "db-missing-full-wal"];
-const dataDirs = readdirSync(join(fixtures, "data-dirs")).filter((name) => !damaged.includes(name));
+const corrupt = ["db-both-metas-bad", "db-missing-full-wal"];
+const dataDirs = readdirSync(join(fixtures, "data-dirs")).filter((name) => !corrupt.includes(name));
 
-test.each(dataDirs)("data dir %s: every bucket holds what etcd wrote, and takes more", async (name) => {
+test.each(dataDirs)("data dir %s: every bucket holds what etcd wrote, and accepts writes", async (name) => {
   unpackFixture(`data-dirs/${name}/data.tar.gz`, directory);
   const path = join(directory, "data/member/snap/db");
   const facts = (JSON.parse(fixtureText(`data-dirs/${name}/expected.json`)) as { offline: { db: DatabaseFacts } })
@@ -108,7 +108,7 @@ test.each(dataDirs)("data dir %s: every bucket holds what etcd wrote, and takes 
 });
 
 test.each(readdirSync(join(fixtures, "snapshots")))(
-  "snapshot %s: its buckets, its status hash, and room for more",
+  "snapshot %s: its buckets and status hash match etcd's, and it accepts writes",
   async (name) => {
     const path = join(directory, "db");
     writeFileSync(path, gunzipSync(readFileSync(join(fixtures, "snapshots", name, "snapshot.db.gz"))));
@@ -127,10 +127,10 @@ test.each(readdirSync(join(fixtures, "snapshots")))(
   },
 );
 
-test("both meta pages damaged: refused with path, place and advice", async () => {
+test("a file with both meta pages corrupt is rejected with the path, the offset and advice", async () => {
   unpackFixture("data-dirs/db-both-metas-bad/data.tar.gz", directory);
   const path = join(directory, "data/member/snap/db");
   const opening = Backend.open(disk, clock, log, path);
   await expect(opening).rejects.toBeInstanceOf(CorruptionError);
-  await expect(opening).rejects.toThrow(/snap\/db, offset 0: checksum error: both meta pages are damaged.*restore/);
+  await expect(opening).rejects.toThrow(/snap\/db, offset 0: checksum error: both meta pages are corrupt.*restore/);
 });

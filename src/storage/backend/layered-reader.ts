@@ -23,7 +23,7 @@ export class Layer {
   readonly buffer: WriteBuffer;
   readonly #rowsMax: number;
 
-  /** @param rowsMax - rows beyond were appended after the view was pinned; infinite for the live view. */
+  /** @param rowsMax - later rows were appended after the view was pinned; infinite for the live view. */
   constructor(buffer: WriteBuffer, rowsMax: number = Number.POSITIVE_INFINITY) {
     this.buffer = buffer;
     this.#rowsMax = rowsMax;
@@ -40,7 +40,7 @@ function inOrder(from: RowPosition, visit: RowVisitor): RowVisitor {
   let [last, lastSub] = [from.main, from.sub - 1];
   return (main, sub, isTombstone, value) => {
     const isNext = main > last || (main === last && (sub > lastSub || (sub === lastSub && isTombstone)));
-    assert(isNext, "a scan gives each row once, in order");
+    assert(isNext, "a scan must visit each row once, in order");
     [last, lastSub] = [main, sub];
     return visit(main, sub, isTombstone, value);
   };
@@ -95,7 +95,7 @@ export class LayeredReader implements BackendReader {
       if (main > endMain || (main === endMain && sub >= endSub)) return;
       // The newest layer that has the row decides; older ones and the tree are skipped.
       if (treeRow && tree !== undefined && this.#compare(layer, index, tree) === 0) treeRow = tree.next();
-      this.#passOver(next, main, sub, tombstone);
+      this.#skipRow(next, main, sub, tombstone);
       const value = puts.value(index);
       if (!this.#isDeleted(main, sub, tombstone, layer) && !visit(main, sub, tombstone, value)) {
         return;
@@ -174,7 +174,7 @@ export class LayeredReader implements BackendReader {
     return first;
   }
 
-  #passOver(next: number[], main: number, sub: number, tombstone: boolean): void {
+  #skipRow(next: number[], main: number, sub: number, tombstone: boolean): void {
     for (let depth = 0; depth < this.#layers.length; depth++) {
       const { buffer, rows } = this.#layers[depth];
       const at = next[depth];
@@ -188,7 +188,7 @@ export class LayeredReader implements BackendReader {
     return puts.compare(index, tree.main, tree.sub, tree.tombstone);
   }
 
-  /** Deleted by one of the `depth` newest layers. */
+  /** Whether one of the `depth` newest layers deletes the row. */
   #isDeleted(main: number, sub: number, tombstone: boolean, depth: number): boolean {
     for (let index = 0; index < depth; index++) {
       const { deletes } = this.#layers[index].buffer;
@@ -223,7 +223,7 @@ export class LayeredReader implements BackendReader {
 }
 
 function assertNotRows(bucket: Bucket): void {
-  assert(bucket !== buckets.key, "backend: rows are read by their revision");
+  assert(bucket !== buckets.key, "backend: the key bucket must be read with getRow and scanRows");
 }
 
 /** The pairs of a tree bucket in `[start, end)`. */
@@ -236,19 +236,19 @@ class PairCursor {
     this.#cursor = tree?.cursor();
     this.#end = end;
     if (this.#cursor === undefined) return;
-    this.#take(start.length === 0 ? this.#cursor.first() : this.#cursor.seek(start));
+    this.#updateKey(start.length === 0 ? this.#cursor.first() : this.#cursor.seek(start));
   }
 
   get value(): Uint8Array {
-    assert(this.#cursor !== undefined, "backend: the cursor stands on no pair");
+    assert(this.#cursor !== undefined, "backend: the cursor is not on a pair");
     return this.#cursor.value;
   }
 
   next(): void {
-    if (this.#cursor !== undefined) this.#take(this.#cursor.next());
+    if (this.#cursor !== undefined) this.#updateKey(this.#cursor.next());
   }
 
-  #take(found: boolean): void {
+  #updateKey(found: boolean): void {
     this.key = undefined;
     if (!found || this.#cursor === undefined) return;
     const { key } = this.#cursor;

@@ -3,8 +3,8 @@
  * keys that it compares, and the value. A small row next to a large one is therefore cheap, and large leaves do not
  * evict other pages.
  *
- * Rows read for the last time (`RowUse` "last") are read this way from small leaves too. If the cache holds less than
- * is written between two writes of a key, caching each of them would evict a page that is still needed. The same goes
+ * Rows read for the last time (`RowUse` "last") are read this way from small leaves too. If the cache is smaller than
+ * the data written between two puts of a key, caching their leaves would evict pages that are still needed. The same goes
  * for leaves that a full cache does not admit.
  */
 import { copyBriefly } from "../../base/bytes.ts";
@@ -21,10 +21,10 @@ const smallRunPages = 16;
 
 export class LeafOnDisk {
   readonly #tx: Tx;
-  readonly #head: Uint8Array;
+  readonly #firstPage: Uint8Array;
   readonly #words: Uint32Array;
-  /** The leaf whose first page is in `#head`. */
-  #headId = 0;
+  /** The leaf whose first page is in `#firstPage`. */
+  #firstPageId = 0;
   readonly #key = new Uint8Array(tombstoneKeySize);
   #value = new Uint8Array(0);
   /** Offset, within the run, of the value of the element found last. */
@@ -33,8 +33,8 @@ export class LeafOnDisk {
 
   constructor(tx: Tx) {
     this.#tx = tx;
-    this.#head = new Uint8Array(tx.pageSize);
-    this.#words = new Uint32Array(this.#head.buffer);
+    this.#firstPage = new Uint8Array(tx.pageSize);
+    this.#words = new Uint32Array(this.#firstPage.buffer);
   }
 
   /**
@@ -44,16 +44,16 @@ export class LeafOnDisk {
    */
   look(id: number): Uint8Array | undefined {
     if (this.#tx.cached(id) !== undefined) return undefined;
-    if (this.#headId === id) return this.#head;
+    if (this.#firstPageId === id) return this.#firstPage;
     // A read may fail halfway.
-    this.#headId = 0;
-    if (!this.#tx.readPart(id, 0, this.#head)) return undefined;
-    this.#headId = id;
-    return this.#head;
+    this.#firstPageId = 0;
+    if (!this.#tx.readPart(id, 0, this.#firstPage)) return undefined;
+    this.#firstPageId = id;
+    return this.#firstPage;
   }
 
   /**
-   * Reads a row from the leaf last passed to {@link look}.
+   * Reads a row from the leaf last passed to {@link readFirstPage}.
    *
    * @param first - main revision of the leaf's first row, for the first guess.
    * @returns undefined if the leaf is small or corrupt and needs the ordinary lookup.
@@ -70,10 +70,10 @@ export class LeafOnDisk {
     const skipsCache = use === "last" || !this.#tx.admitsToCache();
     if (!this.#find(id, first, main, sub, skipsCache ? 1 : largePages)) return undefined;
     const end = this.#valueAt + this.#valueSize;
-    if (end <= this.#head.length)
+    if (end <= this.#firstPage.length)
       return use === "kept"
-        ? copyBriefly(this.#head.subarray(this.#valueAt, end))
-        : this.#head.subarray(this.#valueAt, end);
+        ? copyBriefly(this.#firstPage.subarray(this.#valueAt, end))
+        : this.#firstPage.subarray(this.#valueAt, end);
     const value = this.#memory(this.#valueSize, use !== "kept");
     return this.#tx.readPart(id, this.#valueAt, value) ? value : undefined;
   }
@@ -88,15 +88,15 @@ export class LeafOnDisk {
     const words = this.#words;
     const count = words[2] >>> 16;
     const pages = words[3] + 1;
-    const isMeant = words[0] === id >>> 0 && pages >= pagesMin && (words[2] & 0xffff) === PageFlag.leaf;
-    if (!isMeant || pageHeaderSize + count * elementSize > this.#head.length) return false;
+    const isExpectedLeaf = words[0] === id >>> 0 && pages >= pagesMin && (words[2] & 0xffff) === PageFlag.leaf;
+    if (!isExpectedLeaf || pageHeaderSize + count * elementSize > this.#firstPage.length) return false;
     if ((id + pages) * this.#tx.pageSize > this.#tx.size) return false;
     let [low, high] = [0, count];
     let at = Math.min(Math.max(main - first, 0), count - 1);
     while (low < high) {
       const order = this.#compare(id, at, main, sub);
       if (order === undefined) return false;
-      if (order === 0) return this.#take(at, pages * this.#tx.pageSize);
+      if (order === 0) return this.#locateValue(at, pages * this.#tx.pageSize);
       if (order < 0) low = at + 1;
       else high = at;
       at = (low + high) >>> 1;
@@ -104,7 +104,7 @@ export class LeafOnDisk {
     return false;
   }
 
-  #take(index: number, end: number): boolean {
+  #locateValue(index: number, end: number): boolean {
     const word = wordOf(index);
     this.#valueAt = this.#keyAt(index) + this.#words[word + 2];
     this.#valueSize = this.#words[word + 3];
@@ -121,10 +121,10 @@ export class LeafOnDisk {
     if (keySize < rowKeySize || keySize > tombstoneKeySize) return undefined;
     const position = this.#keyAt(index);
     // The first keys are in the first page.
-    const isInHead = position + rowKeySize <= this.#head.length;
-    if (!isInHead && !this.#tx.readPart(id, position, this.#key)) return undefined;
-    const key = isInHead ? this.#head : this.#key;
-    const offset = isInHead ? position : 0;
+    const isInFirstPage = position + rowKeySize <= this.#firstPage.length;
+    if (!isInFirstPage && !this.#tx.readPart(id, position, this.#key)) return undefined;
+    const key = isInFirstPage ? this.#firstPage : this.#key;
+    const offset = isInFirstPage ? position : 0;
     return readRowCounter(key, offset) - main || readRowCounter(key, offset + 9) - sub || keySize - rowKeySize;
   }
 }

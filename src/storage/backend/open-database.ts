@@ -26,7 +26,8 @@ export async function loadFile(disk: Disk, path: string, options: BoltOptions): 
 }
 
 /**
- * Reads the small buckets into memory. Unless the database is for reading only, it first gets all buckets of etcd 3.6.
+ * Reads the small buckets into memory. Unless the database is read-only, it first creates any missing buckets of etcd
+ * 3.6.
  *
  * @throws {CorruptionError} by rejection; the database is closed then.
  */

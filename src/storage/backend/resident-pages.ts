@@ -17,10 +17,10 @@ export function isResident(bucket: Bucket): boolean {
 /** Immutable. Valid for the transaction that it was loaded from, and for the next, which overwrites none of these pages. */
 export class ResidentPages {
   static readonly none = new ResidentPages();
-  /** By the root page of the tree. */
+  /** Keyed by the root page of the tree. */
   readonly #trees = new Map<number, TreePages>();
 
-  /** @param previous - of the preceding transaction in the same file. @throws {CorruptionError} from a step. */
+  /** @param previous - the pages of the preceding transaction in the same file. @throws {CorruptionError} from a step. */
   static *load(tx: Tx, previous = ResidentPages.none): Steps<ResidentPages> {
     const loaded = new ResidentPages();
     yield* loaded.#add(tx, tx.root.rootPage, previous);
@@ -59,7 +59,7 @@ function* loadTree(tx: Tx, root: number, previous: ResidentPages): Steps<TreePag
   return pages;
 }
 
-/** A page that was just written shares its memory with others. */
+/** Copies a page that shares its buffer with other pages, as a page that was just written does. */
 function withOwnMemory(page: Page): Page {
   return page.bytes.length === page.bytes.buffer.byteLength ? page : new Page(page.id, new Uint8Array(page.bytes));
 }

@@ -11,7 +11,7 @@ import { encodeRowKey } from "./row-key.ts";
 const { disk } = createNodePlatform({ log: createStderrLogger("fatal") });
 const bucketName = new Uint8Array(Buffer.from("key"));
 
-/** Gaps between revisions, operations of each, and whether the last operation is a delete. */
+/** For each revision: the gap before it, its number of operations, and whether the last operation is a delete. */
 const revisions = fc.array(
   fc.record({
     gap: fc.integer({ min: 1, max: 40 }),
@@ -21,18 +21,18 @@ const revisions = fc.array(
   { minLength: 1, maxLength: 400 },
 );
 
-test("the finder finds every plain row, and nothing else, whatever gaps, operations and tombstones there are", async () => {
+test("the finder finds exactly the non-tombstone rows, for any gaps, sub-revisions and tombstones", async () => {
   const directory = temporaryDirectory();
   let files = 0;
   await fc.assert(
-    fc.asyncProperty(revisions, async (made) => {
+    fc.asyncProperty(revisions, async (generated) => {
       const db = BoltDb.open(disk, join(directory, `db${files++}`), { noSync: true });
       const tx = db.begin(true);
       const bucket = tx.root.createBucket(bucketName);
       const plain: { main: number; sub: number }[] = [];
       const absent: { main: number; sub: number }[] = [];
       let main = 0;
-      for (const { gap, operations, isDelete } of made) {
+      for (const { gap, operations, isDelete } of generated) {
         if (gap > 1) absent.push({ main: main + 1, sub: 0 });
         main += gap;
         for (let sub = 0; sub < operations; sub++) {
@@ -46,7 +46,7 @@ test("the finder finds every plain row, and nothing else, whatever gaps, operati
       const reader = db.begin(false);
       const tree = reader.bucket(bucketName)!;
       const finder = RowFinder.of(reader, tree);
-      // A bucket this small lies inside its parent's page and has none of its own.
+      // A bucket this small is inline in its parent's page.
       if (finder === undefined) expect(tree.rootPage).toBe(0);
       else {
         const found = (row: { main: number; sub: number }) => {
@@ -71,12 +71,12 @@ const sizeOf = (main: number): number => (main % 13 === 0 ? 20_000 + main : 50 +
 const has = (main: number): boolean => main % 11 !== 0;
 const isTombstone = (main: number): boolean => main % 17 === 0;
 const mains = Array.from({ length: 3_000 }, (_, index) => index + 1);
-/** From all over the tree, and one after the other. */
-const everywhere = [...mains.map((main) => (main * 1_009) % 3_001), ...mains];
+/** Revisions in scattered order, followed by all revisions in sequence. */
+const readOrder = [...mains.map((main) => (main * 1_009) % 3_001), ...mains];
 const valueOf = (main: number): Uint8Array => new Uint8Array(sizeOf(main)).fill(main);
 
-/** Looks into a database with small rows and large ones among them, and a small page cache. */
-async function inMixed(look: (finder: RowFinder, reader: Tx) => void): Promise<void> {
+/** Runs `check` on a database with a mix of small and large rows, and a small page cache. */
+async function withMixedRows(check: (finder: RowFinder, reader: Tx) => void): Promise<void> {
   const directory = temporaryDirectory();
   const path = join(directory, "db");
   let db = BoltDb.open(disk, path, { noSync: true });
@@ -87,29 +87,29 @@ async function inMixed(look: (finder: RowFinder, reader: Tx) => void): Promise<v
   db.close();
   db = BoltDb.open(disk, path, { readOnly: true, pageCacheBytes: 64 << 10 });
   const reader = db.begin(false);
-  look(RowFinder.of(reader, reader.bucket(bucketName)!)!, reader);
+  check(RowFinder.of(reader, reader.bucket(bucketName)!)!, reader);
   reader.rollback();
   db.close();
   removeDirectory(directory);
 }
 
 test.each(["kept", "transient", "last"] as const)(
-  "rows of large leaves are read without what lies beside them (%s)",
+  "rows of large leaves are read without the rest of the leaf (%s)",
   (use) =>
-    inMixed((finder) => {
-      const kept: { main: number; value: Uint8Array }[] = [];
-      for (const main of everywhere) {
+    withMixedRows((finder) => {
+      const retained: { main: number; value: Uint8Array }[] = [];
+      for (const main of readOrder) {
         const value = finder.get(main, 0, use);
         const expected = has(main) && !isTombstone(main) ? valueOf(main) : undefined;
         expect(value === undefined ? undefined : Buffer.compare(value, expected!), `${main}`).toBe(expected && 0);
-        if (value !== undefined && use === "kept") kept.push({ main, value });
+        if (value !== undefined && use === "kept") retained.push({ main, value });
       }
-      for (const { main, value } of kept) expect(Buffer.compare(value, valueOf(main)), `${main}`).toBe(0);
+      for (const { main, value } of retained) expect(Buffer.compare(value, valueOf(main)), `${main}`).toBe(0);
     }),
 );
 
-test("rows that are looked at for the last time drive nobody out of the page cache, and neighbours are read together", () =>
-  inMixed((finder, reader) => {
+test("rows read for the last time evict nothing from the page cache, and adjacent rows share a read", () =>
+  withMixedRows((finder, reader) => {
     const cachedLeaves = (): number[] =>
       Array.from({ length: reader.size / reader.pageSize }, (_, id) => id).filter((id) => reader.cached(id)?.isLeaf);
     expect(finder.get(1, 0)).toHaveLength(sizeOf(1));
@@ -119,12 +119,12 @@ test("rows that are looked at for the last time drive nobody out of the page cac
     const small = mains.filter((main) => has(main) && !isTombstone(main) && sizeOf(main) < 100);
     for (const main of small) expect(finder.get(main, 0, "last")).toEqual(valueOf(main));
     expect(cachedLeaves()).toEqual(before);
-    // Behind a large row in their leaf they need two reads each; all others share one.
+    // Rows that follow a large row in their leaf need two reads each; the other rows share one.
     expect(readPart.mock.calls.length).toBeLessThan(small.length / 2);
   }));
 
-test("after a read that failed halfway, rows are those of the file again", () =>
-  inMixed((finder, reader) => {
+test("rows are read correctly after a read that failed halfway", () =>
+  withMixedRows((finder, reader) => {
     const [near, far] = [100, 2_000];
     // The first search goes through the page cache.
     expect(finder.get(1, 0, "last")).toEqual(valueOf(1));

@@ -33,17 +33,17 @@ export class RowFinder {
   #leafFirst = 0;
   /** First main revision of the leaf that follows. */
   #leafNext = 0;
-  /** Its memory will be used again: no view of it may be kept. */
+  /** The leaf's memory will be reused, so no view of it may be retained. */
   #isLeafTransient = false;
-  /** Branches above every leaf; -1 before the first search. */
+  /** Number of branch levels above the leaves; -1 before the first search. */
   #leafDepth = -1;
   #leafId = 0;
   /**
-   * Count of leaves that were near their predecessor, halved at each one that was not. At most twice
-   * {@link scanAfterLeaves}.
+   * Counts leaves that were near their predecessor, and is halved at each leaf that was not. At most twice {@link
+   * scanAfterLeaves}.
    */
   #nearLeaves = 0;
-  /** For long lists. */
+  /** Read-ahead for long lists. */
   #scan: ScanSource | undefined;
   readonly #onDisk: LeafOnDisk;
 
@@ -71,11 +71,11 @@ export class RowFinder {
       const value = valueIn(this.#leaf, this.#leafFirst, main, sub);
       if (value !== undefined) return value;
     }
-    const alone = this.#descend(main, sub, use);
-    return alone ?? (this.#leaf && valueIn(this.#leaf, this.#leafFirst, main, sub));
+    const directRow = this.#descend(main, sub, use);
+    return directRow ?? (this.#leaf && valueIn(this.#leaf, this.#leafFirst, main, sub));
   }
 
-  /** Adds the first page on the way to a row that is not in memory to what a wait reads ahead. @returns whether it accepts more. */
+  /** Prefetches the first uncached page on the path to a row. @returns whether `wait` accepts more reads. */
   readAhead(wait: Wait, main: number, sub: number): boolean {
     let branch: Page | undefined = this.#root;
     let id = 0;
@@ -112,12 +112,12 @@ export class RowFinder {
         page = this.#tx.page(child);
         continue;
       }
-      if (use !== "last") this.#noteLeaf(child);
-      const head = scan === undefined ? this.#onDisk.look(child) : undefined;
-      const row = head && this.#onDisk.row(child, first, main, sub, use);
+      if (use !== "last") this.#recordLeaf(child);
+      const firstPage = scan === undefined ? this.#onDisk.look(child) : undefined;
+      const row = firstPage && this.#onDisk.row(child, first, main, sub, use);
       if (row !== undefined) return row;
       const cached = use === "last" ? this.#tx.cached(child) : undefined;
-      page = cached ?? (scan === undefined ? this.#tx.page(child, head) : scan.page(child));
+      page = cached ?? (scan === undefined ? this.#tx.page(child, firstPage) : scan.page(child));
     }
     this.#leafDepth = depth;
     this.#isLeafTransient = scan !== undefined;
@@ -127,7 +127,7 @@ export class RowFinder {
     return undefined;
   }
 
-  #noteLeaf(id: number): void {
+  #recordLeaf(id: number): void {
     const isNear = Math.abs(id - this.#leafId) <= nearPages;
     this.#nearLeaves = isNear ? Math.min(this.#nearLeaves + 1, 2 * scanAfterLeaves) : this.#nearLeaves >>> 1;
     this.#leafId = id;

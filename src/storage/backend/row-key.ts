@@ -1,5 +1,5 @@
 /**
- * Keys of the `key` bucket: one row a revision.
+ * Keys of the `key` bucket: one row per revision.
  *
  *     main u64 big endian | 0x5f '_' | sub u64 big endian [| 0x74 't' when the row is a tombstone]
  *
@@ -13,7 +13,7 @@ export const tombstoneKeySize = 18;
 const separator = 0x5f;
 const tombstoneMark = 0x74;
 
-/** An owned key. `main` and `sub` are whole numbers below 2^53. */
+/** Returns a new array. `main` and `sub` are integers below 2^53. */
 export function encodeRowKey(main: number, sub: number, tombstone: boolean): Uint8Array {
   const key = new Uint8Array(tombstone ? tombstoneKeySize : rowKeySize);
   writeRowKey(key, 0, main, sub, tombstone);
@@ -35,7 +35,7 @@ export function isRowKey(bytes: Uint8Array, offset: number, length: number): boo
   if (length === tombstoneKeySize) {
     if (bytes[offset + 17] !== tombstoneMark) return false;
   } else if (length !== rowKeySize) return false;
-  // The top eleven bits of both numbers must be clear: nothing counts beyond 2^53.
+  // The top eleven bits of both numbers must be clear: revisions are below 2^53.
   if (bytes[offset + 8] !== separator) return false;
   return bytes[offset] === 0 && bytes[offset + 1] < 0x20 && bytes[offset + 9] === 0 && bytes[offset + 10] < 0x20;
 }

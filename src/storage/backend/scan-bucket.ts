@@ -36,10 +36,10 @@ export interface RowScan {
 }
 
 /**
- * As `BackendReader.scanRows`. After a wait it continues behind the last visited row. A visitor may read too, before it changes
- * anything.
+ * Like `BackendReader.scanRows`. After a wait, it continues after the last visited row. The visitor may read too,
+ * before it changes anything.
  *
- * @param reader - is asked again after each wait.
+ * @param reader - called again after each wait.
  */
 export function scanRows(
   reader: () => Pick<BackendReader, "scanRows">,
@@ -49,11 +49,11 @@ export function scanRows(
   let { main: nextMain, sub: nextSub } = from;
   let visited = 0;
   const visitAndRecord: RowVisitor = (main, sub, isTombstone, value) => {
-    const goesOn = visit(main, sub, isTombstone, value);
+    const shouldContinue = visit(main, sub, isTombstone, value);
     nextMain = main;
     nextSub = sub + 1;
     visited++;
-    return goesOn;
+    return shouldContinue;
   };
   return reading(
     () => reader().scanRows({ main: nextMain, sub: nextSub }, to, visitAndRecord, mode),

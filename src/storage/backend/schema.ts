@@ -20,10 +20,10 @@ export const metaKeys = {
   storageVersion: text("storageVersion"),
 } as const;
 
-/** What the getters need of a backend. */
+/** The backend operation that the getters use. */
 export type PairReader = Pick<BackendReader, "get">;
 
-/** What the setters need of a backend. */
+/** The backend operations that the setters use. */
 export interface BackendWriter {
   put(bucket: Bucket, key: Uint8Array, value: Uint8Array): void;
   delete(bucket: Bucket, key: Uint8Array): void;
@@ -55,7 +55,7 @@ export interface StoredConfState {
   readonly autoLeave: boolean;
 }
 
-/** @throws {CorruptionError} when the row is not what etcd writes. */
+/** @throws {CorruptionError} when the row is not in etcd's format. */
 export function readConfState(reader: PairReader): StoredConfState | undefined {
   const value = reader.get(buckets.meta, metaKeys.confState);
   return value === undefined ? undefined : parseConfState(Buffer.from(value).toString("utf8"));
@@ -65,7 +65,7 @@ export function writeConfState(writer: BackendWriter, state: StoredConfState): v
   writer.put(buckets.meta, metaKeys.confState, text(formatConfState(state)));
 }
 
-/** Go's encoding: fixed order, empty lists left out, ids as bare decimals (beyond 2^53). */
+/** Matches etcd's encoding: fixed field order, empty lists omitted, IDs as bare decimals (which may exceed 2^53). */
 export function formatConfState(state: StoredConfState): string {
   const parts: string[] = [];
   const list = (name: string, ids: readonly bigint[]): void => {
@@ -79,7 +79,7 @@ export function formatConfState(state: StoredConfState): string {
   return `{${parts.join(",")}}`;
 }
 
-/** Ids exceed what `JSON.parse` can hold exactly, so every run of digits is quoted first. */
+/** IDs exceed what `JSON.parse` can represent exactly, so every run of digits is quoted first. */
 export function parseConfState(json: string): StoredConfState {
   const corrupt = (cause?: unknown): CorruptionError =>
     new CorruptionError({ path: "meta/confState" }, `not a configuration state: ${json.slice(0, 200)}`, undefined, {
@@ -140,7 +140,7 @@ export function writeFinishedCompact(writer: BackendWriter, revision: number): v
   writer.put(buckets.meta, metaKeys.finishedCompactRevision, encodeRowKey(revision, 0, false));
 }
 
-/** The pairs that the Hash rpc leaves out: they differ between members by nature. */
+/** Whether the Hash RPC skips this pair, because it legitimately differs between members. */
 export function hashIgnores(bucket: string, key: Uint8Array): boolean {
   if (bucket !== buckets.meta.name) return false;
   return hashIgnored.some((ignored) => Buffer.compare(ignored, key) === 0);

@@ -50,14 +50,14 @@ async function shrinkWhile(state: ShrinkStep["state"], options?: ShrinkOptions):
   }
 }
 
-function faults(): string[] {
+function checkFile(): string[] {
   const db = BoltDb.open(disk, path, { readOnly: true });
   const found = checkDatabase(db);
   db.close();
   return found;
 }
 
-test("the file shrinks to what is in use and the spare space, as planned; sizes follow", async () => {
+test("the file shrinks to the used size plus the spare space, as planned, and the reported sizes match", async () => {
   await put(1, 8001);
   await deleteRows(1, 6001);
   const { size, sizeInUse } = backend;
@@ -70,15 +70,15 @@ test("the file shrinks to what is in use and the spare space, as planned; sizes 
   expect(size - backend.size).toBeGreaterThan(plan.bytesBack * 0.9);
   expect(backend.sizeInUse).toBeLessThan(sizeInUse * 1.1);
   expect(statSync(path).size).toBe(backend.size);
-  expect(faults()).toEqual([]);
+  expect(checkFile()).toEqual([]);
   expect(rows()).toEqual(Array.from({ length: 2000 }, (_, index) => 6001 + index));
-  // And it grows again.
+  // The file can grow again.
   await put(8001, 12001);
   expect(rows()).toHaveLength(6000);
-  expect(faults()).toEqual([]);
+  expect(checkFile()).toEqual([]);
 });
 
-test("a pinned view keeps its pages, and the file its end, until it is released", async () => {
+test("a pinned view keeps its pages, and prevents truncation, until it is released", async () => {
   await put(1, 2001);
   const view = backend.pin();
   await deleteRows(1, 1501);
@@ -91,10 +91,10 @@ test("a pinned view keeps its pages, and the file its end, until it is released"
   await shrinkWhile("more", { spareBytes: 0 });
   expect(backend.size).toBeLessThan(size / 2);
   expect(rows()).toHaveLength(500);
-  expect(faults()).toEqual([]);
+  expect(checkFile()).toEqual([]);
 });
 
-test("readers that come and go do not hold it up", async () => {
+test("short-lived readers do not prevent shrinking", async () => {
   await put(1, 4001);
   await deleteRows(1, 3001);
   await put(4001, 4002);
@@ -104,7 +104,7 @@ test("readers that come and go do not hold it up", async () => {
   for (let step = 0; state === "more"; step++) {
     ({ state } = await backend.shrink({ spareBytes: 0, pagesMax: 20 }));
     if (step % 3 > 0) continue;
-    // There is a reader at every moment, and none for long.
+    // One reader is always open, but none for long.
     const next = backend.pin();
     view.release();
     view = next;
@@ -114,7 +114,7 @@ test("readers that come and go do not hold it up", async () => {
   expect(backend.size).toBeLessThan(size / 2);
 });
 
-test("a snapshot that began before the file shrank is whole: a database with the rows of its moment", async () => {
+test("a snapshot that began before the file shrank is still a valid point-in-time database", async () => {
   await put(1, 2001);
   await deleteRows(1, 1001);
   const image = await backend.snapshot();
@@ -133,7 +133,7 @@ test("a snapshot that began before the file shrank is whole: a database with the
   await copied.close();
 });
 
-test("writes and a defragmentation meanwhile are not lost", async () => {
+test("concurrent writes and a concurrent defragmentation lose no data", async () => {
   await put(1, 4001);
   await deleteRows(1, 3001);
   const defragmented = backend.defragment();
@@ -145,10 +145,10 @@ test("writes and a defragmentation meanwhile are not lost", async () => {
   await Promise.all([defragmented, shrunk]);
   await backend.commit();
   expect(rows()).toEqual(Array.from({ length: 1000 }, (_, index) => 3501 + index));
-  expect(faults()).toEqual([]);
+  expect(checkFile()).toEqual([]);
 });
 
-test("a file that is dense, or only preallocated, stays as it is, without a commit", async () => {
+test("a file that is dense, or only preallocated, is left unchanged without a commit", async () => {
   await put(1, 101);
   const { commits } = backend;
   const { size } = statSync(path);
@@ -158,19 +158,19 @@ test("a file that is dense, or only preallocated, stays as it is, without a comm
   expect([backend.commits, statSync(path).size]).toEqual([commits, size]);
 });
 
-test("close() ends a step that waits, and later ones do nothing", async () => {
+test("close() ends a waiting step and leaves a valid file", async () => {
   await put(1, 1001);
   await deleteRows(1, 901);
   const step = backend.shrink({ spareBytes: 0 });
   await backend.close();
   await step;
-  expect(faults()).toEqual([]);
+  expect(checkFile()).toEqual([]);
 });
 
-test("on a full volume, where a defragmentation has no room, the file shrinks all the same", async () => {
+test("the file shrinks on a full volume, where a defragmentation fails with ENOSPC", async () => {
   const machine = new VirtualMachine(1);
   const platform = machine.boot();
-  const life = async (): Promise<void> => {
+  const scenario = async (): Promise<void> => {
     backend = await Backend.open(platform.disk, platform.clock, platform.log, "/db");
     await put(1, 2001);
     await deleteRows(1, 1501);
@@ -184,5 +184,5 @@ test("on a full volume, where a defragmentation has no room, the file shrinks al
     await backend.close();
   };
   await backend.close();
-  await machine.scheduler.run(life());
+  await machine.scheduler.run(scenario());
 });

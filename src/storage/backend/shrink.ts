@@ -11,7 +11,7 @@ import { findTail, moveTail, type TailPage } from "../bbolt/relocate-pages.ts";
 import type { Commits } from "./commits.ts";
 
 export interface ShrinkOptions {
-  /** Free space that stays in the file, for the writes to come. Default 1 MiB. */
+  /** Free space that stays in the file for future writes. Default 1 MiB. */
   readonly spareBytes?: number;
   /** Maximum number of pages that one step moves. Default 256. */
   readonly pagesMax?: number;
@@ -44,10 +44,13 @@ const pagesMaxDefault = 256;
 const searchPagesMax = 1 << 15;
 /** While readers hold more free pages than this, no page is moved: writers need the remaining free pages. */
 const pinnedPagesMax = 1024;
-/** Steps without effect after which a reader counts as a long one. */
+/** Steps without progress after which a reader counts as long-lived. */
 const waitingStepsMax = 20;
-/** Less than this, or than a quarter of the spare space, is not worth a step: writes in between would make it endless. */
-const pagesBackMin = 16;
+/**
+ * A gain below this, or below a quarter of the spare space, is not worth a step: concurrent writes would make shrinking
+ * endless.
+ */
+const reclaimedPagesMin = 16;
 /** The file's growth increment. Up to this much file space beyond the database does not count as waste. */
 const growthBytes = 17 << 20;
 
@@ -55,11 +58,11 @@ export class Shrinking {
   readonly #file: { readonly db: BoltDb };
   readonly #commits: Commits;
   readonly #clock: Clock;
-  /** Found and not moved yet, ascending. */
+  /** Pages that were found and not moved yet, in ascending order. */
   #tail: TailPage[] = [];
   /** Shrinking has started and needs further steps. */
   #isInProgress = false;
-  /** Steps without effect in a row, because of readers. */
+  /** Consecutive steps in which readers prevented progress. */
   #waitingSteps = 0;
 
   constructor(file: { readonly db: BoltDb }, commits: Commits, clock: Clock) {
@@ -96,11 +99,11 @@ export class Shrinking {
       if (pinnedPages <= pinnedPagesMax) pagesMoved = await pace.run(moveTail(tx, this.#tail, { end, pagesMax }));
     });
     const { fileSize, meta } = this.#file.db;
-    const bytesBack = Math.max(0, sizeBefore - fileSize);
-    const hasChanged = pagesMoved > 0 || bytesBack > 0 || meta.highWater < metaBefore.highWater;
+    const reclaimed = Math.max(0, sizeBefore - fileSize);
+    const hasChanged = pagesMoved > 0 || reclaimed > 0 || meta.highWater < metaBefore.highWater;
     const state = this.#stateAfter(hasChanged, pinnedPages > 0, spareBytes);
     this.#isInProgress = state !== "over";
-    return { pagesMoved, bytesBack, state };
+    return { pagesMoved, bytesBack: reclaimed, state };
   }
 
   #stateAfter(hasChanged: boolean, isPinned: boolean, spareBytes: number): ShrinkStep["state"] {
@@ -121,7 +124,7 @@ export class Shrinking {
     const { db } = this.#file;
     const sparePages = Math.ceil(spareBytes / db.meta.pageSize);
     const end = db.usedPages() + sparePages;
-    return end + Math.max(pagesBackMin, sparePages >>> 2) < db.meta.highWater ? end : db.meta.highWater;
+    return end + Math.max(reclaimedPagesMin, sparePages >>> 2) < db.meta.highWater ? end : db.meta.highWater;
   }
 
   /** @param slackBytes - how much larger than the database the file may be. */

@@ -13,7 +13,7 @@ import { RowFinder } from "./row-finder.ts";
 export class TreeReader {
   readonly #tx: Tx;
   readonly #resident: ResidentPages;
-  /** By position; null = missing (a file of another program, read by a tool). */
+  /** Indexed by `Bucket.index`; null if the bucket is missing, as in a non-etcd file that a tool reads. */
   readonly #buckets: (TreeBucket | null | undefined)[] = [];
   /** null = the tree has no pages to search. */
   #finder: RowFinder | null | undefined;
@@ -27,12 +27,15 @@ export class TreeReader {
     this.#resident = resident;
   }
 
-  /** A reader whose small buckets are in memory. @param previous - of the preceding transaction in the same file. */
+  /**
+   * A reader whose small buckets are in memory. @param previous - the reader of the preceding transaction in the same
+   * file.
+   */
   static *load(tx: Tx, previous?: TreeReader): Steps<TreeReader> {
     return new TreeReader(tx, yield* ResidentPages.load(tx, previous && previous.#resident));
   }
 
-  /** A reader of a transaction with the same state or the next. */
+  /** A reader that shares this reader's resident pages. `tx` must see the same state or the next one. */
   of(tx: Tx): TreeReader {
     return new TreeReader(tx, this.#resident);
   }
@@ -94,7 +97,7 @@ export class TreeReader {
   }
 }
 
-/** A cursor over the rows of the tree that decodes keys and runs along pages without a call per row. */
+/** A cursor over the rows of the tree. It decodes keys, and iterates within a page without calling the tree cursor. */
 export class TreeRows {
   readonly #tx: Tx;
   readonly #cursor: Cursor;
@@ -115,16 +118,16 @@ export class TreeRows {
   seek(main: number, sub: number): boolean {
     const key = new Uint8Array(rowKeySize);
     writeRowKey(key, 0, main, sub, false);
-    return this.#take(this.#cursor.seek(key));
+    return this.#syncWithCursor(this.#cursor.seek(key));
   }
 
   last(): boolean {
-    return this.#take(this.#cursor.last());
+    return this.#syncWithCursor(this.#cursor.last());
   }
 
   previous(): boolean {
     this.#cursor.index = this.#index;
-    return this.#take(this.#cursor.previous());
+    return this.#syncWithCursor(this.#cursor.previous());
   }
 
   next(): boolean {
@@ -135,7 +138,7 @@ export class TreeRows {
       return true;
     }
     this.#cursor.index = page.count - 1;
-    return this.#take(this.#cursor.nextLeaf());
+    return this.#syncWithCursor(this.#cursor.nextLeaf());
   }
 
   /** A view. */
@@ -145,7 +148,7 @@ export class TreeRows {
     return page.bytes.subarray(this.#valueStart, this.#valueStart + this.#valueSize);
   }
 
-  #take(found: boolean): boolean {
+  #syncWithCursor(found: boolean): boolean {
     const leaf = this.#cursor.leaf;
     if (!found || !(leaf instanceof Page)) {
       this.#page = undefined;

@@ -12,7 +12,7 @@ import { BufferedRows } from "./buffered-rows.ts";
 /** Estimated memory overhead of one write, in addition to its bytes. */
 const writeOverheadBytes = 64;
 
-/** A written pair of another bucket; `value` undefined = deleted. */
+/** A buffered write to a bucket other than `key`. An undefined `value` is a delete. */
 export interface BufferedPair {
   readonly key: Uint8Array;
   readonly value: Uint8Array | undefined;
@@ -21,9 +21,9 @@ export interface BufferedPair {
 export class WriteBuffer {
   /** Rows that were put, mostly the newest revisions. */
   readonly puts = new BufferedRows();
-  /** Rows that were deleted here and not put before: what a compaction removes. Invariant: no row is in both. */
+  /** Rows that were deleted, normally by a compaction. Invariant: no row is in both `puts` and `deletes`. */
   deletes = new BufferedRows();
-  /** By position of the bucket. */
+  /** Indexed by `Bucket.index`. */
   #pairs: (Map<string, BufferedPair> | undefined)[] = allBuckets.map(() => undefined);
   operations = 0;
   bytes = 0;
@@ -31,7 +31,7 @@ export class WriteBuffer {
   pinned = false;
   #putBytes = 0;
 
-  /** The other writes of a sealed buffer. */
+  /** A copy of a sealed buffer without its row puts. */
   withoutPuts(): WriteBuffer {
     const rest = new WriteBuffer();
     rest.deletes = this.deletes;

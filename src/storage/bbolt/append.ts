@@ -1,8 +1,8 @@
 /**
  * The fast path of a growing bucket: rows with ascending keys go straight from their source into full leaf pages, with
- * no node and no key object per row. The pages come out as the split of nodes would cut them.
+ * no node and no key object per row. The page boundaries are the same as node splits would produce.
  *
- * Only the rows at the border stay in a node: the old rightmost leaf, until it is full, and the rest that does not fill
+ * Only the rows at either end stay in a node: the old rightmost leaf, until it is full, and the rest that does not fill
  * a page. Full leaves bypass the page cache: most rows are never read again, and the kernel has cached the others.
  */
 import { assert } from "../../base/assert.ts";
@@ -78,7 +78,7 @@ export class LeafAppender {
     if (!this.#isFull(tail.count, this.#tailSize)) return at;
     const split = tail.splitPoint(0, this.#bucket.splitThreshold);
     const parent = this.#bucket.ensureParent(tail);
-    this.#settle(tail, split);
+    this.#writeTail(tail, split);
     if (split < before) {
       const next = this.#bucket.addTail(parent, tail.keys[split]);
       next.keys = tail.keys.slice(split);
@@ -88,7 +88,7 @@ export class LeafAppender {
       this.#tailSize = next.sizeOf();
       return at;
     }
-    // Rows after the split came from the source: take them again, page by page.
+    // The rows after the split came from the source: read them from it again, page by page.
     return this.#writePages(parent, at - (tail.count - split), to);
   }
 
@@ -159,7 +159,7 @@ export class LeafAppender {
     this.#tailSize += this.#rowSize(index);
   }
 
-  #settle(tail: Node, split: number): void {
+  #writeTail(tail: Node, split: number): void {
     const id = this.#tx.writeRun(tail.sizeOf(0, split), (bytes, page, overflow) =>
       tail.write(bytes, 0, page, overflow, 0, split),
     );

@@ -11,7 +11,7 @@ export interface BucketHeader {
 }
 
 /** @param corrupt - throws for an invalid header. */
-export function decodeBucketHeader(value: Uint8Array, corrupt: (fault: string) => never): BucketHeader {
+export function decodeBucketHeader(value: Uint8Array, corrupt: (problem: string) => never): BucketHeader {
   if (value.length < bucketHeaderSize) corrupt(`has a header of ${value.length} bytes`);
   const header = new DataView(value.buffer, value.byteOffset, value.byteLength);
   const root = Number(header.getBigUint64(0, true));
@@ -21,8 +21,9 @@ export function decodeBucketHeader(value: Uint8Array, corrupt: (fault: string) =
   const size = value.length - bucketHeaderSize;
   const padded = new Uint8Array((size + 3) & ~3);
   padded.set(value.subarray(bucketHeaderSize));
-  const fault = size < pageHeaderSize ? "it is truncated" : pageFault(padded, new Uint32Array(padded.buffer), 0, size);
-  if (fault !== undefined) corrupt(`inline page: ${fault}`);
+  const problem =
+    size < pageHeaderSize ? "it is truncated" : pageFault(padded, new Uint32Array(padded.buffer), 0, size);
+  if (problem !== undefined) corrupt(`inline page: ${problem}`);
   const page = new Page(0, padded);
   if (!page.isLeaf) corrupt("its inline page is not a leaf");
   return { root, sequence, inline: page };
@@ -38,7 +39,7 @@ export function encodeBucketHeader(root: number, sequence: bigint): Uint8Array {
 
 /** A bucket whose only node follows its header. */
 export function encodeInlineBucket(sequence: bigint, node: Node): Uint8Array {
-  // Built aligned and a word longer than needed, then cut.
+  // The buffer is padded to whole words for writing, then truncated.
   const size = bucketHeaderSize + node.sizeOf();
   const bytes = new Uint8Array((size + 3) & ~3);
   new DataView(bytes.buffer).setBigUint64(8, sequence, true);
@@ -52,7 +53,7 @@ export function isInlineable(root: Node | undefined, pageSize: number): boolean 
   return !root.flags.includes(bucketElement) && root.sizeOf() <= pageSize / 4;
 }
 
-/** A name as text that keeps every byte. */
+/** Converts a name to a string losslessly, one character per byte. */
 export function nameOf(name: Uint8Array): string {
   return Buffer.from(name.buffer, name.byteOffset, name.byteLength).toString("latin1");
 }

@@ -29,7 +29,7 @@ export class Bucket implements CursorSource {
   #inline: Page | undefined;
   /** Root of the part that this transaction touched. */
   #rootNode: Node | undefined;
-  /** The other nodes, by the page number under which their parent knows them. */
+  /** The other nodes, keyed by the page number that their parent refers to. */
   readonly #nodes = new Map<number, Node>();
   readonly #buckets = new Map<string, Bucket>();
   #placeholder = 0;
@@ -50,8 +50,8 @@ export class Bucket implements CursorSource {
 
   /** A bucket from the value of its element. @throws {CorruptionError} */
   static fromValue(tx: Tx, name: Uint8Array, value: Uint8Array): Bucket {
-    const { root, sequence, inline } = decodeBucketHeader(value, (fault) =>
-      tx.corrupt(`bucket ${nameOf(name)}: ${fault}`),
+    const { root, sequence, inline } = decodeBucketHeader(value, (problem) =>
+      tx.corrupt(`bucket ${nameOf(name)}: ${problem}`),
     );
     return new Bucket(tx, root, sequence, inline);
   }
@@ -133,7 +133,7 @@ export class Bucket implements CursorSource {
     return bucket;
   }
 
-  /** Removes a bucket with everything in it. False when there is none. */
+  /** Removes a bucket and its contents. Returns false if it does not exist. */
   deleteBucket(name: Uint8Array): boolean {
     this.#tx.assertWritable();
     const bucket = this.bucket(name);
@@ -147,7 +147,7 @@ export class Bucket implements CursorSource {
   /**
    * Appends rows whose keys are greater than all keys of the bucket, building full pages straight from the source.
    *
-   * @returns the appender: feed it in pieces while there is no other write to the bucket.
+   * @returns the appender. The bucket must receive no other write while it is in use.
    */
   appender(source: AppendSource): LeafAppender {
     this.#tx.assertWritable();
@@ -190,12 +190,12 @@ export class Bucket implements CursorSource {
   /** True when a row of this key and greater ones may be fed to an {@link appender}. */
   canAppend(key: Uint8Array): boolean {
     const tail = this.tailNode();
-    // The parent of a leaf that was emptied still knows it by its old first key: what is less belongs elsewhere.
+    // The parent still indexes an emptied leaf by its old first key, so smaller keys belong in an earlier leaf.
     const last = tail.count > 0 ? tail.keys[tail.count - 1] : tail.key;
     return last === undefined || (tail.parent === undefined && tail.count === 0) || Buffer.compare(last, key) < 0;
   }
 
-  /** Gives a root that is about to get a sibling a parent. */
+  /** Returns the node's parent. Creates a new root if the node is the root and is about to get a sibling. */
   ensureParent(node: Node): Node {
     if (node.parent !== undefined) return node.parent;
     assert(node === this.#rootNode, "bucket: a node without parent is the root");
@@ -212,7 +212,7 @@ export class Bucket implements CursorSource {
     return parent;
   }
 
-  /** Adds a new rightmost leaf below `parent`, known under the first of the keys it will get. */
+  /** Adds a new rightmost leaf below `parent`. `key` is the first key that the leaf will hold. */
   addTail(parent: Node, key: Uint8Array): Node {
     const node = new Node(true, this.#nextPlaceholder(), parent);
     node.key = key;
@@ -225,7 +225,7 @@ export class Bucket implements CursorSource {
   /** Drops the node of a leaf that has been written to its final page. */
   settle(node: Node, firstKey: Uint8Array, page: number): void {
     const parent = node.parent;
-    assert(parent !== undefined, "bucket: a settled leaf has a parent");
+    assert(parent !== undefined, "bucket: a written leaf must have a parent");
     this.#nodes.delete(node.page);
     this.#release(node);
     parent.removeChild(node);
@@ -234,7 +234,7 @@ export class Bucket implements CursorSource {
 
   /** Forgets an unmodified leaf node, so that the commit neither rewrites nor frees its page. */
   keep(node: Node, parent: Node): void {
-    assert(node.page > 0, "bucket: a kept leaf has a committed page");
+    assert(node.page > 0, "bucket: a clean leaf must have a committed page");
     this.#nodes.delete(node.page);
     parent.removeChild(node);
   }
@@ -300,7 +300,7 @@ export class Bucket implements CursorSource {
   }
 
   *#spillNode(node: Node): Steps<void> {
-    // In key order: an element that moves its first key must not meet the old key of a later sibling.
+    // Spill in key order, so that a child's new first key cannot collide with the old key of a later sibling.
     node.children.sort((a, b) => Buffer.compare(a.keys[0], b.keys[0]));
     for (const child of node.children) yield* this.#spillNode(child);
     node.children = [];
@@ -370,7 +370,7 @@ export class Bucket implements CursorSource {
   /** A root branch with one child is replaced by the child. */
   #collapseRoot(root: Node): void {
     if (root.isLeaf) return;
-    // A branch that lost all its children was the last of the bucket: the root becomes an empty leaf.
+    // A root branch that lost all its children becomes an empty leaf.
     if (root.count === 0) {
       root.isLeaf = true;
       return;
@@ -387,7 +387,7 @@ export class Bucket implements CursorSource {
 
   #drop(node: Node, parent: Node): void {
     const key = node.key ?? node.keys[0];
-    assert(parent.delete(key), "bucket: the parent knows its child");
+    assert(parent.delete(key), "bucket: the parent must contain its child");
     parent.removeChild(node);
     this.#nodes.delete(node.page);
     this.#release(node);
@@ -444,10 +444,10 @@ export class Bucket implements CursorSource {
 
   #childNode(parent: Node, index: number): Node {
     const id = parent.pages[index];
-    const known = this.#nodes.get(id);
-    if (known !== undefined) {
-      if (known.parent !== parent) this.corrupt(parent, `page ${id} is referred to twice`);
-      return known;
+    const cached = this.#nodes.get(id);
+    if (cached !== undefined) {
+      if (cached.parent !== parent) this.corrupt(parent, `page ${id} is referred to twice`);
+      return cached;
     }
     const node = Node.of(this.#tx.page(id), parent);
     if (node.count === 0) this.corrupt(parent, `page ${id} below a branch is empty`);

@@ -1,7 +1,7 @@
 /**
- * The consistency check of a database as a transaction sees it: what `bbolt check` and `etcdutl snapshot status` report.
- * Pages reached twice or free as well, free twice, or neither reached nor free; keys out of order; pages of a wrong kind.
- * See etcd-io/bbolt tx_check.go.
+ * The consistency check that `bbolt check` and `etcdutl snapshot status` run. It reports pages that are referenced
+ * twice, both referenced and free, freed twice, or neither referenced nor free; keys out of order; and pages of the
+ * wrong type. See etcd-io/bbolt tx_check.go.
  */
 import { CorruptionError } from "../../base/corruption.ts";
 import type { Bucket } from "./bucket.ts";
@@ -12,7 +12,7 @@ import type { Page } from "./page.ts";
 import type { Tx } from "./tx.ts";
 
 /** Maximum number of reported errors; a badly corrupted file would list every page. */
-const faultsMax = 100;
+const problemsMax = 100;
 
 /** Checks the newest committed state. @returns a description of each error; empty if the file is consistent. */
 export function checkDatabase(db: BoltDb): string[] {
@@ -30,7 +30,7 @@ class Check {
   readonly #tx: Tx;
   readonly #db: BoltDb;
   readonly #scan: PageSource;
-  readonly #faults: string[] = [];
+  readonly #problems: string[] = [];
   readonly #reached: Uint8Array;
   readonly #freed: Uint8Array;
 
@@ -56,11 +56,11 @@ class Check {
       if (!(error instanceof CorruptionError)) throw error;
       this.#report(error.message);
     }
-    return this.#faults;
+    return this.#problems;
   }
 
-  #report(fault: string): void {
-    if (this.#faults.length < faultsMax) this.#faults.push(fault);
+  #report(problem: string): void {
+    if (this.#problems.length < problemsMax) this.#problems.push(problem);
   }
 
   #checkBucket(bucket: Bucket): void {
@@ -68,7 +68,7 @@ class Check {
     this.#checkPage(bucket, bucket.rootPage, undefined, undefined, 0);
   }
 
-  /** @param first - the key by which the parent knows the page. @param end - the first key that must not be below it. */
+  /** @param first - the page's key in its parent. @param end - an exclusive upper bound on the page's keys. */
   #checkPage(
     bucket: Bucket,
     id: number,

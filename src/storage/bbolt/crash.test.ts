@@ -17,7 +17,7 @@ function contents(db: BoltDb): string {
   for (let more = names.first(); more; more = names.next()) {
     const name = Buffer.from(names.key).toString("latin1");
     const cursor = tx.bucket(names.key)?.cursor();
-    // An element of the root that damage has made an ordinary pair.
+    // Corruption has turned this element of the root bucket into an ordinary pair.
     if (cursor === undefined) continue;
     for (let row = cursor.first(); row; row = cursor.next()) {
       lines.push(
@@ -29,7 +29,7 @@ function contents(db: BoltDb): string {
   return lines.join("\n");
 }
 
-/** A transaction of puts and deletes that a number decides. */
+/** Makes a deterministic set of puts and deletes for `round`. */
 function change(tx: Tx, round: number): void {
   const bucket = tx.root.createBucket(bytes(`b${round % 2}`));
   for (let index = 0; index < 40; index++) {
@@ -39,7 +39,7 @@ function change(tx: Tx, round: number): void {
   }
 }
 
-/** Runs `rounds` commits. @returns the states after each, and how many changes of the file each had made. */
+/** Runs `rounds` commits. @returns the state after each commit, and the number of file operations up to then. */
 async function record(
   disk: RecordedDisk,
   storeFreelist: boolean,
@@ -74,7 +74,8 @@ test.each([false, true])(
       for (const [mode, keep] of modes.entries()) {
         const survivor = new RecordedDisk();
         survivor.add("db", file.afterCrash(count, keep));
-        // A torn creation of the file itself: nothing was promised yet, so a refusal is as good as an empty database.
+        // The crash tore the file's creation. Nothing was acknowledged yet, so an error is as acceptable as an empty
+        // database.
         const open = (): BoltDb => BoltDb.open(survivor, "db", { storeFreelist: stored, pageSize: 1024 });
         if (durable < 0) {
           try {
@@ -87,7 +88,7 @@ test.each([false, true])(
         const db = open();
         expect(checkDatabase(db), `after ${count} changes, mode ${mode}`).toEqual([]);
         expect([states[durable].state, states[durable + 1]?.state]).toContain(contents(db));
-        // And it takes the next transaction.
+        // The recovered file accepts the next transaction.
         const tx = db.begin(true);
         change(tx, count);
         await tx.commit();
@@ -98,39 +99,43 @@ test.each([false, true])(
   },
 );
 
-test("a database with damaged bytes is served, or refused as corrupt, but never hangs or crashes us", async () => {
+test("a database with corrupted bytes is served or rejected as corrupt, and never causes a hang or a crash", async () => {
   const disk = new RecordedDisk();
   await record(disk, false, 12);
-  const sound = disk.file("db").contents;
-  const damage = fc.record({
-    position: fc.nat(sound.length - 1),
+  const intact = disk.file("db").contents;
+  const corruption = fc.record({
+    position: fc.nat(intact.length - 1),
     value: fc.nat(255),
-    // Headers, elements and metas are where it hurts; values hardly matter.
+    // Bias toward page headers, elements and meta pages; corrupt values have little effect.
     inHeader: fc.boolean(),
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(damage, { minLength: 1, maxLength: 6 }), fc.boolean(), async (damages, readOnly) => {
-      const bad = new Uint8Array(sound);
-      for (const { position, value, inHeader } of damages) {
-        bad[inHeader ? position - (position % 1024) + (position % 64) : position] = value;
-      }
-      const survivor = new RecordedDisk();
-      survivor.add("db", bad);
-      try {
-        const db = BoltDb.open(survivor, "db", { readOnly });
-        contents(db);
-        checkDatabase(db);
-        if (readOnly) return;
-        for (let round = 0; round < 3; round++) {
-          const tx = db.begin(true);
-          change(tx, round);
-          await tx.commit();
+    fc.asyncProperty(
+      fc.array(corruption, { minLength: 1, maxLength: 6 }),
+      fc.boolean(),
+      async (corruptions, readOnly) => {
+        const bad = new Uint8Array(intact);
+        for (const { position, value, inHeader } of corruptions) {
+          bad[inHeader ? position - (position % 1024) + (position % 64) : position] = value;
         }
-      } catch (error) {
-        // A bucket whose flag was damaged is an ordinary key, with which a bucket cannot be created.
-        if (!(error instanceof BucketError)) expect(error).toBeInstanceOf(CorruptionError);
-      }
-    }),
+        const survivor = new RecordedDisk();
+        survivor.add("db", bad);
+        try {
+          const db = BoltDb.open(survivor, "db", { readOnly });
+          contents(db);
+          checkDatabase(db);
+          if (readOnly) return;
+          for (let round = 0; round < 3; round++) {
+            const tx = db.begin(true);
+            change(tx, round);
+            await tx.commit();
+          }
+        } catch (error) {
+          // A bucket with a corrupt flag is an ordinary key, so creating that bucket fails.
+          if (!(error instanceof BucketError)) expect(error).toBeInstanceOf(CorruptionError);
+        }
+      },
+    ),
     { numRuns: 1500 },
   );
 });

@@ -13,9 +13,9 @@ import { childIndexFor, type Elements, type Page } from "./page.ts";
 /** Where a cursor gets its pages: a bucket. */
 export interface CursorSource {
   rootElements(): Elements;
-  /** @param scan - reads around the page ahead when the cursor has proved to be a long scan. */
+  /** @param scan - the read-ahead source, once the cursor has become a long scan. */
   childElements(page: number, scan: PageSource | undefined): Elements;
-  /** Adds the children of a branch, from number `from` on, to what a wait reads ahead. */
+  /** Prefetches the children of a branch, from index `from` on, as part of `wait`. */
   readAhead(wait: Wait, branch: Elements, from: number): void;
   /** @throws {CorruptionError} always. */
   corrupt(leaf: Elements, what: string): never;
@@ -27,7 +27,7 @@ export interface PageSource {
   page(id: number): Page;
 }
 
-/** Reads ahead. Its memory is used again once it is closed. */
+/** A page source that reads ahead. Its memory is reused after it is closed. */
 export interface ScanSource extends PageSource {
   close(): void;
 }
@@ -77,13 +77,13 @@ export class Cursor {
 
   first(): boolean {
     this.#reset();
-    return this.#settle(this.#descend(this.#source.rootElements(), undefined, false), 0);
+    return this.#moveTo(this.#descend(this.#source.rootElements(), undefined, false), 0);
   }
 
   last(): boolean {
     this.#reset();
     const leaf = this.#descend(this.#source.rootElements(), undefined, true);
-    return this.#settle(leaf, leaf.count - 1);
+    return this.#moveTo(leaf, leaf.count - 1);
   }
 
   /** Moves to the first element whose key is >= `key`. */
@@ -91,8 +91,8 @@ export class Cursor {
     this.#reset();
     const leaf = this.#descend(this.#source.rootElements(), key, false);
     const index = leaf.lowerBound(key);
-    if (index < leaf.count) return this.#settle(leaf, index);
-    return leaf.count === 0 ? this.#settle(leaf, 0) : this.#stepLeaf(leaf, 1);
+    if (index < leaf.count) return this.#moveTo(leaf, index);
+    return leaf.count === 0 ? this.#moveTo(leaf, 0) : this.#stepLeaf(leaf, 1);
   }
 
   next(): boolean {
@@ -120,14 +120,14 @@ export class Cursor {
     return this.leaf !== undefined && this.#stepLeaf(this.leaf, 1);
   }
 
-  /** As {@link next} within the leaf. @returns false, without moving, at the end of the leaf. */
+  /** Like {@link next}, within the leaf. @returns false, without moving, at the end of the leaf. */
   nextInLeaf(): boolean {
     const hasNext = this.index + 1 < this.#current().count;
     if (hasNext) this.index++;
     return hasNext;
   }
 
-  /** As {@link nextLeaf}, without blocking. Not for a transient scan. */
+  /** Like {@link nextLeaf}, without blocking. Not for a transient scan. */
   awaitNextLeaf(): Waits<boolean> {
     const [path, indexes] = [[...this.#path], [...this.#indexes]];
     return reading(() => {
@@ -149,7 +149,7 @@ export class Cursor {
     this.leaf = undefined;
   }
 
-  #settle(leaf: Elements, index: number): boolean {
+  #moveTo(leaf: Elements, index: number): boolean {
     // A leaf that this very transaction emptied stays in its place until the commit.
     if (leaf.count === 0 && this.#path.length > 0) return this.#stepLeaf(leaf, index < 0 ? -1 : 1);
     this.leaf = index >= 0 && index < leaf.count ? leaf : undefined;
@@ -182,7 +182,7 @@ export class Cursor {
 
   #stepLeaf(from: Elements, direction: 1 | -1): boolean {
     let edge = from.count === 0 ? undefined : from.keyAt(direction === 1 ? from.count - 1 : 0);
-    // Reading the next leaf may use the memory of this one.
+    // Reading the next leaf may overwrite this leaf's memory.
     if (this.#isTransient && edge !== undefined) edge = copyBytes(edge);
     if (++this.#leaves === scanAfterLeaves) this.#scan ??= this.#source.openScan();
     const path = this.#path;
@@ -201,7 +201,7 @@ export class Cursor {
       const start = leaf.keyAt(direction === 1 ? 0 : leaf.count - 1);
       if (edge !== undefined && Buffer.compare(edge, start) * direction >= 0)
         this.#source.corrupt(leaf, "its keys do not follow its neighbour's");
-      return this.#settle(leaf, direction === 1 ? 0 : leaf.count - 1);
+      return this.#moveTo(leaf, direction === 1 ? 0 : leaf.count - 1);
     }
     this.leaf = undefined;
     return false;

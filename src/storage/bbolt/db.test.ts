@@ -101,7 +101,7 @@ test("a reader sees its snapshot while later transactions change and reuse pages
   db.close();
 });
 
-test("pages that a commit replaces leave the page cache, and readers of the state before still find them", async () => {
+test("pages that a commit replaces leave the page cache, and readers of the previous state can still read them", async () => {
   const db = BoltDb.open(disk, join(directory, "db"), { noSync: true });
   const write = async (value: string): Promise<void> => {
     const tx = db.begin(true);
@@ -156,7 +156,7 @@ test("one byte too many splits a leaf; appended rows fill pages to the fill perc
   expect(checkDatabase(db)).toEqual([]);
   const read = db.begin(false);
   expect(contents(read.bucket(bytes("key"))!).map(([key]) => key)).toEqual(keys.map(text));
-  // A row takes 316 bytes, 11 of them are below 0.9 of a page: 91 leaves, one branch, one root.
+  // A row takes 316 bytes, so 11 rows fit in 90% of a page: 91 leaves, one branch, one root.
   expect(db.meta.highWater - db.freeIds().length).toBeLessThan(100);
   read.rollback();
   db.close();
@@ -197,7 +197,7 @@ const step = fc.oneof(
   },
 );
 
-test("random transactions agree with a map, before and after reopening, and every file is sound", async () => {
+test("random transactions match a reference model, before and after reopening, and every file passes the check", async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(fc.array(step, { maxLength: 60 }), { minLength: 1, maxLength: 6 }),
@@ -225,7 +225,7 @@ test("random transactions agree with a map, before and after reopening, and ever
               target.put(bytes(name), bytes(name.repeat(Math.ceil(size / 5))));
               map.set(name, name.repeat(Math.ceil(size / 5)));
             } else if (kind === "delete") {
-              // A run of neighbours, so that pages empty and merge.
+              // Delete a run of adjacent keys, so that pages become empty and merge.
               for (let at = key; at < key + size; at++) {
                 const name = `k${String(at).padStart(4, "0")}`;
                 target.delete(bytes(name));

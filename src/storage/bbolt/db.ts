@@ -21,17 +21,20 @@ import type { TxHost } from "./tx-host.ts";
 import { Tx } from "./tx.ts";
 
 export interface BoltOptions {
-  /** For reading only: writes nothing. */
+  /** Opens the file without ever writing to it. */
   readonly readOnly?: boolean;
-  /** Store the free list with every commit. Default false, as etcd on Linux; it is then found by walking the tree at open. */
+  /**
+   * Store the free list with every commit. Default false, like etcd on Linux; the list is then rebuilt from the tree at
+   * open.
+   */
   readonly storeFreelist?: boolean;
-  /** No fdatasync: a crash of the machine may leave a broken file. */
+  /** Skips fdatasync: a machine crash may leave a corrupt file. */
   readonly noSync?: boolean;
   /** Maximum bytes of pages kept in memory. Default 64 MiB. */
   readonly pageCacheBytes?: number;
   /** Page size of a new file (a power of two). Default 4096. */
   readonly pageSize?: number;
-  /** bbolt's mapping size, which decides how the file grows; etcd asks for 10 GiB. Default 0. */
+  /** bbolt's mmap size, which determines how the file grows; etcd sets 10 GiB. Default 0. */
   readonly initialMmapSize?: number;
   /** Permissions of a new file. Default 0o600. */
   readonly permissions?: number;
@@ -46,11 +49,11 @@ const growBytes = 16 << 20;
  * Maximum bytes truncated per commit, because WAL fsyncs wait while the file system frees blocks. On ext4, 64 MiB per
  * commit doubled their p99 latency; 16 MiB had no measurable effect.
  */
-const shortenBytesMax = 16 << 20;
+const truncateBytesMax = 16 << 20;
 /** Page IDs handled in one step while the free list is built. */
 const pageIdsPerStep = 16_384;
 
-/** The host, with what the database replaces. */
+/** {@link TxHost}, with the fields that the database updates made writable. */
 interface MutableHost extends TxHost {
   meta: Meta;
   freelist: Freelist;
@@ -70,12 +73,12 @@ export class BoltDb {
   readonly #options: BoltOptions;
   readonly #cache: PageCache;
   readonly #host: MutableHost;
-  /** Bytes of the file, which may be more than the database has. */
+  /** The file size in bytes, which may exceed the database size. */
   #fileSize: number;
   /** bbolt's mapping size, emulated for its growth rule. */
   #mapSize: number;
   #writing = false;
-  #broken: unknown;
+  #writeError: unknown;
   #closed = false;
   #closeWhenIdle = false;
   #isRetired = false;
@@ -93,7 +96,8 @@ export class BoltDb {
   }
 
   /**
-   * Opens a file, or creates it when it is missing or empty. Reads synchronously: with no stored free list, the whole file once.
+   * Opens a file, or creates it if it is missing or empty. Reads synchronously; without a stored free list, that is the
+   * whole file.
    *
    * @throws {CorruptionError} @throws {DiskError}
    */
@@ -101,7 +105,7 @@ export class BoltDb {
     return runAtOnce(BoltDb.openInSteps(disk, path, options));
   }
 
-  /** As {@link open}. */
+  /** Like {@link open}, in steps. */
   static *openInSteps(disk: Disk, path: string, options: BoltOptions): Steps<BoltDb> {
     const readOnly = options.readOnly === true;
     const file = disk.open(path, readOnly ? "read" : "create", options.permissions ?? 0o600);
@@ -161,7 +165,7 @@ export class BoltDb {
     return this.#fileSize;
   }
 
-  /** Pages in use that lie at page `from` or after it; the metas count. */
+  /** Number of pages in use from page `from` on, including the meta pages. */
   usedPages(from = 0): number {
     return this.#host.freelist.countUsed(from);
   }
@@ -181,8 +185,8 @@ export class BoltDb {
   }
 
   /**
-   * Starts a transaction. A read transaction holds the pages that it sees until `rollback`; of write transactions there
-   * is one at a time.
+   * Starts a transaction. A read transaction pins the pages that it sees until `rollback`. Only one write transaction
+   * may be open.
    */
   begin(writable: boolean): Tx {
     assert(!this.#closed, "bbolt: the database is closed");
@@ -192,46 +196,44 @@ export class BoltDb {
     }
     assert(this.#options.readOnly !== true, "bbolt: the database is open for reading only");
     assert(!this.#writing, "bbolt: a write transaction is open");
-    if (this.#broken !== undefined) {
-      throw new Error(`${this.path}: an earlier write failed, nothing more is written`, { cause: this.#broken });
+    if (this.#writeError !== undefined) {
+      throw new Error(`${this.path}: cannot write after an earlier write failure`, { cause: this.#writeError });
     }
     this.#writing = true;
     this.#host.freelist.releasePending();
     return new Tx(this.#host, true);
   }
 
-  /** A reader of the newest state that holds nothing: valid until the next `commit` after this one completes. */
+  /** A reader of the newest state that pins no pages. It is valid until the next commit completes. */
   peek(): Tx {
     return new Tx(this.#host, false);
   }
 
-  /** Ids of the free and pending pages, for the check; found by walking the tree when the file is open for reading only. */
+  /** IDs of the free and pending pages, for the check. For a read-only file they are found by walking the tree. */
   freeIds(): number[] {
     return this.#options.readOnly === true ? runAtOnce(this.#findFree()).ids() : this.#host.freelist.ids();
   }
 
-  /** Pages of the stored free list. Only when the meta names one. @throws {CorruptionError} */
+  /** Number of pages of the stored free list. The meta page must refer to one. @throws {CorruptionError} */
   storedFreelistPages(): number {
     const { freelist } = this.#host.meta;
     assert(freelist !== undefined, "bbolt: no free list is stored");
     return this.#freelistHeader(freelist).run;
   }
 
-  /** Fills `target` with raw bytes of the file, for copies. Pages at its end that were free, and cut off since, are zeros. */
+  /** Fills `target` with raw bytes of the file, for copies. Free pages that have since been truncated read as zeros. */
   async readRaw(target: Uint8Array, position: number): Promise<void> {
     const count = await this.#file.read(target, position);
     target.fill(0, count);
   }
 
-  /**
-   * Makes everything durable that a database opened with `noSync` wrote, and syncs every commit from now on.
-   */
+  /** Fsyncs everything that a database opened with `noSync` wrote, and fsyncs every commit from now on. */
   async startSyncing(): Promise<void> {
     await this.sync();
     this.#host.syncs = true;
   }
 
-  /** Makes durable what was written so far; with `noSync` nothing else does. */
+  /** Fsyncs the file. With `noSync`, nothing else does. */
   sync(): Promise<void> {
     return this.#file.sync();
   }
@@ -266,15 +268,15 @@ export class BoltDb {
       syncs: this.#options.noSync !== true,
       meta,
       freelist: new Freelist(),
-      page: (id, highWater, head) => this.#page(id, highWater, head),
+      page: (id, highWater, firstPage) => this.#page(id, highWater, firstPage),
       readAhead: (highWater, isTransient) => this.#readAhead(highWater, isTransient),
       uncached: {
-        page: (id, highWater, head) => this.#load(id, highWater, head),
+        page: (id, highWater, firstPage) => this.#load(id, highWater, firstPage),
         readAhead: (highWater, isTransient) => this.#readAhead(highWater, isTransient, false),
       },
       freelistRun: (id) => this.#freelistHeader(id).run,
       growFile: (highWater) => this.#growFile(highWater),
-      shortenFile: (highWater) => this.#shortenFile(highWater),
+      shortenFile: (highWater) => this.#truncateFile(highWater),
       corrupt: (what, page) => this.#corrupt(what, page),
       committed: (next) => {
         this.#host.meta = next;
@@ -287,7 +289,7 @@ export class BoltDb {
         this.#closeIfIdle();
       },
       failed: (error) => {
-        this.#broken = error;
+        this.#writeError = error;
         this.#writing = false;
         this.#closeIfIdle();
       },
@@ -298,10 +300,10 @@ export class BoltDb {
     };
   }
 
-  #page(id: number, highWater: number, head?: Uint8Array): Page {
+  #page(id: number, highWater: number, firstPage?: Uint8Array): Page {
     const cached = this.#cache.get(id);
     if (cached !== undefined) return cached;
-    const page = this.#load(id, highWater, head);
+    const page = this.#load(id, highWater, firstPage);
     this.#cache.add(page);
     return page;
   }
@@ -312,27 +314,27 @@ export class BoltDb {
       pageSize: this.#host.meta.pageSize,
       highWater,
       cached: (id) => (usesCache ? this.#cache.get(id) : undefined),
-      load: (id) => (usesCache ? this.#loadPastCache(id, highWater) : this.#load(id, highWater)),
+      load: (id) => (usesCache ? this.#loadBypassingCache(id, highWater) : this.#load(id, highWater)),
       isTransient,
     });
   }
 
   /** Branch pages are still cached, because a scan revisits them. */
-  #loadPastCache(id: number, highWater: number): Page {
+  #loadBypassingCache(id: number, highWater: number): Page {
     const page = this.#load(id, highWater);
     if (!page.isLeaf) this.#cache.add(page);
     return page;
   }
 
-  #load(id: number, highWater: number, head?: Uint8Array): Page {
+  #load(id: number, highWater: number, firstPage?: Uint8Array): Page {
     const { pageSize } = this.#host.meta;
     if (!(id >= 2 && id < highWater)) this.#corrupt(`a reference to page ${id}, outside [2, ${highWater})`);
-    if (head === undefined) this.#reads.readable(id * pageSize, pageSize, pageSize);
+    if (firstPage === undefined) this.#reads.readable(id * pageSize, pageSize, pageSize);
     let bytes: Uint8Array = new Uint8Array(pageSize);
-    if (head !== undefined) bytes.set(head);
+    if (firstPage !== undefined) bytes.set(firstPage);
     else if (this.#reads.readSync(bytes, id * pageSize) < pageSize) this.#corrupt("the file ends inside the page", id);
     const words = new Uint32Array(bytes.buffer);
-    if (words[0] + words[1] * 0x1_0000_0000 !== id) this.#corrupt(`the page carries number ${words[0]}`, id);
+    if (words[0] + words[1] * 0x1_0000_0000 !== id) this.#corrupt(`the page header has ID ${words[0]}`, id);
     const run = words[3] + 1;
     if (id + run > highWater) this.#corrupt(`a run of ${run} pages goes beyond page ${highWater}`, id);
     if (run > 1) {
@@ -340,8 +342,8 @@ export class BoltDb {
       bytes = new Uint8Array(run * pageSize);
       if (this.#reads.readSync(bytes, id * pageSize) < bytes.length) this.#corrupt("the file ends inside the page", id);
     }
-    const fault = pageFault(bytes, new Uint32Array(bytes.buffer), 0, bytes.length);
-    if (fault !== undefined) this.#corrupt(fault, id);
+    const problem = pageFault(bytes, new Uint32Array(bytes.buffer), 0, bytes.length);
+    if (problem !== undefined) this.#corrupt(problem, id);
     return new Page(id, bytes);
   }
 
@@ -357,7 +359,7 @@ export class BoltDb {
     const size = this.#fileSize;
     if (size < pageSize * 2) this.#corrupt(`file size too small ${size}`);
     if (highWater * pageSize > size) {
-      this.#corrupt(`the file has ${size} bytes, its meta page speaks of ${highWater * pageSize}: it was cut short`);
+      this.#corrupt(`the file has ${size} bytes, but its meta page requires ${highWater * pageSize}: it is truncated`);
     }
     if (root < 2 || root >= highWater) this.#corrupt(`root page ${root} outside [2, ${highWater})`);
     if (freelist !== undefined && (freelist < 2 || freelist >= highWater)) {
@@ -365,7 +367,10 @@ export class BoltDb {
     }
   }
 
-  /** Takes the stored list, or finds what is not reachable. Either way every reachable page is seen once and checked. */
+  /**
+   * Reads the stored free list, or derives it from the unreachable pages. Either way, every reachable page is validated
+   * once.
+   */
   *#findFree(): Steps<Freelist> {
     const freelist = new Freelist();
     const { highWater, freelist: stored } = this.#host.meta;
@@ -390,7 +395,7 @@ export class BoltDb {
         for (const id of yield* reading(() => this.#readFreelist(stored, count, first))) {
           if (id < 2 || id >= highWater) this.#corrupt(`free page ${id} outside [2, ${highWater})`, stored);
           if (reachable[id] !== 0) this.#corrupt(`page ${id} is in use and in the free list`, stored);
-          if (!freelist.addFree(id)) this.#corrupt(`page ${id} is twice in the free list`, stored);
+          if (!freelist.addFree(id)) this.#corrupt(`page ${id} is in the free list twice`, stored);
         }
         yield;
       }
@@ -404,15 +409,15 @@ export class BoltDb {
     this.#reads.readSync(bytes, id * pageSize);
     const words = new Uint32Array(bytes.buffer);
     const run = words[3] + 1;
-    const few = words[2] >>> 16;
-    const count = few < 0xffff ? few : words[4] + words[5] * 0x1_0000_0000;
+    const headerCount = words[2] >>> 16;
+    const count = headerCount < 0xffff ? headerCount : words[4] + words[5] * 0x1_0000_0000;
     if (words[0] !== id >>> 0 || (words[2] & 0xffff) !== PageFlag.freelist) this.#corrupt("not a freelist page", id);
-    const size = pageHeaderSize + (few < 0xffff ? count : count + 1) * 8;
+    const size = pageHeaderSize + (headerCount < 0xffff ? count : count + 1) * 8;
     if (id + run > highWater || size > run * pageSize) this.#corrupt(`a free list of ${count} pages does not fit`, id);
     return { run, count };
   }
 
-  /** One step's share of the `count` IDs in the free list at page `id`, from number `first` on. */
+  /** Reads one step's share of the `count` IDs in the free list at page `id`, from index `first` on. */
   #readFreelist(id: number, count: number, first: number): number[] {
     const start = id * this.#host.meta.pageSize + pageHeaderSize + (count < 0xffff ? 0 : 8);
     const words = new Uint32Array(2 * Math.min(pageIdsPerStep, count - first));
@@ -429,10 +434,10 @@ export class BoltDb {
     if (this.#host.syncs) await this.#file.sync();
   }
 
-  async #shortenFile(highWater: number): Promise<void> {
+  async #truncateFile(highWater: number): Promise<void> {
     const needed = highWater * this.#host.meta.pageSize;
     if (needed >= this.#fileSize) return;
-    this.#fileSize = Math.max(needed, this.#fileSize - shortenBytesMax);
+    this.#fileSize = Math.max(needed, this.#fileSize - truncateBytesMax);
     await this.#file.truncateAsync(this.#fileSize);
   }
 }

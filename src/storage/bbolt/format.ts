@@ -12,7 +12,7 @@
  *                                        16 u64 root page  56 u64 FNV-1a of bytes 0..55
  *
  * Pages 0 and 1 hold the metas: transaction T writes page T mod 2. The valid one with the higher txid is the state of
- * the database; the other is there for the case that writing the newest was interrupted.
+ * the database; the other is the fallback if writing the newest was interrupted.
  *
  * See etcd-io/bbolt internal/common/{page,meta}.go.
  */
@@ -29,7 +29,7 @@ export const bucketElement = 0x01;
 
 export const keySizeMax = 32768;
 export const valueSizeMax = 2 ** 31 - 2;
-/** A page counts its elements in 16 bits, and the freelist gives the highest number a meaning of its own. */
+/** A page's element count has 16 bits, and the free list reserves the highest value as an overflow marker. */
 export const elementCountMax = 0xfffe;
 /** A valid tree is never this deep; the limit ends a walk through a cycle of pages. */
 export const treeDepthMax = 40;
@@ -47,9 +47,9 @@ assert(new Uint8Array(new Uint32Array([1]).buffer)[0] === 1, "bbolt files need a
 export interface Meta {
   readonly pageSize: number;
   readonly root: number;
-  /** Of the root bucket; etcd never uses it. */
+  /** The root bucket's sequence; etcd never uses it. */
   readonly sequence: bigint;
-  /** Page of the stored free list, or undefined: then what is not reachable is free. */
+  /** Page of the stored free list. If undefined, all unreachable pages are free. */
   readonly freelist: number | undefined;
   /** High water mark: the first page id never allocated. */
   readonly highWater: number;
@@ -58,10 +58,10 @@ export interface Meta {
 
 const noFreelist = 0xffff_ffff_ffff_ffffn;
 
-/** Why a meta page is not usable, in bbolt's words. */
+/** bbolt's error messages for an unusable meta page. */
 export type MetaFault = "invalid database" | "version mismatch" | "checksum error";
 
-/** Decodes the meta of a page that starts at `offset`; a text when it is not valid. */
+/** Decodes the meta page that starts at `offset`, or returns why it is invalid. */
 export function decodeMeta(bytes: Uint8Array, offset = 0): Meta | MetaFault {
   if (bytes.length < offset + pageHeaderSize + metaSize) return "invalid database";
   const view = new DataView(bytes.buffer, bytes.byteOffset + offset + pageHeaderSize, metaSize);
@@ -84,7 +84,7 @@ export function decodeMeta(bytes: Uint8Array, offset = 0): Meta | MetaFault {
   };
 }
 
-/** A whole meta page (zero padded) whose header carries `pageId` (0 or 1). Owned. */
+/** Encodes a whole meta page (zero padded) whose header has `pageId` (0 or 1). */
 export function encodeMetaPage(meta: Meta, pageId: number): Uint8Array {
   const bytes = new Uint8Array(meta.pageSize);
   const header = new DataView(bytes.buffer);
@@ -103,7 +103,7 @@ export function encodeMetaPage(meta: Meta, pageId: number): Uint8Array {
   return bytes;
 }
 
-/** The four pages of a new database: two metas, an empty free list, an empty root leaf. Owned. */
+/** Encodes the four pages of a new database: two meta pages, an empty free list and an empty root leaf. */
 export function encodeNewFile(pageSize: number): Uint8Array {
   const bytes = new Uint8Array(pageSize * 4);
   const meta: Meta = { pageSize, root: 3, sequence: 0n, freelist: 2, highWater: 4, txid: 0 };

@@ -1,11 +1,11 @@
 /**
- * Which pages may be reused, and from when on.
+ * Tracks which pages may be reused, and when.
  *
  * A page that transaction F frees was written by some transaction A <= F. Exactly the snapshots r with A <= r < F can
  * see it. It stays *pending* until no open reader is in that interval, and at least until the next write transaction: a
  * crash during F must find the state before F intact.
  *
- * Free pages are bits; a run is taken at the lowest position where it fits. bbolt offers "array" (same policy) and
+ * Free pages are bits; a run is allocated at the lowest position where it fits. bbolt offers "array" (same policy) and
  * "hashmap" (random placement); the file is equally valid with any of them, and low positions keep sequential scans
  * sequential. `#hints` make the search for small runs amortised constant.
  *
@@ -13,7 +13,7 @@
  */
 import { assert } from "../../base/assert.ts";
 
-/** Run lengths that have a hint of their own; longer ones start at the last hint. */
+/** Run lengths up to this have their own hint; longer runs share the last hint. */
 const hintMax = 16;
 
 interface Pending {
@@ -26,11 +26,11 @@ interface Pending {
 }
 
 export class Freelist {
-  /** One bit a page: may be allocated. */
+  /** One bit per page: may be allocated. */
   #free = new Uint32Array(64);
-  /** One bit a page: free or pending. */
+  /** One bit per page: free or pending. */
   #released = new Uint32Array(64);
-  /** Pages known, = high water mark. */
+  /** Number of tracked pages: the high water mark. */
   #limit = 0;
   #freeCount = 0;
   #pendingCount = 0;
@@ -57,7 +57,7 @@ export class Freelist {
     return this.#readers.length;
   }
 
-  /** Adds a free page at start-up. False when it is free already. */
+  /** Adds a free page at startup. Returns false if it is already free. */
   addFree(id: number): boolean {
     this.grow(id + 1);
     if (this.isReleased(id)) return false;
@@ -86,12 +86,12 @@ export class Freelist {
 
   /** Makes pending pages that no reader can see allocatable. Call when a write transaction begins. */
   releasePending(): void {
-    const kept: Pending[] = [];
+    const stillPending: Pending[] = [];
     for (const entry of this.#pending) {
       if (entry.examined !== this.#closings || this.#readers.length === 0) this.#releaseUnseen(entry);
-      if (entry.ids.length > 0) kept.push(entry);
+      if (entry.ids.length > 0) stillPending.push(entry);
     }
-    this.#pending = kept;
+    this.#pending = stillPending;
   }
 
   /** Lowest run of `count` free pages, or 0 when there is none before page `end`. */
@@ -99,9 +99,9 @@ export class Freelist {
     const start = this.#lowestRun(count);
     if (start === 0 || start + count > end) return 0;
     if (count <= hintMax) this.#hints[count] = start + count;
-    assert(start > 1, "freelist: the meta pages are never given out");
+    assert(start > 1, "freelist: a meta page must not be allocated");
     for (let id = start; id < start + count; id++) {
-      assert(hasBit(this.#free, id), "freelist: a page in use is not given out");
+      assert(hasBit(this.#free, id), "freelist: a page in use must not be allocated");
       clearBit(this.#free, id);
       clearBit(this.#released, id);
     }
@@ -148,7 +148,7 @@ export class Freelist {
   giveBack(id: number, count: number): void {
     this.grow(id + count);
     for (let page = id; page < id + count; page++) {
-      assert(!hasBit(this.#released, page), "freelist: a page in use is given back twice");
+      assert(!hasBit(this.#released, page), "freelist: a page must not be given back twice");
       setBit(this.#free, page);
       setBit(this.#released, page);
     }
@@ -157,7 +157,7 @@ export class Freelist {
     this.#writtenBy.delete(id);
   }
 
-  /** Undoes what `txid` freed and forgets pages from `limit` on. What it allocated was given back before. */
+  /** Undoes the frees of `txid` and drops the pages from `limit` on. Its allocations must already have been given back. */
   rollback(txid: number, limit: number): void {
     const entry = this.#pending.at(-1);
     if (entry !== undefined && entry.txid === txid) {
@@ -173,7 +173,7 @@ export class Freelist {
     this.#limit = Math.min(this.#limit, limit);
   }
 
-  /** End of the pages that are in use or that a reader may still see: all from there on are free. */
+  /** End of the pages that are in use or that a reader may still see. All later pages are free. */
   get usedEnd(): number {
     let end = this.#limit;
     while (end > 0 && hasBit(this.#free, end - 1)) {
@@ -196,20 +196,20 @@ export class Freelist {
   /** The lowest page, not before `from`, after which at most `countMax` pages are in use. */
   tailStart(from: number, countMax: number): number {
     let start = this.#limit;
-    let room = countMax;
+    let remaining = countMax;
     while (start > from) {
       const next = Math.max(from, (start - 1) & ~31);
-      for (let id = next; id < start; id++) if (!hasBit(this.#released, id)) room--;
-      if (room < 0) break;
+      for (let id = next; id < start; id++) if (!hasBit(this.#released, id)) remaining--;
+      if (remaining < 0) break;
       start = next;
     }
     return start;
   }
 
-  /** Forgets the free pages from `end` on: they are no part of the file any more. */
+  /** Drops the free pages from `end` on, which are about to be truncated from the file. */
   cut(end: number): void {
     for (let id = end; id < this.#limit; id++) {
-      assert(hasBit(this.#free, id), "freelist: only free pages are cut off");
+      assert(hasBit(this.#free, id), "freelist: only free pages can be truncated");
       clearBit(this.#free, id);
       clearBit(this.#released, id);
     }
@@ -217,7 +217,7 @@ export class Freelist {
     this.#limit = end;
   }
 
-  /** All free and pending pages, ascending. Owned. */
+  /** All free and pending pages, in ascending order. The caller owns the array. */
   ids(): number[] {
     const ids: number[] = [];
     for (let id = 0; id < this.#limit; id++) if (hasBit(this.#released, id)) ids.push(id);

@@ -6,7 +6,7 @@ import { decodeMeta, defaultPageSize, type Meta, pageHeaderSize } from "./format
 type Readable = Pick<DiskFile, "readSync">;
 
 const metaBytes = 128;
-/** The page size is in the metas, and where the second one lies depends on it. */
+/** The page size is stored in the meta pages, but the position of the second meta page depends on it. */
 const metaPositions = [0, ...Array.from({ length: 15 }, (_, shift) => 1024 << shift)];
 export const restoreAdvice = "restore the file from a snapshot, or remove the member and add it again";
 
@@ -24,7 +24,7 @@ export function readMeta(file: Readable, path: string): Meta {
     if (typeof second !== "string") return second;
     throw new CorruptionError(
       { path, offset: 0 },
-      `${first}: both meta pages are damaged (page 0: ${first}, page 1: ${second})`,
+      `${first}: both meta pages are corrupt (page 0: ${first}, page 1: ${second})`,
       restoreAdvice,
     );
   }

@@ -28,9 +28,9 @@ export class Node implements Elements {
   page: number;
   /** Bytes of the run at {@link page}. */
   runBytes = 0;
-  /** The key under which the parent knows this node; it differs from the first key once that was deleted or preceded. */
+  /** The node's key in its parent. It differs from `keys[0]` after that key is deleted or a smaller key is inserted. */
   key: Uint8Array | undefined;
-  /** An element was deleted: it may have to merge. */
+  /** An element was deleted, so the node may have to be merged. */
   unbalanced = false;
   keys: Uint8Array[] = [];
   /** Leaf only, parallel to `keys`. */
@@ -115,7 +115,7 @@ export class Node implements Elements {
     }
   }
 
-  /** Makes the element of a branch that was known as `oldKey` point to `page` under `key`; adds it when there is none. */
+  /** Replaces the branch element `oldKey` with one that points to `page` under `key`. Inserts it if `oldKey` is absent. */
   putChild(oldKey: Uint8Array, key: Uint8Array, page: number): void {
     const index = this.lowerBound(oldKey);
     if (this.hasKeyAt(index, oldKey)) {
@@ -180,7 +180,7 @@ export class Node implements Elements {
     return elementSize + this.keys[index].length + (this.isLeaf ? this.values[index].length : 0);
   }
 
-  /** Ends (exclusive) of the pages that elements from `from` on are split into. */
+  /** Exclusive ends of the pages that the node's elements are split into. */
   splitPoints(pageSize: number, threshold: number): number[] {
     const points: number[] = [];
     let from = 0;
@@ -195,7 +195,7 @@ export class Node implements Elements {
     return points;
   }
 
-  /** Where the first page of the elements from `from` on ends. */
+  /** The exclusive end of the page that starts at element `from`. */
   splitPoint(from: number, threshold: number): number {
     let size = pageHeaderSize;
     let before = 0;
@@ -248,7 +248,7 @@ export function endsPage(count: number, size: number, next: number, threshold: n
   return count >= splitElementsMin && size + next > threshold;
 }
 
-/** Whether two rows that follow each other lie in different leaves because of the size of one. */
+/** Whether two adjacent rows of these sizes belong in different leaves, because one of them is large. */
 export function areApart(row: number, next: number): boolean {
   return row >= largeRowBytes || next >= largeRowBytes;
 }

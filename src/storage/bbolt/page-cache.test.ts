@@ -9,7 +9,7 @@ function leaf(id: number, pages = 1): Page {
   return new Page(id, bytes);
 }
 
-test("the limit holds, whatever is added, replaced and removed", () => {
+test("the size limit holds across adds, replacements and removals", () => {
   const cache = new PageCache(20_000);
   for (let id = 2; id < 500; id++) {
     cache.add(leaf(id % 60, 1 + (id % 3)));
@@ -20,7 +20,7 @@ test("the limit holds, whatever is added, replaced and removed", () => {
   expect(cache.bytes).toBeGreaterThan(10_000);
 });
 
-test("a page that is used stays while others pass through; a loop smaller than the cache is all hits", () => {
+test("a hot page survives a scan, and a loop smaller than the cache misses only on its first pass", () => {
   const cache = new PageCache(20 * 1424);
   const hot = leaf(1000);
   cache.add(hot);

@@ -1,6 +1,6 @@
 /**
- * Pages kept in memory, limited by bytes. Second chance ("clock"): a hand goes round; a page that was used since the
- * hand last passed is spared once. A hit costs one map look-up and one store.
+ * The page cache, limited by bytes. It uses the clock (second chance) algorithm: a page that was used since the clock
+ * hand last passed is spared once. A hit costs one map lookup and one store.
  *
  * Pages are immutable and owned by the garbage collector: a view that is still referenced stays valid after eviction.
  */
@@ -13,7 +13,7 @@ const missesPerAdmission = 16;
 export class PageCache {
   readonly #bytesMax: number;
   readonly #pages = new Map<number, Page>();
-  /** The ring of the hand. A page knows its slot; slots of removed pages are empty until another takes them. */
+  /** The clock's ring. Each page records its slot; the slots of removed pages are reused. */
   readonly #ring: (Page | undefined)[] = [];
   readonly #emptySlots: number[] = [];
   #hand = 0;
@@ -40,14 +40,14 @@ export class PageCache {
   }
 
   /**
-   * Whether to cache a leaf of which one row is read. A full cache takes only a few: a page that is read often gets in soon, and the
-   * others cost no allocation and evict nothing.
+   * Whether to cache a leaf from which one row is read. A full cache admits only a fraction of misses: a hot page is
+   * soon admitted, and cold pages cost no allocation and evict nothing.
    */
   admits(): boolean {
     return this.#bytes < this.#bytesMax * 0.9 || ++this.#misses % missesPerAdmission === 0;
   }
 
-  /** Adds a page; one of the same id (whose place in the file was reused) is replaced. */
+  /** Adds a page, replacing any cached page with the same ID, whose place in the file was reused. */
   add(page: Page): void {
     this.remove(page.id);
     this.#bytes += costOf(page);
@@ -78,7 +78,7 @@ export class PageCache {
   }
 
   #evict(): void {
-    // The first round takes all marks away at the latest, so the second frees whatever is needed.
+    // The first round clears all reference marks, so two rounds always free enough.
     for (let steps = this.#ring.length * 2; this.#bytes > this.#bytesMax && steps > 0; steps--) {
       if (this.#hand >= this.#ring.length) this.#hand = 0;
       const page = this.#ring[this.#hand];
@@ -89,7 +89,7 @@ export class PageCache {
     }
   }
 
-  /** A page that shares its memory with others moves to its own, or it would pin theirs beyond their eviction. */
+  /** Clears the mark. A page that shares its buffer is copied, or it would keep the memory of evicted pages alive. */
   #spare(page: Page): void {
     page.referenced = false;
     if (page.bytes.length === page.bytes.buffer.byteLength) return;

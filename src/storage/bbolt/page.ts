@@ -1,5 +1,5 @@
 /**
- * Branch and leaf pages as they lie in the file, searched in place: nothing is decoded before it is asked for.
+ * Branch and leaf pages in their file format, searched in place and decoded only on demand.
  *
  *     branch element, 16 bytes             leaf element, 16 bytes
  *     0  u32 pos of the key, from here     0  u32 flags, 1 = the value is a bucket
@@ -13,7 +13,7 @@
 import { assert } from "../../base/assert.ts";
 import { bucketElement, elementSize, PageFlag, pageHeaderSize } from "./format.ts";
 
-/** What a cursor needs of a page, or of the node that replaces it inside a write transaction. */
+/** The interface that a cursor uses for a page, or for the node that replaces it inside a write transaction. */
 export interface Elements {
   readonly isLeaf: boolean;
   readonly count: number;
@@ -43,7 +43,7 @@ export class Page implements Elements {
   readonly count: number;
   /** Second-chance mark of the page cache. */
   referenced = false;
-  /** Where the page cache keeps the page; of no meaning outside it. */
+  /** The page's slot in the page cache's ring. Private to the cache. */
   cacheSlot = -1;
   /** The keys decoded as numbers, cached here by `RowFinder`. */
   keyNumbers: Float64Array | undefined = undefined;
@@ -80,7 +80,7 @@ export class Page implements Elements {
 
   valueAt(index: number): Uint8Array {
     const start = this.keyOffset(index) + this.keySize(index);
-    // Half the cost of `subarray`, and lists make one for every pair.
+    // Half the cost of `subarray`, and a list creates a view for every pair.
     return new Uint8Array(this.bytes.buffer, this.bytes.byteOffset + start, this.valueSize(index));
   }
 
@@ -108,7 +108,7 @@ export class Page implements Elements {
     return index < this.count && this.#compareKey(index, key) === 0;
   }
 
-  /** As {@link compareKeys}, without a view of the key. */
+  /** Like {@link compareKeys}, without creating a view of the key. */
   #compareKey(index: number, key: Uint8Array): number {
     const bytes = this.bytes;
     const offset = this.keyOffset(index);
@@ -129,8 +129,10 @@ export function childIndexFor(branch: Elements, key: Uint8Array): number {
 }
 
 /**
- * What is wrong with the branch or leaf run of `length` bytes at `start`, or undefined when it can be used safely.
- * `words` must cover the run; `start` is a multiple of 4.
+ * Validates the branch or leaf run of `length` bytes at `start`. `words` must cover the run; `start` is a multiple of
+ * 4.
+ *
+ * @returns a description of the corruption, or undefined if the run is safe to use.
  */
 export function pageFault(bytes: Uint8Array, words: Uint32Array, start: number, length: number): string | undefined {
   const headerWord = start >>> 2;

@@ -1,7 +1,7 @@
 /**
- * Which pages the tree of a meta uses. The file is read once from front to back in big pieces; each page's header is
- * noted and its contents are checked on the way. Then the tree is walked: only branch pages, leaves that hold
- * buckets and leaves that span two pieces are read again. Pages that the walk does not reach do not matter.
+ * Finds the pages that a meta page's tree uses. A first pass reads the file sequentially in large chunks, recording
+ * each page's header and validating its contents. The tree walk then rereads only branch pages, leaves that hold
+ * buckets, and leaves that span two chunks. Errors in pages that the walk does not reach are ignored.
  */
 import type { Steps } from "../../base/steps.ts";
 import { reading } from "../../base/waits.ts";
@@ -13,12 +13,12 @@ export interface ReachableOptions {
   readonly file: StagedFile;
   readonly meta: Meta;
   page(id: number): Page;
-  /** As `page`, but a leaf is valid only until the next call and is not cached. */
+  /** Like `page`, but a leaf is valid only until the next call and is not cached. */
   transientPage(id: number): Page;
   corrupt(what: string, page?: number): never;
 }
 
-const pieceBytes = 1 << 20;
+const chunkBytes = 1 << 20;
 /** Pages read between two yields of the walk; a branch has a few hundred children. */
 const pagesPerStep = 16;
 
@@ -26,7 +26,7 @@ const pagesPerStep = 16;
 const Seen = { unknown: 0, leaf: 1 } as const;
 
 /**
- * One byte a page below the high water mark: 1 = used.
+ * Returns one byte per page below the high water mark: 1 = used.
  *
  * @throws {CorruptionError} from a step: a page is used twice, corrupt, or missing.
  */
@@ -76,7 +76,7 @@ export function* reachablePages(options: ReachableOptions): Steps<Uint8Array> {
   return used;
 }
 
-/** A leaf with buckets is still needed after they were walked. */
+/** A leaf with buckets must not be transient: it is still needed after they have been walked. */
 function pageOfWalk(id: number, options: ReachableOptions): Page {
   const page = options.transientPage(id);
   if (!page.isLeaf) return page;
@@ -85,16 +85,16 @@ function pageOfWalk(id: number, options: ReachableOptions): Page {
 }
 
 function bucketRoot(value: Uint8Array, options: ReachableOptions, page: number): number {
-  if (value.length < 16) options.corrupt("a bucket without a whole header", page);
+  if (value.length < 16) options.corrupt("a bucket header is truncated", page);
   return Number(new DataView(value.buffer, value.byteOffset, 8).getBigUint64(0, true));
 }
 
-/** Notes, for every page position, whether a valid plain leaf begins there, and how long its run is. */
+/** Records, for every page position, whether a valid leaf without buckets begins there, and how long its run is. */
 function* surveyPages({ file, meta }: ReachableOptions): Steps<{ seen: Uint8Array; overflow: Uint32Array }> {
   const { pageSize, highWater } = meta;
   const seen = new Uint8Array(highWater);
   const overflow = new Uint32Array(highWater);
-  const count = Math.max(Math.floor(pieceBytes / pageSize), 1);
+  const count = Math.max(Math.floor(chunkBytes / pageSize), 1);
   const bytes = new Uint8Array(Math.min(count, highWater) * pageSize);
   const words = new Uint32Array(bytes.buffer);
   for (let first = 0; first < highWater; first += count) {
@@ -106,7 +106,7 @@ function* surveyPages({ file, meta }: ReachableOptions): Steps<{ seen: Uint8Arra
       if (words[word] !== id >>> 0) continue;
       overflow[id] = words[word + 3];
       const run = words[word + 3] + 1;
-      // A run that goes beyond this piece is checked in the walk.
+      // A run that goes beyond this chunk is checked in the walk.
       if (index + run > pages || (words[word + 2] & 0xffff) !== PageFlag.leaf) continue;
       if (pageFault(bytes, words, index * pageSize, run * pageSize) !== undefined) continue;
       if (!hasBuckets(words, word)) seen[id] = Seen.leaf;

@@ -31,7 +31,7 @@ function stateOf(db: BoltDb): string[] {
   return state;
 }
 
-/** Bytes that Go's rules let the file have: every page of both metas is in it. */
+/** Asserts what bbolt requires of the file size: the file contains every page of both metas. */
 function expectMetasInside(file: Uint8Array): void {
   for (const position of [0, pageSize]) {
     const meta = decodeMeta(file, position);
@@ -63,7 +63,7 @@ async function deleteSome(db: BoltDb, keep: (number: number) => boolean, count: 
 }
 
 test.each([false, true])(
-  "what is deleted at the front makes room for the end (free list stored: %s)",
+  "pages at the end move into space freed at the front (free list stored: %s)",
   async (storeFreelist) => {
     const disk = new RecordedDisk();
     const db = open(disk, { storeFreelist });
@@ -81,14 +81,14 @@ test.each([false, true])(
     expect(db.meta.highWater).toBeLessThanOrEqual(db.usedPages() + 10);
     expect(disk.file("db").size()).toBe(db.meta.highWater * pageSize);
     db.close();
-    const again = open(disk, { storeFreelist });
-    expect(stateOf(again)).toEqual(before);
-    again.close();
+    const reopened = open(disk, { storeFreelist });
+    expect(stateOf(reopened)).toEqual(before);
+    reopened.close();
   },
 );
 
 test.each([false, true])(
-  "a crash after any disk operation of it leaves the state before or after the commit (free list stored: %s)",
+  "a crash after any disk operation of a shrink leaves the state before or after the commit (free list stored: %s)",
   async (storeFreelist) => {
     const disk = new RecordedDisk();
     const db = open(disk, { storeFreelist });
@@ -99,14 +99,14 @@ test.each([false, true])(
     const sizes = new Set([file.size()]);
     const states = [{ state: stateOf(db), changes: first }];
     for (let step = 0; step < 9; step++) {
-      // A write in every third commit, as beside traffic.
+      // Add a write to every third commit, to simulate concurrent traffic.
       const write = (tx: Tx): void => tx.root.createBucket(bytes("b1")).put(bytes(`w${step}`), new Uint8Array(300));
       await shrinkStep(db, 8, step % 3 === 0 ? write : undefined);
       states.push({ state: stateOf(db), changes: file.changes.length });
       sizes.add(file.size());
     }
     db.close();
-    // It was cut more than once, or there would be nothing to see.
+    // The test is meaningful only if the file was truncated more than once.
     expect(sizes.size).toBeGreaterThan(2);
     const random = new SeededRandom(1);
     const modes = [() => false, () => true, () => random.below(2) === 0, () => random.below(10) > 0];
@@ -115,19 +115,19 @@ test.each([false, true])(
       for (const [mode, keep] of modes.entries()) {
         const survivor = new RecordedDisk();
         survivor.add("db", file.afterCrash(count, keep));
-        const found = open(survivor, { storeFreelist });
-        const what = `after ${count} changes, mode ${mode}`;
-        expect(checkDatabase(found), what).toEqual([]);
-        expect([states[durable].state, states[durable + 1]?.state], what).toContainEqual(stateOf(found));
-        await shrinkStep(found, 20);
-        expect(checkDatabase(found), what).toEqual([]);
-        found.close();
+        const recovered = open(survivor, { storeFreelist });
+        const context = `after ${count} changes, mode ${mode}`;
+        expect(checkDatabase(recovered), context).toEqual([]);
+        expect([states[durable].state, states[durable + 1]?.state], context).toContainEqual(stateOf(recovered));
+        await shrinkStep(recovered, 20);
+        expect(checkDatabase(recovered), context).toEqual([]);
+        recovered.close();
       }
     }
   },
 );
 
-/** What the model knows: one flat map a bucket. */
+/** The reference model: one flat map per bucket. */
 type Model = Map<string, Map<string, number>>;
 
 function expected(model: Model): string[] {
@@ -150,7 +150,7 @@ type Change = typeof change extends fc.Arbitrary<infer T> ? T : never;
 function apply(tx: Tx, model: Model, { kind, bucket, key, count, size }: Change): void {
   const name = `b${bucket}`;
   if (kind === "drop") {
-    // Seldom: a database that is emptied all the time has nothing at its end.
+    // Drop rarely: a database that is emptied all the time has no pages to move.
     if (count > 5) return;
     tx.root.deleteBucket(bytes(name));
     model.delete(name);
@@ -189,9 +189,9 @@ const action = fc.oneof(
   { weight: 1, arbitrary: fc.record({ do: fc.constant("reopen" as const) }) },
 );
 
-test("random writes, moves, readers and restarts agree with a map; the file is sound after every commit", async () => {
+test("random writes, moves, readers and restarts match a reference model; the file is valid after every commit", async () => {
   let moved = 0;
-  let cuts = 0;
+  let truncations = 0;
   await fc.assert(
     fc.asyncProperty(
       fc.array(action, { minLength: 5, maxLength: 40 }),
@@ -205,13 +205,13 @@ test("random writes, moves, readers and restarts agree with a map; the file is s
           const size = disk.file("db").size();
           if (step.do === "write") {
             const tx = db.begin(true);
-            for (const one of step.changes) apply(tx, model, one);
+            for (const nextChange of step.changes) apply(tx, model, nextChange);
             await tx.commit();
           } else if (step.do === "shrink") {
             moved += await shrinkStep(db, step.pagesMax, (tx) => {
-              for (const one of step.changes) apply(tx, model, one);
+              for (const nextChange of step.changes) apply(tx, model, nextChange);
             });
-            if (disk.file("db").size() < size) cuts++;
+            if (disk.file("db").size() < size) truncations++;
           } else if (step.do === "pin") readers.push({ tx: db.begin(false), state: expected(model) });
           else {
             for (const { tx } of readers) tx.rollback();
@@ -233,5 +233,5 @@ test("random writes, moves, readers and restarts agree with a map; the file is s
     { numRuns: 60 },
   );
   expect(moved).toBeGreaterThan(100);
-  expect(cuts).toBeGreaterThan(5);
+  expect(truncations).toBeGreaterThan(5);
 });

@@ -2,12 +2,12 @@
  * Moves pages from the end of the file to free pages nearer the front, so that the file can end earlier.
  *
  *     before   [meta meta A . B . . C D]          . free
- *     a commit [meta meta A D B C . c d]          c d  seen by the state before: free from the next commit on
- *     the next [meta meta A D B C]                the high water mark falls, then the file is cut
+ *     a commit [meta meta A D B C . c d]          c d  visible in the previous state: free after this commit
+ *     the next [meta meta A D B C]                the high water mark drops, then the file is truncated
  *
- * A page is only found through the branch above it, which has to change with it. `findTail` scans the branches and
- * notes under which key each page at the end lies; `moveTail` goes that way again, as commits in between may have
- * changed it. Buckets inside the buckets of the root are left alone: etcd has none.
+ * A page is reachable only through its parent branch, which must change with it. `findTail` scans the branches and
+ * records the key of each page at the end; `moveTail` descends by that key again, because later commits may have
+ * changed the path. Nested buckets are not moved: etcd has none.
  */
 import type { Steps } from "../../base/steps.ts";
 import { reading } from "../../base/waits.ts";
@@ -41,14 +41,14 @@ export function* findTail(tx: Tx, from: number): Steps<TailPage[]> {
 
 function* findIn(tx: Tx, tree: Bucket, name: Uint8Array | undefined, from: number, found: TailPage[]): Steps<void> {
   if (tree.rootPage >= from) found.push({ id: tree.rootPage, bucket: name, key: undefined });
-  // All leaves are equally deep, so those above them need not be read.
+  // All leaves have the same depth, so the walk can stop at their parents without reading them.
   const leafDepth = yield* reading(() => depthOf(tx, tree.rootPage));
-  let looked = 0;
+  let branchesScanned = 0;
   const walk = function* (id: number, depth: number): Steps<void> {
     if (depth >= leafDepth) return;
     const page = yield* reading(() => tx.page(id));
     if (page.isLeaf) return;
-    if (++looked % branchesPerStep === 0) yield;
+    if (++branchesScanned % branchesPerStep === 0) yield;
     for (let index = 0; index < page.count; index++) {
       const child = page.childAt(index);
       if (child >= from) found.push({ id: child, bucket: name, key: new Uint8Array(page.keyAt(index)) });
@@ -75,8 +75,8 @@ export interface MoveOptions {
 }
 
 /**
- * Moves the last of `pages` (which {@link findTail} found, maybe some commits ago), and takes them off the list. Where
- * the last page does not fit before `end`, nothing is gained by moving the others: the list is emptied then.
+ * Moves pages from the end of `pages`, which {@link findTail} may have found several commits ago, and removes them from
+ * the list. If the last page does not fit before `end`, moving the rest gains nothing, so the list is emptied.
  *
  * @returns how many pages were moved.
  */
@@ -96,8 +96,8 @@ export function* moveTail(tx: Tx, pages: TailPage[], { end, pagesMax }: MoveOpti
 }
 
 /**
- * @returns the number of pages; 0 when the page is not there any more or is rewritten anyway; undefined if it does not
- *   fit.
+ * @returns the number of pages moved; 0 if the page is no longer in the tree or is being rewritten anyway; undefined if
+ * it does not fit.
  */
 function movePage(tx: Tx, { id, bucket: name, key }: TailPage, end: number, scan: PageSource): number | undefined {
   const bucket = name === undefined ? tx.root : tx.bucket(name);
@@ -122,7 +122,7 @@ function movePage(tx: Tx, { id, bucket: name, key }: TailPage, end: number, scan
   return count;
 }
 
-/** Which child to take at each branch on the way to a page; undefined when the way to `key` does not lead there. */
+/** The child index at each branch on the path to page `id`; undefined if the path to `key` does not lead there. */
 function pathTo(bucket: Bucket, key: Uint8Array, id: number): number[] | undefined {
   const path: number[] = [];
   let elements = bucket.rootElements();

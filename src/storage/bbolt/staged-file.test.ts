@@ -80,7 +80,7 @@ test("readers of a hung block share one read, and delay no reader of another blo
   delay((first) => (first === 7 ? 60_000 : 1));
   const hung = Promise.all(Array.from({ length: 1_000 }, () => run(firstByte(7))));
   const startMs = clock.monotonic();
-  // Reading the hung block ahead does not make it wait.
+  // A reader does not wait for a hung block that it only prefetches.
   expect(await scheduler.run(run(firstByte(6, 4)))).toBe(6);
   expect(clock.monotonic() - startMs).toBeLessThan(10);
   expect(new Set(await scheduler.run(hung))).toEqual(new Set([7]));
@@ -113,7 +113,7 @@ test("a failed read fails only the readers that need the unreadable block", asyn
   ]);
 });
 
-test("cancelled readers of a hung disk leave a bounded amount of memory behind", async () => {
+test("cancelled readers of a hung disk retain a bounded amount of memory", async () => {
   const { scheduler, clock, staged, delay, firstByte } = setUp(16 * block);
   delay(() => 60_000);
   const jobs = Array.from({ length: 5_000 }, (_, at) =>

@@ -4,7 +4,7 @@
  *
  *     in flight ──► held by the waits that need it ──► idle ──► recycled, oldest first, when memory is needed
  *
- * A write discards the blocks that it covers, also those in flight, so staged bytes always equal the file's. A reader therefore
+ * A write discards the blocks that it covers, even if in flight, so staged bytes always equal the file's. A reader therefore
  * needs no transaction while it waits, and a hung read keeps no page from being reused.
  */
 import { asError } from "../../base/errors.ts";
@@ -15,16 +15,16 @@ const blockBytes = 4096;
 const extentBlocksMax = 64;
 /** Read-ahead includes a gap of up to this many blocks, because that is cheaper than another read. */
 const gapBlocksMax = 4;
-/** What one wait may read ahead. */
+/** Maximum number of blocks that one wait may read ahead. */
 const aheadBlocksMax = 256;
-/** Further waits queue without taking memory. */
+/** Maximum concurrent reads of needed blocks. Further waits queue without taking memory. */
 const neededReadsMax = 256;
 
 /** Consecutive blocks that are read with one call. */
 interface Extent {
   readonly first: number;
   readonly count: number;
-  /** Never handed out, so it can be recycled. */
+  /** Never exposed to callers, so it can be recycled. */
   readonly bytes: Uint8Array;
   /** Bytes read; short only at the end of the file. */
   length: number;
@@ -43,7 +43,7 @@ export class StagedFile {
   /** Recycled memory, by the logarithm of its number of blocks. */
   readonly #spares: Uint8Array[][] = [];
   #spareBytes = 0;
-  /** Memory of all extents, and of those that are idle. */
+  /** Memory of all extents, and of the idle extents. */
   #bytes = 0;
   #idleBytes = 0;
   #neededReads = 0;
@@ -60,7 +60,7 @@ export class StagedFile {
     return this.#bytes - this.#idleBytes;
   }
 
-  /** As `DiskFile.readSync`. @throws {ReadWait} before it changes `target`. */
+  /** Like `DiskFile.readSync`. @throws {ReadWait} before it changes `target`. */
   readSync(target: Uint8Array, position: number): number {
     if (!mustNotBlock() || this.#isClosed) return this.#file.readSync(target, position);
     this.readable(position, target.length, target.length);
@@ -179,7 +179,10 @@ export class StagedFile {
     return isNeeded && extent?.isAhead === true && extent.waiting !== undefined ? undefined : extent;
   }
 
-  /** @param owner - needs every one of the blocks, so an error is its error. Other waits repeat a failed read themselves. */
+  /**
+   * @param owner - the wait that needs all of the blocks, and so receives any error. Other waits retry a failed read
+   * themselves.
+   */
   #fetch(first: number, count: number, owner: ReadWait | undefined): Extent {
     const extent: Extent = {
       first,
@@ -241,7 +244,7 @@ export class StagedFile {
     return spare ?? new Uint8Array(blockBytes << size);
   }
 
-  /** Frees a quarter of the memory at once, because finding the oldest member of a set is not cheap. */
+  /** Frees a quarter of the memory in one batch, because finding the oldest member of a set is not cheap. */
   #trim(neededBytes: number): void {
     if (this.#bytes + neededBytes <= this.#bytesMax) return;
     for (const extent of this.#idle) {
@@ -272,12 +275,12 @@ export class StagedFile {
   }
 }
 
-/** Waits for the bytes that a reader needs. It may read more, but does not wait for those. */
+/** Waits for the bytes that a reader needs. It may also read ahead, but does not wait for that. */
 export class ReadWait extends Wait {
   isOver = false;
   error: Error | undefined;
   readonly file: StagedFile;
-  /** Pairs of block numbers, `[from, to)`: the needed range, then those to read ahead. */
+  /** Pairs of block numbers, `[from, to)`: the needed range, then the ranges to read ahead. */
   readonly ranges: number[];
   readonly extents: Extent[] = [];
   /** Needed extents in flight. */

@@ -8,7 +8,7 @@ import { LeafSweeper } from "./sweep.ts";
 const name = Buffer.from("rows");
 const keyOf = (number: number): Uint8Array => Buffer.from(`k${String(number).padStart(6, "0")}`);
 
-async function filled(
+async function filledDatabase(
   count: number,
   sizeOf: (number: number) => number,
   disk: RecordedDisk = new RecordedDisk(),
@@ -21,7 +21,7 @@ async function filled(
   return db;
 }
 
-/** @returns in how many leaves something was looked for. */
+/** @returns the number of leaves visited. */
 async function sweep(db: BoltDb, numbers: readonly number[]): Promise<number> {
   const tx = db.begin(true);
   const bucket = tx.root.createBucket(name);
@@ -43,15 +43,17 @@ function numbersIn(db: BoltDb): number[] {
   return numbers;
 }
 
-test.each([1, 2, 3, 4, 5, 6, 7, 8])("seed %i: what is swept is gone, all else stays", async (seed) => {
+test.each([1, 2, 3, 4, 5, 6, 7, 8])("seed %i: swept keys are deleted, and all other keys remain", async (seed) => {
   const random = new SeededRandom(seed);
-  const db = await filled(2_000, () => (random.below(20) === 0 ? 5_000 * (1 + random.below(9)) : random.below(200)));
+  const db = await filledDatabase(2_000, () =>
+    random.below(20) === 0 ? 5_000 * (1 + random.below(9)) : random.below(200),
+  );
   let left = numbersIn(db);
   expect(left).toHaveLength(2_000);
   for (let round = 0; round < 6 && left.length > 0; round++) {
     const share = [2, 10, 100][random.below(3)];
     const from = random.below(1_500);
-    // Some are gone already, some have never been.
+    // Some of these keys are already deleted, and some never existed.
     const swept = Array.from({ length: 2_100 }, (_, number) => number).filter(
       (number) => number >= from && random.below(share) > 0,
     );
@@ -63,18 +65,18 @@ test.each([1, 2, 3, 4, 5, 6, 7, 8])("seed %i: what is swept is gone, all else st
   db.close();
 });
 
-test("each leaf is looked for once", async () => {
-  const db = await filled(1_000, () => 80);
+test("each leaf is visited once", async () => {
+  const db = await filledDatabase(1_000, () => 80);
   const all = Array.from({ length: 1_000 }, (_, number) => number);
   expect(await sweep(db, all)).toBeLessThan(250);
   expect(numbersIn(db)).toEqual([]);
   db.close();
 });
 
-test("large rows are not read to be removed, and not written anew when their neighbours are", async () => {
+test("deleting large rows does not read them, and deleting their neighbours does not rewrite them", async () => {
   const disk = new RecordedDisk();
   const isLarge = (number: number): boolean => number % 5 === 0;
-  const db = await filled(200, (number) => (isLarge(number) ? 40_000 : 100), disk);
+  const db = await filledDatabase(200, (number) => (isLarge(number) ? 40_000 : 100), disk);
   const file = disk.file("db");
   const numbers = Array.from({ length: 190 }, (_, number) => number);
   let read = 0;
@@ -101,8 +103,8 @@ test("large rows are not read to be removed, and not written anew when their nei
   db.close();
 });
 
-test("a bucket is not a row", async () => {
-  const db = await filled(10, () => 10);
+test("sweeping a key that is a bucket throws", async () => {
+  const db = await filledDatabase(10, () => 10);
   const tx = db.begin(true);
   const bucket = tx.root.createBucket(name);
   bucket.createBucket(keyOf(50));

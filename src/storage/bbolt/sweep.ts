@@ -25,22 +25,22 @@ export class LeafSweeper {
   readonly #bucket: Bucket;
   readonly #keys: AscendingKeys;
   /** First page of a leaf. */
-  readonly #head: Uint8Array;
+  readonly #firstPage: Uint8Array;
   readonly #words: Uint32Array;
 
   constructor(tx: Tx, bucket: Bucket, keys: AscendingKeys) {
     this.#tx = tx;
     this.#bucket = bucket;
     this.#keys = keys;
-    this.#head = new Uint8Array(tx.pageSize);
-    this.#words = new Uint32Array(this.#head.buffer);
+    this.#firstPage = new Uint8Array(tx.pageSize);
+    this.#words = new Uint32Array(this.#firstPage.buffer);
   }
 
   /**
    * Removes the key at `from`, and the following keys in the same leaf. Missing keys are skipped.
    *
-   * @returns where to continue; the number of keys at the end.
-   * @throws {BucketError} when one is a bucket.
+   * @returns the index at which to continue; `keys.length` at the end.
+   * @throws {BucketError} if a key is a bucket.
    */
   sweep(from: number): number {
     const bucket = this.#bucket;
@@ -84,40 +84,40 @@ export class LeafSweeper {
     return keys.length;
   }
 
-  /** Removes a leaf all of whose keys are to be deleted. @returns how many it had; 0 when it stays, or is a branch. */
+  /** Removes a leaf if all its keys are to be deleted. @returns its number of keys; 0 if it stays, or is a branch. */
   #drop(path: readonly number[], id: number, from: number): number {
     const tx = this.#tx;
-    if (tx.isNew(id) || tx.cached(id) !== undefined || !tx.readPart(id, 0, this.#head)) return 0;
+    if (tx.isNew(id) || tx.cached(id) !== undefined || !tx.readPart(id, 0, this.#firstPage)) return 0;
     const count = this.#words[2] >>> 16;
     const pages = this.#words[3] + 1;
-    const isSound = this.#words[0] === id >>> 0 && (id + pages) * tx.pageSize <= tx.size;
-    if (isSound && (this.#words[2] & 0xffff) === PageFlag.leaf && this.#allGo(id, from, count)) {
+    const isValid = this.#words[0] === id >>> 0 && (id + pages) * tx.pageSize <= tx.size;
+    if (isValid && (this.#words[2] & 0xffff) === PageFlag.leaf && this.#areAllKeysSwept(id, from, count)) {
       this.#bucket.dropLeaf(path, pages);
       return count;
     }
     // Cache the page, which is needed next, to avoid reading it twice.
-    tx.page(id, this.#head);
+    tx.page(id, this.#firstPage);
     return 0;
   }
 
-  #allGo(id: number, from: number, count: number): boolean {
+  #areAllKeysSwept(id: number, from: number, count: number): boolean {
     const keys = this.#keys;
-    if (from + count > keys.length || pageHeaderSize + count * elementSize > this.#head.length) return false;
+    if (from + count > keys.length || pageHeaderSize + count * elementSize > this.#firstPage.length) return false;
     for (let index = 0; index < count; index++) {
       const element = pageHeaderSize + index * elementSize;
       const word = element >>> 2;
       const key = keys.keyAt(from + index);
       const isRow = (this.#words[word] & bucketElement) === 0 && this.#words[word + 2] === key.length;
-      if (!isRow || !this.#hasAt(id, element + this.#words[word + 1], key)) return false;
+      if (!isRow || !this.#hasKeyAt(id, element + this.#words[word + 1], key)) return false;
     }
     return count > 0;
   }
 
   /** Keys that follow a large value are in overflow pages. */
-  #hasAt(id: number, position: number, key: Uint8Array): boolean {
+  #hasKeyAt(id: number, position: number, key: Uint8Array): boolean {
     const end = position + key.length;
-    if (end <= this.#head.length) return compareKeys(this.#head.subarray(position, end), key) === 0;
-    const there = new Uint8Array(key.length);
-    return this.#tx.readPart(id, position, there) && compareKeys(there, key) === 0;
+    if (end <= this.#firstPage.length) return compareKeys(this.#firstPage.subarray(position, end), key) === 0;
+    const stored = new Uint8Array(key.length);
+    return this.#tx.readPart(id, position, stored) && compareKeys(stored, key) === 0;
   }
 }

@@ -2,7 +2,7 @@
 import type { Bucket } from "./bucket.ts";
 import type { Tx } from "./tx.ts";
 
-/** In the order of their names. An ordinary key, which etcd does not write there, has no bucket. */
+/** Sorted by name. The bucket is undefined for an ordinary key, which etcd never writes there. */
 export function topBuckets(tx: Tx): [name: Uint8Array, bucket: Bucket | undefined][] {
   const found: [Uint8Array, Bucket | undefined][] = [];
   const cursor = tx.cursor();

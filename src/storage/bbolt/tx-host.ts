@@ -1,4 +1,7 @@
-/** What a transaction needs of its database. An interface of its own, so that the two files do not import each other. */
+/**
+ * The database operations that a transaction uses. A separate interface, so that db.ts and tx.ts do not import each
+ * other.
+ */
 import type { DiskFile } from "../../platform/disk.ts";
 import type { ScanSource } from "./cursor.ts";
 import type { Meta } from "./format.ts";
@@ -19,10 +22,12 @@ export interface TxHost {
   readonly storesFreelist: boolean;
   readonly syncs: boolean;
   /**
-   * A validated page below `highWater`. @param head - its first page, when that was read already. @throws
-   * {CorruptionError}
+   * A validated page below `highWater`.
+   *
+   * @param firstPage - the first page of the run, if it was already read.
+   * @throws {CorruptionError}
    */
-  page(id: number, highWater: number, head?: Uint8Array): Page;
+  page(id: number, highWater: number, firstPage?: Uint8Array): Page;
   /** @param isTransient - returned leaves are valid only until a few more are requested. */
   readAhead(highWater: number, isTransient: boolean): ScanSource;
   /** Equivalents of the two readers above that neither read nor fill the page cache. */

@@ -19,9 +19,9 @@ import { type Elements, Page } from "./page.ts";
 import { ReadWait } from "./staged-file.ts";
 import type { TxHost } from "./tx-host.ts";
 
-/** Pages allocated at once. The page cache moves a page out that outlives its neighbours, so a sheet is not pinned for long. */
-const sheetPages = 16;
-/** Larger runs do not go into the page cache when they are written: a few would fill it, and hardly any is read soon. */
+/** Pages per slab. The page cache copies out a page that outlives its neighbours, so a slab is not pinned for long. */
+const slabPages = 16;
+/** Larger runs are not cached when they are written: a few would fill the page cache, and they are rarely read soon. */
 const cachedBytesMax = 16 << 10;
 /**
  * One `writev` takes at most this many buffers (IOV_MAX is 1024) and bytes, so that one write does not hog the disk.
@@ -39,14 +39,14 @@ export class Tx {
   #meta: Meta;
   #highWater: number;
   #open = true;
-  /** Memory for new pages, and how much of it is taken. */
-  #sheet = new Uint8Array(0);
-  #sheetUsed = 0;
+  /** Memory for new pages, and how much of it is used. */
+  #slab = new Uint8Array(0);
+  #slabUsed = 0;
   /** Runs allocated and built by this transaction. */
   readonly #dirty = new Map<number, Page>();
-  /** The dirty runs that nobody has read recently; they are not added to the page cache. */
+  /** The dirty runs that were not read recently; they are not added to the page cache. */
   readonly #cold = new Set<number>();
-  /** Runs of the state before that this transaction has freed. */
+  /** Runs of the previous state that this transaction has freed. */
   readonly #freed: number[] = [];
   /**
    * When set, the commit lowers the high water mark to the last page in use, but not below this page, and truncates the
@@ -63,7 +63,7 @@ export class Tx {
     this.#meta = host.meta;
     this.#highWater = host.meta.highWater;
     this.root = Bucket.root(this, host.meta.root, host.meta.sequence);
-    // What is still pending when a transaction begins is pending because of a reader.
+    // Pages that are still pending when a transaction begins are held by a reader.
     this.pinnedPages = writable ? host.freelist.pendingCount : 0;
   }
 
@@ -90,7 +90,7 @@ export class Tx {
     return this.root.bucket(name);
   }
 
-  /** Over the names of the top buckets. */
+  /** A cursor over the names of the top-level buckets. */
   cursor(): Cursor {
     return this.root.cursor();
   }
@@ -102,9 +102,9 @@ export class Tx {
     return new Tx({ ...this.#host, ...this.#host.uncached, meta: this.#meta }, false);
   }
 
-  /** The same snapshot, with the pages that `known` returns taken from there. As {@link uncached} otherwise. */
-  withPages(known: (id: number) => Page | undefined): Tx {
-    const page: TxHost["page"] = (id, highWater, head) => known(id) ?? this.#host.page(id, highWater, head);
+  /** The same snapshot, but pages are looked up in `lookup` first. It has the same lifetime as {@link uncached}. */
+  withPages(lookup: (id: number) => Page | undefined): Tx {
+    const page: TxHost["page"] = (id, highWater, firstPage) => lookup(id) ?? this.#host.page(id, highWater, firstPage);
     const readAhead: TxHost["readAhead"] = (highWater) => ({
       page: (id) => page(id, highWater),
       close: () => undefined,
@@ -123,7 +123,7 @@ export class Tx {
     else await pace.run(this.#buildPages());
     const { freelist } = this.#host;
     if (this.cutsTo !== undefined && this.cutsTo < this.#highWater) {
-      // Free, not only pending: neither the state before this one nor any reader knows these pages.
+      // These pages are free, not only pending: neither the previous state nor any reader refers to them.
       this.#highWater = Math.max(this.cutsTo, freelist.usedEnd);
       freelist.cut(this.#highWater);
     }
@@ -168,10 +168,13 @@ export class Tx {
 
   // --- for buckets, cursors and the check ---
 
-  /** A branch or leaf page. @param head - its first page, when that was read already. @throws {CorruptionError} */
-  page(id: number, head?: Uint8Array): Page {
+  /**
+   * A branch or leaf page. @param firstPage - the first page of the run, if it was already read. @throws
+   * {CorruptionError}
+   */
+  page(id: number, firstPage?: Uint8Array): Page {
     const dirty = this.writable ? this.#dirty.get(id) : undefined;
-    return dirty ?? this.#host.page(id, this.#highWater, head);
+    return dirty ?? this.#host.page(id, this.#highWater, firstPage);
   }
 
   /** A cached page, without marking it as used. */
@@ -184,7 +187,7 @@ export class Tx {
     return this.#host.cache.admits();
   }
 
-  /** Reads raw bytes of a page run, bypassing the cache. @returns false when the file ends before. */
+  /** Reads raw bytes of a page run, bypassing the cache. @returns false if the file ends before `target` is full. */
   readPart(id: number, offset: number, target: Uint8Array): boolean {
     return this.#host.reads.readSync(target, id * this.pageSize + offset) === target.length;
   }
@@ -198,9 +201,9 @@ export class Tx {
   }
 
   /**
-   * Adds the run at `id` to what a wait reads ahead, or its first page if its length is not known yet.
+   * Prefetches the run at `id` as part of `wait`, or only its first page if its length is not known yet.
    *
-   * @returns whether the wait accepts more.
+   * @returns whether `wait` accepts more reads.
    */
   readAhead(wait: Wait, id: number, bypassesCache = false): boolean {
     const { reads } = this.#host;
@@ -212,7 +215,7 @@ export class Tx {
     return wait.readAhead(position, pages * this.pageSize);
   }
 
-  /** As {@link readAhead}, for the children of a branch from number `from` on. */
+  /** Like {@link readAhead}, for the children of a branch from index `from` on. */
   readChildrenAhead(wait: Wait, branch: Elements, from: number): void {
     const bypassesCache = this.#host.page === this.#host.uncached.page;
     for (let index = from; index < branch.count && this.readAhead(wait, branch.childAt(index), bypassesCache);) index++;
@@ -294,23 +297,27 @@ export class Tx {
   }
 
   /**
-   * Frees a run. A run allocated by this transaction is free immediately. @param count - its pages, when they are
-   * known.
+   * Frees a run. A run allocated by this transaction is free immediately.
+   *
+   * @param count - its number of pages, if known.
    */
   free(id: number, count: number = this.page(id).bytes.length / this.pageSize): void {
     if (this.#dirty.delete(id)) this.#host.freelist.giveBack(id, count);
     else this.#freeRun(id, count);
   }
 
-  /** Zeroed memory of a run. Single pages are cut from bigger pieces: thousands of small buffers a second are a burden on the collector. */
+  /**
+   * Zeroed memory for a run. Single pages come from slabs: thousands of small buffers a second would burden the garbage
+   * collector.
+   */
   #pageMemory(count: number): Uint8Array {
     if (count > 1) return new Uint8Array(count * this.pageSize);
-    if (this.#sheetUsed === this.#sheet.length) {
-      this.#sheet = new Uint8Array(sheetPages * this.pageSize);
-      this.#sheetUsed = 0;
+    if (this.#slabUsed === this.#slab.length) {
+      this.#slab = new Uint8Array(slabPages * this.pageSize);
+      this.#slabUsed = 0;
     }
-    this.#sheetUsed += this.pageSize;
-    return this.#sheet.subarray(this.#sheetUsed - this.pageSize, this.#sheetUsed);
+    this.#slabUsed += this.pageSize;
+    return this.#slab.subarray(this.#slabUsed - this.pageSize, this.#slabUsed);
   }
 
   #freeRun(id: number, count: number): void {
@@ -342,7 +349,7 @@ export class Tx {
     this.#host.reads.discard(position, length);
   }
 
-  /** Stores the ids of all free and pending pages, its own excepted. */
+  /** Stores the IDs of all free and pending pages, except the pages of the list itself. */
   #writeFreelist(): number {
     const { freelist } = this.#host;
     const estimate = freelist.freeCount + freelist.pendingCount + 1;
@@ -384,8 +391,8 @@ export class Tx {
     if (this.#host.syncs) await file.datasync();
     // Cache the pages only after the write, so that a failed write leaves no cached page that the file lacks.
     for (const page of pages) {
-      const isKept = (page.words[2] & PageFlag.freelist) === 0 && page.bytes.length <= cachedBytesMax;
-      if (isKept && !this.#cold.has(page.id)) cache.add(page);
+      const isCacheable = (page.words[2] & PageFlag.freelist) === 0 && page.bytes.length <= cachedBytesMax;
+      if (isCacheable && !this.#cold.has(page.id)) cache.add(page);
       else cache.remove(page.id);
       if (pace?.due() === true) await pace.turn();
     }

@@ -22,7 +22,7 @@ function snapshot(index: number, term = 1): Snapshot {
   return { data: new Uint8Array(3000).fill(index & 0xff), metadata: { confState, index, term } };
 }
 
-test("the newest snapshot that the log knows is loaded, not a newer one it does not know", async () => {
+test("the newest snapshot that the WAL records is loaded, not a newer file that it does not record", async () => {
   const { scheduler, disk } = newDisk();
   for (const [index, term] of [
     [10, 1],
@@ -36,17 +36,17 @@ test("the newest snapshot that the log knows is loaded, not a newer one it does 
     "0000000000000001-0000000000000014.snap",
     "0000000000000002-000000000000000f.snap",
   ]);
-  const known = [
+  const walRecords = [
     { index: 0, term: 0 },
     { index: 10, term: 1 },
     { index: 20, term: 1 },
   ];
-  expect(loadNewestSnapshot(disk, log, "/snap", known)).toEqual(snapshot(20, 1));
+  expect(loadNewestSnapshot(disk, log, "/snap", walRecords)).toEqual(snapshot(20, 1));
   expect(loadNewestSnapshot(disk, log, "/snap", [{ index: 15, term: 2 }])).toEqual(snapshot(15, 2));
   expect(loadNewestSnapshot(disk, log, "/snap", [])).toBeUndefined();
 });
 
-test("files that cannot be read are set aside, left-overs removed, unknown names left alone", async () => {
+test("unreadable files are renamed to .broken, leftovers are removed, and unknown files are left alone", async () => {
   const { scheduler, disk } = newDisk();
   await scheduler.run(saveSnapshot(disk, "/snap", snapshot(10)));
   await scheduler.run(saveSnapshot(disk, "/snap", snapshot(20)));
@@ -54,8 +54,8 @@ test("files that cannot be read are set aside, left-overs removed, unknown names
   disk.open("/snap/0000000000000001-000000000000001e.snap", "write").truncate(0);
   disk.open("/snap/0000000000000001-0000000000000014.snap", "write").writeSync(Uint8Array.of(0xff), 100);
   for (const name of ["db", "db.tmp.123", "strange"]) disk.open(`/snap/${name}`, "createNew").close();
-  const known = [10, 20, 30].map((index) => ({ index, term: 1 }));
-  expect(loadNewestSnapshot(disk, log, "/snap", known)).toEqual(snapshot(10));
+  const walRecords = [10, 20, 30].map((index) => ({ index, term: 1 }));
+  expect(loadNewestSnapshot(disk, log, "/snap", walRecords)).toEqual(snapshot(10));
   expect(disk.list("/snap")).toEqual([
     "0000000000000001-000000000000000a.snap",
     "0000000000000001-0000000000000014.snap.broken",
@@ -89,20 +89,20 @@ test("received databases older than the snapshot are removed", async () => {
   expect(disk.list("/snap")).toEqual(["000000000000000a.snap.db", "000000000000000b.snap.db"]);
 });
 
-test("whenever the power fails while a snapshot is saved, every .snap file there is whole", async () => {
+test("every .snap file is intact after a power failure at any point of a save", async () => {
   for (let operation = 1; operation <= 8; operation++) {
     for (let seed = 1; seed <= 10; seed++) {
       const { scheduler, drive, disk } = newDisk(seed);
       await scheduler.run(saveSnapshot(disk, "/snap", snapshot(1)));
-      let isOver = false;
-      drive.crashAt(drive.operationCount + operation, () => (isOver = true));
+      let isDone = false;
+      drive.crashAt(drive.operationCount + operation, () => (isDone = true));
       let isSaved = false;
       const saved = saveSnapshot(disk, "/snap", snapshot(2)).then(() => (isSaved = true));
       saved.then(
-        () => (isOver = true),
-        () => (isOver = true),
+        () => (isDone = true),
+        () => (isDone = true),
       );
-      await scheduler.runUntil(() => isOver);
+      await scheduler.runUntil(() => isDone);
       if (isSaved) drive.crash();
       const after = new VirtualDisk(drive, new VirtualClock(scheduler));
       const names = after.list("/snap").filter((name) => name.endsWith(".snap"));

@@ -1,5 +1,5 @@
 /**
- * `.snap` files: raft snapshots on disk. What they hold is small (membership as JSON); the data itself is in the
+ * `.snap` files: Raft snapshots on disk. Their payload is small (membership as JSON); the data itself is in the
  * database. Source: etcd server/etcdserver/api/snap/{snapshotter,db}.go.
  *
  * ```text
@@ -24,10 +24,10 @@ import { RaftDecodeError, Reader } from "../../wire/raft/reader.ts";
 import { sizeOfVarint, writeVarint } from "../../wire/hot/wire-writer.ts";
 import { isEmptySnapshot, type Snapshot } from "../../wire/raft/types.ts";
 
-/** etcd leaves these files to the umask; what is in them is for the member alone. */
+/** etcd leaves the mode of these files to the umask; quorate restricts them to the owner. */
 const PERMISSIONS = 0o600;
 
-/** What a file must match: a snapshot record in the WAL. */
+/** A snapshot record in the WAL, which a `.snap` file must match. */
 export interface SnapshotRecord {
   readonly index: number;
   readonly term: number;
@@ -42,15 +42,15 @@ export function snapshotDatabaseName(index: number): string {
   return `${hex16(index)}.snap.db`;
 }
 
-/** The index in the name of a received database; undefined when it is not one. */
+/** Parses the index from the name of a received database; undefined for any other name. */
 export function parseSnapshotDatabaseName(name: string): number | undefined {
   const match = /^([0-9a-f]{16})\.snap\.db$/.exec(name);
   return match === null ? undefined : Number.parseInt(match[1], 16);
 }
 
 /**
- * Writes a snapshot; it is durable, its name included, when the promise resolves. It is built under a temporary name,
- * so that a crash leaves no partial file (etcd writes in place and finds out by the checksum).
+ * Writes a snapshot; the file and its directory entry are durable when the promise resolves. It is written under a
+ * temporary name, so that a crash leaves no partial file (etcd writes in place and relies on the checksum).
  *
  * @param measure - where to record the duration, if given.
  * @throws {DiskError} by rejection; no file is left behind then.
@@ -89,8 +89,8 @@ export async function saveSnapshot(
 }
 
 /**
- * The newest readable snapshot that is recorded in the WAL. Those that cannot be read are renamed to `<name>.broken`;
- * left-overs of a defragmentation are removed.
+ * Loads the newest readable snapshot that is recorded in the WAL. Unreadable files are renamed to `<name>.broken`, and
+ * leftovers of a defragmentation are removed.
  *
  * @param records - valid snapshot records of the WAL.
  */
@@ -101,7 +101,7 @@ export function loadNewestSnapshot(
   records: readonly SnapshotRecord[],
 ): Snapshot | undefined {
   for (const name of listSnapshots(disk, log, directory)) {
-    const snapshot = loadOrSetAside(disk, log, join(directory, name));
+    const snapshot = loadOrQuarantine(disk, log, join(directory, name));
     if (snapshot === undefined) continue;
     const { index, term } = snapshot.metadata;
     if (records.some((record) => record.index === index && record.term === term)) return snapshot;
@@ -196,7 +196,7 @@ function listSnapshots(disk: Disk, log: Logger, directory: string): string[] {
   return names.reverse();
 }
 
-function loadOrSetAside(disk: Disk, log: Logger, path: string): Snapshot | undefined {
+function loadOrQuarantine(disk: Disk, log: Logger, path: string): Snapshot | undefined {
   try {
     return readSnapshotFile(disk, path);
   } catch (error) {

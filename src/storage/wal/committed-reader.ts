@@ -18,7 +18,7 @@ import { decodeWalSnapshot } from "./wal-snapshot.ts";
 /** Read and parsed in one event loop iteration. A longer record is read whole. */
 const chunkBytes = 256 << 10;
 
-/** One read at a time. Reads at ascending indexes continue where the last one ended. */
+/** Allows one read at a time. A read at a higher index continues where the previous read ended. */
 export class CommittedReader {
   readonly #disk: Disk;
   readonly #directory: string;
@@ -110,7 +110,7 @@ export class CommittedReader {
       const total = FRAME_SIZE + size + padding;
       if (size === 0 || this.#offset + total > fileSize) return 0;
       if (at + total > chunk.length) return Math.max(total, chunkBytes);
-      if (!this.#take(chunk, at + FRAME_SIZE, size)) return 0;
+      if (!this.#consumeRecord(chunk, at + FRAME_SIZE, size)) return 0;
       at += total;
       this.#offset += total;
     }
@@ -118,7 +118,7 @@ export class CommittedReader {
   }
 
   /** @returns false for a record that is incomplete or corrupt. */
-  #take(chunk: Uint8Array, start: number, size: number): boolean {
+  #consumeRecord(chunk: Uint8Array, start: number, size: number): boolean {
     const record = this.#record;
     try {
       parseRecord(chunk, start, start + size, record);
@@ -127,7 +127,7 @@ export class CommittedReader {
       throw error;
     }
     if (record.type === RecordType.Crc) {
-      // A different sum means that records at the end of the previous segment were unreadable.
+      // A different checksum means that records at the end of the previous segment were unreadable.
       if (this.#crc !== 0 && this.#crc !== record.crc) return false;
       this.#crc = record.crc;
       return true;

@@ -1,6 +1,6 @@
 /**
- * The first segment of a new WAL: checksum 0, metadata, the snapshot of index 0. It gets its final name only when it is
- * complete.
+ * The first segment of a new WAL: a CRC record of 0, the metadata, and the snapshot record of index 0. It gets its
+ * final name only when it is complete.
  */
 import { dirname, join } from "node:path";
 import { type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
@@ -12,7 +12,7 @@ import { encodeWalSnapshot } from "./wal-snapshot.ts";
 export interface FirstSegment {
   readonly file: DiskFile;
   readonly segment: SegmentName;
-  /** Where its records end. */
+  /** The end offset of its records. */
   readonly offset: number;
   readonly crc: number;
 }

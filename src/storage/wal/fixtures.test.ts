@@ -1,4 +1,4 @@
-/** The logs and `.snap` files of recorded data directories against what `expected.json` says is in them. */
+/** Checks the WALs and `.snap` files of recorded data directories against their `expected.json`. */
 import { createHash } from "node:crypto";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -79,7 +79,7 @@ function entriesHash(entries: ReturnType<typeof readWal>["contents"]["entries"])
 }
 
 describe.each(names)("%s", (name) => {
-  test("has the records that were counted, and ours for the same contents are the same bytes", () => {
+  test("has the recorded number of records, and re-encoding them gives the same bytes", () => {
     const expected = unpack(name);
     const reader = readerOf(expected);
     const counts: Record<string, number> = {};
@@ -114,10 +114,10 @@ describe.each(names)("%s", (name) => {
     const last = expected.offline.wal.segments[expected.offline.wal.segments.length - 1];
     const lastPath = join(wal, last.name);
     expect(reader.path).toBe(lastPath);
-    // Where a checksum did not match, the record it stands in was counted too.
+    // The recorded end offset includes the record whose checksum did not match.
     if (last.ends_with === "crc mismatch") expect(ends.get(lastPath)).toBeLessThan(last.data_end);
     else expect(ends.get(lastPath)).toBe(last.data_end);
-    // The whole last segment as we would have written it.
+    // The re-encoded last segment must equal the file.
     const bytes = new Uint8Array(encoder.length);
     const file = disk.open(lastPath, "read");
     file.readSync(bytes, 0);
@@ -125,7 +125,7 @@ describe.each(names)("%s", (name) => {
     expect(equalBytes(bytes, encoder.buffer.subarray(0, encoder.length))).toBe(true);
   });
 
-  test("opens to the recorded entries and state, or is refused when it was damaged", async () => {
+  test("opens with the recorded entries and HardState, or is rejected if it is corrupt", async () => {
     const { offline, expect: outcome } = unpack(name);
     const from = { index: 0, term: 0 };
     if (corrupt.includes(name)) {
@@ -156,13 +156,13 @@ describe.each(names)("%s", (name) => {
     await saved;
     await opened.wal.close();
     expect(disk.list(wal).filter((file) => file.endsWith(".broken"))).toEqual(outcome.after_stop?.broken ?? []);
-    const again = readWal(disk, wal, from);
-    expect(again.tail.ending).toBe("end");
-    expect(again.contents.entries.pop()).toEqual(next);
-    expect(entriesHash(again.contents.entries)).toBe(offline.wal.entries_sha256);
+    const reread = readWal(disk, wal, from);
+    expect(reread.tail.ending).toBe("end");
+    expect(reread.contents.entries.pop()).toEqual(next);
+    expect(entriesHash(reread.contents.entries)).toBe(offline.wal.entries_sha256);
   });
 
-  test("gives its .snap files, newest valid first, and sets the broken aside", () => {
+  test("loads the newest valid .snap file and renames corrupt ones to .broken", () => {
     const { offline } = unpack(name);
     const snap = join(directory, "data/member/snap");
     for (const { name: file, crc_ok, index, term } of offline.snap) {
@@ -181,8 +181,8 @@ describe.each(names)("%s", (name) => {
     }
     if (corrupt.includes(name)) return;
     const newest = loadNewestSnapshot(disk, log, snap, readValidSnapshots(disk, wal));
-    const sound = offline.snap.filter((file) => file.crc_ok);
-    expect(newest?.metadata.index).toBe(sound.length === 0 ? undefined : Number(sound[sound.length - 1].index));
+    const intact = offline.snap.filter((file) => file.crc_ok);
+    expect(newest?.metadata.index).toBe(intact.length === 0 ? undefined : Number(intact[intact.length - 1].index));
     const broken = disk.list(snap).filter((file) => file.endsWith(".broken"));
     expect(broken).toEqual(offline.snap.filter((file) => !file.crc_ok).map((file) => `${file.name}.broken`));
     if (broken.length > 0) expect(lines.join("")).toContain("renamed to a broken snap file");

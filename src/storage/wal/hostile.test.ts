@@ -1,4 +1,4 @@
-/** Logs that somebody wrote on purpose to bring a member down (the audit of 2020, CVE-2020-15106 and CVE-2020-15112). */
+/** Maliciously crafted WALs that try to crash a member (etcd's 2020 audit, CVE-2020-15106 and CVE-2020-15112). */
 import { describe, expect, test } from "vitest";
 import { CorruptionError } from "../../base/corruption.ts";
 import { createStderrLogger } from "../../platform/node/stderr-logger.ts";
@@ -10,8 +10,8 @@ import { Wal } from "./wal.ts";
 
 const start = { index: 0, term: 0 };
 
-/** A sound log, and `damage` where its next record would be; `crc` is the running checksum there. */
-async function logWith(entries: readonly Entry[], damage: (crc: number) => Uint8Array): Promise<VirtualDisk> {
+/** Writes a valid WAL, then `corruption` in place of its next record. `crc` is the running checksum at that point. */
+async function walWith(entries: readonly Entry[], corruption: (crc: number) => Uint8Array): Promise<VirtualDisk> {
   const scheduler = new Scheduler();
   const clock = new VirtualClock(scheduler);
   const disk = new VirtualDisk(new VirtualDrive({ seed: 1 }), clock);
@@ -28,7 +28,7 @@ async function logWith(entries: readonly Entry[], damage: (crc: number) => Uint8
   await scheduler.run(wal.close());
   const { tail } = readWal(disk, "/m/wal", start);
   const file = disk.open(`/m/wal/${tail.segments[tail.segments.length - 1].name}`, "write");
-  await scheduler.run(file.write(damage(tail.crc), tail.offset));
+  await scheduler.run(file.write(corruption(tail.crc), tail.offset));
   file.close();
   return disk;
 }
@@ -46,11 +46,11 @@ describe("a record that claims a size", () => {
     ["that is negative, with padding", [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff]],
     ["beyond the end of its file", [0x00, 0x00, 0x00, 0x3f, 0x00, 0x00, 0x00, 0x00]],
     ["of one byte, with seven of padding", [0x01, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x87]],
-  ])("%s ends the log in front of it, without memory for it", async (_what, frame) => {
-    const damage = Uint8Array.of(...frame, ...new Uint8Array(64).fill(0x55));
-    const disk = await logWith([entry(1), entry(2), entry(3)], () => damage);
+  ])("%s ends the WAL there, without allocating that size", async (_what, frame) => {
+    const corruption = Uint8Array.of(...frame, ...new Uint8Array(64).fill(0x55));
+    const disk = await walWith([entry(1), entry(2), entry(3)], () => corruption);
     const before = process.memoryUsage.rss();
-    // As behind a write that a crash cut short: what stands before it is the log.
+    // Treated like a torn write: the WAL consists of the records before it.
     const { contents, tail } = readWal(disk, "/m/wal", start);
     expect(contents.entries.map(({ index }) => index)).toEqual([1, 2, 3]);
     expect(tail).toMatchObject({ ending: "torn", lastIndex: 3 });
@@ -59,8 +59,8 @@ describe("a record that claims a size", () => {
   });
 });
 
-test("entries that begin far behind the snapshot are refused, not put into a slice", async () => {
-  const disk = await logWith([entry(1)], (crc) => {
+test("an entry whose index is far beyond the previous entry is rejected as corruption", async () => {
+  const disk = await walWith([entry(1)], (crc) => {
     const encoder = new RecordEncoder(new Uint8Array(256), crc);
     encoder.addEntry(entry(1_000_000_000));
     return encoder.buffer.subarray(0, encoder.length);

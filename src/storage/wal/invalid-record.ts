@@ -7,25 +7,28 @@
 import { RecordType } from "./record.ts";
 
 /**
- * What the generated decoder makes of a record.
+ * The result of etcd's generated decoder for a record.
  *
- *   - `whole`: every field is there; then the checksum decides;
- *   - `short`: it ends in the middle of a field, which etcd treats as a torn write;
- *   - `wrong`: it breaks a rule of the format before that.
+ *   - `complete`: every field is present, so the checksum decides;
+ *   - `truncated`: it ends in the middle of a field, which etcd treats as a torn write;
+ *   - `invalid`: it violates the format before that point.
  */
 export type Decoded =
-  | { readonly kind: "whole"; readonly type: bigint }
-  | { readonly kind: "short" }
-  | { readonly kind: "wrong"; readonly why: string };
+  | { readonly kind: "complete"; readonly type: bigint }
+  | { readonly kind: "truncated" }
+  | { readonly kind: "invalid"; readonly reason: string };
 
-/** Go's `int`: what lengths are added up in. */
+/** The maximum of Go's `int`, in which the decoder adds up lengths. */
 const INT_MAX = 2n ** 63n - 1n;
 const WIRE_TYPE_MAX = 5;
 
-class Short extends Error {}
-class Wrong extends Error {}
+class TruncatedError extends Error {}
+class InvalidError extends Error {}
 
-/** Decodes the record in `[start, end)` as etcd's own decoder does. Slow: for records that have failed already. */
+/**
+ * Decodes the record in `[start, end)` as etcd's own decoder does. Slow: only for records that have already failed to
+ * parse.
+ */
 export function decodeAsEtcd(bytes: Uint8Array, start: number, end: number): Decoded {
   const fields = new Fields(bytes, start, end);
   let type = 0n;
@@ -35,27 +38,27 @@ export function decodeAsEtcd(bytes: Uint8Array, start: number, end: number): Dec
       const key = fields.varint();
       const number = BigInt.asIntN(32, key >> 3n);
       const wireType = Number(key & 7n);
-      if (wireType === 4) throw new Wrong("wiretype end group for non-group");
-      if (number <= 0n) throw new Wrong(`illegal tag ${number}`);
-      if (number <= 3n && wireType !== (number === 3n ? 2 : 0)) throw new Wrong(`wrong wireType = ${wireType}`);
+      if (wireType === 4) throw new InvalidError("wiretype end group for non-group");
+      if (number <= 0n) throw new InvalidError(`illegal tag ${number}`);
+      if (number <= 3n && wireType !== (number === 3n ? 2 : 0)) throw new InvalidError(`wrong wireType = ${wireType}`);
       if (number === 1n) type = BigInt.asIntN(64, fields.varint());
       else if (number === 2n) fields.varint();
-      else if (number === 3n) fields.pass(fields.length());
+      else if (number === 3n) fields.advance(fields.length());
       else {
         fields.position = before;
         fields.skip();
       }
-      if (fields.position > end) throw new Short();
+      if (fields.position > end) throw new TruncatedError();
     }
-    return { kind: "whole", type };
+    return { kind: "complete", type };
   } catch (error) {
-    if (error instanceof Short) return { kind: "short" };
-    if (error instanceof Wrong) return { kind: "wrong", why: error.message };
+    if (error instanceof TruncatedError) return { kind: "truncated" };
+    if (error instanceof InvalidError) return { kind: "invalid", reason: error.message };
     throw error;
   }
 }
 
-/** Whether a whole record as etcd writes it lies in `[start, end)`, and nothing else. */
+/** Whether `[start, end)` holds exactly one complete record in the form that etcd writes. */
 export function isWrittenRecord(bytes: Uint8Array, start: number, end: number): boolean {
   return sizeByHead(bytes, start, end) === end - start;
 }
@@ -77,7 +80,7 @@ export function sizeByHead(bytes: Uint8Array, start: number, end: number): numbe
     const length = Number(fields.varint());
     return fields.position - start + length;
   } catch (error) {
-    if (error instanceof Short || error instanceof Wrong) return undefined;
+    if (error instanceof TruncatedError || error instanceof InvalidError) return undefined;
     throw error;
   }
 }
@@ -97,24 +100,24 @@ class Fields {
   varint(): bigint {
     let value = 0n;
     for (let shift = 0n; ; shift += 7n) {
-      if (shift >= 64n) throw new Wrong("integer overflow");
-      if (this.position >= this.#end) throw new Short();
+      if (shift >= 64n) throw new InvalidError("integer overflow");
+      if (this.position >= this.#end) throw new TruncatedError();
       const byte = this.#bytes[this.position++];
       value |= BigInt(byte & 0x7f) << shift;
       if (byte < 0x80) return BigInt.asUintN(64, value);
     }
   }
 
-  /** A length that is not negative, and does not lead beyond what can be counted. */
+  /** Reads a length, which must not be negative as a signed 64-bit integer. */
   length(): bigint {
     const length = BigInt.asIntN(64, this.varint());
-    if (length < 0n) throw new Wrong("negative length found during unmarshaling");
+    if (length < 0n) throw new InvalidError("negative length found during unmarshaling");
     return length;
   }
 
-  pass(length: bigint): void {
+  advance(length: bigint): void {
     const position = BigInt(this.position) + length;
-    if (position > INT_MAX) throw new Wrong("negative length found during unmarshaling");
+    if (position > INT_MAX) throw new InvalidError("negative length found during unmarshaling");
     this.position = position > BigInt(this.#end) ? this.#end + 1 : Number(position);
   }
 
@@ -123,15 +126,15 @@ class Fields {
     let depth = 0;
     while (this.position < this.#end) {
       const wireType = Number(this.varint() & 7n);
-      if (wireType > WIRE_TYPE_MAX) throw new Wrong(`illegal wireType ${wireType}`);
+      if (wireType > WIRE_TYPE_MAX) throw new InvalidError(`illegal wireType ${wireType}`);
       if (wireType === 0) this.varint();
-      else if (wireType === 1) this.pass(8n);
-      else if (wireType === 2) this.pass(this.length());
+      else if (wireType === 1) this.advance(8n);
+      else if (wireType === 2) this.advance(this.length());
       else if (wireType === 3) depth++;
-      else if (wireType === 4 && depth-- === 0) throw new Wrong("unexpected end of group");
-      else if (wireType === 5) this.pass(4n);
+      else if (wireType === 4 && depth-- === 0) throw new InvalidError("unexpected end of group");
+      else if (wireType === 5) this.advance(4n);
       if (depth === 0) return;
     }
-    throw new Short();
+    throw new TruncatedError();
   }
 }

@@ -3,8 +3,8 @@
  * of the segment, in addition to or instead of its correct offset, or not write it at all. Such a batch may be followed
  * by zeros or by further misplaced batches.
  *
- *     as it should be   head  a  b  c  d  e  f  g
- *     as it can be      d  f  c'  c  d  0000  0000  g        copy of d; f only here; rest of c; e and f are missing in place
+ *     correct           head  a  b  c  d  e  f  g
+ *     overwritten       d  f  c'  c  d  0000  0000  g        copy of d; f only here; rest of c; e and f are missing in place
  *
  * A record's checksum covers all earlier records, so it identifies its predecessor wherever the two are stored. The
  * overwritten records are lost, but they are old and the database has applied them. From the applied index, the
@@ -50,14 +50,14 @@ export function overwrittenSegments(disk: Disk, directory: string): SegmentName[
 }
 
 /**
- * Everything after the entry at `index`, which has been applied.
+ * Reads everything after the entry at `index`, which has been applied.
  *
- * @returns undefined when a record is missing there.
+ * @returns undefined if a record after that entry is missing.
  */
 export function readOverwrittenWal(disk: Disk, directory: string, index: number): OverwrittenWal | undefined {
-  const pieces = new Pieces(index);
-  for (const { name } of listSegments(disk, directory)) pieces.add(readBytes(disk, join(directory, name)));
-  return pieces.join();
+  const chain = new RecordChain(index);
+  for (const { name } of listSegments(disk, directory)) chain.add(readBytes(disk, join(directory, name)));
+  return chain.join();
 }
 
 /** Whether there are records in a segment after `offset`. */
@@ -80,7 +80,7 @@ interface FoundRecord {
   readonly type: number;
   readonly data: Uint8Array;
   readonly crc: number;
-  /** Checksum of the record that it follows. */
+  /** The checksum of its predecessor. */
   readonly previous: number;
   /** Its predecessor is stored directly before it. Otherwise its data is not yet verified. */
   readonly isNext: boolean;
@@ -94,7 +94,7 @@ interface FoundRecord {
  */
 function* findRecords(bytes: Uint8Array): Generator<FoundRecord> {
   const view: RecordView = { type: 0, crc: 0, dataStart: 0, dataEnd: 0 };
-  /** Where a record ends, and its checksum. */
+  /** The checksum of each record, by its end offset. */
   const ends = new Map<number, number>();
   let lastEnd = 0;
   for (let offset = 0; offset + FRAME_SIZE <= bytes.length;) {
@@ -126,64 +126,64 @@ function* findRecords(bytes: Uint8Array): Generator<FoundRecord> {
   }
 }
 
-interface Piece {
+interface Link {
   /** Its successor, if that is stored directly after it. */
-  next?: Piece;
+  next?: Link;
   readonly crc: number;
   readonly entry?: Entry;
   readonly hardState?: HardState;
-  /** Of a snapshot record. */
+  /** Set for a snapshot record. */
   readonly snapshotIndex?: number;
 }
 
-/** Records that follow one another directly. */
-interface Row {
-  /** Each with the checksum of the one before it. */
-  pieces: { readonly previous: number; readonly piece: Piece }[];
+/** Records that are stored consecutively. */
+interface RecordRun {
+  /** Each link with the checksum of its predecessor. */
+  links: { readonly previous: number; readonly link: Link }[];
   /** The last entry and HardState that are known to be intact. */
   entry: Entry | undefined;
   hardState: HardState | undefined;
 }
 
-/** The records that can belong to the end of the WAL, by the checksum of the one that each follows. */
-class Pieces {
+/** The records that may belong to the end of the WAL, keyed by the checksum of their predecessor. */
+class RecordChain {
   readonly #index: number;
-  readonly #following = new Map<number, Piece>();
+  readonly #byPredecessor = new Map<number, Link>();
   /** Checksums that several records appear to follow, because 32-bit checksums can collide. */
   readonly #ambiguous = new Set<number>();
   #hasOtherMetadata = false;
   #metadata: Uint8Array | undefined;
   /** The last-written entry with an index of at most `index + 1`, and the HardState at that point. */
-  #start: { readonly piece: Piece; readonly entry: Entry; readonly hardState: HardState | undefined } | undefined;
+  #start: { readonly link: Link; readonly entry: Entry; readonly hardState: HardState | undefined } | undefined;
 
   constructor(index: number) {
     this.#index = index;
   }
 
   add(segment: Uint8Array): void {
-    let row: Row = { pieces: [], entry: undefined, hardState: undefined };
+    let run: RecordRun = { links: [], entry: undefined, hardState: undefined };
     for (const record of findRecords(segment)) {
       const { isNext, isFirst, type, data, previous } = record;
       if (isFirst) {
-        this.#keep(row);
-        row = { pieces: [], entry: undefined, hardState: undefined };
+        this.#addRun(run);
+        run = { links: [], entry: undefined, hardState: undefined };
       }
       if (isNext && type === RecordType.Metadata) this.#addMetadata(data);
-      const piece = decodePiece(record);
-      if (piece === undefined) continue;
-      const { entry, hardState } = piece;
-      if (isNext && hardState !== undefined) row.hardState = hardState;
-      if (isNext && entry !== undefined) row.entry = entry;
+      const link = decodeLink(record);
+      if (link === undefined) continue;
+      const { entry, hardState } = link;
+      if (isNext && hardState !== undefined) run.hardState = hardState;
+      if (isNext && entry !== undefined) run.entry = entry;
       // Everything before an already applied entry is older still.
-      if (row.entry !== undefined && row.entry.index < this.#index) {
-        row.pieces = [];
+      if (run.entry !== undefined && run.entry.index < this.#index) {
+        run.links = [];
         continue;
       }
-      const kept = owned(piece);
-      row.pieces.push({ previous, piece: kept });
-      if (isNext) this.#startAt(kept, row.hardState);
+      const ownedLink = owned(link);
+      run.links.push({ previous, link: ownedLink });
+      if (isNext) this.#startAt(ownedLink, run.hardState);
     }
-    this.#keep(row);
+    this.#addRun(run);
   }
 
   #addMetadata(data: Uint8Array): void {
@@ -191,29 +191,29 @@ class Pieces {
     else if (!equalBytes(this.#metadata, data)) this.#hasOtherMetadata = true;
   }
 
-  #keep({ pieces }: Row): void {
-    for (const [position, { previous, piece }] of pieces.entries()) {
-      if (position > 0) pieces[position - 1].piece.next = piece;
-      const known = this.#following.get(previous);
-      if (known !== undefined && known.crc !== piece.crc) this.#ambiguous.add(previous);
-      this.#following.set(previous, piece);
+  #addRun({ links }: RecordRun): void {
+    for (const [position, { previous, link }] of links.entries()) {
+      if (position > 0) links[position - 1].link.next = link;
+      const existing = this.#byPredecessor.get(previous);
+      if (existing !== undefined && existing.crc !== link.crc) this.#ambiguous.add(previous);
+      this.#byPredecessor.set(previous, link);
     }
   }
 
-  #startAt(piece: Piece, hardState: HardState | undefined): void {
-    const { entry, crc } = piece;
+  #startAt(link: Link, hardState: HardState | undefined): void {
+    const { entry, crc } = link;
     if (entry === undefined || entry.index > this.#index + 1 || isEntryAfter(this.#start?.entry, entry)) return;
     // Of two copies, prefer the one stored among its neighbours, which has a known HardState.
-    if (this.#start?.piece.crc === crc && this.#start.hardState !== undefined) return;
-    this.#start = { piece, entry, hardState };
+    if (this.#start?.link.crc === crc && this.#start.hardState !== undefined) return;
+    this.#start = { link, entry, hardState };
   }
 
   join(): OverwrittenWal | undefined {
     if (this.#start === undefined || this.#hasOtherMetadata) return undefined;
     const entries: Entry[] = [];
-    let { piece: last, entry: lastEntry, hardState } = this.#start;
-    const seen = new Set<Piece>();
-    for (let at: Piece | undefined = last; at !== undefined; at = this.#after(at)) {
+    let { link: last, entry: lastEntry, hardState } = this.#start;
+    const seen = new Set<Link>();
+    for (let at: Link | undefined = last; at !== undefined; at = this.#successorOf(at)) {
       if (seen.has(at)) return undefined;
       seen.add(at);
       last = at;
@@ -232,15 +232,15 @@ class Pieces {
     return { metadata: this.#metadata, hardState, entries };
   }
 
-  #after({ next, crc }: Piece): Piece | undefined {
-    return next ?? (this.#ambiguous.has(crc) ? undefined : this.#following.get(crc));
+  #successorOf({ next, crc }: Link): Link | undefined {
+    return next ?? (this.#ambiguous.has(crc) ? undefined : this.#byPredecessor.get(crc));
   }
 
   /** A record without a successor is either left over from an older part or was written after a missing record. */
-  #isNewest(last: Piece, lastEntry: Entry, lastState: HardState): boolean {
-    return [...this.#following.values()].every((piece) => {
-      const { crc, entry, hardState } = piece;
-      if (crc === last.crc || this.#after(piece) !== undefined) return true;
+  #isNewest(last: Link, lastEntry: Entry, lastState: HardState): boolean {
+    return [...this.#byPredecessor.values()].every((link) => {
+      const { crc, entry, hardState } = link;
+      if (crc === last.crc || this.#successorOf(link) !== undefined) return true;
       if (entry !== undefined) return isEntryAfter(lastEntry, entry);
       return hardState !== undefined && isStateAfter(lastState, hardState);
     });
@@ -248,7 +248,7 @@ class Pieces {
 }
 
 /** Undefined if it is not a valid WAL record; the remains of an overwritten record can resemble one. */
-function decodePiece({ type, data, crc }: FoundRecord): Piece | undefined {
+function decodeLink({ type, data, crc }: FoundRecord): Link | undefined {
   try {
     if (type === RecordType.Entry) return { crc, entry: decodeEntry(data) };
     if (type === RecordType.HardState) return { crc, hardState: decodeHardState(data) };
@@ -259,8 +259,8 @@ function decodePiece({ type, data, crc }: FoundRecord): Piece | undefined {
   }
 }
 
-function owned(piece: Piece): Piece {
-  return piece.entry === undefined ? piece : { ...piece, entry: ownedEntry(piece.entry) };
+function owned(link: Link): Link {
+  return link.entry === undefined ? link : { ...link, entry: ownedEntry(link.entry) };
 }
 
 function ownedEntry(entry: Entry): Entry {
@@ -272,7 +272,7 @@ function isEntryAfter(a: Entry | undefined, b: Entry): boolean {
   return a !== undefined && (a.term === b.term ? a.index > b.index : a.term > b.term);
 }
 
-/** Terms and commit indexes only grow, and a vote is given once a term. */
+/** Terms and commit indexes never decrease, and a member votes once per term. */
 function isStateAfter(a: HardState, b: HardState): boolean {
   if (a.term !== b.term) return a.term > b.term;
   if ((a.vote === NONE) !== (b.vote === NONE)) return b.vote === NONE;

@@ -26,7 +26,7 @@ export async function purgeSegments(
   return purged;
 }
 
-/** quorate 0.2 kept purged segments for reuse, and left them behind when it was killed. They hold no acknowledged record. */
+/** Early 0.2.0 builds kept purged segments for reuse, and left them behind when killed. They hold no acknowledged record. */
 export async function removeSpareSegments(disk: Disk, directory: string, log: Logger): Promise<void> {
   for (const name of disk.list(directory)) {
     if (/^spare-\d+\.tmp$/.test(name)) await tryRemoveAsync(disk, join(directory, name), log);

@@ -60,9 +60,7 @@ export class RecordEncoder {
     this.length = writeFrame(this.buffer, this.length, end - start);
   }
 
-  /**
-   * Reserves space for a record with `size` bytes of data; returns where these go when the checksum takes five bytes.
-   */
+  /** Reserves space for a record with `size` bytes of data. Returns the data's offset, assuming a five-byte checksum. */
   #reserve(size: number): number {
     assert(size <= RECORD_DATA_SIZE_MAX, "a record is smaller than 1 GiB");
     const needed = this.length + FRAME_SIZE + RECORD_HEAD_SIZE_MAX + size + 7;
@@ -80,7 +78,7 @@ export class RecordEncoder {
     const start = this.length + FRAME_SIZE;
     const head = this.#writeHead(start, type);
     const moved = head + 1 + sizeOfVarint(size);
-    // Before the key and length are written: they end where the data, once moved, begins.
+    // Move the data first: the key and length may overwrite its old position.
     if (moved !== dataOffset) buffer.copyWithin(moved, dataOffset, dataOffset + size);
     buffer[head] = 0x1a;
     writeVarint(buffer, head + 1, size);

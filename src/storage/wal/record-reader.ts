@@ -1,10 +1,10 @@
 /**
- * Reads the records of consecutive segments as one stream and checks their checksums. Synchronous: it runs at start-up
+ * Reads the records of consecutive segments as one stream and checks their checksums. Synchronous: it runs at startup
  * and in tools. A window slides over the file, so that memory stays small whatever the size of a segment.
  *
  * The end of the stream is classified as follows. A zero length field, or the end of a file at a record boundary, is
  * the end of that segment. A record that does not fit the file, that ends in the middle of a field, or (in the last
- * segment) is broken and contains a sector of zeros, was cut short by a crash: `torn`. Everything else is corruption.
+ * segment) is invalid and contains a sector of zeros, is a write interrupted by a crash: `torn`. Everything else is corruption.
  *
  * No checksum covers a length field, and a corrupt one can resemble any of these endings. A record also encodes its own
  * size, however. If it is valid at that size, the length field is corrupt and no crash caused it.
@@ -39,7 +39,7 @@ export class RecordReader {
   readonly record: RecordView = { type: 0, crc: 0, dataStart: 0, dataEnd: 0 };
   /** Why {@link next} returned false. */
   ending: "end" | "torn" = "end";
-  /** Running checksum; at the end, what the next record written must continue. */
+  /** Running checksum. At the end, the next record written must continue from it. */
   crc = 0;
   /** Offset in the current file after the last valid record. */
   lastValidOffset = 0;
@@ -102,7 +102,7 @@ export class RecordReader {
     const fits = this.#has(total);
     if (!fits || !this.#takeRecord(size)) {
       this.#checkLength();
-      return fits ? this.#endAtBroken(size, total) : this.#stop("torn");
+      return fits ? this.#stopAtInvalidRecord(size, total) : this.#stop("torn");
     }
     this.#start += total;
     this.lastValidOffset += total;
@@ -134,26 +134,26 @@ export class RecordReader {
   }
 
   /** Handles an invalid record at the current offset. @throws {CorruptionError} unless it is a torn write. */
-  #endAtBroken(size: number, total: number): false {
+  #stopAtInvalidRecord(size: number, total: number): false {
     const start = this.#start + FRAME_SIZE;
     const decoded = decodeAsEtcd(this.#window, start, start + size);
     // The first record of a segment is fsynced before the segment gets its final name: it cannot be torn.
-    const canBeTorn = decoded.kind !== "whole" || decoded.type !== BigInt(RecordType.Crc);
+    const canBeTorn = decoded.kind !== "complete" || decoded.type !== BigInt(RecordType.Crc);
     if (canBeTorn && this.#isTorn(start, this.#start + total)) return this.#stop("torn");
     // etcd discards everything after such a record. If more records follow, this was no crash, and they must not be
     // lost.
-    if (decoded.kind === "short" && this.#recordAt(total) === undefined) return this.#stop("torn");
-    throw this.corruption(decoded.kind === "wrong" ? `not a WAL record: ${decoded.why}` : "wal: crc mismatch");
+    if (decoded.kind === "truncated" && this.#recordAt(total) === undefined) return this.#stop("torn");
+    throw this.corruption(decoded.kind === "invalid" ? `not a WAL record: ${decoded.reason}` : "wal: crc mismatch");
   }
 
-  /** Whether there is an entry among the whole records that begin `distance` bytes from here. */
+  /** Whether there is an entry among the complete records that begin `distance` bytes from here. */
   #hasEntryFrom(distance: number): boolean {
     let found = this.#recordAt(distance);
     while (found !== undefined && found.type !== RecordType.Entry) found = this.#recordAt(found.end);
     return found !== undefined;
   }
 
-  /** The whole record that begins `distance` bytes from here, if there is one, and how far it is to its end. */
+  /** The type of the complete record that begins `distance` bytes from here, if any, and the distance to its end. */
   #recordAt(distance: number): { type: number; end: number } | undefined {
     const frameEnd = distance + FRAME_SIZE;
     if (!this.#has(frameEnd)) return undefined;
@@ -212,7 +212,7 @@ export class RecordReader {
     this.#file = undefined;
   }
 
-  /** Whether the file has `count` bytes from here on; they are in the window then. */
+  /** Whether the file has `count` bytes from here on. If so, they are loaded into the window. */
   #has(count: number): boolean {
     return count <= this.#fileSize - this.lastValidOffset && this.#fill(count) >= count;
   }

@@ -6,16 +6,16 @@
  * │ length field, 8 bytes, LE       │ record (protobuf)  │ 0..7 zeros   │ next record, 8-aligned
  * └─────────────────────────────────┴────────────────────┴──────────────┘
  *   bits 0-55  size of the record     1 type  varint
- *   bits 56-58 count of zeros         2 crc   varint: CRC-32C over the data of all records so far
- *   bit 63     there are zeros        3 data  bytes, left out by the crc record
+ *   bits 56-58 padding length         2 crc   varint: CRC-32C over the data of all records so far
+ *   bit 63     has padding            3 data  bytes, omitted in the crc record
  * ```
  *
- * A length field of zero is the end of what was written: segments are longer than their contents.
+ * A length field of zero marks the end of the records: segments are longer than their contents.
  */
 import { RaftDecodeError, Reader } from "../../wire/raft/reader.ts";
 
 export const RecordType = {
-  /** Node and cluster id; opaque here. The same in every segment of a WAL. */
+  /** The member and cluster ID; opaque here. The same in every segment of a WAL. */
   Metadata: 1,
   Entry: 2,
   HardState: 3,
@@ -26,12 +26,12 @@ export const RecordType = {
 export type RecordType = (typeof RecordType)[keyof typeof RecordType];
 
 export const FRAME_SIZE = 8;
-/** Type, checksum and the data's key and length at their longest: 2 + 6 + 6. */
+/** Maximum size of the type, the checksum, and the data's key and length: 2 + 6 + 6. */
 export const RECORD_HEAD_SIZE_MAX = 14;
 /** A disk writes sectors of this size atomically. */
 export const SECTOR_SIZE = 512;
 
-/** Largest data of one record: its length must fit a 32-bit varint comfortably; raft's entries are far smaller. */
+/** Maximum data size of one record, so that its length fits a 32-bit varint. Raft entries are far smaller. */
 export const RECORD_DATA_SIZE_MAX = 0x3fff_ffff;
 
 /**
@@ -106,7 +106,7 @@ export function parseRecord(bytes: Uint8Array, start: number, end: number, recor
 }
 
 /**
- * Distinguishes a torn write from later corruption. A record is torn if, split at sector boundaries, some piece is all
+ * Distinguishes a torn write from later corruption. A record is torn if, split at sector boundaries, some part is all
  * zeros and so was never written.
  *
  * @param start - offset of the record in `bytes`, after its length field; `end` is after its padding.
@@ -116,10 +116,10 @@ export function isTorn(bytes: Uint8Array, start: number, end: number, fileOffset
   let position = start;
   let sectorEnd = start + SECTOR_SIZE - (fileOffset % SECTOR_SIZE);
   while (position < end) {
-    const pieceEnd = Math.min(sectorEnd, end);
-    while (position < pieceEnd && bytes[position] === 0) position++;
-    if (position === pieceEnd) return true;
-    position = pieceEnd;
+    const partEnd = Math.min(sectorEnd, end);
+    while (position < partEnd && bytes[position] === 0) position++;
+    if (position === partEnd) return true;
+    position = partEnd;
     sectorEnd += SECTOR_SIZE;
   }
   return false;

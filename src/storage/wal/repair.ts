@@ -11,7 +11,7 @@ import { CORRUPT_ADVICE } from "./record-reader.ts";
 
 const COPY_SIZE = 1 << 20;
 
-/** What a segment holds beyond its last record. */
+/** For detecting empty blocks: a segment holds zeros after its last record. */
 const zeros = new Uint8Array(COPY_SIZE);
 
 /**

@@ -19,14 +19,14 @@ export interface WalReset {
   readonly metadata: Uint8Array;
   /** Its `.snap` file must be durable already. */
   readonly snapshot: WalSnapshot;
-  /** What follows the snapshot. */
+  /** The entries after the snapshot. */
   readonly entries: readonly Entry[];
   readonly hardState: HardState;
 }
 
 /** Adds a segment that begins with the snapshot. Durable when the promise resolves. */
-export async function resetWal(disk: Disk, directory: string, beginning: WalReset): Promise<SegmentName> {
-  const { metadata, snapshot, entries, hardState } = beginning;
+export async function resetWal(disk: Disk, directory: string, reset: WalReset): Promise<SegmentName> {
+  const { metadata, snapshot, entries, hardState } = reset;
   const encoder = new RecordEncoder(new Uint8Array(64 << 10), 0);
   encoder.addCrc();
   encoder.add(RecordType.Metadata, metadata);
@@ -51,7 +51,7 @@ export async function resetWal(disk: Disk, directory: string, beginning: WalRese
 }
 
 /**
- * Renames all segments before `first` to `<name>.broken`, the `damaged` ones last. Durable when the promise resolves.
+ * Renames all segments before `first` to `<name>.broken`, the `corrupt` ones last. Durable when the promise resolves.
  *
  * @returns their new paths.
  */
@@ -59,12 +59,12 @@ export async function quarantineSegmentsBefore(
   disk: Disk,
   directory: string,
   first: SegmentName,
-  damaged: readonly SegmentName[],
+  corrupt: readonly SegmentName[],
 ): Promise<string[]> {
-  const isDamaged = ({ name }: SegmentName): boolean => damaged.some((segment) => segment.name === name);
+  const isCorrupt = ({ name }: SegmentName): boolean => corrupt.some((segment) => segment.name === name);
   const older = listSegments(disk, directory).filter(({ sequence }) => sequence < first.sequence);
   const paths: string[] = [];
-  for (const group of [older.filter((segment) => !isDamaged(segment)), older.filter(isDamaged)]) {
+  for (const group of [older.filter((segment) => !isCorrupt(segment)), older.filter(isCorrupt)]) {
     for (const { name } of group) {
       const path = join(directory, `${name}.broken`);
       disk.rename(join(directory, name), path);

@@ -3,10 +3,10 @@
  * needs every entry that is still readable:
  *
  *     segments   [ 0 ][ 1 ][ 2 #### ][ 3 ]      (segment 4 is missing)      [ 5 ]
- *     stretches  1 ───────────── 250          301 ─── 400                 501 ── 580
+ *     runs       1 ───────────── 250          301 ─── 400                 501 ── 580
  *
  * Corruption loses only the rest of its segment, because the next one begins with a checksum of its own. Nothing is
- * changed, no lock is taken.
+ * changed, and no lock is taken.
  */
 import { join } from "node:path";
 import { copyBytes } from "../../base/bytes.ts";
@@ -29,11 +29,11 @@ export interface WalPosition {
 
 /** A run of consecutive entries. */
 export interface SalvagedRun {
-  /** The first position that is known, which may be the one before the first entry (a snapshot, or the beginning: 0). */
+  /** The first known index. It may precede the first entry: a snapshot's index, or 0 at the start of the log. */
   readonly first: number;
   /** Index of the last entry. */
   readonly last: number;
-  /** Where each term begins; the first one at `first`. */
+  /** The position at which each term begins; the first is at index `first`. */
   readonly terms: readonly WalPosition[];
 }
 
@@ -56,54 +56,54 @@ export function termAt({ first, last, terms }: SalvagedRun, index: number): numb
  * @throws {DiskError} `ENOENT` if there is no WAL.
  */
 export function salvageWal(disk: Disk, directory: string, applied?: WalPosition): WalSalvage {
-  const stretches = new Stretches();
+  const builder = new RunBuilder();
   const overwritten = applied === undefined ? undefined : tryReadOverwritten(disk, directory, applied.index);
   if (applied !== undefined && overwritten !== undefined) {
-    stretches.addSnapshot(applied);
-    for (const entry of overwritten.entries) stretches.add(entry);
-    return { metadata: overwritten.metadata, stretches: stretches.finish(), damage: [] };
+    builder.addSnapshot(applied);
+    for (const entry of overwritten.entries) builder.add(entry);
+    return { metadata: overwritten.metadata, stretches: builder.finish(), damage: [] };
   }
   let metadata: Uint8Array | undefined;
-  const damage = readRecords(disk, directory, {
+  const problems = readRecords(disk, directory, {
     record(reader) {
       const { type } = reader.record;
       if (type === RecordType.Metadata) metadata = copyBytes(reader.data);
-      else if (type === RecordType.Entry) stretches.add(decodeEntry(reader.data));
-      else if (type === RecordType.Snapshot) stretches.addSnapshot(decodeWalSnapshot(reader.data));
-      // Only to find out whether it can be read.
+      else if (type === RecordType.Entry) builder.add(decodeEntry(reader.data));
+      else if (type === RecordType.Snapshot) builder.addSnapshot(decodeWalSnapshot(reader.data));
+      // Decoded only to check that it is valid.
       else if (type === RecordType.HardState) decodeHardState(reader.data);
     },
-    gap: () => stretches.end(),
+    gap: () => builder.end(),
   });
-  return { metadata, stretches: stretches.finish(), damage };
+  return { metadata, stretches: builder.finish(), damage: problems };
 }
 
 /**
- * The entries `(after, to]` of a stretch that {@link salvageWal} found in this WAL. Owned.
+ * The entries `(after, to]` of a run that {@link salvageWal} found in this WAL. The caller owns them.
  *
  * Index and term identify an entry; other entries with the same index were overwritten.
  */
 export function readEntries(
   disk: Disk,
   directory: string,
-  stretch: SalvagedRun,
+  run: SalvagedRun,
   { after, to }: { readonly after: number; readonly to: number },
 ): Entry[] {
-  const overwritten = tryReadOverwritten(disk, directory, stretch.first);
+  const overwritten = tryReadOverwritten(disk, directory, run.first);
   if (overwritten !== undefined) return overwritten.entries.filter(({ index }) => index > after && index <= to);
   const entries = new Map<number, Entry>();
   const record = (reader: RecordReader): void => {
     if (reader.record.type !== RecordType.Entry) return;
     const entry = decodeEntry(reader.data);
     const { index, term } = entry;
-    if (index <= after || index > to || termAt(stretch, index) !== term) return;
+    if (index <= after || index > to || termAt(run, index) !== term) return;
     entries.set(index, { ...entry, data: copyBytes(entry.data) });
   };
   readRecords(disk, directory, { record, gap: () => undefined }, after);
   return [...entries.values()].sort((a, b) => a.index - b.index);
 }
 
-/** Every readable ConfChange entry, committed or not, in WAL order. Owned. */
+/** Every readable ConfChange entry, committed or not, in WAL order. The caller owns them. */
 export function readConfChanges(disk: Disk, directory: string): Entry[] {
   const entries: Entry[] = [];
   const record = (reader: RecordReader): void => {
@@ -127,7 +127,7 @@ interface RecordVisitor {
 }
 
 /**
- * Visits all records that can be read, or those of segments that can hold entries after `after`.
+ * Visits all readable records, skipping segments that cannot hold entries after `after`.
  *
  * @returns a description of each error.
  */
@@ -139,18 +139,18 @@ function readRecords(disk: Disk, directory: string, visitor: RecordVisitor, afte
       all.findLastIndex(({ firstIndex }) => firstIndex <= after + 1),
     ),
   );
-  const damage: string[] = [];
+  const problems: string[] = [];
   for (let start = 0; start < segments.length;) {
     const end = endOfRun(segments, start);
     const paths = segments.slice(start, end).map(({ name }) => join(directory, name));
-    const { fault, readTo } = readRun(disk, paths, visitor, end === segments.length);
-    start = fault === undefined ? end : start + readTo + 1;
-    if (fault !== undefined) damage.push(fault);
+    const { problem, readTo } = readSegments(disk, paths, visitor, end === segments.length);
+    start = problem === undefined ? end : start + readTo + 1;
+    if (problem !== undefined) problems.push(problem);
     else if (end < segments.length)
-      damage.push(`${directory}: no segment between ${segments[end - 1].name} and ${segments[end].name}`);
+      problems.push(`${directory}: no segment between ${segments[end - 1].name} and ${segments[end].name}`);
     if (start < segments.length) visitor.gap();
   }
-  return damage;
+  return problems;
 }
 
 /** The position after the last segment in the gapless sequence that begins at `start`. */
@@ -160,30 +160,30 @@ function endOfRun(segments: readonly SegmentName[], start: number): number {
   return end;
 }
 
-/** @returns the number of the file in which reading ended, and why if that was too early. */
-function readRun(
+/** @returns the position in `paths` of the file in which reading ended, and the error if it ended early. */
+function readSegments(
   disk: Disk,
   paths: readonly string[],
   visitor: RecordVisitor,
   isLast: boolean,
-): { readonly fault?: string; readonly readTo: number } {
+): { readonly problem?: string; readonly readTo: number } {
   const reader = new RecordReader(disk, paths);
   const at = (): number => paths.indexOf(reader.path);
   try {
     while (reader.next()) visitor.record(reader);
-    const isWhole = reader.ending === "end" || (isLast && at() === paths.length - 1);
-    return isWhole ? { readTo: at() } : { fault: reader.corruption("unexpected EOF").message, readTo: at() };
+    const isIntact = reader.ending === "end" || (isLast && at() === paths.length - 1);
+    return isIntact ? { readTo: at() } : { problem: reader.corruption("unexpected EOF").message, readTo: at() };
   } catch (error) {
-    if (error instanceof CorruptionError) return { fault: error.message, readTo: at() };
+    if (error instanceof CorruptionError) return { problem: error.message, readTo: at() };
     if (!(error instanceof RaftDecodeError)) throw error;
-    return { fault: reader.corruption(`undecodable record: ${error.message}`).message, readTo: at() };
+    return { problem: reader.corruption(`undecodable record: ${error.message}`).message, readTo: at() };
   } finally {
     reader.close();
   }
 }
 
 /** Assembles entries into runs as they are read. */
-class Stretches {
+class RunBuilder {
   readonly #done: SalvagedRun[] = [];
   #first = 0;
   #last = -1;

@@ -6,7 +6,7 @@ import type { Disk, DiskFile, DurableWrite } from "../../platform/disk.ts";
 import { type SegmentName, TEMPORARY_NAME } from "./segment.ts";
 import type { WalOptions } from "./wal-options.ts";
 
-/** etcd warns about a sync that takes longer. */
+/** etcd warns about an fsync that takes longer. */
 const SLOW_SYNC_MS = 1000;
 /** Zeros written ahead of the records at a time. */
 const ZEROS_SIZE = 512 << 10;
@@ -26,7 +26,7 @@ export interface SegmentWriterParts {
   readonly directory: string;
   readonly options: WalOptions;
   readonly segmentSize: number;
-  /** The segment that is being filled, and where its records end. */
+  /** The segment that is being filled, and the end offset of its records. */
   readonly file: DiskFile;
   readonly offset: number;
 }
@@ -37,9 +37,9 @@ export class SegmentWriter {
   readonly #options: WalOptions;
   readonly #segmentSize: number;
   #file: DiskFile;
-  /** Where the next batch goes. */
+  /** The offset of the next batch. */
   #offset: number;
-  /** Zeros reach to here. */
+  /** The end offset of the zeros written ahead. */
   #zeroedTo: number;
 
   constructor({ disk, directory, options, segmentSize, file, offset }: SegmentWriterParts) {
@@ -70,7 +70,7 @@ export class SegmentWriter {
     const zeros = batch.isLast ? 0 : this.#extendZeros();
     const write = { source: batch.bytes.subarray(0, batch.length), position, zeros };
     await (this.#options.noSync === true ? this.#writeWithoutSync(write) : this.#writeDurably(write));
-    if (batch.begins !== undefined) await this.#nameSegment(batch.begins);
+    if (batch.begins !== undefined) await this.#renameSegment(batch.begins);
     this.#options.observer?.written(batch.length);
   }
 
@@ -84,11 +84,11 @@ export class SegmentWriter {
 
   async #writeDurably(write: DurableWrite): Promise<void> {
     const { observer, failpoints = failpointsOff } = this.#options;
-    const beforeMs = failpoints.walBeforeSync === undefined ? 0 : await this.#pass(failpoints.walBeforeSync);
+    const beforeMs = failpoints.walBeforeSync === undefined ? 0 : await this.#passFailpoint(failpoints.walBeforeSync);
     const { writeMs, syncMs } = await this.#file.writeDurably(write);
-    const afterMs = failpoints.walAfterSync === undefined ? 0 : await this.#pass(failpoints.walAfterSync);
+    const afterMs = failpoints.walAfterSync === undefined ? 0 : await this.#passFailpoint(failpoints.walAfterSync);
     observer?.wrote(writeMs);
-    this.#synced(beforeMs + syncMs + afterMs);
+    this.#recordSync(beforeMs + syncMs + afterMs);
   }
 
   async #writeWithoutSync({ source, position }: DurableWrite): Promise<void> {
@@ -99,14 +99,14 @@ export class SegmentWriter {
   }
 
   /** @returns how long the failpoint slept, which counts as fsync time. */
-  async #pass(failpoint: Failpoint): Promise<number> {
+  async #passFailpoint(failpoint: Failpoint): Promise<number> {
     const { clock } = this.#options;
     const startedMs = clock.monotonic();
     await failpoint.pass();
     return clock.monotonic() - startedMs;
   }
 
-  #synced(tookMs: number): void {
+  #recordSync(tookMs: number): void {
     const { log, observer } = this.#options;
     observer?.synced(tookMs);
     if (tookMs > SLOW_SYNC_MS) {
@@ -128,7 +128,7 @@ export class SegmentWriter {
     this.#zeroedTo = 0;
   }
 
-  async #nameSegment(segment: SegmentName): Promise<void> {
+  async #renameSegment(segment: SegmentName): Promise<void> {
     const path = join(this.#directory, segment.name);
     await this.#disk.renameAsync(this.#file.path, path);
     if (this.#options.noSync !== true) await this.#disk.syncDirectory(this.#directory);

@@ -5,8 +5,8 @@ import { type Disk, DiskError, isLockSocket } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
 
 /**
- * A segment is full when it is at least this long (etcd's constant, 64 million, not 64 MiB). The record that crosses
- * the line still goes in.
+ * A segment is full when it is at least this long (etcd's constant: 64 million, not 64 MiB). The record that crosses
+ * the limit is still written to it.
  */
 export const SEGMENT_SIZE = 64_000_000;
 
@@ -17,7 +17,7 @@ export interface SegmentName {
   readonly name: string;
   /** Counts from 0 without gaps. */
   readonly sequence: number;
-  /** Index of the first entry that can be in it. */
+  /** Index of the first entry that the segment can hold. */
   readonly firstIndex: number;
 }
 

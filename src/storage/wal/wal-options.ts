@@ -10,18 +10,18 @@ export interface WalOptions {
   readonly log: Logger;
   /** Skip every fsync (`--unsafe-no-fsync`). */
   readonly noSync?: boolean;
-  /** Length at which a segment is full; etcd's outside of tests. */
+  /** Length at which a segment is full. Only tests override etcd's value. */
   readonly segmentSize?: number;
   readonly observer?: WalObserver;
   readonly failpoints?: FailpointSlots;
 }
 
-/** For metrics. Called after the fact, cheaply. */
+/** For metrics. The methods are called after the operation and must be cheap. */
 export interface WalObserver {
   /** A write that took `durationMs`, excluding its fsync. */
   wrote(durationMs: number): void;
   /** An fsync that took `durationMs`. */
   synced(durationMs: number): void;
-  /** Bytes given to the disk, without the zeros. */
+  /** Bytes written, excluding the zeros written ahead. */
   written(bytes: number): void;
 }

@@ -19,9 +19,9 @@ import { decodeWalSnapshot, type WalSnapshot } from "./wal-snapshot.ts";
 const BLOCK_SIZE = 256 << 10;
 
 export interface WalContents {
-  /** The metadata record (etcd's node and cluster id, encoded); empty when there is none. Owned. */
+  /** The metadata record (etcd's encoded member and cluster ID); empty when there is none. The caller owns it. */
   readonly metadata: Uint8Array;
-  /** The last one; zeros when there is none. */
+  /** The last HardState; zeros when there is none. */
   readonly hardState: HardState;
   /**
    * Contiguous entries after the snapshot. Entries with an index above `hardState.commit` are uncommitted and may be
@@ -36,7 +36,7 @@ export interface WalTail {
   /** Length of the valid part of the last segment. */
   readonly offset: number;
   readonly crc: number;
-  /** `torn`: a crash cut the last write short. */
+  /** `torn`: a crash interrupted the last write. */
   readonly ending: "end" | "torn";
   /** Index of the last entry record, or of a snapshot after it. */
   readonly lastIndex: number;
@@ -46,17 +46,17 @@ export interface WalTail {
 
 /** The contents of a WAL and where they end. */
 export interface ReadWal {
-  /** The snapshot it begins at. */
+  /** The snapshot at which reading began. */
   readonly from: WalSnapshot;
   readonly contents: WalContents;
   readonly tail: WalTail;
 }
 
 /**
- * Reads everything after `from` without changing anything; a torn tail is left out.
+ * Reads everything after `from` without changing anything; a torn tail is omitted.
  *
- * @throws {CorruptionError} on corruption, a gap between entries, ids that change on the way, or when `from` is not in
- *   it.
+ * @throws {CorruptionError} on corruption, a gap between entries, conflicting metadata, or if the WAL does not record
+ * `from`.
  */
 export function readWal(disk: Disk, directory: string, from: WalSnapshot, log?: Logger): ReadWal {
   const segments = selectSegments(directory, listSegments(disk, directory, log), from.index);
@@ -105,7 +105,7 @@ export function isUnchanged(disk: Disk, directory: string, { from, tail }: ReadW
 }
 
 /**
- * The snapshot records a `.snap` file may belong to: those of all segments whose index is committed, oldest first.
+ * The snapshot records that a `.snap` file may match: every record in the WAL whose index is committed, oldest first.
  *
  * @throws {CorruptionError} on corruption; {DiskError} `ENOENT` when there is no WAL.
  */
@@ -127,21 +127,22 @@ export function readValidSnapshots(disk: Disk, directory: string, log?: Logger):
 }
 
 /**
- * Reads through the WAL from `from` on and throws on what {@link readWal} throws on, but keeps nothing in memory.
+ * Reads the WAL from `from` on without keeping its entries in memory. It makes the same checks as {@link readWal},
+ * except that it does not decode the entries.
  *
- * @returns the last hard state.
+ * @returns the last HardState.
  */
 export function verifyWal(disk: Disk, directory: string, from: WalSnapshot, log?: Logger): HardState {
   const segments = selectSegments(directory, listSegments(disk, directory, log), from.index);
   const reader = new RecordReader(disk, pathsOf(directory, segments));
   try {
-    const head = new HeadCheck(from, reader);
+    const checks = new RecordChecks(from, reader);
     let hardState: HardState = { term: 0, vote: NONE, commit: 0 };
     while (reader.next()) {
       if (reader.record.type === RecordType.HardState) hardState = decode(reader, decodeHardState);
-      else head.add();
+      else checks.add();
     }
-    head.finish();
+    checks.finish();
     return hardState;
   } finally {
     reader.close();
@@ -149,8 +150,9 @@ export function verifyWal(disk: Disk, directory: string, from: WalSnapshot, log?
 }
 
 /**
- * The member and cluster ID, which every segment records at its start. @throws {CorruptionError} if the newest does
- * not.
+ * The member and cluster ID, which every segment records at its start.
+ *
+ * @throws {CorruptionError} if the newest segment has no metadata.
  */
 export function readMetadata(disk: Disk, directory: string): Uint8Array {
   const reader = new RecordReader(disk, pathsOf(directory, listSegments(disk, directory).slice(-1)));
@@ -176,8 +178,8 @@ function decode<T>(reader: RecordReader, decoder: (bytes: Uint8Array) => T): T {
   }
 }
 
-/** What every pass checks: the same metadata everywhere, known record types, and that the snapshot is in the WAL. */
-class HeadCheck {
+/** The checks of every pass: consistent metadata, known record types, and that the snapshot is in the WAL. */
+class RecordChecks {
   metadata: Uint8Array | undefined;
   readonly #from: WalSnapshot;
   readonly #reader: RecordReader;
@@ -225,18 +227,18 @@ class Collector implements WalContents {
   lastIndex = 0;
   readonly #from: WalSnapshot;
   readonly #reader: RecordReader;
-  readonly #head: HeadCheck;
+  readonly #checks: RecordChecks;
   #block: Uint8Array = new Uint8Array(0);
   #blockUsed = 0;
 
   constructor(from: WalSnapshot, reader: RecordReader) {
     this.#from = from;
     this.#reader = reader;
-    this.#head = new HeadCheck(from, reader);
+    this.#checks = new RecordChecks(from, reader);
   }
 
   get metadata(): Uint8Array {
-    return this.#head.metadata ?? new Uint8Array(0);
+    return this.#checks.metadata ?? new Uint8Array(0);
   }
 
   add(): void {
@@ -244,7 +246,7 @@ class Collector implements WalContents {
     if (type === RecordType.Entry) this.#addEntry(decode(this.#reader, decodeEntry));
     else if (type === RecordType.HardState) this.hardState = decode(this.#reader, decodeHardState);
     else {
-      this.#head.add();
+      this.#checks.add();
       if (type === RecordType.Snapshot) {
         this.lastIndex = Math.max(this.lastIndex, decode(this.#reader, decodeWalSnapshot).index);
       }
@@ -252,7 +254,7 @@ class Collector implements WalContents {
   }
 
   finish(): void {
-    this.#head.finish();
+    this.#checks.finish();
   }
 
   /** A later record with the same index replaces that entry and all after it, which were never committed. */
@@ -266,20 +268,20 @@ class Collector implements WalContents {
           `current entry[Index: ${entry.index}, Term: ${entry.term}], len(ents): ${this.entries.length}`,
       );
     }
-    entry.data = this.#keep(entry.data);
+    entry.data = this.#copyToBlock(entry.data);
     this.entries.length = position;
     this.entries.push(entry);
   }
 
-  #keep(data: Uint8Array): Uint8Array {
+  #copyToBlock(data: Uint8Array): Uint8Array {
     if (data.length > BLOCK_SIZE >> 2) return copyBytes(data);
     if (this.#blockUsed + data.length > this.#block.length) {
       this.#block = new Uint8Array(BLOCK_SIZE);
       this.#blockUsed = 0;
     }
-    const kept = this.#block.subarray(this.#blockUsed, this.#blockUsed + data.length);
-    kept.set(data);
+    const copy = this.#block.subarray(this.#blockUsed, this.#blockUsed + data.length);
+    copy.set(data);
     this.#blockUsed += data.length;
-    return kept;
+    return copy;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * The snapshot record: "the state up to this index is in a file". Source: etcd walpb.Snapshot.
+ * The snapshot record, which states that a `.snap` file holds the state up to its index. Source: etcd walpb.Snapshot.
  *
  * ```text
  * 1 index (always)  2 term (always)  3 confState (always when index > 0)

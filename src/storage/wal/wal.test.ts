@@ -52,7 +52,7 @@ const save = (wal: Wal, hardState: HardState | undefined, entries: Entry[], must
     wal.save(hardState, entries, mustSync, (error) => (error === undefined ? resolve() : reject(error)));
   });
 
-test("a new log holds its metadata and nothing else, and a second one is refused", async () => {
+test("a new WAL holds only its metadata, and creating a second one fails", async () => {
   const world = newWorld();
   const wal = await create(world);
   await world.scheduler.run(wal.close());
@@ -64,14 +64,14 @@ test("a new log holds its metadata and nothing else, and a second one is refused
   expect(world.disk.list("/m")).toEqual(["wal"]);
 });
 
-test("a directory that is there is used as it is, with what is in it and what an interrupted start left", async () => {
+test("create reuses an existing directory, keeps its other files and cleans up after an interrupted start", async () => {
   const world = newWorld();
   for (const path of ["/m/wal/lost+found", "/m/wal.tmp"]) world.disk.makeDirectory(path);
-  const remains = world.disk.open("/m/wal/0.tmp", "create");
-  remains.writeSync(new Uint8Array(1000).fill(1), 0);
-  remains.close();
+  const leftover = world.disk.open("/m/wal/0.tmp", "create");
+  leftover.writeSync(new Uint8Array(1000).fill(1), 0);
+  leftover.close();
   const { disk } = world;
-  // As the system does where a volume is mounted.
+  // Simulate a mount point, which cannot be removed.
   disk.remove = (path, options) => {
     if (path === "/m/wal") throw new DiskError("EBUSY", path, `rmdir ${path}: device or resource busy`);
     VirtualDisk.prototype.remove.call(disk, path, options);
@@ -84,7 +84,7 @@ test("a directory that is there is used as it is, with what is in it and what an
   expect(disk.list("/m/wal")).toContain("lost+found");
 });
 
-test("what was saved is read again, a later entry of the same index replaces it and those behind it", async () => {
+test("saved records are read back, and a later entry with the same index replaces that entry and all after it", async () => {
   const world = newWorld();
   const wal = await create(world);
   await world.scheduler.run(save(wal, state(1), [entry(1), entry(2), entry(3)]));
@@ -95,26 +95,26 @@ test("what was saved is read again, a later entry of the same index replaces it 
   expect(hardState).toEqual(state(2, 2));
 });
 
-test("saves made while a sync is under way share the next one, and are answered in order", async () => {
+test("saves made during an fsync share the next one, and complete in order", async () => {
   const world = newWorld();
   const wal = await create(world);
   await world.scheduler.run(save(wal, state(0), []));
   world.disk.times.syncMs = 10;
   const before = world.drive.operationCount;
-  const answered: number[] = [];
+  const completed: number[] = [];
   for (let index = 1; index <= 500; index++) {
-    wal.save(undefined, [entry(index)], true, () => answered.push(index));
+    wal.save(undefined, [entry(index)], true, () => completed.push(index));
     if (index === 100) await world.scheduler.runFor(5);
   }
-  wal.save(state(500), [], false, () => answered.push(501));
-  expect(answered).toEqual([]);
-  await world.scheduler.runUntil(() => answered.length === 501);
-  expect(answered).toEqual(Array.from({ length: 501 }, (_, index) => index + 1));
-  // Two batches, each written and synced.
+  wal.save(state(500), [], false, () => completed.push(501));
+  expect(completed).toEqual([]);
+  await world.scheduler.runUntil(() => completed.length === 501);
+  expect(completed).toEqual(Array.from({ length: 501 }, (_, index) => index + 1));
+  // Two batches, each with one write and one fsync.
   expect(world.drive.operationCount - before).toBe(4);
 });
 
-test("a save that only moves the commit index does not wait for the disk, and is written with the next", async () => {
+test("a save that only advances the commit index does not wait for the disk, and is written with the next save", async () => {
   const world = newWorld();
   const wal = await create(world);
   await world.scheduler.run(save(wal, state(0), [entry(1)]));
@@ -162,7 +162,7 @@ test("a reader that has a segment open reads all of it after the purge", async (
   expect(contents()).toEqual(before);
 });
 
-test("opening removes the spare segments that quorate 0.2 left", async () => {
+test("opening removes the spare segments that early 0.2.0 builds left", async () => {
   const world = newWorld();
   await world.scheduler.run((await create(world)).close());
   const names = world.disk.list("/m/wal");
@@ -171,7 +171,7 @@ test("opening removes the spare segments that quorate 0.2 left", async () => {
   expect(world.disk.list("/m/wal")).toEqual(names);
 });
 
-test("a full segment is cut at its records, and the next begins with checksum, metadata and state", async () => {
+test("a full segment is truncated to its records, and the next begins with the checksum, metadata and HardState", async () => {
   const world = newWorld(1, 4096);
   const wal = await create(world);
   for (let index = 1; index <= 30; index++) await world.scheduler.run(save(wal, state(index), [entry(index, 500)]));
@@ -187,7 +187,7 @@ test("a full segment is cut at its records, and the next begins with checksum, m
   expect(world.lines.join("")).toContain("created a new WAL segment");
 });
 
-test("many saves at once may fill several segments before the first is written", async () => {
+test("a burst of saves may fill several segments before the first is written", async () => {
   const world = newWorld(1, 4096);
   const wal = await create(world);
   const saves: Promise<void>[] = [];
@@ -197,7 +197,7 @@ test("many saves at once may fill several segments before the first is written",
   expect((await open(world)).entries).toEqual(Array.from({ length: 40 }, (_, index) => entry(index + 1, 900)));
 });
 
-test("a log that was read before is taken as it was read, unless something was written behind its end", async () => {
+test("open reuses an earlier read of the WAL, unless records were appended since", async () => {
   const world = newWorld();
   const wal = await create(world);
   await world.scheduler.run(save(wal, state(1), [entry(1)]));
@@ -206,16 +206,16 @@ test("a log that was read before is taken as it was read, unless something was w
   await world.scheduler.run(wal.close());
   const opened = await world.scheduler.run(Wal.open(world.disk, "/m/wal", start, world.options, before));
   expect(opened.entries).toBe(before.contents.entries);
-  // It goes on where it ended.
+  // Writing resumes where the earlier read ended.
   await world.scheduler.run(save(opened.wal, state(2), [entry(2)]));
   await world.scheduler.run(opened.wal.close());
   expect(isUnchanged(world.disk, "/m/wal", before)).toBe(false);
-  const again = await world.scheduler.run(Wal.open(world.disk, "/m/wal", start, world.options, before));
-  expect(again.entries).toEqual([entry(1), entry(2)]);
-  await world.scheduler.run(again.wal.close());
+  const reopened = await world.scheduler.run(Wal.open(world.disk, "/m/wal", start, world.options, before));
+  expect(reopened.entries).toEqual([entry(1), entry(2)]);
+  await world.scheduler.run(reopened.wal.close());
 });
 
-test("a try to read behind a snapshot gives nothing when it is not there, not committed, or the log is damaged", async () => {
+test("tryReadWal returns undefined if the snapshot is missing or uncommitted, or the WAL is corrupt", async () => {
   const world = newWorld();
   const wal = await create(world);
   await world.scheduler.run(save(wal, state(1), [entry(1), entry(2)]));
@@ -237,7 +237,7 @@ test("a try to read behind a snapshot gives nothing when it is not there, not co
   expect(tryReadWal(world.disk, "/m/wal", start)).toBeUndefined();
 });
 
-test("after a snapshot, reading begins there, and the segments before it can be purged but no others", async () => {
+test("reading begins at a snapshot, and only the segments before it can be purged", async () => {
   const world = newWorld(1, 4096);
   const wal = await create(world);
   for (let index = 1; index <= 40; index++) await world.scheduler.run(save(wal, state(index), [entry(index, 500)]));
@@ -266,7 +266,7 @@ test("after a snapshot, reading begins there, and the segments before it can be 
   await expect(open(world, { index: 25, term: 1 })).rejects.toThrow("snapshot not found");
 });
 
-test("a segment that cannot be deleted is told, and those behind it stay too", async () => {
+test("a segment that cannot be deleted is logged, and the segments after it are kept too", async () => {
   const world = newWorld(1, 4096);
   const wal = await create(world);
   for (let index = 1; index <= 40; index++) await world.scheduler.run(save(wal, state(index), [entry(index, 500)]));
@@ -284,7 +284,7 @@ test("a segment that cannot be deleted is told, and those behind it stay too", a
   await world.scheduler.run(wal.close());
 });
 
-test("a missing segment in between is refused by name", async () => {
+test("a gap in the segment sequence is rejected", async () => {
   const world = newWorld(1, 4096);
   const wal = await create(world);
   for (let index = 1; index <= 30; index++) await world.scheduler.run(save(wal, state(index), [entry(index, 500)]));
@@ -293,7 +293,7 @@ test("a missing segment in between is refused by name", async () => {
   await expect(open(world)).rejects.toThrow("do not increase continuously");
 });
 
-test("a failed sync fails everything that waits and everything after it", async () => {
+test("a failed fsync fails all pending and later saves", async () => {
   const world = newWorld();
   const wal = await create(world);
   world.drive.fault = (operation) => {
@@ -308,7 +308,7 @@ test("a failed sync fails everything that waits and everything after it", async 
   await world.scheduler.run(wal.close());
 });
 
-test("a full disk fails the save, and what was acknowledged before is read again", async () => {
+test("a full disk fails the save, and earlier acknowledged entries are read back", async () => {
   const world = newWorld();
   const wal = await create(world);
   await world.scheduler.run(save(wal, state(1), [entry(1)]));
@@ -320,7 +320,7 @@ test("a full disk fails the save, and what was acknowledged before is read again
   expect((await open(world)).entries).toEqual([entry(1)]);
 });
 
-test("a slow sync is warned about as etcd does", async () => {
+test("a slow fsync logs the same warning as etcd", async () => {
   const world = newWorld();
   const wal = await create(world);
   world.disk.times.syncMs = 1500;
@@ -331,7 +331,7 @@ test("a slow sync is warned about as etcd does", async () => {
   expect(warning).toMatchObject({ msg: "slow fdatasync", took: "1.5s", "expected-duration": "1s" });
 });
 
-test("a log that is open is not opened a second time, and a closed one takes nothing more", async () => {
+test("an open WAL cannot be opened a second time, and a closed WAL rejects saves", async () => {
   const world = newWorld();
   const wal = await create(world);
   await expect(open(world)).rejects.toMatchObject({ code: "EWOULDBLOCK" });
@@ -340,7 +340,7 @@ test("a log that is open is not opened a second time, and a closed one takes not
   await expect(world.scheduler.run(save(wal, undefined, [entry(1)]))).rejects.toMatchObject({ code: "EBADF" });
 });
 
-test("what was encoded is read again, whatever its sizes", async () => {
+test("entries of any size round-trip", async () => {
   const sizes = fc.array(fc.oneof(fc.nat(200), fc.nat(5000), fc.constant(300_000)), { minLength: 1, maxLength: 30 });
   await fc.assert(
     fc.asyncProperty(sizes, fc.nat(4), async (sizesOfEntries, perSave) => {
@@ -361,8 +361,8 @@ test("what was encoded is read again, whatever its sizes", async () => {
   );
 });
 
-/** Saves entries and now and then a snapshot until the power fails; tells what was acknowledged. */
-async function work(world: World, seed: number, acknowledged: { index: number; commit: number }): Promise<void> {
+/** Saves entries until the power fails, and records the acknowledged index in `acknowledged`. */
+async function runWorkload(world: World, seed: number, acknowledged: { index: number; commit: number }): Promise<void> {
   const random = new SeededRandom(seed);
   const wal = await Wal.create(world.disk, "/m/wal", metadata, world.options);
   await save(wal, state(0), []);
@@ -383,38 +383,41 @@ async function work(world: World, seed: number, acknowledged: { index: number; c
 }
 
 describe("the power fails at every operation of a workload", () => {
-  test.each([1, 2, 3, 4, 5, 6])("seed %i: nothing acknowledged is lost, and the log goes on", async (seed) => {
-    for (let operation = 1; ; operation++) {
-      const world = newWorld(seed * 1000 + operation, 6000);
-      let hasCrashed = false;
-      world.drive.crashAt(world.drive.operationCount + operation, () => (hasCrashed = true));
-      const acknowledged = { index: 0, commit: 0 };
-      let isDone = false;
-      work(world, seed, acknowledged).then(
-        () => (isDone = true),
-        () => undefined, // the process died in a synchronous call
-      );
-      await world.scheduler.runUntil(() => isDone || hasCrashed);
-      if (isDone) {
-        expect(operation).toBeGreaterThan(40);
-        return;
+  test.each([1, 2, 3, 4, 5, 6])(
+    "seed %i: no acknowledged entry is lost, and the WAL accepts further saves",
+    async (seed) => {
+      for (let operation = 1; ; operation++) {
+        const world = newWorld(seed * 1000 + operation, 6000);
+        let hasCrashed = false;
+        world.drive.crashAt(world.drive.operationCount + operation, () => (hasCrashed = true));
+        const acknowledged = { index: 0, commit: 0 };
+        let isDone = false;
+        runWorkload(world, seed, acknowledged).then(
+          () => (isDone = true),
+          () => undefined, // the process died in a synchronous call
+        );
+        await world.scheduler.runUntil(() => isDone || hasCrashed);
+        if (isDone) {
+          expect(operation).toBeGreaterThan(40);
+          return;
+        }
+        const after = mount(world.scheduler, world.drive, 6000);
+        if (!walExists(after.disk, "/m/wal")) {
+          expect(acknowledged.index).toBe(0);
+          continue;
+        }
+        const opened = await open(after);
+        expect(opened.entries.length).toBeGreaterThanOrEqual(acknowledged.index);
+        opened.entries.forEach((found, position) => {
+          expect(found.index).toBe(position + 1);
+          expect(found.data.every((byte) => byte === (found.index & 0xff))).toBe(true);
+        });
+        const next = entry(opened.entries.length + 1, 3000, 2);
+        await world.scheduler.run(save(opened.wal, state(opened.hardState.commit, 2), [next]));
+        after.drive.crash();
+        const reopened = await open(mount(world.scheduler, world.drive, 6000));
+        expect(reopened.entries).toEqual([...opened.entries, next]);
       }
-      const after = mount(world.scheduler, world.drive, 6000);
-      if (!walExists(after.disk, "/m/wal")) {
-        expect(acknowledged.index).toBe(0);
-        continue;
-      }
-      const opened = await open(after);
-      expect(opened.entries.length).toBeGreaterThanOrEqual(acknowledged.index);
-      opened.entries.forEach((found, position) => {
-        expect(found.index).toBe(position + 1);
-        expect(found.data.every((byte) => byte === (found.index & 0xff))).toBe(true);
-      });
-      const next = entry(opened.entries.length + 1, 3000, 2);
-      await world.scheduler.run(save(opened.wal, state(opened.hardState.commit, 2), [next]));
-      after.drive.crash();
-      const again = await open(mount(world.scheduler, world.drive, 6000));
-      expect(again.entries).toEqual([...opened.entries, next]);
-    }
-  });
+    },
+  );
 });

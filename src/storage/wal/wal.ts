@@ -9,15 +9,15 @@
  *          the batch being filled          the batch in flight (the other buffer)
  * ```
  *
- * Segments are sparse files; zeros are written a little ahead of the records, together with them, because a sync is
- * faster when the blocks are there already (docs/decisions/0002-wal-preallocation.md).
+ * Segments are sparse files; zeros are written a little ahead of the records, together with them, because an fsync is
+ * faster when the blocks are already allocated (docs/decisions/0002-wal-preallocation.md).
  *
  * Durability: a callback without error means that the records, and all before them, survive a crash. A save that need
- * not be synced (only the commit index moved) waits for the records before it, and is itself written with the next. A
- * failed write or sync is final: every waiter and every later save gets the error, because the disk's contents are
+ * not be fsynced (only the commit index changed) waits for the records before it, and is itself written with the next. A
+ * failed write or fsync is final: every waiter and every later save gets the error, because the disk's contents are
  * unknown after a failed fdatasync.
  *
- * Source: etcd server/storage/wal/wal.go. The order of a cut differs in one thing: the new segment may hold records
+ * Source: etcd server/storage/wal/wal.go. A cut differs from etcd's in one way: the new segment may hold records
  * after its header before it gets its final name; none of them is acknowledged before the rename.
  */
 import { join } from "node:path";
@@ -37,7 +37,7 @@ import { SegmentWriter, type SegmentBatch } from "./segment-writer.ts";
 import type { WalOptions } from "./wal-options.ts";
 import { encodeWalSnapshot, type WalSnapshot } from "./wal-snapshot.ts";
 
-/** Batch buffers begin at this size, and go back to it after a batch larger than the second number. */
+/** The initial size of a batch buffer. A buffer that grew beyond {@link BUFFER_KEPT_SIZE} is not reused. */
 const BUFFER_SIZE = 256 << 10;
 const BUFFER_KEPT_SIZE = 8 << 20;
 
@@ -56,7 +56,7 @@ interface Batch extends SegmentBatch {
   begins: SegmentName | undefined;
   isLast: boolean;
   waiters: Done[];
-  /** It holds records that must be fsynced, or the header of a segment. */
+  /** The batch holds records that must be fsynced, or the header of a segment. */
   mustSync: boolean;
 }
 
@@ -67,7 +67,7 @@ export class Wal {
   readonly #segmentSize: number;
   readonly #metadata: Uint8Array;
   readonly #encoder: RecordEncoder;
-  /** Segments that must not be purged, oldest first; the last one is the one being filled. */
+  /** Segments that must not be purged, oldest first; the last is being filled. */
   #held: SegmentName[];
   /** Holds the lock on the directory. */
   readonly #lock: DirectoryLock | undefined;
@@ -79,14 +79,14 @@ export class Wal {
   #hardState: HardState = { term: 0, vote: NONE, commit: 0 };
 
   #filling: Batch;
-  /** Batches that are complete because their segment is; nearly always empty. */
+  /** Batches that are in flight or wait to be written. There are several only after a segment was cut. */
   #sealed: Batch[] = [];
   #spareBuffer: Uint8Array | undefined;
   #isFlushing = false;
   #isScheduled = false;
   #failure: Error | undefined;
   #isClosed = false;
-  #idle: (() => void)[] = [];
+  #idleWaiters: (() => void)[] = [];
 
   /** Use {@link Wal.create} or {@link Wal.open}. */
   private constructor(disk: Disk, directory: string, metadata: Uint8Array, options: WalOptions, tail: Tail) {
@@ -112,14 +112,14 @@ export class Wal {
    * An existing directory is used as it is, with its other contents. It may be a mount point that cannot be renamed or
    * removed, below a directory that this process cannot write.
    *
-   * @param metadata - repeated at the head of every segment; kept.
+   * @param metadata - repeated at the start of every segment. The WAL retains the array.
    * @throws {DiskError} `EEXIST` if a WAL already exists.
    */
   static async create(disk: Disk, directory: string, metadata: Uint8Array, options: WalOptions): Promise<Wal> {
     if (walExists(disk, directory)) throw new DiskError("EEXIST", directory, `${directory}: a WAL already exists`);
     // etcd builds the directory under this name; an interrupted start leaves it.
-    const remains = `${directory}.tmp`;
-    if (disk.exists(remains)) disk.remove(remains, { recursive: true });
+    const leftover = `${directory}.tmp`;
+    if (disk.exists(leftover)) disk.remove(leftover, { recursive: true });
     if (!disk.exists(directory)) disk.makeDirectory(directory);
     const lock = options.isLocked === true ? undefined : await lockDirectory(disk, directory);
     try {
@@ -149,8 +149,8 @@ export class Wal {
   ): Promise<OpenedWal> {
     const lock = options.isLocked === true ? undefined : await lockDirectory(disk, directory);
     try {
-      const isKnown = before !== undefined && before.from.index === from.index && isUnchanged(disk, directory, before);
-      const { contents, tail } = isKnown ? before : readWal(disk, directory, from, options.log);
+      const canReuse = before !== undefined && before.from.index === from.index && isUnchanged(disk, directory, before);
+      const { contents, tail } = canReuse ? before : readWal(disk, directory, from, options.log);
       const last = tail.segments[tail.segments.length - 1];
       await removeSpareSegments(disk, directory, options.log);
       if (tail.ending === "torn") await repairTornTail(disk, tail, options.log);
@@ -169,7 +169,7 @@ export class Wal {
     }
   }
 
-  /** Bytes encoded and not yet durable. What may wait is bounded by raft: its limits on uncommitted and in-flight entries. */
+  /** Bytes encoded and not yet durable. Raft's limits on uncommitted and in-flight entries bound it. */
   get waitingBytes(): number {
     let bytes = this.#encoder.length;
     for (const batch of this.#sealed) bytes += batch.length;
@@ -177,13 +177,14 @@ export class Wal {
   }
 
   /**
-   * Appends `entries`, then `hardState` when there is one that is not empty. Both are encoded before the call returns.
+   * Appends `entries`, then `hardState` unless it is absent or empty. Both are encoded before the call returns.
    *
-   * @param mustSync - false when only the commit index moved: the records are then written with the next that must.
+   * @param mustSync - false when only the commit index changed: the records are then written with the next fsynced
+   * save.
    * @param done - called later, once, in the order of the saves.
    */
   save(hardState: HardState | undefined, entries: readonly Entry[], mustSync: boolean, done: Done): void {
-    if (this.#refuse(done)) return;
+    if (this.#rejectIfUnusable(done)) return;
     assert(mustSync || entries.length === 0, "entries are fsynced");
     this.#checkEntries(entries);
     for (const entry of entries) {
@@ -199,10 +200,10 @@ export class Wal {
     this.#finishSave(mustSync, done);
   }
 
-  /** Records that the state up to `snapshot.index` is in a `.snap` file, which must be durable already. Always synced. */
+  /** Records that the state up to `snapshot.index` is in a `.snap` file, which must be durable already. Always fsynced. */
   saveSnapshot(snapshot: WalSnapshot, done: Done): void {
     assert(snapshot.index === 0 || snapshot.confState !== undefined, "a snapshot record carries its configuration");
-    if (this.#refuse(done)) return;
+    if (this.#rejectIfUnusable(done)) return;
     this.#encoder.add(RecordType.Snapshot, encodeWalSnapshot(snapshot));
     this.#lastIndex = Math.max(this.#lastIndex, snapshot.index);
     this.#finishSave(true, done);
@@ -249,7 +250,7 @@ export class Wal {
     this.#schedule();
     await new Promise<void>((resolve) => {
       if (this.#isIdle()) resolve();
-      else this.#idle.push(resolve);
+      else this.#idleWaiters.push(resolve);
     });
     await this.#writer.close();
     this.#lock?.release();
@@ -273,7 +274,7 @@ export class Wal {
     assert(commit <= this.#lastIndex, "the commit index is within the log");
   }
 
-  #refuse(done: Done): boolean {
+  #rejectIfUnusable(done: Done): boolean {
     const error =
       this.#failure ?? (this.#isClosed ? new DiskError("EBADF", this.#directory, "the WAL is closed") : undefined);
     if (error === undefined) return false;
@@ -337,7 +338,7 @@ export class Wal {
       for (const done of batch.waiters) done();
     }
     this.#isFlushing = false;
-    for (const resolve of this.#idle.splice(0)) resolve();
+    for (const resolve of this.#idleWaiters.splice(0)) resolve();
   }
 
   /** Completes the saves that need no fsync when no write is pending. Their records stay in the buffer. */
