@@ -1,5 +1,5 @@
-// Runs a bundled program in this process. V8's code cache, made by the build, saves most of the compile time;
-// another Node version ignores it. In the oldest JavaScript that works, so that an old Node can say what is wrong.
+// Runs a bundled program in this process. The V8 code cache from the build saves most of the compile time; other
+// Node.js versions ignore it. Written in ES5, so that an outdated Node.js can still print the version error.
 "use strict";
 var fs = require("fs");
 var path = require("path");
@@ -29,7 +29,7 @@ module.exports = function runTool(name) {
     source = fs.readFileSync(filename, "utf8");
   } catch (error) {
     if (error.code !== "ENOENT") fail(name, "cannot read " + filename + ": " + error.message);
-    // A checkout has its sources, an installed package has not.
+    // A checkout contains src/; an installed package does not.
     var isCheckout = fs.existsSync(path.join(root, "src"));
     fail(
       name,

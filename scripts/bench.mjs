@@ -1,4 +1,5 @@
-// npm run bench -- [OPTIONS]: builds, bundles the benchmark out of the tree and runs it (options: see bench/main.ts).
+// npm run bench -- [OPTIONS]: builds, bundles the benchmark into node_modules/.cache and runs it. See bench/main.ts for
+// the options.
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { buildSync } from "esbuild";

@@ -10,17 +10,20 @@ import { bundleOptions, cacheName } from "./bundle-options.mjs";
 import { root, run } from "./setup.mjs";
 
 /**
- * Test runners replace the clock of the global scope; a member must not stand still with it. These are the real ones, as far
- * as they are there when the library is loaded. Jest's jsdom environment also removes or replaces other globals of Node.js.
+ * Test runners replace the global timers with fakes, which would stall a member. This banner captures the real timers
+ * when the library is loaded. Jest's jsdom environment also removes or replaces other Node.js globals.
  */
-const realTime = `
+const realTimers = `
 const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate, clearImmediate } = require("node:timers");
 const { performance } = require("node:perf_hooks");
 const globalThis = require("node:vm").runInThisContext("globalThis");
 const { AbortController, AbortSignal, Date, queueMicrotask, TextDecoder, TextEncoder, Uint8Array, URL } = globalThis;
 `;
 
-/** What generated codecs say of the library that reads and writes for them; who uses the package does not have it. */
+/**
+ * The generated codecs refer to types of this library, which users of the package do not have. `wireTypes` replaces
+ * them.
+ */
 const wireLibrary = "@bufbuild/protobuf/wire";
 const wireTypes = `export interface BinaryWriter {
     finish(): Uint8Array;
@@ -32,8 +35,8 @@ export interface BinaryReader {
 `;
 
 /**
- * Loads the bundle with V8's code cache, which saves most of the time that the first start takes. Another version of Node ignores
- * it. Test runners with a global scope of their own (Jest) have to load the library themselves.
+ * Loads the bundle with V8's code cache, which saves most of the startup time. Other Node.js versions ignore the cache.
+ * Test runners with their own global scope (Jest) must load the library through their own `require`.
  */
 const loader = `"use strict";
 const { existsSync, readFileSync } = require("node:fs");
@@ -50,7 +53,7 @@ else {
 }
 `;
 
-// Runs what most tests do, and writes what V8 has compiled by then.
+// Runs a typical test workload, then writes V8's code cache.
 const produceCache = `
 const { readFileSync, writeFileSync } = require("node:fs");
 const { wrap } = require("node:module");
@@ -93,7 +96,7 @@ async function bundleClient(target) {
     entryPoints: [join(root, "src", entryFolders.client, "index.ts")],
     outfile,
     define: {},
-    banner: { js: `"use strict";${realTime}` },
+    banner: { js: `"use strict";${realTimers}` },
   });
   // A static import, unlike createRequire, is followed by an application's bundler.
   const names = Object.keys(createRequire(import.meta.url)(outfile)).join(", ");
@@ -110,19 +113,19 @@ async function bundleTesting(target) {
     ...bundleOptions,
     entryPoints: [join(root, "src", entryFolders.testing, "index.ts")],
     outfile: bundle,
-    // What is imported late becomes a late require: test runners have no loader for import() in a script.
+    // Turns import() into a lazy require: test runners provide no import() loader for a vm.Script.
     supported: { "dynamic-import": false },
-    banner: { js: bundleOptions.banner.js + realTime },
+    banner: { js: bundleOptions.banner.js + realTimers },
     minifyWhitespace: true,
     lineLimit: 160,
   });
   execFileSync(process.execPath, ["-e", produceCache, bundle, join(target, cacheName("library"))], { env: {} });
   writeFileSync(join(target, "testing.cjs"), loader);
   const names = Object.keys(createRequire(import.meta.url)(join(target, "testing.cjs")));
-  // By require: Node would read the whole library once more to find out what it exports.
-  const whole =
+  // Uses require, because an import would make Node.js parse the whole library again to detect its exports.
+  const preamble =
     'import { createRequire } from "node:module";\nconst library = createRequire(import.meta.url)("./testing.cjs");\n';
-  writeFileSync(join(target, "testing.mjs"), `${whole}export const { ${names.join(", ")} } = library;\n`);
+  writeFileSync(join(target, "testing.mjs"), `${preamble}export const { ${names.join(", ")} } = library;\n`);
   return metafile;
 }
 
@@ -142,23 +145,23 @@ function writeTypes(target) {
 
 /** Copies a declaration file and all that it imports. */
 function copyTypes(from, to, entry) {
-  const left = [entry];
+  const pending = [entry];
   const copied = new Set();
-  for (let path = left.pop(); path !== undefined; path = left.pop()) {
+  for (let path = pending.pop(); path !== undefined; path = pending.pop()) {
     if (copied.has(path)) continue;
     copied.add(path);
     const text = readFileSync(join(from, path), "utf8")
       .replaceAll(/(["'])(\.{1,2}\/[^"']+)\.ts\1/g, (_, quote, name) => {
-        left.push(relative(from, join(from, dirname(path), `${name}.d.ts`)));
+        pending.push(relative(from, join(from, dirname(path), `${name}.d.ts`)));
         return `${quote}${name}.js${quote}`;
       })
       .replaceAll(wireLibrary, join(relative(dirname(path), "."), "wire-library.js").replaceAll("\\", "/"))
-      // Neither says anything to a user, and both need more than the oldest language that a program may be compiled for.
+      // Users need neither, and both require a newer TypeScript target than the oldest supported one.
       .replaceAll(/^\s*#private;\n/gm, "")
       .replaceAll(/\bErrorOptions\b/g, "{ cause?: unknown }");
-    const elsewhere = /\b(?:from|import\()\s*["']([^."'][^"']*)/.exec(text)?.[1];
-    if (elsewhere !== undefined)
-      throw new Error(`${path} imports ${elsewhere}, which users of the package may not have`);
+    const externalImport = /\b(?:from|import\()\s*["']([^."'][^"']*)/.exec(text)?.[1];
+    if (externalImport !== undefined)
+      throw new Error(`${path} imports ${externalImport}, which users of the package may not have`);
     mkdirSync(dirname(join(to, path)), { recursive: true });
     writeFileSync(join(to, path), text);
   }

@@ -1,4 +1,4 @@
-// What every bundle has in common, and the licences of what is bundled.
+// The esbuild options that all bundles share, and the licences of the bundled packages.
 import { readFileSync, readdirSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
@@ -7,13 +7,13 @@ import { root } from "./setup.mjs";
 
 const require = createRequire(import.meta.url);
 
-/** The thread that hashes passwords gets its library as text, so that a bundle needs no file beside it. */
+/** The password-hashing thread receives bcrypt as source text, so that a bundle needs no additional file. */
 function bcryptText() {
   const source = readFileSync(require.resolve("bcryptjs"), "utf8");
   return transformSync(source, { minify: true, legalComments: "none" }).code;
 }
 
-/** Options of esbuild for one CommonJS file that runs on Node alone. */
+/** esbuild options for a self-contained CommonJS file. */
 export const bundleOptions = {
   absWorkingDir: root,
   bundle: true,
@@ -32,12 +32,12 @@ export function cacheName(bundle) {
   return [bundle, process.platform, process.arch, process.version, "cache"].join(".");
 }
 
-/** Folder of the package that a bundled file comes from, relative to the checkout; undefined for our own files. */
+/** The folder of the package that contains a bundled file, relative to the checkout; undefined for quorate's own files. */
 function packageFolder(input) {
   return /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(input)?.[0];
 }
 
-/** Where a package has no licence file, its sources say in their first comments whose they are and under which terms. */
+/** Extracts the copyright headers from the sources of a package that has no licence file. */
 function licenceComments(inputs) {
   const comments = inputs.flatMap((input) => {
     const start = /^(?:\s*\/\/.*\n)+|^\s*\/\*[^]*?\*\//.exec(readFileSync(join(root, input), "utf8"))?.[0] ?? "";
@@ -47,9 +47,9 @@ function licenceComments(inputs) {
 }
 
 /**
- * The licence of each package in the bundles, with its name and version.
- * @param metafiles - esbuild's, one a bundle.
- * @throws {Error} when a package does not say its terms: then it may not be handed on.
+ * The licence of each bundled package, with its name and version.
+ * @param metafiles - one esbuild metafile per bundle.
+ * @throws {Error} if a package has no licence text, because it cannot be redistributed then.
  */
 export function licenceTexts(metafiles) {
   const inputs = [...new Set(metafiles.flatMap((metafile) => Object.keys(metafile.inputs)))];
@@ -64,7 +64,7 @@ export function licenceTexts(metafiles) {
     // The SDK's packages come from one repository with one licence, which a few of them omit.
     if (texts.length === 0 && name.startsWith("@aws-sdk/") && license === "Apache-2.0")
       texts.push(readFileSync(join(root, "node_modules", "@aws-sdk", "client-s3", "LICENSE"), "utf8").trim());
-    if (texts.length === 0) throw new Error(`${name} ${version} (${license}) has no licence text to hand on`);
+    if (texts.length === 0) throw new Error(`${name} ${version} (${license}) has no licence text to redistribute`);
     return `${name} ${version} (${license.replace(/^\((.*)\)$/, "$1")})\n\n${texts.join("\n\n")}\n`;
   });
 }

@@ -1,5 +1,5 @@
-// Bundles etcdctl and etcdutl into one file each (dist/tools) with V8's code cache beside it: they are started
-// thousands of times by scripts, and loading some hundred modules would take longer than their work.
+// Bundles each program into one file in dist/tools, with a V8 code cache. Scripts start etcdctl and etcdutl thousands
+// of times, and loading a few hundred modules would take longer than the command itself.
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -7,7 +7,7 @@ import { build } from "esbuild";
 import { bundleOptions, cacheName } from "./bundle-options.mjs";
 import { root } from "./setup.mjs";
 
-/** A command line per tool that runs through most of its code without needing a server. */
+/** For each program, arguments that exercise most of its code without a server. */
 const warmUps = {
   etcdctl: ["get", "warm", "--endpoints=127.0.0.1:0", "--command-timeout=50ms"],
   etcdutl: ["version"],
@@ -15,7 +15,7 @@ const warmUps = {
   quorate: ["--version"],
 };
 
-// Compiles the bundle, runs it, and writes what V8 has compiled by then.
+// Compiles and runs the bundle, then writes V8's code cache.
 const produceCache = `
 const { readFileSync, writeFileSync } = require("node:fs");
 const { wrap } = require("node:module");
@@ -39,17 +39,17 @@ export async function bundleTools() {
       ...bundleOptions,
       entryPoints: [join(root, "src", "cli", name, "main.ts")],
       outfile: filename,
-      // A script run from source has no loader for import(): what is imported late becomes a late require.
+      // A vm.Script has no import() loader, so import() becomes a lazy require.
       supported: { "dynamic-import": false },
-      // Without comments: V8 keeps the source, and one character outside Latin-1 makes it take two bytes for each. With them
-      // `etcd` kept 5.6 MB of it.
+      // Strips comments. V8 keeps the source in memory (5.6 MB for `etcd` with comments), at two bytes per character if
+      // any character is outside Latin-1.
       minifyWhitespace: true,
       lineLimit: 160,
     });
     metafiles.push(metafile);
     const cache = join(target, cacheName(name));
     spawnSync(process.execPath, ["-e", produceCache, filename, cache, ...warmUp], { stdio: "ignore", env: {} });
-    if (!existsSync(cache)) throw new Error(`the code cache of ${name} could not be made`);
+    if (!existsSync(cache)) throw new Error(`failed to create the code cache of ${name}`);
   }
   return [...metafiles, await bundleS3(target)];
 }

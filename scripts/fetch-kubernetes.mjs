@@ -1,6 +1,6 @@
-// Builds what `npm run test:kubernetes` runs from the Go modules, into a cache folder outside git: Kubernetes' API server and
-// controller manager, kwok (which plays nodes and kubelets), and the tests of the API server's storage layer, linked with
-// test/kubernetes/embed so that they start members of ours. What was built from the same things is left alone.
+// Builds the programs of `npm run test:kubernetes` from Go modules into an untracked cache folder: the Kubernetes API
+// server and controller manager, kwok (which simulates nodes and kubelets), and the API server's storage tests, linked
+// with test/kubernetes/embed so that they start quorate members. Up-to-date programs are not rebuilt.
 // Usage: node scripts/fetch-kubernetes.mjs [--to FOLDER]     (default node_modules/.cache/kubernetes)
 // Result: the programs, NAME.test for each package of storage tests, and kwok-stages.yaml.
 import { spawnSync } from "node:child_process";
@@ -12,7 +12,7 @@ import { install, root } from "./setup.mjs";
 const KUBERNETES = "1.37.3";
 const KWOK = "v0.8.0";
 
-/** Programs by the name of their file. */
+/** Go packages by output file name. */
 const PROGRAMS = {
   "kube-apiserver": "k8s.io/kubernetes/cmd/kube-apiserver",
   "kube-controller-manager": "k8s.io/kubernetes/cmd/kube-controller-manager",
@@ -27,10 +27,10 @@ const TESTED = {
   registry: "k8s.io/apiserver/pkg/registry/generic/registry",
 };
 
-/** What kwok does with nodes and pods: they become ready at once, and what is deleted goes at once. */
+/** kwok stages that make nodes and pods ready, and remove deleted pods, without delay. */
 const STAGES = ["node/fast/node-initialize", "pod/fast/pod-ready", "pod/fast/pod-complete", "pod/fast/pod-delete"];
 
-/** In place of etcd's server inside the tests. */
+/** Replaces etcd's server module in the storage tests. */
 const embed = join(root, "test", "kubernetes", "embed");
 
 function go(args, cwd) {
@@ -42,20 +42,20 @@ function go(args, cwd) {
   return result.stdout;
 }
 
-/** Folder of a module's sources. */
+/** Downloads a module and returns its source folder. */
 function download(module) {
   return JSON.parse(go(["mod", "download", "-json", module], root)).Dir;
 }
 
 /**
- * go.mod of a module with the dependencies that Kubernetes pins. Its own takes the staging modules from folders beside it that
- * are not in the published module: they are published as modules themselves.
+ * A go.mod with the dependencies that Kubernetes pins. Kubernetes' go.mod points the staging modules at local folders
+ * that its published module lacks, so they are replaced with their published versions.
  */
 function moduleText(kubernetes) {
-  const theirs = readFileSync(join(kubernetes, "go.mod"), "utf8");
-  const staging = Array.from(theirs.matchAll(/^\t(k8s\.io\/\S+) => /gm), ([, name]) => name);
+  const upstreamGoMod = readFileSync(join(kubernetes, "go.mod"), "utf8");
+  const staging = Array.from(upstreamGoMod.matchAll(/^\t(k8s\.io\/\S+) => /gm), ([, name]) => name);
   const version = KUBERNETES.replace(/^1/, "v0");
-  const own = theirs
+  const own = upstreamGoMod
     .replace(/^module .*/m, "module quorate.test/kubernetes")
     .replace(/^replace \([^)]*\)$/m, "")
     .replace(/^(\tk8s\.io\/\S+) v0\.0\.0$/gm, `$1 ${version}`);
@@ -69,19 +69,19 @@ function moduleText(kubernetes) {
   ].join("\n");
 }
 
-/** Builds a program unless it is there, made by the same command from the same sources. */
+/** Builds a program unless it was already built by the same command from the same sources. */
 function make(target, args, { module, sources }) {
   const recipe = createHash("sha256")
     .update(JSON.stringify([args, sources]))
     .digest("hex");
-  const note = `${target}.recipe`;
-  if (existsSync(target) && existsSync(note) && readFileSync(note, "utf8") === recipe) return;
+  const recipeFile = `${target}.recipe`;
+  if (existsSync(target) && existsSync(recipeFile) && readFileSync(recipeFile, "utf8") === recipe) return;
   console.log(`building ${target}`);
   const [verb, ...rest] = args;
-  // A build that is stopped leaves the program that was there.
+  // An interrupted build leaves the previous program in place.
   go([...verb.split(" "), "-o", `${target}.new`, ...rest], module);
   renameSync(`${target}.new`, target);
-  writeFileSync(note, recipe);
+  writeFileSync(recipeFile, recipe);
 }
 
 function buildAll(folder) {
@@ -94,9 +94,9 @@ function buildAll(folder) {
   cpSync(embed, join(module, "embed"), { recursive: true });
 
   const [major, minor] = KUBERNETES.split(".");
-  const about = { gitVersion: `v${KUBERNETES}`, gitMajor: major, gitMinor: minor };
-  const named = Object.entries(about).map(([name, value]) => `-X k8s.io/component-base/version.${name}=${value}`);
-  const flags = ["-trimpath", "-ldflags", `-s -w ${named.join(" ")}`];
+  const versionInfo = { gitVersion: `v${KUBERNETES}`, gitMajor: major, gitMinor: minor };
+  const versionFlags = Object.entries(versionInfo).map(([name, value]) => `-X k8s.io/component-base/version.${name}=${value}`);
+  const flags = ["-trimpath", "-ldflags", `-s -w ${versionFlags.join(" ")}`];
   for (const [name, path] of Object.entries(PROGRAMS)) {
     make(join(folder, name), ["build", ...flags, path], { module, sources: [text] });
   }
@@ -115,7 +115,7 @@ if (option !== undefined && (option !== "--to" || folder === undefined)) {
   console.error("usage: node scripts/fetch-kubernetes.mjs [--to FOLDER]");
   process.exit(2);
 }
-// Before anything is built: it empties node_modules.
+// Must run before the build, because it empties node_modules.
 install();
 try {
   buildAll(folder === undefined ? join(root, "node_modules", ".cache", "kubernetes") : resolve(folder));

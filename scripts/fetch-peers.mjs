@@ -1,10 +1,11 @@
-// Fetches the programs that tests and benchmarks put beside ours into a cache folder outside git:
-//   3.5: Debian's packages etcd-server and etcd-client, unpacked, never installed (the newest suite that has 3.5);
+// Fetches the third-party programs that tests and benchmarks use into an untracked cache folder:
+//   3.5: Debian's etcd-server and etcd-client from the newest suite that has 3.5, unpacked but not installed;
 //   3.6 and 3.7: built from the Go modules with the local Go toolchain;
-//   haproxy, sshd: Debian's packages of this system's own suite, with the libraries that are missing here, unpacked.
-// Usage: node scripts/fetch-peers.mjs [--to FOLDER] [3.5] [3.6] [3.7] [haproxy] [sshd]  (default: all, node_modules/.cache/peers)
-// Result: etcd35 etcdctl35 etcdutl35, the same of 36 and 37, haproxy, sshd. Exit 1 when a wanted etcd cannot be had, with the
-// reason; without haproxy or sshd the tests that need them are skipped, which is an error only under CI=true.
+//   haproxy, sshd: unpacked from this system's Debian suite, together with any missing libraries.
+// Usage: node scripts/fetch-peers.mjs [--to FOLDER] [3.5] [3.6] [3.7] [haproxy] [sshd]
+// The default is all of them, into node_modules/.cache/peers.
+// Result: etcd35, etcdctl35 and etcdutl35, likewise for 36 and 37, haproxy and sshd. Exits with 1 if a requested etcd
+// is unavailable. Without haproxy or sshd, the tests that need them are skipped; that is an error only with CI=true.
 import { spawnSync } from "node:child_process";
 import {
   chmodSync,
@@ -21,10 +22,10 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { root } from "./setup.mjs";
 
-/** Servers of Debian's that tests run beside ours. */
+/** Debian packages of the servers that tests use. */
 const SERVERS = {
   haproxy: { packages: ["haproxy"], versionFlag: "-v" },
-  // Its users come from a file of the test's (NSS_WRAPPER_PASSWD), as those of the system may have no shell.
+  // Tests supply its users through NSS_WRAPPER_PASSWD, because the system's users may have no shell.
   sshd: { packages: ["openssh-server", "libnss-wrapper"], preload: "libnss_wrapper.so", versionFlag: "-V" },
 };
 
@@ -32,7 +33,7 @@ const ALL = ["3.5", "3.6", "3.7", ...Object.keys(SERVERS)];
 
 const MODULE_VERSIONS = { 3.6: "v3.6.18", 3.7: "v3.7.5" };
 
-/** Debian suites in the order to look for etcd 3.5 in; the name given by the system's own sources comes first. */
+/** The Debian suites to search for etcd 3.5, in order. */
 const SUITES = ["sid", "forky", "trixie"];
 
 function capture(command, args, options = {}) {
@@ -42,7 +43,7 @@ function capture(command, args, options = {}) {
   return result.stdout;
 }
 
-/** Archive addresses and keys of this system's own Debian sources (both file formats of apt). */
+/** The archive URLs and signing keys of this system's Debian sources, in both of apt's file formats. */
 function debianArchives() {
   const archives = new Map();
   const folder = "/etc/apt/sources.list.d";
@@ -65,7 +66,7 @@ function debianArchives() {
   return archives;
 }
 
-/** Unpacks etcd 3.5 of the first Debian suite that carries it, with an apt state of its own so that the system's stays as it is. */
+/** Unpacks etcd 3.5 from the first Debian suite that has it. Uses a private apt state and leaves the system's unchanged. */
 function fetch35(target, work) {
   const archives = debianArchives();
   if (archives.size === 0) throw new Error("this system has no Debian package source");
@@ -102,13 +103,13 @@ function fetch35(target, work) {
   throw new Error(reasons.join("\n"));
 }
 
-/** Builds an etcd from its Go modules; a module of our own pins the version, the Go checksums do the rest. */
+/** Builds etcd from its Go modules. A temporary module pins the version, and Go verifies the checksums. */
 function buildModules(kind, target, work) {
   const packages = { etcd: "server", etcdctl: "etcdctl", etcdutl: "etcdutl" };
   const module = (name) => `go.etcd.io/etcd/${packages[name]}/v3`;
   const requires = Object.keys(packages).map((name) => `\t${module(name)} ${MODULE_VERSIONS[kind]}`);
   writeFileSync(join(work, "go.mod"), `module peers\n\ngo 1.24\n\nrequire (\n${requires.join("\n")}\n)\n`);
-  // etcd's root module refuses to be imported; its main is one call into the server module.
+  // etcd's root module cannot be imported; its main function only calls the server module.
   mkdirSync(join(work, "etcd"));
   writeFileSync(
     join(work, "etcd/main.go"),
@@ -126,7 +127,7 @@ function buildModules(kind, target, work) {
   }
 }
 
-/** Unpacks a server and whatever it needs that this system does not have; `name` in the target starts it with them. */
+/** Unpacks a server and its missing dependencies, and writes a wrapper script `name` that starts it with them. */
 function fetchServer(name, target, work) {
   const { packages, preload } = SERVERS[name];
   const wanted = capture("apt-get", ["-qq", "--print-uris", "install", "--no-install-recommends", ...packages]);
@@ -189,17 +190,17 @@ for (const kind of wanted) {
       else if (kind === "3.5") fetch35(target, work);
       else buildModules(kind, target, work);
     } catch (error) {
-      console.error(`${server ? kind : `etcd ${kind}`} cannot be had here: ${error.message}`);
+      console.error(`${server ? kind : `etcd ${kind}`} is unavailable: ${error.message}`);
       if (isRequired) failed++;
       continue;
     } finally {
       rmSync(work, { recursive: true, force: true });
     }
   }
-  // sshd says its version on the other stream, and as an error before 9.3.
+  // sshd prints its version to stderr; before 9.3, as part of an error.
   const { stdout, stderr } = spawnSync(names[0], [server?.versionFlag ?? "--version"], { encoding: "utf8" });
   const version = `${stdout}${stderr}`.split("\n").find((line) => /\d\.\d/.test(line));
   if (version === undefined && isRequired) failed++;
-  console.log(`${names[0]}: ${version ?? "it does not run here"} (in ${dirname(names[0])})`);
+  console.log(`${names[0]}: ${version ?? "failed to run"} (in ${dirname(names[0])})`);
 }
 process.exit(failed === 0 ? 0 : 1);

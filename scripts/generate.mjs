@@ -1,6 +1,6 @@
 // Writes src/wire/gen from src/wire/proto: `npm run generate`, or `node scripts/generate.mjs <folder>` to write elsewhere.
 // buf compiles the .proto files and runs ts-proto; both come with the development dependencies and need no network.
-// Beside the codecs it writes schema.ts, the fields of what services send and receive, for the JSON gateway.
+// It also writes schema.ts, which lists the fields of all requests and responses for the JSON gateway.
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,7 +9,7 @@ import { root } from "./setup.mjs";
 
 const target = resolve(process.argv[2] ?? join(root, "src/wire/gen"));
 const options = [
-  "forceLong=bigint", // all 64 bits arrive
+  "forceLong=bigint", // keeps all 64 bits
   "snakeToCamel=keys", // camelCase in TypeScript,
   "protoJsonFormat=false", // the names of the .proto files in JSON, as etcd prints it
   "importSuffix=.ts",
@@ -39,7 +39,7 @@ try {
       stdio: "inherit",
     });
   runBuf("generate", input, "--template", file);
-  // Messages with codecs of their own, in src/wire/raft, src/storage and src/grpc.
+  // These messages have hand-written codecs, in src/wire/raft, src/storage and src/grpc.
   for (const folder of ["raftpb", "snappb", "walpb", "grpc"]) rmSync(join(target, folder), { recursive: true });
   const image = join(work, "image.json");
   runBuf("build", input, "-o", image);
@@ -48,27 +48,27 @@ try {
   rmSync(work, { recursive: true, force: true });
 }
 
-/** The schema as text that is parsed on first use: two hundred messages would otherwise cost every start. */
+/** The schema as text that is parsed on first use: two hundred messages would otherwise slow down every start. */
 function schemaModule({ file: files }) {
   const messages = new Map();
   const enums = new Map();
   const methods = new Map();
   const short = (name) => name.replace(/^\./, "");
   const collect = (prefix, { messageType = [], nestedType = [], enumType = [] }) => {
-    for (const one of enumType) {
-      enums.set(`${prefix}.${one.name}`, one.value.map(({ name, number = 0 }) => `${name}=${number}`).join(" "));
+    for (const entry of enumType) {
+      enums.set(`${prefix}.${entry.name}`, entry.value.map(({ name, number = 0 }) => `${name}=${number}`).join(" "));
     }
-    for (const one of [...messageType, ...nestedType]) {
-      messages.set(`${prefix}.${one.name}`, one);
-      collect(`${prefix}.${one.name}`, one);
+    for (const entry of [...messageType, ...nestedType]) {
+      messages.set(`${prefix}.${entry.name}`, entry);
+      collect(`${prefix}.${entry.name}`, entry);
     }
   };
   for (const file of files) {
     collect(file.package, file);
     for (const { name, method } of file.service ?? []) {
       if (/^(grpc\.|quoratepb$)/.test(file.package)) continue; // the JSON gateway has none of these
-      for (const one of method)
-        methods.set(`/${file.package}.${name}/${one.name}`, [one.inputType, one.outputType].map(short));
+      for (const entry of method)
+        methods.set(`/${file.package}.${name}/${entry.name}`, [entry.inputType, entry.outputType].map(short));
     }
   }
   const fields = new Map();

@@ -1,5 +1,5 @@
-// The examples of a page, run as its reader runs them: a block that begins with `// NAME` is a file of that name, the commands of a
-// `sh` block are run beside the files that stand before it.
+// Runs the examples of a documentation page as a reader would. A block that starts with `// NAME` is written to a file
+// of that name, and the commands of an `sh` block run in the folder with the files written so far.
 //     node scripts/page-examples.mjs PAGE FOLDER      FOLDER is a project with the packages installed
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -16,7 +16,7 @@ function blocksOf(page) {
   }));
 }
 
-/** Runs one line; `npx` takes what is installed and never asks the registry. */
+/** Runs one command. `npx` commands use the installed program and never contact the registry. */
 function runLine(line, folder) {
   const [program, ...args] = line.split(" ");
   const [command, rest] =
@@ -29,7 +29,7 @@ function runLine(line, folder) {
   console.log(`${line}: works`);
 }
 
-/** @throws {Error} when an example does not work, or none is run. */
+/** @throws {Error} if an example fails or the page has none. */
 export function runPage(page, folder) {
   let count = 0;
   for (const { language, text } of blocksOf(page)) {

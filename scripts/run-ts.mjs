@@ -1,5 +1,5 @@
-// node scripts/run-ts.mjs FILE.ts [ARGUMENTS]: bundles a TypeScript program that is no part of the product (fuzzers, tools of
-// tests) and runs it. Node 20 cannot run TypeScript by itself.
+// node scripts/run-ts.mjs FILE.ts [ARGUMENTS]: bundles and runs a TypeScript program that is not part of the product
+// (fuzzers, test tools). Node.js 20 cannot run TypeScript directly.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
@@ -20,7 +20,7 @@ try {
     format: "esm",
     target: "node20",
     sourcemap: "inline",
-    // Packages in CommonJS require what Node has built in.
+    // Bundled CommonJS packages need `require` for the built-in modules.
     banner: {
       js: 'import { createRequire as requireFrom } from "node:module"; const require = requireFrom(import.meta.url);',
     },

@@ -1,4 +1,5 @@
-// npm run sim -- [OPTIONS]: bundles the simulator out of the tree and runs it (options: sim/cli/options.ts).
+// npm run sim -- [OPTIONS]: bundles the simulator into node_modules/.cache and runs it. See sim/cli/options.ts for the
+// options.
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { buildSync } from "esbuild";
@@ -17,7 +18,7 @@ buildSync({
   target: "node20",
   sourcemap: true,
   logLevel: "warning",
-  // Packages in CommonJS require what Node has built in.
+  // Bundled CommonJS packages need `require` for the built-in modules.
   banner: {
     js: 'import { createRequire as requireFrom } from "node:module"; const require = requireFrom(import.meta.url);',
   },

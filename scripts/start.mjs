@@ -1,5 +1,5 @@
-// npm start [-- FLAGS]: installs, builds and runs a single-node member with etcd's defaults. The member runs in this process: it gets
-// the signals, and is gone when this is.
+// npm start [-- FLAGS]: installs, builds and runs a single member with etcd's defaults. The member runs in this
+// process, so it receives the signals and exits with it.
 import { createRequire } from "node:module";
 import { createServer } from "node:net";
 import { join } from "node:path";
@@ -16,7 +16,7 @@ function isFree(port) {
   });
 }
 
-/** Flags for the first free pair of ports, when the usual one is taken and nobody has chosen another. */
+/** Flags for the first free pair of ports, if the default ports are in use and the user configured no others. */
 async function portFlags(args) {
   const isChosen =
     args.some((flag) => /^--?(listen-|advertise-|initial-|config-file|help|h$|version)/.test(flag)) ||

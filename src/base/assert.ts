@@ -1,14 +1,17 @@
 /**
- * Assertions: what we believe about our own code. A failure is a bug of ours and stops the process; input from
- * clients, peers and disks is validated instead and gets an error of its own.
+ * Assertions check quorate's own invariants. A failure is a bug and stops the process. Input from clients, peers and
+ * disks is validated instead and has its own error types.
  */
 
-/** A broken invariant. Nobody catches it: the process logs it and exits. */
+/** A violated invariant. It must not be caught: the process logs it and exits. */
 export class InvariantError extends Error {
   override readonly name = "InvariantError";
 }
 
-/** Throws {@link InvariantError} unless `condition` holds. `message` is a constant: a template would be built every time. */
+/**
+ * Throws {@link InvariantError} unless `condition` holds. Pass a constant `message`; a template is evaluated on every
+ * call.
+ */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new InvariantError(message);
 }
@@ -18,23 +21,23 @@ export function unreachable(value: never): never {
   throw new InvariantError(`unreachable: ${String(value)}`);
 }
 
-/** Costly self-checks, by etcd's names: `assert` within the code, `storage_wal` of what a stopped member leaves on disk. */
+/** Expensive self-checks, named as in etcd: `assert` for checks in the code, `storage_wal` for a stopped member's files. */
 export type Verification = "assert" | "storage_wal";
 
 const verified: Record<Verification, boolean> = { assert: false, storage_wal: false };
 
-/** @param value - that of `ETCD_VERIFY`: a {@link Verification}, or `all`; anything else turns all of them off. */
+/** @param value - the value of `ETCD_VERIFY`: a {@link Verification} or `all`. Anything else disables all checks. */
 export function setVerify(value: string | undefined): void {
-  const said = value?.toLowerCase();
-  verified.assert = said === "all" || said === "assert";
-  verified.storage_wal = said === "all" || said === "storage_wal";
+  const mode = value?.toLowerCase();
+  verified.assert = mode === "all" || mode === "assert";
+  verified.storage_wal = mode === "all" || mode === "storage_wal";
 }
 
-export function isVerified(what: Verification): boolean {
-  return verified[what];
+export function isVerified(verification: Verification): boolean {
+  return verified[verification];
 }
 
-/** Runs a costly self-check when verification is on. The check throws when it finds a fault. */
+/** Runs an expensive self-check if verification is enabled. The check throws on failure. */
 export function verify(check: () => void): void {
   if (verified.assert) check();
 }

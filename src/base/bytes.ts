@@ -1,4 +1,4 @@
-/** Small helpers over bytes, shared by every layer. Keys compare as unsigned bytes, never as text. */
+/** Byte array helpers. Keys compare as unsigned bytes, never as text. */
 import { Slab } from "./slab.ts";
 
 export const emptyBytes: Uint8Array = new Uint8Array(0);
@@ -12,39 +12,38 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && Buffer.compare(a, b) === 0;
 }
 
-/** An owned copy: what is kept must not pin the socket chunk it was cut from. */
+/** Copies a view, so that retaining it does not pin the socket chunk that it came from. */
 export function copyBytes(view: Uint8Array): Uint8Array {
   return new Uint8Array(view);
 }
 
 let lastWhole = emptyBytes;
-let lastMemory = emptyBytes.buffer;
+let lastBuffer = emptyBytes.buffer;
 let lastStart = 0;
 
-/** `whole.subarray(start, start + length)` in half the time; for the next part of the same array it is less. */
+/** Like `whole.subarray(start, start + length)`, but twice as fast, and faster still for repeated calls on one array. */
 export function partOf(whole: Uint8Array, start: number, length: number): Uint8Array {
   if (whole !== lastWhole) {
     lastWhole = whole;
-    lastMemory = whole.buffer;
+    lastBuffer = whole.buffer;
     lastStart = whole.byteOffset;
   }
-  return new Uint8Array(lastMemory, lastStart + start, length);
+  return new Uint8Array(lastBuffer, lastStart + start, length);
 }
 
-const brief = new Slab();
+const shortLivedSlab = new Slab();
 
-/** An owned copy of a few bytes that are kept for a moment only: it lies beside others, and all of them go together. */
+/** Copies a small, short-lived array into a shared slab, which is freed only when all of its arrays are unreachable. */
 export function copyBriefly(view: Uint8Array): Uint8Array {
-  const copy = brief.allocate(view.length);
+  const copy = shortLivedSlab.allocate(view.length);
   copy.set(view);
   return copy;
 }
 
 /**
- * All parts, one after the other, in memory of their own. A plain `Uint8Array`: views of it cost half of what those of a
- * `Buffer` cost, and pin no pool.
+ * Concatenates `parts` into a new plain `Uint8Array`. Its views cost half as much as a `Buffer`'s and pin no pool.
  *
- * @param size - sum of the lengths.
+ * @param size - the sum of the lengths.
  */
 export function joinBytes(parts: readonly Uint8Array[], size: number): Uint8Array {
   const joined = new Uint8Array(size);

@@ -1,6 +1,6 @@
 /**
- * Which copy of the data is right when copies differ. Every verdict requires a strict majority and never breaks a tie by
- * itself. They differ in who is counted, because the cost of a wrong verdict and of none differs:
+ * Which copy of the data is right when copies differ. Every verdict requires a strict majority and never breaks a
+ * tie. They count different voters, because a wrong verdict and a missing verdict have different costs:
  *
  *     verdict    decides                         counted                     why
  *     member     whether a member's database     all members, also silent    it starts the overwrite unattended, and
@@ -19,7 +19,7 @@ import { quorumSize } from "./quorum.ts";
 export interface MemberVotes {
   /** The size of the membership, including the local member. */
   readonly members: number;
-  /** False while the local database is an unverified copy, which is no vote of its own. */
+  /** False while the local database is an unverified copy, which does not count as a vote. */
   readonly isVerified: boolean;
   /** Peers with the local hash. */
   readonly agreeing: number;
@@ -45,7 +45,7 @@ export interface SnapshotVotes {
 export type SnapshotVerdict = "confirmed" | "disputed" | "unknown";
 
 /**
- * The copy is its sender's vote, which alone confirms it only if no witness can ever have an opinion. The receiver then
+ * The copy counts as its sender's vote. That vote alone confirms it only if no witness can ever vote; the receiver then
  * checks the copy against its own database.
  */
 export function snapshotVerdict({ witnesses, agreeing, differing, declining }: SnapshotVotes): SnapshotVerdict {

@@ -1,18 +1,21 @@
 /**
- * The second of the four kinds of error: bytes on disk that are not what we (or etcd) wrote. Whoever meets one refuses
- * to serve from that file; nothing is repaired silently.
+ * A file contains bytes that neither quorate nor etcd wrote. The caller must not serve data from it or repair it
+ * silently.
  */
 export class CorruptionError extends Error {
   override readonly name = "CorruptionError";
   readonly path: string;
-  /** Byte offset of what is wrong; undefined when no single place is. */
+  /** The byte offset of the corruption; undefined if it has no single location. */
   readonly offset: number | undefined;
 
-  /** @param what - what was found and what was expected. @param advice - what a person can do next. */
-  constructor(place: { path: string; offset?: number }, what: string, advice?: string, options?: ErrorOptions) {
-    const where = place.offset === undefined ? place.path : `${place.path}, offset ${place.offset}`;
-    super(`${where}: ${what}${advice === undefined ? "" : `; ${advice}`}`, options);
-    this.path = place.path;
-    this.offset = place.offset;
+  /**
+   * @param problem - what was found and what was expected.
+   * @param advice - what the operator can do next.
+   */
+  constructor(location: { path: string; offset?: number }, problem: string, advice?: string, options?: ErrorOptions) {
+    const where = location.offset === undefined ? location.path : `${location.path}, offset ${location.offset}`;
+    super(`${where}: ${problem}${advice === undefined ? "" : `; ${advice}`}`, options);
+    this.path = location.path;
+    this.offset = location.offset;
   }
 }

@@ -1,5 +1,5 @@
 /** Written by scripts/generate-crc32c.mjs (`npm run generate`). */
-/** Bytes that `fold` needs before and behind its input, which is longer than that. */
+/** Bytes that `fold` needs before and after its input. The input must be longer than this. */
 export const foldRestBytes = 1264;
 export const crc32cCode: string =
   "AGFzbQEAAAABCAFgA39/fwF/AwMCAAAFAwEAAgcaAwZtZW1vcnkCAAZ1cGRhdGUAAARmb2xkAAEKpQQClwIBAn4DQCABKQMAIACthSEDIAEpAwghBCADQgKG" +

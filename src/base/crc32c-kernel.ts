@@ -1,20 +1,20 @@
-/** The loops of scripts/generate-crc32c.mjs in WebAssembly, for longer pieces. */
+/** The WebAssembly loops from scripts/generate-crc32c.mjs, for long inputs. */
 import { crc32cCode, foldRestBytes } from "./crc32c-code.ts";
 
-/** Behind the tables, and zeros that stay there. */
+/** The input follows the tables and a region that stays zero. */
 const inputOffset = 16 * 1024 + foldRestBytes;
 const inputBytesMax = 64 * 1024;
 const stepBytes = 16;
-/** Of shorter ones too much is left for the tables. */
+/** For shorter inputs, folding leaves too large a share to the tables. */
 const foldBytesMin = 2 * foldRestBytes;
 
 type Loop = (crc: number, at: number, end: number) => number;
 
 interface Exports {
   readonly memory: { readonly buffer: ArrayBuffer };
-  /** Over `[at, end)` of the memory, whole steps and at least one; without the inversions. */
+  /** Processes `[at, end)` of the memory, which must be one or more whole steps. Omits the initial and final inversion. */
   readonly update: Loop;
-  /** The same for more than {@link foldRestBytes}. */
+  /** Like `update`, for more than {@link foldRestBytes} bytes. */
   readonly fold: Loop;
 }
 
@@ -35,7 +35,7 @@ export class Crc32cKernel {
     new Int32Array(memory.buffer).set(tables);
   }
 
-  /** @returns undefined where there is no WebAssembly, or no address space for it. */
+  /** @returns undefined if WebAssembly is unavailable or its address space cannot be reserved. */
   static load(tables: Int32Array): Crc32cKernel | undefined {
     const { WebAssembly: api } = globalThis as { WebAssembly?: WebAssemblyApi };
     if (api === undefined) return undefined;
@@ -47,14 +47,14 @@ export class Crc32cKernel {
     }
   }
 
-  /** Continues `crc` from `start` on; `end` must be whole steps away. */
+  /** Updates `crc` with `[start, end)`, whose length must be a multiple of the step size. */
   update(crc: number, bytes: Uint8Array, start: number, end: number): number {
     let value = ~crc;
     for (let at = start; at < end; at += inputBytesMax) {
-      const piece = bytes.subarray(at, Math.min(at + inputBytesMax, end));
-      this.#memory.set(piece, inputOffset);
-      const run = piece.length < foldBytesMin ? this.#update : this.#fold;
-      value = run(value, inputOffset, inputOffset + piece.length);
+      const chunk = bytes.subarray(at, Math.min(at + inputBytesMax, end));
+      this.#memory.set(chunk, inputOffset);
+      const run = chunk.length < foldBytesMin ? this.#update : this.#fold;
+      value = run(value, inputOffset, inputOffset + chunk.length);
     }
     return ~value >>> 0;
   }

@@ -1,27 +1,27 @@
 /**
  * CRC-32C (Castagnoli), the checksum of etcd's WAL, `.snap` files and hashes: reflected polynomial 0x82F63B78, initial
- * value and final xor 0xFFFFFFFF. Incremental with the meaning of Go's `crc32.Update`: the value of a concatenation is
+ * value and final xor 0xFFFFFFFF. Incremental like Go's `crc32.Update`: the checksum of a concatenation is
  * `update(update(0, a), b)`.
  *
- * Slicing by 16: sixteen tables let one step of the loop take sixteen bytes, so that only every fourth look-up waits
- * for the one before. See M. Kounavis and F. Berry, "A Systematic Approach to Building High Performance Software-Based
- * CRC Generators" (2005). About 1.3 GB/s on the machine this was written on. Pieces of 256 bytes and more go to WebAssembly
- * (crc32c-kernel.ts): 2 GB/s, and 8 from some 50 kB on.
+ * Uses slicing-by-16: sixteen tables process sixteen bytes per iteration, and only a quarter of the lookups depend on
+ * the previous iteration. See M. Kounavis and F. Berry, "A Systematic Approach to Building High Performance
+ * Software-Based CRC Generators" (2005). Measured at about 1.3 GB/s. Inputs of 256 bytes or more use WebAssembly
+ * (crc32c-kernel.ts): 2 GB/s, and 8 GB/s from about 50 kB.
  */
 import { Crc32cKernel } from "./crc32c-kernel.ts";
 
 const POLYNOMIAL = 0x82f6_3b78;
 const SLICES = 16;
-/** Shorter pieces are not worth the call. */
+/** For shorter inputs, the call into WebAssembly costs more than it saves. */
 const KERNEL_BYTES_MIN = 256;
 
 /** `tables[256 * k + byte]`: what `byte`, followed by k zero bytes, adds to the checksum. */
 const tables = buildTables();
-const indexOfUppermost = invertUppermost();
-/** null: there is none. */
+const indexOfTopByte = buildTopByteIndex();
+/** Undefined until first use; null if WebAssembly is unavailable. */
 let kernel: Crc32cKernel | null | undefined;
 
-/** Continues `crc` (0 to begin) over `[start, end)` of `bytes`; an unsigned 32-bit number. */
+/** Updates `crc` (initially 0) with `[start, end)` of `bytes`. @returns an unsigned 32-bit number. */
 export function updateCrc32c(crc: number, bytes: Uint8Array, start = 0, end: number = bytes.length): number {
   if (end - start < KERNEL_BYTES_MIN) return updateShort(crc, bytes, start, end);
   if (kernel === undefined) kernel = Crc32cKernel.load(tables) ?? null;
@@ -58,18 +58,18 @@ function updateShort(crc: number, bytes: Uint8Array, start: number, end: number)
   return ~value >>> 0;
 }
 
-/** The checksum from which `[start, end)` of `bytes` leads to `crc`: the inverse of {@link updateCrc32c}. */
+/** The inverse of {@link updateCrc32c}: the checksum before `[start, end)` of `bytes` was added to give `crc`. */
 export function revertCrc32c(crc: number, bytes: Uint8Array, start = 0, end: number = bytes.length): number {
   let value = ~crc;
   for (let position = end - 1; position >= start; position--) {
-    // The uppermost byte comes from the table alone, where each one stands once.
-    const index = indexOfUppermost[value >>> 24];
+    // The top byte comes only from the table, and each table entry has a different top byte.
+    const index = indexOfTopByte[value >>> 24];
     value = ((value ^ tables[index]) << 8) | (index ^ bytes[position]);
   }
   return ~value >>> 0;
 }
 
-function invertUppermost(): Uint8Array {
+function buildTopByteIndex(): Uint8Array {
   const result = new Uint8Array(256);
   for (let index = 0; index < 256; index++) result[tables[index] >>> 24] = index;
   return result;

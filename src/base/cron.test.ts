@@ -27,13 +27,13 @@ test("fields are lists, ranges, steps and names", () => {
   expect(nextTimes("0 0 29 FEB *", after, 1)).toEqual(["2028-02-29T00:00"]);
 });
 
-test("with both days restricted one of them is enough; else both count", () => {
+test("if both day fields are restricted, either may match; otherwise both must", () => {
   const after = "2026-11-25T00:00:00Z";
   expect(nextTimes("0 0 1 * sun", after, 3)).toEqual(["2026-11-29T00:00", "2026-12-01T00:00", "2026-12-06T00:00"]);
   expect(nextTimes("0 0 */10 * sun", after, 1)).toEqual(["2027-01-31T00:00"]);
 });
 
-test("names stand for expressions", () => {
+test("macros such as @hourly expand to expressions", () => {
   const after = "2026-11-25T03:00:00Z";
   expect(nextTimes("@hourly", after, 2)).toEqual(["2026-11-25T04:00", "2026-11-25T05:00"]);
   expect(nextTimes(" @Daily ", after, 1)).toEqual(["2026-11-26T00:00"]);
@@ -42,11 +42,11 @@ test("names stand for expressions", () => {
   expect(nextTimes("@yearly", after, 1)).toEqual(["2027-01-01T00:00"]);
 });
 
-test("a day that never comes gives no time", () => {
+test("an impossible date has no next time", () => {
   expect(parseCron("0 0 30 2 *").next(0)).toBeUndefined();
 });
 
-test("mistakes are named", () => {
+test("invalid expressions are rejected with the name of the field", () => {
   const texts = [
     "",
     "* * * *",

@@ -1,11 +1,10 @@
 /**
- * Cron expressions, in UTC: five fields, or one of the usual names for them.
+ * Cron expressions, in UTC: five fields, or a macro such as `@daily`.
  *
  *     minute 0-59 | hour 0-23 | day of month 1-31 | month 1-12, JAN-DEC | day of week 0-7, SUN-SAT (0 and 7: Sunday)
  *
- * A field is a list of `*`, `a`, `a-b`, each with an optional step `/n` (`a/n` is `a-max/n`). As in Vixie cron, when both
- * days are restricted, one of them is enough. UTC has no hour that is missing or comes twice, so no run is lost or
- * doubled.
+ * A field is a list of `*`, `a`, `a-b`, each with an optional step `/n` (`a/n` is `a-max/n`). As in Vixie cron, if both
+ * day fields are restricted, either may match. UTC has no daylight saving time, so no run is skipped or repeated.
  */
 
 export interface CronSchedule {
@@ -13,7 +12,7 @@ export interface CronSchedule {
   next(afterMs: number): number | undefined;
 }
 
-const named: Readonly<Record<string, string>> = {
+const macros: Readonly<Record<string, string>> = {
   "@yearly": "0 0 1 1 *",
   "@annually": "0 0 1 1 *",
   "@monthly": "0 0 1 * *",
@@ -27,7 +26,7 @@ interface Field {
   readonly name: string;
   readonly min: number;
   readonly max: number;
-  /** Words for `min`, `min + 1`, and so on. */
+  /** Names for `min`, `min + 1`, and so on. */
   readonly words: readonly string[];
 }
 
@@ -42,15 +41,15 @@ const fields = [
 ] as const satisfies readonly Field[];
 
 const dayMs = 86_400_000;
-/** 29 February comes again after eight years at the latest (1896 to 1904). */
+/** Leap days are at most eight years apart (1896 to 1904). */
 const daysAheadMax = 366 * 9;
 
-/** @throws {Error} that names the field and what is wrong in it. */
+/** @throws {Error} naming the invalid field. */
 export function parseCron(text: string): CronSchedule {
   const trimmed = text.trim().toLowerCase();
-  const parts = (Object.hasOwn(named, trimmed) ? named[trimmed] : trimmed).split(/\s+/);
+  const parts = (Object.hasOwn(macros, trimmed) ? macros[trimmed] : trimmed).split(/\s+/);
   if (trimmed.startsWith("@") && parts.length === 1) {
-    throw new Error(`${JSON.stringify(text)} is none of ${Object.keys(named).join(", ")}`);
+    throw new Error(`${JSON.stringify(text)} is not one of ${Object.keys(macros).join(", ")}`);
   }
   if (parts.length !== fields.length) {
     throw new Error(`${JSON.stringify(text)} has ${parts.length} fields, not 5: minute hour day month weekday`);
@@ -84,9 +83,9 @@ export function parseCron(text: string): CronSchedule {
 function valuesOf(field: Field, text: string): Set<number> {
   const values = new Set<number>();
   for (const item of text.split(",")) {
-    const [range, stepText, more] = item.split("/");
+    const [range, stepText, extra] = item.split("/");
     const step = stepText === undefined ? 1 : Number(stepText);
-    if (more !== undefined || !/^\d*$/.test(stepText ?? "1") || step < 1) throw wrong(field, item);
+    if (extra !== undefined || !/^\d*$/.test(stepText ?? "1") || step < 1) throw invalidItemError(field, item);
     const [first, last] = bounds(field, range, stepText !== undefined, item);
     for (let value = first; value <= last; value += step) values.add(value);
   }
@@ -95,10 +94,10 @@ function valuesOf(field: Field, text: string): Set<number> {
 
 function bounds(field: Field, range: string, hasStep: boolean, item: string): [first: number, last: number] {
   if (range === "*") return [field.min, field.name === "day of week" ? 6 : field.max];
-  const [from, to, more] = range.split("-");
+  const [from, to, extra] = range.split("-");
   const first = valueOf(field, from);
   const last = to === undefined ? (hasStep ? field.max : first) : valueOf(field, to);
-  if (first === undefined || last === undefined || more !== undefined || first > last) throw wrong(field, item);
+  if (first === undefined || last === undefined || extra !== undefined || first > last) throw invalidItemError(field, item);
   return [first, last];
 }
 
@@ -109,7 +108,7 @@ function valueOf(field: Field, text: string): number | undefined {
   return /^\d{1,2}$/.test(text) && value >= field.min && value <= field.max ? value : undefined;
 }
 
-function wrong({ name, min, max }: Field, item: string): Error {
+function invalidItemError({ name, min, max }: Field, item: string): Error {
   return new Error(
     `${JSON.stringify(item)} is not a valid ${name}: expected ${min}-${max}, with lists, ranges and steps`,
   );

@@ -10,7 +10,7 @@ test.each([
   ["-100ms", -100],
   ["+1us", 0.001],
   [".5s", 500],
-])("parseDuration reads Go's %s", (text, ms) => {
+])("parseDuration parses %s", (text, ms) => {
   expect(parseDuration(text)).toBeCloseTo(ms, 6);
 });
 
@@ -20,7 +20,7 @@ test.each([
   ["5", 'time: missing unit in duration "5"'],
   ["5parsecs", 'time: unknown unit "parsecs" in duration "5parsecs"'],
   ["5constructor", 'time: unknown unit "constructor" in duration "5constructor"'],
-])("parseDuration refuses %j as Go does", (text, message) => {
+])("parseDuration rejects %j with Go's error", (text, message) => {
   expect(() => parseDuration(text)).toThrow(message);
 });
 
@@ -38,7 +38,7 @@ test.each([
   expect(formatDuration(ms)).toBe(text);
 });
 
-test("what formatDuration prints, parseDuration reads back", () => {
+test("parseDuration inverts formatDuration", () => {
   fc.assert(
     fc.property(fc.integer({ min: 0, max: 10_000_000_000 }), (ms) => {
       expect(parseDuration(formatDuration(ms))).toBeCloseTo(ms, 3);

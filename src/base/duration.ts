@@ -14,7 +14,7 @@ const unitMs: Readonly<Record<string, number>> = {
   h: 3_600_000,
 };
 
-/** Most milliseconds a Go duration can hold (2^63 - 1 nanoseconds). */
+/** The largest Go duration (2^63 - 1 nanoseconds). */
 const maxDurationMs = 9_223_372_036_854;
 
 /**

@@ -1,4 +1,4 @@
-/** What was thrown, as an error and as its text: anything can be thrown. */
+/** Converts a thrown value, which can be of any type, to an `Error`. */
 
 export function asError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown));

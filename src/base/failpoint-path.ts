@@ -1,9 +1,9 @@
 /**
- * One path of the code, as a goroutine of etcd is one: its steps run in their order, and a failpoint that sleeps before one of
- * them holds that one and those behind it, and nothing else.
+ * The equivalent of one etcd goroutine for failpoints. Its steps run in order. A failpoint that sleeps before a step
+ * blocks that step and all later ones, but nothing else in the process.
  *
- *     pass(a) ──► a runs at once                     no failpoint sleeps
- *     pass(b) ──► b sleeps ... pass(c) waits ──► b runs ──► c runs ──► free
+ *     pass(a) ──► a runs immediately                 no failpoint sleeps
+ *     pass(b) ──► b sleeps ... pass(c) waits ──► b runs ──► c runs ──► onUnblocked
  */
 import type { FailpointName, FailpointSlots } from "./failpoints.ts";
 
@@ -14,53 +14,53 @@ interface Step {
 
 export interface FailpointPathOptions {
   readonly points: FailpointSlots;
-  /** Nothing waits any more. */
+  /** Called when the last queued step has run. */
   readonly freed: () => void;
-  /** A step that had waited threw; the steps behind it are dropped. */
+  /** Called when a delayed step throws. The steps queued after it are dropped. */
   readonly failed: (error: unknown) => void;
 }
 
 export class FailpointPath {
   readonly #options: FailpointPathOptions;
   readonly #waiting: Step[] = [];
-  #isHeld = false;
+  #isBlocked = false;
 
   constructor(options: FailpointPathOptions) {
     this.#options = options;
   }
 
   get isHeld(): boolean {
-    return this.#isHeld;
+    return this.#isBlocked;
   }
 
-  /** @param point - what the step has to pass; undefined: only the steps before it. Its terms are read when its turn comes. */
+  /** @param point - evaluated when all earlier steps have run. If undefined, the step waits only for those steps. */
   pass(point: FailpointName | undefined, run: () => void): void {
-    if (this.#isHeld) {
+    if (this.#isBlocked) {
       this.#waiting.push({ point, run });
       return;
     }
-    const held = this.#hold(point);
-    if (held === undefined) return run();
-    this.#isHeld = true;
-    this.#goOn(held, run).catch((error: unknown) => {
+    const sleep = this.#evaluate(point);
+    if (sleep === undefined) return run();
+    this.#isBlocked = true;
+    this.#resume(sleep, run).catch((error: unknown) => {
       this.#waiting.length = 0;
-      this.#isHeld = false;
+      this.#isBlocked = false;
       this.#options.failed(error);
     });
   }
 
-  #hold(point: FailpointName | undefined): Promise<void> | undefined {
+  #evaluate(point: FailpointName | undefined): Promise<void> | undefined {
     return point === undefined ? undefined : this.#options.points[point]?.hold();
   }
 
-  async #goOn(held: Promise<void>, run: () => void): Promise<void> {
-    await held;
+  async #resume(sleep: Promise<void>, run: () => void): Promise<void> {
+    await sleep;
     run();
     for (let next = this.#waiting.shift(); next !== undefined; next = this.#waiting.shift()) {
-      await this.#hold(next.point);
+      await this.#evaluate(next.point);
       next.run();
     }
-    this.#isHeld = false;
+    this.#isBlocked = false;
     this.#options.freed();
   }
 }

@@ -1,22 +1,22 @@
 import { expect, test } from "vitest";
 import { type FailpointEffects, Failpoints, FailpointSyntaxError, failpointNames } from "./failpoints.ts";
 
-class Died extends Error {}
+class PanicError extends Error {}
 
-function failpoints(chances: number[] = []) {
-  const seen: string[] = [];
+function failpoints(randomValues: number[] = []) {
+  const events: string[] = [];
   const effects: FailpointEffects = {
     panic: (message) => {
-      throw new Died(message);
+      throw new PanicError(message);
     },
-    delay: async (ms) => void seen.push(`delay ${ms}`),
-    chance: () => chances.shift() ?? 0,
-    print: (line) => void seen.push(line),
+    delay: async (ms) => void events.push(`delay ${ms}`),
+    chance: () => randomValues.shift() ?? 0,
+    print: (line) => void events.push(line),
   };
-  return { points: new Failpoints(effects), seen };
+  return { points: new Failpoints(effects), seen: events };
 }
 
-test("every point is off at first, and off again when it is cleared", () => {
+test("failpoints are disabled initially and after clear()", () => {
   const { points } = failpoints();
   expect(Object.values(points.slots).every((point) => point === undefined)).toBe(true);
   points.set("walBeforeSync", "panic");
@@ -35,7 +35,7 @@ test("names are sorted and listed with their terms", () => {
   expect(points.list()).toContain("walBeforeSync=");
 });
 
-test("panic names the point, or says what it was given", () => {
+test("panic reports its argument, or else the failpoint's name", () => {
   const { points } = failpoints();
   points.set("beforeCommit", "panic");
   expect(() => points.slots.beforeCommit?.hit()).toThrow("failpoint panic: beforeCommit");
@@ -43,35 +43,35 @@ test("panic names the point, or says what it was given", () => {
   expect(() => points.slots.beforeCommit?.pass()).toThrow("failpoint panic: now");
 });
 
-test("code that can wait is told when it may go on", async () => {
-  const { points, seen } = failpoints();
+test("pass() and hold() resolve when the sleep ends", async () => {
+  const { points, seen: events } = failpoints();
   points.set("beforeCommit", 'sleep("1.5s")');
   expect(await points.slots.beforeCommit?.pass()).toBeUndefined();
   points.set("beforeCommit", "1*off->1*sleep(20)");
   expect(points.slots.beforeCommit?.hold()).toBeUndefined();
   await points.slots.beforeCommit?.hold();
   expect(points.slots.beforeCommit?.hold()).toBeUndefined();
-  expect(seen).toEqual(["delay 1500", "delay 20"]);
+  expect(events).toEqual(["delay 1500", "delay 20"]);
 });
 
-test("where code cannot wait a sleep comes before the piece of work, and everything else at its place", async () => {
-  const { points, seen } = failpoints();
+test("in synchronous code, a sleep happens in prepare() and every other action in hit()", async () => {
+  const { points, seen: events } = failpoints();
   points.set("beforeWritebackBuf", '1*sleep(20)->1*print->1*return("late")');
   const point = points.slots.beforeWritebackBuf;
   const held = point?.ahead();
   expect(held).toBeInstanceOf(Promise);
-  expect(point?.ahead(), "asked again before the same piece").toBeUndefined();
-  expect(point?.hit(), "it has slept").toBeUndefined();
-  expect(seen).toEqual(["delay 20"]);
+  expect(point?.ahead(), "second call before hit()").toBeUndefined();
+  expect(point?.hit(), "the sleep already happened").toBeUndefined();
+  expect(events).toEqual(["delay 20"]);
   expect(point?.ahead()).toBeUndefined();
-  expect(seen).toEqual(["delay 20"]);
+  expect(events).toEqual(["delay 20"]);
   point?.hit();
-  expect(seen).toEqual(["delay 20", "failpoint print: beforeWritebackBuf"]);
-  expect(point?.hit(), "without being asked ahead").toBe("late");
+  expect(events).toEqual(["delay 20", "failpoint print: beforeWritebackBuf"]);
+  expect(point?.hit(), "without prepare()").toBe("late");
   expect(point?.hits).toBe(3);
 });
 
-test("return gives text, numbers and nothing", async () => {
+test("return yields a string, a number, a boolean or an empty value", async () => {
   const { points } = failpoints();
   for (const [terms, value] of [
     ['return("disk \\"gone\\"")', 'disk "gone"'],
@@ -86,7 +86,7 @@ test("return gives text, numbers and nothing", async () => {
   }
 });
 
-test("terms of a chain act in turn while their counts last", () => {
+test("the terms of a chain trigger in order until their counts are used up", () => {
   const { points } = failpoints();
   points.set("defragdbFail", '2*return("a")->1*return("b")');
   const hits = [1, 2, 3, 4].map(() => points.slots.defragdbFail?.hit());
@@ -94,15 +94,15 @@ test("terms of a chain act in turn while their counts last", () => {
   expect(points.slots.defragdbFail?.hits).toBe(3);
 });
 
-test("a share acts by chance, together with a count", () => {
-  const { points, seen } = failpoints([0.6, 0.4, 0.1, 0.1]);
+test("a probability can be combined with a count", () => {
+  const { points, seen: events } = failpoints([0.6, 0.4, 0.1, 0.1]);
   points.set("defragdbFail", "50%2*print");
   for (let at = 0; at < 4; at++) points.slots.defragdbFail?.hit();
-  expect(seen).toEqual(["failpoint print: defragdbFail", "failpoint print: defragdbFail"]);
+  expect(events).toEqual(["failpoint print: defragdbFail", "failpoint print: defragdbFail"]);
 });
 
 test.each(["", "x", "panic-", "panic->", "5panic", 'sleep("soon")', "sleep", "sleep(-1)", 'return("a', "1*", "break"])(
-  "refuses the terms %j and leaves the point as it was",
+  "rejects the terms %j and leaves the failpoint unchanged",
   (terms) => {
     const { points } = failpoints();
     points.set("defragdbFail", "off");
@@ -111,7 +111,7 @@ test.each(["", "x", "panic-", "panic->", "5panic", 'sleep("soon")', "sleep", "sl
   },
 );
 
-test("refuses unknown names and pairs that are none, changing nothing", () => {
+test("rejects unknown names and malformed pairs without changing anything", () => {
   const { points } = failpoints();
   expect(() => points.setAll("afterCommit=off;nowhere=panic")).toThrow('"nowhere" does not exist');
   expect(() => points.setAll("afterCommit")).toThrow('bad failpoint "afterCommit"');

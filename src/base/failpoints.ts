@@ -1,26 +1,28 @@
 /**
- * Failpoints: places in the code where a test may make the member die, wait or fail, by the names that test builds of etcd
- * have, controlled in the same words (gofail's).
+ * Failpoints let a test crash, delay or fail a member at named locations. The names are those of etcd 3.6's test
+ * builds, and the syntax is gofail's.
  *
- *     terms = term ( "->" term )*            the first term whose conditions all hold acts
+ *     terms = term ( "->" term )*            the first term whose conditions all hold triggers
  *     term  = ( COUNT "*" | PERCENT "%" )* action [ "(" value ")" ]
  *
- *     panic            end at once, nothing flushed
- *     sleep(250)       wait: milliseconds, or a Go duration as in sleep("10s"); only the path of the code that passes here
- *     return("text")   the text for the code around, which takes it for an error
- *     print, off       say that it was here; nothing
+ *     panic            exit immediately, without flushing
+ *     sleep(250)       block this code path for milliseconds, or for a Go duration as in sleep("10s")
+ *     return("text")   return the text to the calling code, which treats it as an error
+ *     print            print the failpoint's name
+ *     off              do nothing
  *
- * Example: `2*off->1*sleep("1s")->50%panic` lets two go by, holds the third for a second, then dies half of the times.
+ * Example: `2*off->1*sleep("1s")->50%panic` ignores two hits, delays the third by a second, then panics on half of the
+ * hits.
  *
- * Each member has points of its own: a {@link FailpointSlots} object in its platform, whose properties are undefined while
- * a point is off, so that a place costs one look at a property. What the actions do is given ({@link FailpointEffects}):
- * the process binds them to itself, a simulator to virtual time.
+ * Each member has its own {@link FailpointSlots} in its platform. A disabled failpoint is an undefined property, so it
+ * costs one property read. The actions are injected ({@link FailpointEffects}), so that the simulator can use virtual
+ * time.
  *
- * Source: gofail's runtime (terms.go), and the names of etcd 3.6.
+ * @see gofail's runtime/terms.go
  */
 import { formatDuration, parseDuration } from "./duration.ts";
 
-/** In the order of the alphabet, as `GET /` lists them. The missing "t" of one is etcd's. */
+/** In alphabetical order, as `GET /` lists them. The misspelling "Snaphot" is etcd's. */
 export const failpointNames = [
   "afterCommit",
   "afterIsMemberExist",
@@ -69,19 +71,18 @@ export const failpointNames = [
 
 export type FailpointName = (typeof failpointNames)[number];
 
-/** The points of one member. A property is undefined while its point is off. */
+/** The failpoints of one member. A disabled failpoint is undefined. */
 export type FailpointSlots = { readonly [Name in FailpointName]?: Failpoint | undefined };
 
 /** For a member without failpoints. */
 export const failpointsOff: FailpointSlots = Object.freeze({});
 
-/** What the actions do. */
+/** Implements the actions. */
 export interface FailpointEffects {
-  /** Ends the process (or what stands for it). Nothing of the member runs afterwards. */
+  /** Terminates the real or simulated process. No code of the member runs afterwards. */
   panic(message: string): never;
-  /** Resolves after so long. */
   delay(ms: number): Promise<void>;
-  /** A number in [0, 1). */
+  /** A random number in [0, 1). */
   chance(): number;
   print(line: string): void;
 }
@@ -91,18 +92,19 @@ export class FailpointSyntaxError extends Error {
 }
 
 /**
- * A point that is on. Code that can wait passes it by {@link pass} or {@link hold}. Where a piece of work has no pause in it, a
- * sleep is had right before the piece, in {@link ahead}, and everything else at the place itself, in {@link hit}.
+ * An enabled failpoint. Asynchronous code calls {@link pass} or {@link hold}. For a failpoint inside a synchronous
+ * operation, {@link prepare} sleeps before the operation, and {@link hit} performs every other action at the
+ * failpoint's location.
  */
 export class Failpoint {
   readonly name: FailpointName;
-  /** As given. */
+  /** The unparsed terms. */
   readonly terms: string;
   readonly #chain: Term[];
   readonly #effects: FailpointEffects;
   #hits = 0;
-  /** Chosen by {@link ahead} for the next {@link hit}; null: it has nothing to do there. */
-  #chosen: Term | null | undefined;
+  /** The term that {@link prepare} selected for the next {@link hit}; null if `hit` has nothing to do. */
+  #selected: Term | null | undefined;
 
   /** @throws {FailpointSyntaxError} */
   constructor(name: FailpointName, terms: string, effects: FailpointEffects) {
@@ -112,51 +114,51 @@ export class Failpoint {
     this.#effects = effects;
   }
 
-  /** How often a term has acted. */
+  /** How often a term has triggered. */
   get hits(): number {
     return this.#hits;
   }
 
-  /** Passes in code that can wait. @returns what `return` gives, if it acts. */
+  /** Evaluates the failpoint in asynchronous code. @returns the value of a triggered `return` action. */
   pass(): Promise<string | undefined> {
-    const term = this.#act(this.#choose());
+    const term = this.#trigger(this.#select());
     if (term?.action === "sleep") return this.#effects.delay(term.sleepMs).then(() => undefined);
     return Promise.resolve(term?.action === "return" ? term.value : undefined);
   }
 
-  /** Passes in code that waits only when it must. @returns when the code may go on; undefined: at once. */
+  /** Evaluates the failpoint without a promise unless it sleeps. @returns the sleep; undefined to continue immediately. */
   hold(): Promise<void> | undefined {
-    const term = this.#act(this.#choose());
+    const term = this.#trigger(this.#select());
     return term?.action === "sleep" ? this.#effects.delay(term.sleepMs) : undefined;
   }
 
   /**
-   * Before a piece of work that has the place in it: sleeps if that is what the next {@link hit} would do.
+   * Call before a synchronous operation that contains the failpoint. Sleeps if the next {@link hit} would sleep.
    *
-   * @returns when the piece may begin; undefined: at once, also when it was asked before for the same piece.
+   * @returns the sleep; undefined to start immediately, also on a repeated call before `hit`.
    */
   ahead(): Promise<void> | undefined {
-    if (this.#chosen !== undefined) return undefined;
-    const term = this.#choose();
-    this.#chosen = term ?? null;
+    if (this.#selected !== undefined) return undefined;
+    const term = this.#select();
+    this.#selected = term ?? null;
     if (term?.action !== "sleep") return undefined;
-    this.#chosen = null;
-    this.#act(term);
+    this.#selected = null;
+    this.#trigger(term);
     return this.#effects.delay(term.sleepMs);
   }
 
-  /** The place itself, in code that cannot wait. @returns as {@link pass}. */
+  /** Evaluates the failpoint in synchronous code. @returns the value of a triggered `return` action. */
   hit(): string | undefined {
-    const term = this.#act(this.#chosen === undefined ? this.#choose() : (this.#chosen ?? undefined));
-    this.#chosen = undefined;
+    const term = this.#trigger(this.#selected === undefined ? this.#select() : (this.#selected ?? undefined));
+    this.#selected = undefined;
     return term?.action === "return" ? term.value : undefined;
   }
 
-  #choose(): Term | undefined {
-    return this.#chain.find((candidate) => this.#holds(candidate));
+  #select(): Term | undefined {
+    return this.#chain.find((candidate) => this.#conditionsHold(candidate));
   }
 
-  #act(term: Term | undefined): Term | undefined {
+  #trigger(term: Term | undefined): Term | undefined {
     if (term === undefined) return undefined;
     this.#hits++;
     if (term.action === "panic") {
@@ -167,30 +169,30 @@ export class Failpoint {
     return term;
   }
 
-  #holds(term: Term): boolean {
+  #conditionsHold(term: Term): boolean {
     for (const condition of term.conditions) {
-      if (condition.kind === "chance" && this.#effects.chance() >= condition.share) return false;
+      if (condition.kind === "probability" && this.#effects.chance() >= condition.probability) return false;
       if (condition.kind === "count" && condition.left-- <= 0) return false;
     }
     return true;
   }
 }
 
-/** Switches the points of one member. */
+/** Enables and disables the failpoints of one member. */
 export class Failpoints {
-  /** What the code of the member looks at. */
+  /** The read-only view that the member's code checks. */
   readonly slots: FailpointSlots;
   readonly #slots: { [Name in FailpointName]?: Failpoint | undefined };
   readonly #effects: FailpointEffects;
 
   constructor(effects: FailpointEffects) {
-    // All properties from the beginning: the shape stays, whatever is switched.
+    // Creates all properties up front, so that the object's V8 shape never changes.
     this.#slots = Object.fromEntries(failpointNames.map((name) => [name, undefined]));
     this.slots = this.#slots;
     this.#effects = effects;
   }
 
-  /** @throws {FailpointSyntaxError} nothing is changed. */
+  /** @throws {FailpointSyntaxError} without changing anything. */
   set(name: FailpointName, terms: string): void {
     this.#slots[name] = new Failpoint(name, terms, this.#effects);
   }
@@ -199,13 +201,13 @@ export class Failpoints {
     this.#slots[name] = undefined;
   }
 
-  /** `name=terms;name=terms`. @throws {FailpointSyntaxError} nothing is changed; unknown names are mistakes too. */
+  /** Applies `name=terms;name=terms`. @throws {FailpointSyntaxError} also for an unknown name, without changing anything. */
   setAll(text: string): void {
     const points: Failpoint[] = [];
     for (const part of text.split(";")) {
       if (part === "") continue;
-      const [name, terms, ...more] = part.split("=");
-      if (terms === undefined || more.length > 0)
+      const [name, terms, ...extra] = part.split("=");
+      if (terms === undefined || extra.length > 0)
         throw new FailpointSyntaxError(`bad failpoint ${JSON.stringify(part)}`);
       if (!isFailpointName(name)) throw new FailpointSyntaxError(`failpoint ${JSON.stringify(name)} does not exist`);
       points.push(new Failpoint(name, terms, this.#effects));
@@ -213,7 +215,7 @@ export class Failpoints {
     for (const point of points) this.#slots[point.name] = point;
   }
 
-  /** `name=terms` of every point, sorted; without terms while it is off. */
+  /** `name=terms` for every failpoint, sorted. The terms of a disabled failpoint are empty. */
   list(): string[] {
     return failpointNames.map((name) => `${name}=${this.#slots[name]?.terms ?? ""}`);
   }
@@ -223,7 +225,7 @@ export function isFailpointName(name: string): name is FailpointName {
   return (failpointNames as readonly string[]).includes(name);
 }
 
-type Condition = { readonly kind: "chance"; readonly share: number } | { readonly kind: "count"; left: number };
+type Condition = { readonly kind: "probability"; readonly probability: number } | { readonly kind: "count"; left: number };
 
 interface Term {
   readonly conditions: readonly Condition[];
@@ -252,7 +254,7 @@ function parseTerm(start: string, all: string): { term: Term; length: number } {
   let rest = start;
   for (let match = conditionPattern.exec(rest); match !== null; match = conditionPattern.exec(rest)) {
     if (match[1] === undefined) conditions.push({ kind: "count", left: Number(match[2]) });
-    else conditions.push({ kind: "chance", share: Number(match[1]) / 100 });
+    else conditions.push({ kind: "probability", probability: Number(match[1]) / 100 });
     rest = rest.slice(match[0].length);
   }
   const match = actionPattern.exec(rest);
@@ -269,7 +271,7 @@ function sleepOf(value: string, isQuoted: boolean, all: string): number {
     const ms = isQuoted ? parseDuration(value) : Number.parseInt(value, 10);
     if (ms >= 0) return ms;
   } catch {
-    // The error below says it with the terms around.
+    // Reported below, with the complete terms.
   }
   throw new FailpointSyntaxError(
     `could not parse ${JSON.stringify(all)}: sleep takes milliseconds or a duration like "${formatDuration(10_000)}"`,

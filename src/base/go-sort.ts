@@ -1,11 +1,12 @@
 /**
- * The sorting of Go's `sort.Sort`: pattern-defeating quicksort, not stable but deterministic. Clients see in which order
- * equal elements come out of a sorted range, and members and versions of etcd agree on it; so do we.
+ * The algorithm of Go's `sort.Sort`: pattern-defeating quicksort, which is unstable but deterministic. Clients can
+ * observe the order of equal elements in a sorted range, so it must match upstream etcd's.
  *
- * The algorithm, as Go 1.19 and later have it: insertion sort up to 12 elements; pivot by median of three or of medians
- * (Tukey's ninther) with the swaps counted, to notice ascending and descending input; partial insertion sort when the
- * input looks sorted; elements shuffled by a xorshift seeded with the length when partitions come out unbalanced;
- * heapsort when that happens too often. See Go's src/sort/zsortinterface.go and Orson Peters' pdqsort.
+ * As in Go 1.19 and later: insertion sort up to 12 elements; the pivot is a median of three or Tukey's ninther, with
+ * the swaps counted to detect ascending and descending input; partial insertion sort if the input looks sorted; a
+ * xorshift shuffle seeded with the length after an unbalanced partition; heapsort if that happens too often.
+ *
+ * @see Go's src/sort/zsortinterface.go and Orson Peters' pdqsort
  */
 import { runAtOnce, type Steps, WorkMeter } from "./steps.ts";
 
@@ -39,7 +40,7 @@ class PatternDefeatingSort<Item> {
   readonly #items: Sortable<Item>;
   readonly #meter: WorkMeter;
   readonly #lessThan: (a: Item, b: Item) => boolean;
-  /** Outputs of the pivot choice and of partitioning, beside the place they return. */
+  /** Additional results of `#choosePivot` and `#partition`, which return only an index. */
   #hint: Hint = "unknown";
   #wasPartitioned = false;
   #swaps = 0;
@@ -80,7 +81,8 @@ class PatternDefeatingSort<Item> {
       }
       if (wasBalanced && wasPartitioned && hint === "increasing" && (yield* this.#partialInsertionSort(start, end)))
         return;
-      // Equal to the pivot on the left of this part: everything equal goes to the front and is done.
+      // The pivot equals the preceding element, so it is the minimum: move all equal elements to the front and skip
+      // them.
       if (start > 0 && !this.#less(start - 1, pivot)) {
         start = yield* this.#partitionEqual(start, end, pivot);
         continue;
@@ -126,8 +128,8 @@ class PatternDefeatingSort<Item> {
 
   *#insertionSort(start: number, end: number): Steps<void> {
     for (let index = start + 1; index < end; index++) {
-      for (let place = index; place > start && this.#less(place, place - 1); place--) {
-        this.#swap(place, place - 1);
+      for (let position = index; position > start && this.#less(position, position - 1); position--) {
+        this.#swap(position, position - 1);
         if (this.#isDue()) yield;
       }
     }
@@ -158,7 +160,7 @@ class PatternDefeatingSort<Item> {
     }
   }
 
-  /** Elements below the pivot go left of the returned place, the pivot to it, the others right. */
+  /** Moves the pivot to the returned index, smaller elements to its left, and the rest to its right. */
   *#partition(start: number, end: number, pivot: number): Steps<number> {
     this.#swap(start, pivot);
     let low = start + 1;
@@ -182,7 +184,7 @@ class PatternDefeatingSort<Item> {
     return high;
   }
 
-  /** Elements equal to the pivot go left (none is below it); returns where the greater ones start. */
+  /** Moves elements equal to the pivot, which is the minimum, to the left. @returns the index of the first greater one. */
   *#partitionEqual(start: number, end: number, pivot: number): Steps<number> {
     this.#swap(start, pivot);
     let low = start + 1;
@@ -196,7 +198,7 @@ class PatternDefeatingSort<Item> {
     }
   }
 
-  /** Repairs an almost sorted part with at most five moves; true when it is sorted then. */
+  /** Tries to sort a nearly sorted range with at most five moves. @returns whether it is sorted. */
   *#partialInsertionSort(start: number, end: number): Steps<boolean> {
     const movesMax = 5;
     const shiftMin = 50;
@@ -207,14 +209,14 @@ class PatternDefeatingSort<Item> {
       if (end - start < shiftMin) return false;
       this.#swap(index, index - 1);
       if (index - start >= 2) {
-        for (let place = index - 1; place >= 1 && this.#less(place, place - 1); place--) {
-          this.#swap(place, place - 1);
+        for (let position = index - 1; position >= 1 && this.#less(position, position - 1); position--) {
+          this.#swap(position, position - 1);
           if (this.#isDue()) yield;
         }
       }
       if (end - index >= 2) {
-        for (let place = index + 1; place < end && this.#less(place, place - 1); place++) {
-          this.#swap(place, place - 1);
+        for (let position = index + 1; position < end && this.#less(position, position - 1); position++) {
+          this.#swap(position, position - 1);
           if (this.#isDue()) yield;
         }
       }
@@ -260,11 +262,11 @@ class PatternDefeatingSort<Item> {
     return second;
   }
 
-  /** Place of the median of three places; counts the exchanges that ordering them takes. */
-  #median(placeA: number, placeB: number, placeC: number): number {
-    let a = placeA;
-    let b = placeB;
-    let c = placeC;
+  /** The index of the median of three elements. Counts the swaps needed to order them. */
+  #median(indexA: number, indexB: number, indexC: number): number {
+    let a = indexA;
+    let b = indexB;
+    let c = indexC;
     if (this.#less(b, a)) {
       this.#swaps++;
       [a, b] = [b, a];

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { HashTable } from "./hash-table.ts";
 
-/** Keys are numbers of four bytes; `hashOf` says how they hash. */
+/** A set of 32-bit keys with a custom hash function. */
 class Numbers {
   readonly keys: number[] = [];
   readonly #hashOf: (key: number) => number;
@@ -41,7 +41,7 @@ const hashes: Record<string, (key: number) => number> = {
   "equal in their lower bits": (key) => (mixed(key) & 0xffff_0000) >>> 0,
 };
 
-test.each(Object.keys(hashes))("the table finds what is in it and nothing else, with hashes %s", (name) => {
+test.each(Object.keys(hashes))("the table finds exactly the keys it contains, with hashes %s", (name) => {
   const key = fc.integer({ min: 1, max: 200 });
   fc.assert(
     fc.property(fc.boolean(), fc.array(fc.tuple(fc.boolean(), key), { maxLength: 400 }), (isLoaded, steps) => {

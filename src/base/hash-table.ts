@@ -1,29 +1,30 @@
 /**
- * Hash table from key hashes to slots: extendible hashing, so that growing never stops the world.
+ * Hash table from key hashes to slots. It uses extendible hashing, so growth never rehashes the whole table at once.
  *
- * The upper bits of a hash choose an entry of the directory, which points to a segment; inside, open addressing with
- * linear probing. An entry is a tag of one byte (0: empty), another mix of the hash's bits, and a slot:
+ * The upper bits of a hash select a directory entry, which points to a segment. A segment uses open addressing with
+ * linear probing. An entry is a one-byte tag derived from the hash (0 means empty), and a slot:
  *
- *     tags   | 3f | 00 | a1 | 9c | ...     probing reads these: 64 of them share a cache line
- *     slots  |  7 |    | 12 |  3 | ...     read where the tag is right; the key decides
+ *     tags   | 3f | 00 | a1 | 9c | ...     scanned by probing; 64 share a cache line
+ *     slots  |  7 |    | 12 |  3 | ...     read only if the tag matches; then the key is compared
  *
- * The hash itself is not kept, which halves the table; it is computed again where entries move. (During the bulk load
- * of a start hashes are kept: computing them again, key by key from cold memory, took 135 ms of a million keys.) A
- * segment that is three quarters full grows by half, and then splits into two of the first size: keys spread evenly
- * over segments, which all fill up together, and with splitting alone the whole table would be half empty after it.
- * Removal uses backward shifting instead of tombstones.
+ * Hashes are not stored, which halves the table; they are recomputed when entries move. The bulk load at startup does
+ * store them, because recomputing them from cold memory costs 135 ms per million keys.
+ *
+ * A segment that is three quarters full first grows by half, and next time splits into two segments of the original
+ * size. All segments fill at the same rate, so splitting alone would leave the whole table half empty. Removal uses
+ * backward shifting instead of tombstones.
  */
 
 const segmentSize = 4096;
 /** A segment of this size splits. */
 const grownSize = 6144;
-/** Deeper splits would only come from equal hashes: the segment grows instead. */
+/** Only equal hashes cause deeper splits, so the segment grows instead. */
 const depthMax = 20;
 
 interface Segment {
   tags: Uint8Array;
   slots: Uint32Array;
-  /** While the table is being loaded. */
+  /** Present only during a bulk load. */
   hashes: Uint32Array | undefined;
   size: number;
   used: number;
@@ -49,7 +50,7 @@ export class HashTable {
     this.#directory = [this.#newSegment(segmentSize, 1), this.#newSegment(segmentSize, 1)];
   }
 
-  /** From here to {@link endLoad} growing is cheap, at the price of memory. The table is empty. */
+  /** Starts a bulk load of an empty table. Until {@link endLoad}, hashes are stored to make growth cheap. */
   beginLoad(): void {
     this.#isLoading = true;
     this.#allocated = 0;
@@ -165,7 +166,7 @@ function homeOf(hash: number, size: number): number {
   return ((hash & 0xffff) * size) >>> 16;
 }
 
-/** Depends on every bit of the hash: those that chose the segment and the home are equal in all entries it is compared with. */
+/** Mixes all bits of the hash, because the bits that select the segment and home position do not distinguish neighbours. */
 function tagOf(hash: number): number {
   return Math.imul(hash, 0x9e37_79b1) >>> 24 || 1;
 }

@@ -1,6 +1,6 @@
 /**
- * A distribution in buckets, cheap enough for the hot path: one array of counts, no labels, no allocation. The metrics
- * endpoint reads it when it is asked.
+ * A histogram that is cheap enough for the hot path: one array of counts, no labels, no allocation. The metrics
+ * endpoint reads it on each scrape.
  */
 export class Histogram {
   /** Upper bounds, ascending; values above the last one count only in `count` and `sum`. */
@@ -15,7 +15,7 @@ export class Histogram {
     this.counts = new Float64Array(bounds.length);
   }
 
-  /** @param weight - how many values this one stands for, when only some are measured. */
+  /** @param weight - the number of values that this sample represents. */
   observe(value: number, weight = 1): void {
     this.sum += value * weight;
     this.count += weight;

@@ -18,11 +18,11 @@ test.each([
   ["[::1:2379", "address [::1:2379: missing ']' in address"],
   ["[::1]2379:", "address [::1]2379:: missing port in address"],
   ["a]:1", "address a]:1: unexpected ']' in address"],
-])("%s is refused in Go's words", (text, reason) => {
+])("%s is rejected with Go's error", (text, reason) => {
   expect(() => splitHostPort(text)).toThrow(expect.objectContaining({ message: reason }));
 });
 
-test("a port is a number or one of few names", () => {
+test("a port is a number or a known service name", () => {
   expect([parsePort("2379"), parsePort(""), parsePort("https")]).toEqual([2379, 0, 443]);
   expect(() => parsePort("99999")).toThrow("address 99999: invalid port");
   expect(() => parsePort("etcd")).toThrow("lookup tcp/etcd: unknown port");

@@ -1,17 +1,14 @@
-/**
- * `host:port` texts as Go's `net` reads them: `10.0.0.1:2379`, `[fe80::1%eth0]:2379`, `:2379`. A port may be missing only where
- * this says so.
- */
+/** Parses `host:port` like Go's `net` package: `10.0.0.1:2379`, `[fe80::1%eth0]:2379`, `:2379`. */
 
-/** Why a text is no address, in Go's words: `address 10.0.0.1: missing port in address`. */
+/** An invalid address, with Go's message: `address 10.0.0.1: missing port in address`. */
 export class HostPortError extends Error {
   override readonly name = "HostPortError";
 }
 
 export interface HostPort {
-  /** Without brackets; empty: every address, or this machine. */
+  /** Without brackets. Empty means all interfaces when listening, and the local host when dialing. */
   readonly host: string;
-  /** As it was written. */
+  /** Unparsed; see {@link parsePort}. */
   readonly port: string;
 }
 
@@ -52,7 +49,7 @@ export function joinHostPort(host: string, port: string | number): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** The number of a port, also of the few names that people write. @throws {HostPortError} in Go's words. */
+/** Parses a port number, `http` or `https`. @throws {HostPortError} with Go's message. */
 export function parsePort(port: string): number {
   if (port === "") return 0;
   const known = { http: 80, https: 443 }[port.toLowerCase()];

@@ -1,4 +1,4 @@
-/** Sizes for people in decimal units, as etcd's tools print them (`25 kB`, `2.1 GB`). */
+/** Human-readable sizes in decimal units, as etcd's tools print them (`25 kB`, `2.1 GB`). */
 const units = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
 
 /** @param bytes - a size, not negative. One decimal below 10 of a unit, none above, rounded half up. */

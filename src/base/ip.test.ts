@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { formatIp, ipVersion, parseIp, plainAddress } from "./ip.ts";
 
-// As Go's netip.ParseAddr(text).String() has it.
+// The expected values are the output of Go's netip.ParseAddr(text).String().
 test.each([
   ["10.0.0.1", 4, "10.0.0.1"],
   ["FD00::0:0:1", 6, "fd00::1"],
@@ -30,7 +30,7 @@ test.each([
   "12345::",
   "fe80::1%",
   "etcd.1",
-])("%j is none", (text) => {
+])("%j is not an IP address", (text) => {
   expect(ipVersion(text)).toBe(0);
 });
 
@@ -39,6 +39,6 @@ test.each([
   ["::ffff:10.0.0.1", "10.0.0.1"],
   ["fe80:0::1%eth0", "fe80::1%eth0"],
   ["m1.example.com", "m1.example.com"],
-])("%s is written as %s", (text, plain) => {
+])("%s is normalized to %s", (text, plain) => {
   expect(plainAddress(text)).toBe(plain);
 });

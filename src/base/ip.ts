@@ -1,16 +1,16 @@
 /**
- * IP addresses as text, as Go's `net/netip` reads and writes them: no octet with a leading zero (`010.0.0.1` would be two
- * different machines), no short forms (`127.1`), and a zone behind IPv6 (`fe80::1%eth0`).
+ * Parses and formats IP addresses like Go's `net/netip`: no leading zeros (`010.0.0.1` is ambiguous), no short forms
+ * (`127.1`), and an optional IPv6 zone (`fe80::1%eth0`).
  */
 
 export interface Ip {
-  /** Four or sixteen. */
+  /** 4 or 16 bytes. */
   readonly bytes: readonly number[];
-  /** Empty: none. */
+  /** Empty if there is no zone. */
   readonly zone: string;
 }
 
-/** Undefined for a text that is no IP address. */
+/** @returns undefined if `text` is not an IP address. */
 export function parseIp(text: string): Ip | undefined {
   if (!text.includes(":")) {
     const bytes = parseV4(text);
@@ -22,13 +22,13 @@ export function parseIp(text: string): Ip | undefined {
   return bytes === undefined || (percent >= 0 && zone === "") ? undefined : { bytes, zone };
 }
 
-/** 4, 6, or 0 for a text that is no IP address. */
+/** @returns 0 if `text` is not an IP address. */
 export function ipVersion(text: string): 0 | 4 | 6 {
   const ip = parseIp(text);
   return ip === undefined ? 0 : ip.bytes.length === 4 ? 4 : 6;
 }
 
-/** The one way to write it (RFC 5952): equal addresses have equal texts. */
+/** The canonical form (RFC 5952), so equal addresses give equal strings. */
 export function formatIp({ bytes, zone }: Ip): string {
   if (bytes.length === 4) return bytes.join(".");
   const suffix = zone === "" ? "" : `%${zone}`;
@@ -47,14 +47,14 @@ export function formatIp({ bytes, zone }: Ip): string {
   return `${groups.slice(0, start).join(":")}::${groups.slice(start + longest).join(":")}${suffix}`;
 }
 
-/** One text for one place: `0::1` as `::1`, `::ffff:10.0.0.1` as `10.0.0.1`. What is no address stays. */
+/** Normalizes `0::1` to `::1` and `::ffff:10.0.0.1` to `10.0.0.1`. Host names are returned unchanged. */
 export function plainAddress(text: string): string {
   const ip = parseIp(text);
   if (ip === undefined) return text;
   return formatIp(isMappedV4(ip.bytes) ? { bytes: ip.bytes.slice(12), zone: "" } : ip);
 }
 
-/** `::ffff:10.0.0.1`: IPv4 in the clothes of IPv6, as a socket for both shows it. */
+/** Whether this is an IPv4-mapped IPv6 address (`::ffff:10.0.0.1`), as a dual-stack socket reports it. */
 export function isMappedV4(bytes: readonly number[]): boolean {
   return (
     bytes.length === 16 && bytes.slice(0, 10).every((byte) => byte === 0) && bytes[10] === 255 && bytes[11] === 255
@@ -75,7 +75,7 @@ function parseV6(text: string): number[] | undefined {
   if (head === undefined || tail === undefined) return undefined;
   const missing = 16 - head.length - tail.length;
   if (halves.length === 1) return missing === 0 ? head : undefined;
-  // `::` stands for one group at least.
+  // `::` replaces at least one group.
   return missing < 2 ? undefined : [...head, ...Array.from({ length: missing }, () => 0), ...tail];
 }
 

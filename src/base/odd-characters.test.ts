@@ -10,7 +10,7 @@ test.each([
   ["\u201cm1\u201d", "typographic quotes (\u201c and \u201d)"],
   ["\u2018m1\u2019", "typographic quotes"],
   ["\u00abm1\u00bb", "typographic quotes"],
-])("%j cannot be meant as it is", (text, cause) => {
+])("%j is reported as a likely mistake", (text, cause) => {
   expect(faultOfText(text)).toContain(cause);
 });
 
@@ -24,11 +24,11 @@ test.each([
   "\u30c7\u30fc\u30bf\u3000\uff11",
   "\u0645\u06cc\u200c\u062e\u0648\u0627\u0647\u0645",
   "\u{1f469}\u200d\u{1f52c}",
-])("%j is a text like another", (text) => {
+])("%j is accepted", (text) => {
   expect(faultOfText(text)).toBeUndefined();
 });
 
-test("a message about a text that cannot be read names the likely cause, and nothing where there is none", () => {
+test("the hint names the suspicious character, and is empty if there is none", () => {
   expect(oddCharacterHint("\u2013name")).toBe(" (it contains a dash (U+2013): type it again)");
   expect(oddCharacterHint("name\uff1am1")).toContain("a full-width colon (U+FF1A)");
   expect(oddCharacterHint("na\u00efve")).toBe("");

@@ -3,7 +3,7 @@ import { printableKey } from "./printable-key.ts";
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
 
-test("visible characters stay, everything else is quoted", () => {
+test("printable keys are unchanged, and all others are quoted", () => {
   expect(printableKey(bytes("/registry/pods/default/web-1"))).toBe("/registry/pods/default/web-1");
   expect(printableKey(bytes("\x1b]0;title\x07"))).toBe(String.raw`"\x1b]0;title\a"`);
   expect(printableKey(bytes("a b"))).toBe('"a b"');
@@ -13,7 +13,7 @@ test("visible characters stay, everything else is quoted", () => {
   expect(printableKey(new Uint8Array(0))).toBe('""');
 });
 
-test("long keys are cut between characters", () => {
+test("long keys are truncated at a character boundary", () => {
   expect(printableKey(bytes("x".repeat(200)))).toBe(`${"x".repeat(100)}...`);
   for (let max = 4; max < 12; max++) {
     const text = printableKey(bytes("\u{1f600}".repeat(5)), max);

@@ -1,7 +1,7 @@
 /**
- * A call that answers by callback, as a promise: for code in which a promise costs nothing that matters.
+ * Wraps a callback-style call in a promise, for code outside the hot path.
  *
- * @param call - begins it; `done` is called once, with an error or with the result.
+ * @param call - starts the operation and calls `done` once, with an error or the result.
  */
 export function promised<Result = void>(
   call: (done: (error: Error | undefined, result?: Result) => void) => void,

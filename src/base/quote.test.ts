@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { quoteBytes } from "./quote.ts";
 
-// Each pair is what Go's fmt.Sprintf("%q", []byte(...)) gives.
+// The expected values are the output of Go's fmt.Sprintf("%q", []byte(...)).
 test.each([
   ["", '""'],
   ["foo bar", '"foo bar"'],
@@ -13,8 +13,8 @@ test.each([
   expect(quoteBytes(new TextEncoder().encode(text))).toBe(quoted);
 });
 
-test("bytes that are no UTF-8 are shown one by one", () => {
-  // A stray byte, a sequence cut short, an overlong one, a surrogate.
+test("invalid UTF-8 is escaped byte by byte", () => {
+  // A stray byte, a truncated sequence, an overlong encoding and a surrogate.
   const bytes = new Uint8Array([0xff, 0x61, 0xe4, 0xb8, 0x61, 0xc0, 0x80, 0xed, 0xa0, 0x80, 0xe4]);
   expect(quoteBytes(bytes)).toBe('"\\xffa\\xe4\\xb8a\\xc0\\x80\\xed\\xa0\\x80\\xe4"');
 });

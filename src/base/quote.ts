@@ -1,4 +1,4 @@
-/** Bytes as Go's `%q` prints them: a double-quoted text with escapes, in which every byte can be told. */
+/** Quotes bytes like Go's `%q`: a double-quoted string with escapes, from which every byte can be recovered. */
 
 const escapes = new Map<number, string>([
   [0x07, "\\a"],
@@ -12,10 +12,10 @@ const escapes = new Map<number, string>([
   [0x22, '\\"'],
 ]);
 
-/** What Go prints as it is: letters, marks, numbers, punctuation, symbols, and of the blanks only U+0020. */
+/** The characters that Go does not escape: letters, marks, numbers, punctuation, symbols and U+0020. */
 const printable = /^[\p{L}\p{M}\p{N}\p{P}\p{S} ]$/u;
 
-/** Go's `%q` of a text. */
+/** Like Go's `%q` for a string. */
 export function quote(text: string): string {
   return quoteBytes(new TextEncoder().encode(text));
 }
@@ -55,7 +55,7 @@ function hexDigits(value: number, count: number): string {
   return value.toString(16).padStart(count, "0");
 }
 
-/** Bytes of the UTF-8 character at `position`, or 0 if there is none: stray, cut short, overlong, surrogate, too large. */
+/** The length of the UTF-8 sequence at `position`; 0 if it is stray, truncated, overlong, a surrogate or out of range. */
 export function sequenceLength(bytes: Uint8Array, position: number): number {
   const first = bytes[position];
   if (first < 0x80) return 1;

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { redactArguments, redactUrls, redactVariable } from "./redact.ts";
 
-test("a password on the command line is not repeated, whichever way it is given", () => {
+test("a password flag is redacted in both of its forms", () => {
   expect(redactArguments(["etcd", "--discovery-password=a=b", "--name=x"])).toEqual([
     "etcd",
     "--discovery-password=xxxxx",
@@ -15,7 +15,7 @@ test("a password on the command line is not repeated, whichever way it is given"
   ]);
 });
 
-test("nor is one within a URL, or in the environment", () => {
+test("passwords in URLs and environment variables are redacted", () => {
   expect(redactArguments(["--initial-cluster=a=http://u:p@h:1,b=http://u2:p2@i:2"])).toEqual([
     "--initial-cluster=a=http://xxxxx@h:1,b=http://xxxxx@i:2",
   ]);
@@ -24,7 +24,7 @@ test("nor is one within a URL, or in the environment", () => {
   expect(redactVariable("ETCD_LISTEN_CLIENT_URLS", "http://h:1")).toBe("http://h:1");
 });
 
-test("of a line of a log, whatever stands beside it", () => {
+test("URLs in a log line are redacted, and the rest of the line is unchanged", () => {
   const line = '{"msg":"dial","urls":["http://u:p@ss,w@h:1","https://h:2"],"error":"mail a@b"}';
   expect(redactUrls(line)).toBe('{"msg":"dial","urls":["http://xxxxx@h:1","https://h:2"],"error":"mail a@b"}');
   expect(redactUrls("http://u:a/b#c?d@h:1,http://h:2 http://h:3/x")).toBe("http://xxxxx@h:1,http://h:2 http://h:3/x");

@@ -1,14 +1,17 @@
-/** What of a command line must not be repeated in logs and on pages. */
+/** Redacts secrets from arguments, environment variables and URLs before they are logged or served over HTTP. */
 
-/** Flags whose value is a secret itself, not the path of one. */
+/** Flags whose value is a secret, rather than the path of a secret. */
 const secretFlag = /^--?discovery-password(?:=|$)/;
-/** Not only those we know: some images pass `ETCD_ROOT_PASSWORD` to what is around etcd. */
+/** Also matches variables that etcd does not read: some images pass `ETCD_ROOT_PASSWORD` to their entrypoint script. */
 const secretVariable = /PASSWORD|PASSWD|SECRET|CREDENTIAL|JWT_TOKEN/i;
-/** `user:password@` of a URL. Passwords may hold signs that no URL may have, so everything up to the last `@` counts. */
+/**
+ * The `user:password@` of a URL. A password may contain characters that are invalid in a URL, so this matches up to the
+ * last `@`.
+ */
 const userInfo = /(:\/\/)(?:(?!:\/\/)[^\s"])*@/g;
 const hidden = "xxxxx";
 
-/** The arguments, secrets hidden; both spellings of a flag's value, `--flag=value` and `--flag value`. */
+/** Redacts secrets in both `--flag=value` and `--flag value`. */
 export function redactArguments(args: readonly string[]): string[] {
   return args.map((argument, index) => {
     if (secretFlag.test(argument)) return argument.includes("=") ? argument.replace(/=.*/s, `=${hidden}`) : argument;
@@ -22,7 +25,7 @@ export function redactVariable(name: string, value: string): string {
   return secretVariable.test(name) ? hidden : redactUrls(value);
 }
 
-/** A text, also a whole line of a log, without the users and passwords of its URLs. */
+/** Redacts the user and password of every URL in `text`, which may be a whole log line. */
 export function redactUrls(text: string): string {
   return text.includes("@") ? text.replace(userInfo, `$1${hidden}@`) : text;
 }

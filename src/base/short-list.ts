@@ -1,6 +1,6 @@
-/** Lists that mostly get one item: the first `push` into an empty array makes room for 17. */
+/** For lists that usually hold one item: in V8, the first `push` to an empty array allocates capacity for 17. */
 
-/** Adds an item to a list, which must not be used any more afterwards: what is returned takes its place. */
+/** Appends an item. The caller must replace `list` with the returned array. */
 export function withItem<Item>(list: Item[], item: Item): Item[] {
   if (list.length === 0) return [item];
   list.push(item);

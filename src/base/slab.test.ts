@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { Slab } from "./slab.ts";
 
-test("arrays of a slab are zero, as long as asked for, and share no byte", () => {
+test("slab arrays are zeroed, have the requested length and do not overlap", () => {
   const slab = new Slab();
   const sizes = Array.from({ length: 300 }, (_, index) => (index * 37) % 2000);
   const arrays = sizes.map((size) => slab.allocate(size));
@@ -13,7 +13,7 @@ test("arrays of a slab are zero, as long as asked for, and share no byte", () =>
   for (const [index, array] of arrays.entries()) expect(array.every((byte) => byte === 1 + (index % 255))).toBe(true);
 });
 
-test("a large array has memory of its own", () => {
+test("a large array gets its own buffer", () => {
   const large = new Slab().allocate(10_000);
   expect(large.buffer.byteLength).toBe(10_000);
 });

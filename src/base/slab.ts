@@ -1,6 +1,6 @@
 /**
- * Memory for many small arrays of bytes that come and go together. An array with memory of its own costs a malloc, a free and the
- * garbage collector's attention, several times what it takes to fill it.
+ * Allocates small byte arrays with similar lifetimes from a shared buffer. An array with its own buffer costs a malloc,
+ * a free and garbage collection work, several times the cost of filling it.
  */
 const slabBytes = 64 << 10;
 const sharedBytesMax = slabBytes / 8;
@@ -9,7 +9,10 @@ export class Slab {
   #memory = new ArrayBuffer(0);
   #used = 0;
 
-  /** Zeros. As long as one of its arrays is in use, none of a slab goes; a large one has memory of its own. */
+  /**
+   * Returns a zeroed array. A slab stays allocated while any of its arrays is reachable. Large arrays get their own
+   * buffer.
+   */
   allocate(size: number): Uint8Array {
     if (size > sharedBytesMax) return new Uint8Array(size);
     if (this.#used + size > this.#memory.byteLength) {

@@ -1,7 +1,7 @@
 /**
  * Interruptible work: a generator that yields after a bounded amount of work. Between two steps any state that the work
  * does not own may change. `platform/slicer.ts` runs the steps on the event loop. A step that ends with a {@link Wait} is
- * followed by the next one when that is over.
+ * followed by the next step when the wait completes.
  */
 import type { Wait } from "./waits.ts";
 

@@ -1,13 +1,14 @@
 /**
- * URLs as Go's `net/url` reads and writes them. Node's `URL` follows the rules of browsers instead: it takes `etcd.1` for a
- * broken IPv4 address, `127.1` for a good one, refuses zones (`[fe80::1%25eth0]`) and sockets of a name, and puts a slash
- * behind each port. What a member stores and compares is the text, so both ends must write a URL alike.
+ * Parses and formats URLs like Go's `net/url`. Node's `URL` follows browser rules instead: it rejects `etcd.1` as an
+ * invalid IPv4 address, accepts `127.1`, rejects zones (`[fe80::1%25eth0]`) and named Unix sockets, and appends a slash
+ * after the port. Members store and compare URLs as strings, so quorate must format them exactly as etcd does.
  *
  *     scheme://user:password@host:port/path?query#fragment
  *     scheme:opaque?query#fragment
  *
- * Source: Go net/url/url.go; error texts are its own. Hosts may have colons beside the one before the port, as in the Go that
- * etcd 3.6 is built with.
+ * The error messages are Go's. A host may contain colons before the port's colon, as in the Go version of etcd 3.6.
+ *
+ * @see Go's net/url/url.go
  */
 import { ipVersion } from "./ip.ts";
 import { quote } from "./quote.ts";
@@ -38,23 +39,23 @@ interface User {
   readonly password: string | undefined;
 }
 
-/** A URL, or a part of one: a text without scheme and host has a path only. */
+/** A URL or a relative reference. Without a scheme and host, it has only a path. */
 export class Url implements Parts {
-  /** In small letters; empty: none. */
+  /** Lowercase; empty if absent. */
   readonly scheme: string;
-  /** What stands behind the scheme when that is no slash: `localhost:2379` of `unix:localhost:2379`. */
+  /** The text after the scheme unless it starts with a slash: `localhost:2379` in `unix:localhost:2379`. */
   readonly opaque: string;
-  /** Never shown: neither in logs nor to a name server. */
+  /** Must never be logged or sent to a DNS server. */
   readonly user: User | undefined;
   /** `host`, `host:port` or `[v6%zone]:port`. */
   readonly host: string;
   /** Decoded. */
   readonly path: string;
-  /** As it was written, where that is a way to write it. */
+  /** The path as written, if that is a valid encoding. */
   readonly escapedPath: string;
-  /** With its question mark, so that `?` alone is kept; empty: none. */
+  /** Includes the `?`, so that an empty query is preserved; empty if absent. */
   readonly search: string;
-  /** Encoded, with its `#`; empty: none. */
+  /** Encoded, including the `#`; empty if absent. */
   readonly hash: string;
   /** `unix:/path`, not `unix:///path`. */
   readonly omitsHost: boolean;
@@ -76,25 +77,25 @@ export class Url implements Parts {
     const hash = text.indexOf("#");
     const beforeHash = hash < 0 ? text : text.slice(0, hash);
     const fragment = hash < 0 ? "" : text.slice(hash + 1);
-    const parts = attempt(beforeHash, () => parse(bytesOf(beforeHash)));
+    const parts = withUrlError(beforeHash, () => parse(bytesOf(beforeHash)));
     return new Url({
       ...parts,
-      hash: fragment === "" ? "" : `#${attempt(text, () => decode(fragment, "fragment").escaped)}`,
+      hash: fragment === "" ? "" : `#${withUrlError(text, () => decode(fragment, "fragment").escaped)}`,
     });
   }
 
   /** @param host - with port; decoded. */
   withHost(host: string): Url {
-    return Url.#changed(this, { host });
+    return Url.#copyWith(this, { host });
   }
 
-  /** The same place with another path and query, both encoded. */
+  /** A copy with another path and query, both given in encoded form. */
   withPath(path: string, search = ""): Url {
     const { decoded, escaped } = decode(path, "path");
-    return Url.#changed(this, { path: decoded, escapedPath: escaped, search, hash: "" });
+    return Url.#copyWith(this, { path: decoded, escapedPath: escaped, search, hash: "" });
   }
 
-  static #changed(parts: Parts, changes: Partial<Parts>): Url {
+  static #copyWith(parts: Parts, changes: Partial<Parts>): Url {
     return new Url({ ...parts, ...changes });
   }
 
@@ -104,17 +105,17 @@ export class Url implements Parts {
     return match?.[1] ?? this.host.replace(/:\d*$/, "");
   }
 
-  /** Digits; empty: none. */
+  /** Decimal digits; empty if absent. */
   get port(): string {
     return /:(\d*)$/.exec(this.host.replace(/^\[.*\]/, ""))?.[1] ?? "";
   }
 
-  /** Scheme and host: what logs and messages name. */
+  /** The scheme and host, for logs and messages. */
   get origin(): string {
     return `${this.scheme}://${escape(this.host, "host")}`;
   }
 
-  /** The host as HTTP's `Host` says it: a zone means something on this machine only. */
+  /** The value for the HTTP `Host` header. Omits the zone, which is meaningful only on this machine. */
   get authority(): string {
     return escape(this.host.replace(/%.*\]/, "]"), "host");
   }
@@ -123,7 +124,7 @@ export class Url implements Parts {
     return this.#format(this.user);
   }
 
-  /** As text for logs: whoever reads it does not learn the password. */
+  /** The URL with its password masked, for logs. */
   redacted(): string {
     return this.#format(this.user?.password === undefined ? this.user : { name: this.user.name, password: "xxxxx" });
   }
@@ -150,25 +151,25 @@ function formatUser({ name, password }: User): string {
   return escape(name, "user") + (password === undefined ? "" : `:${escape(password, "user")}`);
 }
 
-function attempt<T>(text: string, read: () => T): T {
+function withUrlError<T>(text: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
-    if (error instanceof Reason) throw new UrlError(text, error.message);
+    if (error instanceof ParseFailure) throw new UrlError(text, error.message);
     throw error;
   }
 }
 
-/** What is wrong with a text, before the text is put to it. */
-class Reason extends Error {}
+/** A parse failure, which {@link withUrlError} turns into a {@link UrlError} that includes the input. */
+class ParseFailure extends Error {}
 
-/** The functions below read texts that have one character for each byte. */
+/** The functions below operate on Latin-1 strings, with one character per byte. */
 function fail(reason: string): never {
-  throw new Reason(reason);
+  throw new ParseFailure(reason);
 }
 
 function parse(text: string): Omit<Parts, "hash"> {
-  // oxlint-disable-next-line no-control-regex -- they are what is looked for
+  // oxlint-disable-next-line no-control-regex -- this check is for control characters
   if (/[\x00-\x1f\x7f]/.test(text)) fail("net/url: invalid control character in URL");
   const none = {
     scheme: "",
@@ -182,12 +183,12 @@ function parse(text: string): Omit<Parts, "hash"> {
   };
   if (text === "*") return { ...none, path: "*", escapedPath: "*" };
   if (text.startsWith(":")) fail("missing protocol scheme");
-  const given = /^([a-zA-Z][a-zA-Z0-9+.-]*):/.exec(text)?.[1];
-  const scheme = given?.toLowerCase() ?? "";
-  const behind = given === undefined ? text : text.slice(given.length + 1);
-  const question = behind.indexOf("?");
-  let rest = question < 0 ? behind : behind.slice(0, question);
-  const search = question < 0 ? "" : textOf(behind.slice(question));
+  const rawScheme = /^([a-zA-Z][a-zA-Z0-9+.-]*):/.exec(text)?.[1];
+  const scheme = rawScheme?.toLowerCase() ?? "";
+  const afterScheme = rawScheme === undefined ? text : text.slice(rawScheme.length + 1);
+  const question = afterScheme.indexOf("?");
+  let rest = question < 0 ? afterScheme : afterScheme.slice(0, question);
+  const search = question < 0 ? "" : textOf(afterScheme.slice(question));
   if (!rest.startsWith("/")) {
     if (scheme !== "") return { ...none, scheme, opaque: textOf(rest), search };
     if (rest.split("/", 1)[0].includes(":")) fail("first path segment in URL cannot contain colon");
@@ -244,39 +245,39 @@ function checkPort(text: string): void {
   if (text !== "" && !/^:\d*$/.test(text)) fail(`invalid port ${quote(textOf(text))} after host`);
 }
 
-type Place = "path" | "host" | "zone" | "user" | "fragment";
+type Component = "path" | "host" | "zone" | "user" | "fragment";
 
-const hostSigns = "-_.~!$&'()*+,;=:[]<>\"";
+const hostSymbols = "-_.~!$&'()*+,;=:[]<>\"";
 
-/** What stands for itself besides letters and digits. */
-const plain: Readonly<Record<Place, string>> = {
+/** The characters other than letters and digits that need no escaping. */
+const unescapedSymbols: Readonly<Record<Component, string>> = {
   path: "-_.~$&+,/:;=@",
-  host: hostSigns,
-  zone: hostSigns,
+  host: hostSymbols,
+  zone: hostSymbols,
   user: "-_.~$&+,;=",
   fragment: "-_.~$&+,/:;=?@!()*",
 };
 
-function isPlain(character: string, place: Place): boolean {
-  return /[a-zA-Z0-9]/.test(character) || plain[place].includes(character);
+function isPlain(character: string, component: Component): boolean {
+  return /[a-zA-Z0-9]/.test(character) || unescapedSymbols[component].includes(character);
 }
 
-/** A path or fragment, and how it is written: as given when that is valid. */
-function decode(text: string, place: "path" | "fragment"): { decoded: string; escaped: string } {
-  const decoded = textOf(unescape(bytesOf(text), place));
+/** Decodes a path or fragment. `escaped` is the input if that is a valid encoding. */
+function decode(text: string, component: "path" | "fragment"): { decoded: string; escaped: string } {
+  const decoded = textOf(unescape(bytesOf(text), component));
   const isValid = Array.from(text).every(
-    (character) => isPlain(character, place) || "!$&'()*+,;=:@[]%".includes(character),
+    (character) => isPlain(character, component) || "!$&'()*+,;=:@[]%".includes(character),
   );
-  return { decoded, escaped: isValid ? text : escape(decoded, place) };
+  return { decoded, escaped: isValid ? text : escape(decoded, component) };
 }
 
-function unescape(text: string, place: Place): string {
-  const isHost = place === "host" || place === "zone";
+function unescape(text: string, component: Component): string {
+  const isHost = component === "host" || component === "zone";
   let result = "";
   for (let index = 0; index < text.length; index++) {
     const character = text[index];
     if (character !== "%") {
-      if (isHost && character < "\x80" && !isPlain(character, place)) {
+      if (isHost && character < "\x80" && !isPlain(character, component)) {
         fail(`invalid character ${quote(character)} in host name`);
       }
       result += character;
@@ -287,7 +288,7 @@ function unescape(text: string, place: Place): string {
     const decoded = String.fromCharCode(code);
     const isAllowed =
       code >= 0 &&
-      (!isHost || escaped === "%25" || (place === "host" ? code >= 0x80 : decoded === " " || isPlain(decoded, place)));
+      (!isHost || escaped === "%25" || (component === "host" ? code >= 0x80 : decoded === " " || isPlain(decoded, component)));
     if (!isAllowed) fail(`invalid URL escape ${quote(textOf(escaped))}`);
     result += decoded;
     index += 2;
@@ -295,11 +296,11 @@ function unescape(text: string, place: Place): string {
   return result;
 }
 
-/** Of a text, not of bytes. */
-function escape(text: string, place: Place): string {
+/** Takes an ordinary string, not a Latin-1 byte string. */
+function escape(text: string, component: Component): string {
   let result = "";
   for (const byte of bytesOf(text)) {
-    result += isPlain(byte, place) ? byte : `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")}`;
+    result += isPlain(byte, component) ? byte : `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")}`;
   }
   return result;
 }

@@ -8,49 +8,49 @@ function utf16(content: string, order: "le" | "be"): Buffer {
   return order === "le" ? bytes : bytes.swap16();
 }
 
-describe("a text is the same however it was saved", () => {
+describe("decodes to the same text in every encoding", () => {
   test.each<[string, Buffer]>([
     ["UTF-8", Buffer.from(text)],
-    ["UTF-8 with a mark", Buffer.from(`\ufeff${text}`)],
-    ["UTF-16 LE with a mark", utf16(`\ufeff${text}`, "le")],
-    ["UTF-16 BE with a mark", utf16(`\ufeff${text}`, "be")],
-    ["UTF-16 LE without", utf16(text, "le")],
-    ["UTF-16 BE without", utf16(text, "be")],
-    ["line ends of Windows", Buffer.from(text.replaceAll("\n", "\r\n"))],
-    ["line ends of old Macs", Buffer.from(text.replaceAll("\n", "\r"))],
+    ["UTF-8 with a BOM", Buffer.from(`\ufeff${text}`)],
+    ["UTF-16 LE with a BOM", utf16(`\ufeff${text}`, "le")],
+    ["UTF-16 BE with a BOM", utf16(`\ufeff${text}`, "be")],
+    ["UTF-16 LE without a BOM", utf16(text, "le")],
+    ["UTF-16 BE without a BOM", utf16(text, "be")],
+    ["CRLF line endings", Buffer.from(text.replaceAll("\n", "\r\n"))],
+    ["CR line endings", Buffer.from(text.replaceAll("\n", "\r"))],
   ])("%s", (_, bytes) => {
     expect(decodeUserText(bytes)).toBe(text);
   });
 
-  test("an empty file is an empty text", () => {
+  test("an empty file decodes to an empty string", () => {
     expect(decodeUserText(new Uint8Array(0))).toBe("");
     expect(decodeUserText(Buffer.from("\ufeff"))).toBe("");
   });
 });
 
-test.each(["\n", "\r\n", "\r"])("a file in a legacy code page is refused with its line, lines ending in %j", (end) => {
+test.each(["\n", "\r\n", "\r"])("a file in a legacy code page is rejected with the line number, with line ending %j", (end) => {
   const bytes = Buffer.from(["# gr\u00fcn".replace("\u00fc", "u"), "", "name: m\u00e9", "x: 1"].join(end), "latin1");
   expect(() => decodeUserText(bytes)).toThrow("line 3 is not UTF-8 (byte 0xE9)");
 });
 
-test("a file that was cut in the middle of a character is refused", () => {
+test("a file truncated in the middle of a character is rejected", () => {
   expect(() => decodeUserText(Buffer.from("a: 1\nb: \u00e9").subarray(0, -1))).toThrow(
     "line 2 is not UTF-8 (byte 0xC3)",
   );
   expect(() => decodeUserText(utf16("\ufeffab", "le").subarray(0, -1))).toThrow("truncated");
 });
 
-test("a list has one word a line, without what a spreadsheet leaves around it", () => {
+test("a key list ignores comments and the punctuation that spreadsheets add", () => {
   const lines = ["# people", " age1a ", "", '"age1b"', "age1c,,", "\u00a0age1d\u200b", "\u201cage1e\u201d", " # age1f"];
   expect(keysOfLines(lines.join("\n"))).toEqual(["age1a", "age1b", "age1c", "age1d", "age1e"]);
 });
 
-test("keys are found among the columns of a spreadsheet, and a line without one is not left out", () => {
+test("keys are found in any spreadsheet column, and a line without a key is not dropped", () => {
   const rows = ["ops;age1a;2026", "age1b, age1c", '"dev";"AGE-SECRET-KEY-1X"', "age1d for the vault", "name;key"];
   expect(keysOfLines(rows.join("\n"))).toEqual(["age1a", "age1b", "age1c", "AGE-SECRET-KEY-1X", "age1d", "name;key"]);
 });
 
-test("notes around a PEM block may be in any code page", () => {
+test("comments around a PEM block may be in any code page", () => {
   const pem = "cl\u00e9\r\n-----BEGIN X-----\r\nAA\r\n-----END X-----\r\n";
   expect(pemText(Buffer.from(pem, "latin1"))).toContain("\n-----BEGIN X-----\nAA\n-----END X-----\n");
   expect(pemText(utf16(`\ufeff${pem}`, "le")).startsWith("cl\u00e9\n-----BEGIN")).toBe(true);
@@ -62,4 +62,4 @@ test.each([
   ['"a","b"', '"a","b"'],
   ['"', '"'],
   [`{"maxsize": 1}`, `{"maxsize": 1}`],
-])("the variable %j is %j", (value, meant) => expect(variableText(value)).toBe(meant));
+])("the variable %j is %j", (value, expected) => expect(variableText(value)).toBe(expected));

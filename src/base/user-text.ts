@@ -1,10 +1,10 @@
 /**
- * Text files as people save them: UTF-8 and UTF-16 with or without a byte-order mark, with the line ends of Unix,
- * Windows and old Macs. Every reader of a file that users write decodes it here. Values that are data (what `put` reads)
- * stay bytes and never come here.
+ * Decodes user-written text files: UTF-8 or UTF-16, with or without a byte-order mark (BOM), with LF, CRLF or CR line
+ * endings. Every reader of such a file uses this module. Data, such as the value of `put`, stays bytes and is not
+ * decoded.
  */
 
-/** The file is not text that can be read without guessing. The message says where and what to do. */
+/** The file cannot be decoded without guessing its encoding. The message gives the location and a remedy. */
 export class TextEncodingError extends Error {
   override readonly name = "TextEncodingError";
 }
@@ -12,10 +12,10 @@ export class TextEncodingError extends Error {
 export type TextEncoding = "utf-8" | "utf-16le" | "utf-16be";
 
 /**
- * What the first bytes say: a mark, or else the zero bytes that UTF-16 has beside every Latin character. A text in UTF-8
- * holds no zero byte.
+ * Detects the encoding from the BOM, or else from the zero byte that UTF-16 has in every Latin character. UTF-8 text
+ * contains no zero bytes.
  *
- * @returns the encoding, and the size of the mark.
+ * @returns the encoding and the size of the BOM.
  */
 export function detectEncoding(start: Uint8Array): { readonly encoding: TextEncoding; readonly markBytes: number } {
   const [first, second] = start;
@@ -28,9 +28,9 @@ export function detectEncoding(start: Uint8Array): { readonly encoding: TextEnco
 }
 
 /**
- * The text of a file that a user wrote, without mark, every line ending in `\n`.
+ * Decodes a user-written file, removes the BOM and normalizes line endings to `\n`.
  *
- * @throws {TextEncodingError} for a file in a legacy code page, with the line of the first such character.
+ * @throws {TextEncodingError} for a file in a legacy code page, with the line of the first invalid byte.
  */
 export function decodeUserText(bytes: Uint8Array): string {
   const { encoding, markBytes } = detectEncoding(bytes);
@@ -45,23 +45,24 @@ export function decodeUserText(bytes: Uint8Array): string {
 }
 
 /**
- * A variable without what its file left on it: Docker keeps the quotes around a value (`--env-file`), and a file with the line
- * ends of Windows the return behind it.
+ * Cleans the value of an environment variable that came from a file: Docker's `--env-file` keeps enclosing quotes, and
+ * CRLF line endings leave a trailing carriage return.
  */
 export function variableText(value: string): string {
   const text = value.replace(/\r$/, "");
   return /^(["'])((?!\1).)*\1$/s.test(text) ? text.slice(1, -1) : text;
 }
 
-/** A PEM file, where nothing but the blocks matters: notes around them may be in any code page. */
+/** Decodes a PEM file leniently, because comments around the blocks may be in any code page. */
 export function pemText(bytes: Uint8Array): string {
   const { encoding, markBytes } = detectEncoding(bytes);
   return new TextDecoder(encoding).decode(bytes.subarray(markBytes)).replace(/\r\n?/g, "\n");
 }
 
 /**
- * The keys of a list of age recipients or identities, without comments. They may stand among other things, as in the columns
- * of a spreadsheet. A line without a key is given whole: whoever wants keys refuses it, rather than leave somebody out.
+ * Extracts age recipients or identities from a list, skipping comments. Keys may be surrounded by other text, such as
+ * spreadsheet columns. A line without a key is returned whole, so that the caller rejects it instead of omitting a
+ * recipient.
  */
 export function keysOfLines(text: string): string[] {
   return text
@@ -81,7 +82,7 @@ function describeFailure(encoding: TextEncoding, body: Uint8Array): string {
   return `line ${line} is not UTF-8 (byte 0x${hex}): the file is in another encoding, such as Windows-1252 or Latin-1; save it as UTF-8`;
 }
 
-/** The decoder says only that there is one: it is where the readable part ends. */
+/** Locates the first invalid byte line by line, because TextDecoder reports no position. */
 function firstBadByte(body: Uint8Array): { line: number; byte: number } {
   let line = 1;
   let start = 0;

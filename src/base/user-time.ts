@@ -1,4 +1,4 @@
-/** Points in time as people type them. */
+/** Parses timestamps that users type. */
 import { parseDuration } from "./duration.ts";
 
 export interface UserTime {

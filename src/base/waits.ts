@@ -8,10 +8,13 @@
 
 /** A pending read. It starts with {@link begin}, so one that is dropped earlier costs no I/O. */
 export abstract class Wait {
-  /** The bytes have arrived, or the read has failed. */
+  /** Whether the read has completed or failed. */
   abstract readonly isOver: boolean;
   abstract readonly error: Error | undefined;
-  /** Calls `resume` when the wait is over, but never before this returns or after {@link release}. Replaces an earlier `resume`. */
+  /**
+   * Calls `resume` when the read completes, but never before this returns or after {@link release}. Replaces an earlier
+   * `resume`.
+   */
   abstract begin(resume: () => void): void;
   /** The bytes stay in memory until this is called. Idempotent. */
   abstract release(): void;
@@ -33,7 +36,7 @@ export function suspend(wait: Wait): never {
   throw wait;
 }
 
-/** @returns the result of `read`, or what it has to wait for. */
+/** @returns the result of `read`, or the {@link Wait} that it threw. */
 export function attempt<T>(read: () => T): T | Wait {
   const wasInAttempt = isInAttempt;
   isInAttempt = true;
@@ -99,7 +102,7 @@ export function readingEach(
 ): Waits<number> {
   let at = from;
   const visitRest = (): number => {
-    for (let goesOn = true; goesOn && at < to; at++) goesOn = visit(at);
+    for (let shouldContinue = true; shouldContinue && at < to; at++) shouldContinue = visit(at);
     return at;
   };
   const addRest = (wait: Wait): void => {

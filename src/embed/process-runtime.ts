@@ -1,4 +1,4 @@
-/** What a server or proxy sets up once per process: the heap budget and the stall monitor. */
+/** Per-process setup for a server or proxy: the heap budget and the stall monitor. */
 import type { Logger } from "../platform/logger.ts";
 import { NodeClock } from "../platform/node/clock.ts";
 import {

@@ -1,4 +1,4 @@
-/** Supplies the member's statistics with what only the process knows. */
+/** Provides process-level data for the member's statistics: resource usage, certificates and metrics. */
 import { printableText } from "../base/printable-text.ts";
 import { readExpiry } from "../platform/node/certificate-expiry.ts";
 import { processUsage } from "../platform/node/process-usage.ts";

@@ -51,8 +51,8 @@ export interface RunOptions {
   /** Called when the member has stopped after a fatal error. */
   readonly onFatal: (error: Error) => void;
   /**
-   * With `--quorate-repair`, called when the member's data differs from a majority's. The next start downloads their
-   * data. Defaults to {@link onFatal}.
+   * With `--quorate-repair`, called when the member's data differs from the majority's. The next start downloads a copy
+   * from a peer. Defaults to {@link onFatal}.
    */
   readonly onOutvoted?: (error: Error) => void;
   /** The cluster has removed the member: it must be stopped. */
@@ -81,7 +81,7 @@ export interface RunningMember {
 export async function runMember(options: RunOptions): Promise<RunningMember> {
   const { platform, onFatal, onRemoved } = options;
   const log = platform.log.withCaller("embed/run-member.ts");
-  announceDataDirectory(options.settings, platform, log);
+  checkDataDirectory(options.settings, platform, log);
   const settings = await joinSettings(options.settings, platform, log);
   const { values } = settings;
   warnOfReadableTokenKey(values, platform.disk, log);
@@ -108,7 +108,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     const peerLocalAddress = settings.gates.SetMemberLocalAddr ? peerLocalAddressOf(values, log) : undefined;
     const startBackups = await prepareBackups(settings, platform, options.backupHost);
     log.info("starting an etcd server", effectiveConfiguration(settings, peerLocalAddress, platform.disk));
-    const discovery = announced(discoveryOf(values, platform), options.onDiscovery);
+    const discovery = withDiscoveryCallback(discoveryOf(values, platform), options.onDiscovery);
     const config = { ...settings.member, ...discovery, peerTls: tls.peerDial, peerLocalAddress };
     const member = await startOrRepair(config, values, platform);
     member.lifecycle.onFatal = onFatal;
@@ -170,14 +170,14 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
   }
 }
 
-function announced(found: ReturnType<typeof discoveryOf>, onDiscovery = (): void => undefined): typeof found {
-  const { discovery } = found;
-  if (discovery?.kind !== "registry") return found;
-  const join: typeof discovery.join = (memberId, own) => {
+function withDiscoveryCallback(discoveryConfig: ReturnType<typeof discoveryOf>, onDiscovery = (): void => undefined): typeof discoveryConfig {
+  const { discovery } = discoveryConfig;
+  if (discovery?.kind !== "registry") return discoveryConfig;
+  const join: typeof discovery.join = (memberId, self) => {
     onDiscovery();
-    return discovery.join(memberId, own);
+    return discovery.join(memberId, self);
   };
-  return { ...found, discovery: { ...discovery, join } };
+  return { ...discoveryConfig, discovery: { ...discovery, join } };
 }
 
 function requestLogOf({ member }: Settings, { log, clock }: Platform): RequestLog {
@@ -224,7 +224,7 @@ function startPprof({ clock }: Platform, log: Logger): Promise<Handler> {
   return pprofHandler(clock);
 }
 
-function announceDataDirectory({ values }: Settings, { disk }: Platform, log: Logger): void {
+function checkDataDirectory({ values }: Settings, { disk }: Platform, log: Logger): void {
   const path = values["data-dir"];
   const names = listDirectory(disk, path);
   if (names.includes("proxy")) {

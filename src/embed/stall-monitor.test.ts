@@ -12,7 +12,7 @@ class StallingClock extends ManualClock {
   }
 }
 
-function started() {
+function startMonitor() {
   const clock = new StallingClock();
   const lines: object[] = [];
   const log = createStderrLogger("info", (line) => lines.push(JSON.parse(line) as object));
@@ -28,15 +28,15 @@ function started() {
 }
 
 test("a short delay is counted and not logged", () => {
-  const { clock, lines, histogram, compute } = started();
+  const { clock, lines, histogram, compute } = startMonitor();
   compute(90);
   clock.advance(120);
   expect([...histogram.counts]).toEqual([2, 1]);
   expect(lines).toEqual([]);
 });
 
-test("an idle process is sampled less often than one that works", () => {
-  const { clock, histogram, monitor } = started();
+test("an idle process is sampled less often than a busy one", () => {
+  const { clock, histogram, monitor } = startMonitor();
   clock.advance(1020);
   expect(histogram.counts[0]).toBe(21);
   for (let elapsedMs = 0; elapsedMs < 1050; elapsedMs += 10) {
@@ -46,8 +46,8 @@ test("an idle process is sampled less often than one that works", () => {
   expect(histogram.counts[0]).toBe(21 + 1 + 50);
 });
 
-test("a stall is logged once with the operation that took the time, which is not blamed for the next one", () => {
-  const { clock, lines, monitor, compute } = started();
+test("a stall is logged once with the slow operation, which is not blamed for the next stall", () => {
+  const { clock, lines, monitor, compute } = startMonitor();
   compute(150);
   monitor.recordStep("range", 2);
   monitor.recordStep("apply", 148);
@@ -61,7 +61,7 @@ test("a stall is logged once with the operation that took the time, which is not
 });
 
 test("a collection that is reported late is blamed instead of the step that it interrupted", () => {
-  const { clock, lines, monitor, compute } = started();
+  const { clock, lines, monitor, compute } = startMonitor();
   compute(200);
   monitor.recordStep("range", 200);
   clock.advance(20);
@@ -71,7 +71,7 @@ test("a collection that is reported late is blamed instead of the step that it i
 });
 
 test("unsliced work is attributed to the call that began and ended within the stall", () => {
-  const { clock, lines, monitor, compute } = started();
+  const { clock, lines, monitor, compute } = startMonitor();
   compute(200);
   monitor.recordCall("/etcdserverpb.Watch/Watch", 60_000);
   monitor.recordCall("/etcdserverpb.Lease/LeaseLeases", 199);

@@ -65,7 +65,7 @@ export class StallMonitor {
     this.#longestStepMs = Math.max(this.#longestStepMs, durationMs);
   }
 
-  /** A call that took long without a sample in between ran synchronously, or waited for what did. */
+  /** A slow call that started after the last sample ran synchronously, or waited for synchronous work. */
   recordCall(method: string, tookMs: number): void {
     this.#hasWorked = true;
     if (tookMs >= stallMs / 2 && tookMs <= this.#parts.clock.monotonic() - this.#sampledMs) this.#slowCall ??= method;

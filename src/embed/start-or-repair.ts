@@ -17,11 +17,11 @@ import { AlarmRequest, AlarmRequest_AlarmAction as AlarmAction } from "../wire/g
 import type { FlagValues } from "./settings/flags.ts";
 
 /** Interval between alarm checks. */
-const alarmLookMs = 2_000;
+const alarmCheckMs = 2_000;
 
 const limits = { dialTimeoutMs: 2_000, keepaliveTimeMs: 0, keepaliveTimeoutMs: 0, maxSendBytes: 0, maxReceiveBytes: 0 };
 
-/** @throws as `startMember`, with the first reason, when there is no way to repair it. */
+/** @throws the original error of `startMember` if the member cannot be repaired. */
 export async function startOrRepair(config: MemberConfig, values: FlagValues, platform: Platform): Promise<Member> {
   const lock = await lockDataDir(config, platform);
   try {
@@ -66,26 +66,26 @@ async function startOrRepairLocked(
 export function tellWhenOutvoted(member: Member, onOutvoted: (error: Error) => void): void {
   const { alarms, memberId, lifecycle, platform } = member;
   const log = platform.log.withCaller("embed/start-or-repair.ts");
-  let isSeen = false;
-  const look = async (): Promise<void> => {
-    if (!alarms.isRaised(AlarmType.Corrupt)) isSeen = false;
-    else if (!isSeen) {
+  let isHandled = false;
+  const check = async (): Promise<void> => {
+    if (!alarms.isRaised(AlarmType.Corrupt)) isHandled = false;
+    else if (!isHandled) {
       try {
         const isOutvoted = await member.isOutvoted();
-        isSeen = true;
+        isHandled = true;
         if (lifecycle.isStopping) return;
-        if (isOutvoted) return onOutvoted(differentData(memberId));
+        if (isOutvoted) return onOutvoted(differentDataError(memberId));
       } catch (error) {
         if (error instanceof CorruptionError && !lifecycle.isStopping) return onOutvoted(error);
         log.warn("cannot compare this member's data with its peers; retrying", { error: asError(error) });
       }
     }
-    lifecycle.after(alarmLookMs, () => void look());
+    lifecycle.after(alarmCheckMs, () => void check());
   };
-  void look();
+  void check();
 }
 
-function differentData(memberId: bigint): Error {
+function differentDataError(memberId: bigint): Error {
   return new DifferentDataError(`the data of ${formatId(memberId)} differs from that of a majority`, true);
 }
 
@@ -94,7 +94,7 @@ function otherPeerUrls({ initialCluster, name, initialAdvertisePeerUrls }: Membe
   return [...new Set([...values.join, ...known])].filter((url) => !initialAdvertisePeerUrls.includes(url));
 }
 
-/** Clients' ports are reached with the certificate that this member shows to clients, as the other members have the same CA. */
+/** Dials peers' client ports with this member's client-side certificate, assuming that all members use the same CA. */
 function connector(values: FlagValues, { network, clock, random }: Platform, log: Logger) {
   const file = (name: "client-cert-file" | "client-key-file" | "cert-file" | "key-file" | "trusted-ca-file") =>
     values[name] === "" ? undefined : values[name];
@@ -111,7 +111,7 @@ function connector(values: FlagValues, { network, clock, random }: Platform, log
   };
 }
 
-/** The alarm that this member had raised by its data; the start has compared the new ones. */
+/** Disarms this member's CORRUPT alarm. Startup has verified the repaired database. */
 function disarm(member: Member, log: Logger): void {
   const { alarms, memberId } = member;
   if (!alarms.isRaisedBy(memberId, AlarmType.Corrupt)) return;
@@ -119,6 +119,6 @@ function disarm(member: Member, log: Logger): void {
   member.propose("alarm", AlarmRequest.encode(request).finish(), (error) => {
     const fields = { "member-id": formatId(memberId), alarm: "CORRUPT" };
     if (error === undefined) log.info("disarmed the alarm of this member, whose data is consistent again", fields);
-    else log.warn("run `etcdctl alarm disarm`: this member's data is right again", { ...fields, error });
+    else log.warn("this member's data is repaired, but its alarm is still active; run `etcdctl alarm disarm`", { ...fields, error });
   });
 }

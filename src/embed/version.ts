@@ -1,7 +1,7 @@
 /** The version information that the programs report. */
 import { etcdVersion } from "../membership/version.ts";
 
-/** The release of this project; that of package.json. */
+/** The version of quorate; must match package.json. */
 export const quorateVersion = "0.2.0";
 
 /** `etcd --version`, in etcd's form; the Node.js version replaces the Go version. */
@@ -14,7 +14,7 @@ export function versionText(prefix: string): string {
   ].join("\n");
 }
 
-/** Go's name of the processor. */
+/** The architecture as Go names it. */
 export function goArchitecture(): string {
   return process.arch === "x64" ? "amd64" : process.arch;
 }

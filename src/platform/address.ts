@@ -1,4 +1,7 @@
-/** Where a socket is. `host` empty or `0.0.0.0`/`::` = every interface; `port` 0 = any free one. `path` = Unix socket. */
+/**
+ * A TCP address or Unix socket path. An empty `host`, `0.0.0.0` or `::` means all interfaces; port 0 means any free
+ * port.
+ */
 export type Address = { readonly host: string; readonly port: number } | { readonly path: string };
 
 export function addressText(address: Address): string {

@@ -1,14 +1,14 @@
-/** Time and event loop scheduling. A turn is one iteration of the event loop. */
+/** Time and event loop scheduling. */
 export interface Clock {
-  /** Wall clock, milliseconds since 1970, whole. May jump; never used to measure a duration. */
+  /** Wall clock, in whole milliseconds since 1970. It may jump, so never use it to measure a duration. */
   now(): number;
   /** Monotonic, milliseconds with fraction, arbitrary origin. */
   monotonic(): number;
-  /** Calls back once after `delayMs` (0 = a later turn of the loop). */
+  /** Calls back once after `delayMs`; with 0, in a later event loop iteration. */
   setTimer(callback: () => void, delayMs: number): Timer;
   /** Calls back every `periodMs`, first after one period. */
   setTicker(callback: () => void, periodMs: number): Timer;
-  /** Calls back in the next turn of the loop, after the I/O that is ready now. */
+  /** Calls back in the next event loop iteration, after the I/O that is ready now. */
   nextTurn(callback: () => void): void;
 }
 

@@ -59,7 +59,7 @@ test("other hosts are always admitted at the expense of the largest, which canno
   expect(evicted).toHaveLength(150);
 });
 
-test("clients that reconnect when they are evicted do not evict each other without end", () => {
+test("evicted clients that reconnect do not evict each other endlessly", () => {
   const { clock, evicted, take, fill } = limiterOf(1000);
   fill("a", 1000);
   clock.advance(1000);
@@ -76,7 +76,7 @@ test("an exempt connection is never evicted", () => {
   expect([take("a"), take("b")]).toEqual([undefined, undefined]);
 });
 
-test("a quiet watch is evicted only when no inactive connection is without requests", () => {
+test("a quiet watch is evicted only if every inactive connection has requests", () => {
   const { clock, evicted, take, fill } = limiterOf(4);
   fill("a", 2);
   take("a", "watch")!.hasRequests = () => true;

@@ -18,8 +18,8 @@ const inactiveMsMin = 500;
 /** The older half of a host's connections probably predates its leak, so their inactivity counts this much less. */
 const establishedWeight = 1 / 100;
 /**
- * Evictions that do not even out the hosts' shares. An evicted client reconnects immediately and would evict the next one without
- * end, whereas a rejected client backs off.
+ * Rate limit for evictions that do not even out the hosts' shares. An evicted client reconnects immediately and would
+ * evict the next one endlessly, whereas a rejected client backs off.
  */
 const evictionBurst = 64;
 const evictionsPerSecond = 20;
@@ -30,7 +30,7 @@ export class ConnectionSlot {
   close: () => void;
   /** Set for connections whose number has another bound, and that receive nothing while they work. */
   isExempt = false;
-  /** Whether a request is in progress, such as a watch. The owner of the socket replaces it if it can tell. */
+  /** Whether a request, such as a watch, is in progress. The socket's owner replaces this if it tracks requests. */
   hasRequests: () => boolean = () => false;
   activeMs: number;
   /** Returns the slot. Further calls have no effect. */
@@ -44,7 +44,7 @@ export class ConnectionSlot {
     this.release = release;
   }
 
-  /** Records that the client has sent or taken bytes. */
+  /** Records that the client has sent or received bytes. */
   touch(): void {
     this.activeMs = this.#clock.monotonic();
   }

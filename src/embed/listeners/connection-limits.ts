@@ -3,7 +3,7 @@ import { ConnectionLimiter } from "../../platform/connection-limiter.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { ListenError } from "./listeners.ts";
 
-/** For the WAL, the database, snapshots, connections to peers. etcd: `reservedInternalFDNum`. */
+/** Reserved for the WAL, the database, snapshots and outgoing peer connections. etcd: `reservedInternalFDNum`. */
 const reservedFiles = 150;
 /** Connections that peers may open; a cluster of seven needs about fifty. */
 const peersMax = 4096;
@@ -51,9 +51,9 @@ export function clientLimits(descriptors: number, hasMetricsListener: boolean, r
   };
 }
 
-function limiterOf(who: string, share: number, { clock, log }: Reporting): ConnectionLimiter {
+function limiterOf(kind: string, share: number, { clock, log }: Reporting): ConnectionLimiter {
   const max = Math.max(1, share);
   return new ConnectionLimiter(max, clock, () => {
-    log.warn(`too many connections of ${who}; closing further ones`, { "connections-limit": max });
+    log.warn(`too many connections of ${kind}; closing further ones`, { "connections-limit": max });
   });
 }

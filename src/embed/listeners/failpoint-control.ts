@@ -6,7 +6,7 @@ import { ConnectionLimiter } from "../../platform/connection-limiter.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { Listeners } from "./listeners.ts";
 
-/** A test has a connection or two. */
+/** A test needs only one or two connections. */
 const connectionsMax = 64;
 
 /** Serves until the process ends. @throws {ListenError} by rejection. */

@@ -4,7 +4,7 @@ import type { Disk } from "../../platform/disk.ts";
 import { createStderrLogger } from "../../platform/node/stderr-logger.ts";
 import { monitorFileDescriptors } from "./fd-monitor.ts";
 
-test("short file descriptors are warned of, every ten minutes", () => {
+test("high file descriptor usage is logged every ten minutes", () => {
   const lines: string[] = [];
   const clock = new ManualClock();
   const limits = Buffer.from("Max open files            10                   20                   files\n");

@@ -1,7 +1,7 @@
 /**
- * The HTTP routes of a member, which are available as soon as the ports are bound:
+ * The HTTP routes of a member, which become available in stages:
  *
- *     ports bound ─► alive, no leader ─► (data is open) the member's own state ─► (ready) the JSON gateway too
+ *     ports bound: live, no leader ─► data opened: the member's actual state ─► ready: the JSON gateway too
  *
  * On the client port, a request for a route that is not available yet waits for it. The metrics port always has the
  * same routes.
@@ -42,7 +42,7 @@ export class HttpRoutes {
   readonly #prefixes: readonly (readonly [string, Handler])[];
   #member: Member | undefined;
 
-  /** @param pprof - the handler for `/debug/pprof/`, if anything. */
+  /** @param pprof - the handler for `/debug/pprof/`, if enabled. */
   constructor(settings: Settings, { clock, disk, log }: Platform, pprof: Handler | undefined) {
     this.#settings = settings;
     this.#log = log.withCaller("http-api/health.ts");
@@ -55,38 +55,38 @@ export class HttpRoutes {
       startedAt: this.#startedAt,
       disk,
     });
-    const pages = this.#statusHandlers(healthBeforeStart);
-    this.metrics = new HttpServer({ clock, pages });
-    this.client = new HttpServer({ clock, access: this.#accessRules(), isOpening: true, ...this.#clientSite(pages) });
+    const handlers = this.#statusHandlers(healthBeforeStart);
+    this.metrics = new HttpServer({ clock, pages: handlers });
+    this.client = new HttpServer({ clock, access: this.#accessRules(), isOpening: true, ...this.#clientRoutes(handlers) });
   }
 
   /** Call when the member has started; it may still be waiting for its peers. */
   showMember(member: Member, services: Services, grpc: GrpcServer): void {
     this.#member = member;
-    this.#showMetrics({ member, services, grpc, backups: undefined });
-    const pages = this.#statusHandlers(memberHealth(member));
-    this.metrics.show({ pages });
-    this.client.show({ isOpening: true, ...this.#clientSite(pages) });
+    this.#attachMetrics({ member, services, grpc, backups: undefined });
+    const handlers = this.#statusHandlers(memberHealth(member));
+    this.metrics.show({ pages: handlers });
+    this.client.show({ isOpening: true, ...this.#clientRoutes(handlers) });
   }
 
   /** Call when the member is ready. Adds the remaining routes. */
   complete(shown: ShownMember): void {
     const { member, grpc, backups } = shown;
-    if (backups !== undefined) this.#showMetrics(shown);
-    const site = this.#clientSite(this.#statusHandlers(memberHealth(member)));
+    if (backups !== undefined) this.#attachMetrics(shown);
+    const routes = this.#clientRoutes(this.#statusHandlers(memberHealth(member)));
     if (!this.#settings.values["enable-grpc-gateway"]) {
-      this.client.show(site);
+      this.client.show(routes);
       return;
     }
     const gateway = { grpc, clock: member.platform.clock };
     this.client.show({
-      ...site,
+      ...routes,
       prefixes: [["/v3/", gatewayHandler(gateway)], ...this.#prefixes],
       upgrades: [["/v3/", gatewayUpgrade(gateway)]],
     });
   }
 
-  /** What `/metrics` would serve now. */
+  /** The current body of `/metrics`. */
   metricsText(): string {
     return this.#metricsHandler.registry().text();
   }
@@ -95,18 +95,18 @@ export class HttpRoutes {
     return healthHandlers(source, this.#health, this.#log).set("/metrics", this.#metricsHandler.page);
   }
 
-  #clientSite(statusHandlers: ReadonlyMap<string, Handler>): Site {
+  #clientRoutes(statusHandlers: ReadonlyMap<string, Handler>): Site {
     const member = this.#member;
-    const pages = new Map(statusHandlers);
-    pages.set(
+    const handlers = new Map(statusHandlers);
+    handlers.set(
       "/version",
       versionHandler(() => versions(member)),
     );
-    if (member !== undefined) pages.set("/debug/vars", debugVarsHandler(member));
-    return { pages, prefixes: this.#prefixes };
+    if (member !== undefined) handlers.set("/debug/vars", debugVarsHandler(member));
+    return { pages: handlers, prefixes: this.#prefixes };
   }
 
-  #showMetrics(shown: ShownMember): void {
+  #attachMetrics(shown: ShownMember): void {
     this.#metricsHandler.show({
       ...shown,
       health: this.#health,
@@ -117,12 +117,12 @@ export class HttpRoutes {
 
   #accessRules(): AccessRules {
     const { values } = this.#settings;
-    const asksGateway = values["enable-grpc-gateway"] && values["client-cert-auth"];
+    const gatewayUsesCertAuth = values["enable-grpc-gateway"] && values["client-cert-auth"];
     return {
       cors: values.cors,
       hostWhitelist: values["host-whitelist"],
       onRefusedHost: (host) => this.#log.warn("rejecting HTTP request to prevent DNS rebinding attacks", { host }),
-      namelessPath: () => (asksGateway && this.#member?.auth.isEnabled === true ? "/v3/" : undefined),
+      namelessPath: () => (gatewayUsesCertAuth && this.#member?.auth.isEnabled === true ? "/v3/" : undefined),
     };
   }
 }

@@ -35,7 +35,7 @@ export interface Service {
   /** Owner of all HTTP/2 connections. */
   readonly grpc?: GrpcServer | undefined;
   readonly http?: HttpServer | undefined;
-  /** False: this listener has HTTP handlers only. Default true. */
+  /** If false, this listener serves only HTTP handlers, not gRPC. Default true. */
   readonly takesCalls?: boolean | undefined;
   /**
    * If true, HTTP/2 clients wait for the next {@link Listeners.serve}, which enables gRPC. With TLS, requests for an
@@ -46,10 +46,13 @@ export interface Service {
   readonly peers?: PeerServer | undefined;
 }
 
-/** Bound sockets of one kind (client, peer, metrics). Owner of the listeners and of connections that still wait. */
+/**
+ * The bound sockets of one kind (client, peer or metrics). Owns the listeners and the connections that are still
+ * waiting.
+ */
 export class Listeners {
   readonly #platform: Platform;
-  /** Each listener with its schemes: secure, plain or both. */
+  /** For each listener, whether it accepts TLS (true), plaintext (false) or both. */
   readonly #listeners = new Map<Listener, ReadonlySet<boolean>>();
   readonly #waiting: Connection[] = [];
   readonly #limiter: ConnectionLimiter;
@@ -88,7 +91,7 @@ export class Listeners {
     await this.#bind(toAddress(url), new Set([isSecureUrl(url)]), tls);
   }
 
-  /** @param schemes - whether secure; one or both. */
+  /** @param schemes - contains true to accept TLS, false to accept plaintext, or both. */
   async #bind(address: Address, schemes: ReadonlySet<boolean>, tls: ServerTls | undefined): Promise<void> {
     if ("path" in address && this.#platform.disk.exists(address.path)) this.#platform.disk.remove(address.path);
     try {
@@ -144,7 +147,7 @@ export class Listeners {
     const { http, peers, callsWait = false } = service;
     sniffConnection(connection, this.#platform.clock, {
       http2: (accepted, firstBytes) => {
-        if (callsWait) this.#await(accepted, firstBytes, service);
+        if (callsWait) this.#holdUntilReady(accepted, firstBytes, service);
         else serveHttp2(accepted, firstBytes, service);
       },
       http1(accepted, firstBytes) {
@@ -161,7 +164,7 @@ export class Listeners {
     });
   }
 
-  #await(client: Connection, firstBytes: Uint8Array, service: Service): void {
+  #holdUntilReady(client: Connection, firstBytes: Uint8Array, service: Service): void {
     // The member may have become ready while the first bytes were in flight.
     if (this.#service !== undefined && this.#service !== service) {
       serveHttp2(client, firstBytes, this.#service);

@@ -28,30 +28,31 @@ export class PendingConnections {
   }
 
   /**
-   * @param firstBytes - owned.
-   * @param needsNoWait - whether this request need not wait; `take` gets its connection then.
+   * @param firstBytes - ownership passes to this object.
+   * @param canServeNow - whether the connection's first request can be served already; if so, `accept` gets the
+   * connection.
    */
   add(
     connection: Connection,
     firstBytes: Uint8Array,
-    needsNoWait: (request: FirstRequest) => boolean,
-    take: AcceptConnection,
+    canServeNow: (request: FirstRequest) => boolean,
+    accept: AcceptConnection,
   ): void {
     if (this.#pending.size >= connectionsMax) {
       connection.destroy();
       return;
     }
     this.#pending.set(connection, emptyBytes);
-    const received = (chunk: Uint8Array): void => {
+    const onData = (chunk: Uint8Array): void => {
       const held = this.#pending.get(connection);
       if (held === undefined) return;
       const bytes = held.length === 0 ? Uint8Array.from(chunk) : Buffer.concat([held, chunk]);
       this.#pending.set(connection, bytes);
       this.#heldBytes += chunk.length;
       const request = firstRequest(bytes);
-      if (request !== undefined && needsNoWait(request)) {
+      if (request !== undefined && canServeNow(request)) {
         this.#remove(connection);
-        take(connection, bytes);
+        accept(connection, bytes);
       } else if (this.#heldBytes > heldBytesMax) {
         connection.destroy();
       } else if (bytes.length > readBytesMax) {
@@ -59,21 +60,21 @@ export class PendingConnections {
       }
     };
     connection.setHandlers({
-      data: received,
+      data: onData,
       end: () => connection.destroy(),
       drained: () => undefined, // nothing was written
       closed: () => this.#remove(connection),
     });
-    received(firstBytes);
+    onData(firstBytes);
   }
 
-  /** Passes all pending connections to `take`. */
-  release(take: AcceptConnection): void {
+  /** Passes all pending connections to `accept`. */
+  release(accept: AcceptConnection): void {
     const pending = [...this.#pending];
     this.#pending.clear();
     this.#heldBytes = 0;
     for (const [connection, bytes] of pending) {
-      take(connection, bytes);
+      accept(connection, bytes);
       if (bytes.length > readBytesMax) connection.resume();
     }
   }

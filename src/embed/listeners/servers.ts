@@ -23,7 +23,7 @@ export class Servers {
   readonly #peer: Listeners;
   readonly #httpServers: HttpServer[] = [];
   readonly #peerServer: PeerServer;
-  readonly #descriptors: Timer;
+  readonly #fdMonitor: Timer;
   /** With `--listen-client-http-urls`, the client port serves only gRPC. */
   readonly #hasSeparateHttp: boolean;
 
@@ -37,15 +37,15 @@ export class Servers {
     this.#metrics = new Listeners(platform, probes, options);
     this.#peer = new Listeners(platform, peers, options);
     this.#peerServer = new PeerServer(platform);
-    this.#descriptors = monitorFileDescriptors(platform);
+    this.#fdMonitor = monitorFileDescriptors(platform);
     this.#hasSeparateHttp = values["listen-client-http-urls"].length > 0;
   }
 
   async bind({ values }: Settings, { client: tls, peer: peerTls }: MemberTls, log: Logger): Promise<void> {
-    const both = values["listen-client-urls"].find((url) => values["listen-client-http-urls"].includes(url));
-    if (both !== undefined) {
+    const duplicate = values["listen-client-urls"].find((url) => values["listen-client-http-urls"].includes(url));
+    if (duplicate !== undefined) {
       throw new ListenError(
-        `cannot bind both --listen-client-urls and --listen-client-http-urls on the same url ${both}`,
+        `cannot bind both --listen-client-urls and --listen-client-http-urls on the same url ${duplicate}`,
       );
     }
     log.info("configuring peer listeners", { "listen-peer-urls": values["listen-peer-urls"] });
@@ -55,8 +55,8 @@ export class Servers {
         throw new ListenError(`cannot listen on TLS for ${host}: KeyFile and CertFile are not presented`);
       }
       if (url.startsWith("http:"))
-        warnOfUnusedTls(
-          { url, side: "peer", hasFiles: peerTls !== undefined, asksForCertificates: values["peer-client-cert-auth"] },
+        warnAboutUnusedTls(
+          { url, side: "peer", hasFiles: peerTls !== undefined, hasClientCertAuth: values["peer-client-cert-auth"] },
           log,
         );
       await this.#peer.bind(url, peerTls);
@@ -73,8 +73,8 @@ export class Servers {
           );
         }
         if (!isSecureUrl(url))
-          warnOfUnusedTls(
-            { url, side: "client", hasFiles: tls !== undefined, asksForCertificates: values["client-cert-auth"] },
+          warnAboutUnusedTls(
+            { url, side: "client", hasFiles: tls !== undefined, hasClientCertAuth: values["client-cert-auth"] },
             log,
           );
       }
@@ -105,8 +105,8 @@ export class Servers {
 
   openClients({ client }: HttpRoutes, grpc: GrpcServer, log: Logger): void {
     this.#client.serve({ grpc, http: this.#hasSeparateHttp ? undefined : client });
-    announce(this.#client, this.#hasSeparateHttp ? "grpc" : "grpc+http", log);
-    announce(this.#clientHttp, "http", log);
+    logServing(this.#client, this.#hasSeparateHttp ? "grpc" : "grpc+http", log);
+    logServing(this.#clientHttp, "http", log);
   }
 
   /** Stops accepting. */
@@ -117,14 +117,14 @@ export class Servers {
 
   /** Closes all remaining connections. Peers are served until now, because shutdown includes a leadership transfer. */
   destroy(): void {
-    this.#descriptors.cancel();
+    this.#fdMonitor.cancel();
     void this.#peer.close();
     this.#peerServer.close();
     for (const http of this.#httpServers) http.destroy();
   }
 }
 
-/** SO_REUSEADDR is always set: without it a member that restarts would wait for its former connections' ports. */
+/** SO_REUSEADDR is always set. Without it, a restarted member could not bind while old connections are in TIME_WAIT. */
 function socketOptions(values: FlagValues, log: Logger): { reusesPort: boolean } {
   const [reusesPort, reusesAddress] = [values["socket-reuse-port"], values["socket-reuse-address"]];
   if (reusesPort || reusesAddress) {
@@ -133,7 +133,7 @@ function socketOptions(values: FlagValues, log: Logger): { reusesPort: boolean }
   return { reusesPort };
 }
 
-function announce(listeners: Listeners, traffic: string, log: Logger): void {
+function logServing(listeners: Listeners, traffic: string, log: Logger): void {
   for (const { address, isSecure } of listeners.doors) {
     const fields = { traffic, address: addressText(address) };
     if (isSecure) log.info("serving client traffic securely", fields);
@@ -145,15 +145,15 @@ interface PlainUrl {
   readonly url: string;
   readonly side: "client" | "peer";
   readonly hasFiles: boolean;
-  readonly asksForCertificates: boolean;
+  readonly hasClientCertAuth: boolean;
 }
 
-/** Certificates were given and this URL makes no use of them. */
-function warnOfUnusedTls({ url, side, hasFiles, asksForCertificates }: PlainUrl, log: Logger): void {
+/** Warns if TLS is configured but this plaintext URL does not use it. */
+function warnAboutUnusedTls({ url, side, hasFiles, hasClientCertAuth }: PlainUrl, log: Logger): void {
   const fields = { [`${side}-url`]: url };
   const scheme = side === "peer" ? "scheme is HTTP" : "scheme is http or unix";
   if (hasFiles) log.warn(`${scheme} while key and cert files are present; ignoring key and cert files`, fields);
-  if (!asksForCertificates) return;
+  if (!hasClientCertAuth) return;
   const flag = side === "peer" ? "--peer-client-cert-auth" : "--client-cert-auth";
   log.warn(`${scheme} while ${flag} is enabled; ignoring client cert auth for this URL`, fields);
 }

@@ -24,7 +24,7 @@ export interface FileOutputParts {
 export class FileOutput implements Output {
   readonly #parts: FileOutputParts;
   #descriptor: number;
-  /** Before the write in flight, if there is one. */
+  /** The file size, excluding any write in flight. */
   #size: number;
   #draining: Promise<void> | undefined;
   #isWriting = false;

@@ -1,11 +1,12 @@
 /**
- * `--log-outputs=systemd/journal`: lines for systemd's journal, over the stream socket that `systemd-cat` uses (Node has no
- * datagram Unix sockets). The stream begins with its settings, a line each; every line then bears its priority:
+ * `--log-outputs=systemd/journal`: writes to the journal over the stream socket that `systemd-cat` uses, because
+ * Node.js has no Unix datagram sockets. The stream starts with a header of one setting per line. Each log line is
+ * prefixed with its priority:
  *
  *     identifier | unit | priority | level prefix (1) | to syslog (0) | to kmsg (0) | to console (0)
  *     <6>{"level":"info",...}
  *
- * What the journal does not take goes to standard error, as etcd does it.
+ * As in etcd, lines that the journal does not accept go to standard error.
  */
 import { statSync } from "node:fs";
 import { connect, type Socket } from "node:net";
@@ -15,10 +16,10 @@ import { isFatal } from "./line-queue.ts";
 import type { Output } from "./output.ts";
 
 const systemSocket = "/run/systemd/journal/stdout";
-/** syslog's numbers. */
+/** syslog priorities. */
 const priorities: Readonly<Record<LogLevel, number>> = { debug: 7, info: 6, warn: 4, error: 3, panic: 2, fatal: 2 };
-const head = `etcd\n\n${priorities.info}\n1\n0\n0\n0\n`;
-/** More than that is not held for a journal that does not read. */
+const streamHeader = `etcd\n\n${priorities.info}\n1\n0\n0\n0\n`;
+/** The maximum bytes buffered for a journal that is not reading. */
 const bufferedBytesMax = 1 << 20;
 
 export class JournalOutput implements Output {
@@ -38,7 +39,7 @@ export class JournalOutput implements Output {
     // The journal socket does not keep the process alive.
     this.#socket.unref();
     this.#socket.on("connect", () => {
-      this.#socket.write(head);
+      this.#socket.write(streamHeader);
       this.#isOpen = true;
     });
     this.#socket.on("close", () => (this.#isOpen = false));
@@ -50,7 +51,7 @@ export class JournalOutput implements Output {
   write(line: string, level: LogLevel): void {
     const isAccepted = this.#isOpen && this.#socket.writableLength < bufferedBytesMax;
     if (isAccepted) this.#socket.write(`<${priorities[level]}>${line}`);
-    // What the kernel did not take immediately is lost at exit.
+    // Bytes that are still buffered in the process are lost at exit.
     if (!isAccepted || (isFatal(level) && this.#socket.writableLength > 0)) this.#fallback(line, level);
   }
 

@@ -6,15 +6,15 @@ import { oddCharacterHint } from "../../base/odd-characters.ts";
 import { JsonSplitter, JsonSyntaxError } from "../../http-api/gateway/json-splitter.ts";
 
 export interface LogRotation {
-  /** A file that would grow beyond this is put aside. */
+  /** The file is rotated before it would exceed this size. */
   readonly maxBytes: number;
-  /** Days that old files stay; 0 = any. */
+  /** Days to retain rotated files; 0 means no limit. */
   readonly maxAgeDays: number;
-  /** Old files that stay; 0 = any number. */
+  /** The number of rotated files to retain; 0 means no limit. */
   readonly maxBackups: number;
-  /** Names of old files bear local time; UTC else. */
+  /** Use local time instead of UTC in the names of rotated files. */
   readonly localTime: boolean;
-  /** Old files are compressed with gzip. */
+  /** Compress rotated files with gzip. */
   readonly compress: boolean;
 }
 
@@ -37,9 +37,7 @@ export function checkRotationOutputs(outputs: readonly string[]): void {
   }
 }
 
-/**
- * @throws {Error} with etcd's text, or with quorate's for invalid values, which etcd accepts before logging nothing.
- */
+/** @throws {Error} with etcd's text. Negative values get quorate's own error; etcd accepts them and then logs nothing. */
 export function parseLogRotation(json: string): LogRotation {
   const value = decode(json);
   if (value !== null && (typeof value !== "object" || Array.isArray(value))) {
@@ -98,15 +96,15 @@ function goSyntaxError(json: string): string {
 
 function checkType(name: keyof typeof types, value: unknown, json: string): void {
   const type = types[name];
-  const isRight =
+  const isValid =
     type === "int" ? Number.isSafeInteger(value) : typeof value === (type === "bool" ? "boolean" : "string");
-  if (isRight) return;
+  if (isValid) return;
   const isNumber = type === "int" && typeof value === "number";
   // Go shows the number as it was written.
   const written = new RegExp(`"${name}"\\s*:\\s*([-+.\\deE]+)`, "i").exec(json)?.[1] ?? String(value);
-  const what = isNumber ? `number ${written}` : goType(value);
+  const actual = isNumber ? `number ${written}` : goType(value);
   throw new Error(
-    `invalid log rotation config: json: cannot unmarshal ${what} into Go struct field logRotationConfig.Logger.${name} of type ${type}`,
+    `invalid log rotation config: json: cannot unmarshal ${actual} into Go struct field logRotationConfig.Logger.${name} of type ${type}`,
   );
 }
 

@@ -38,9 +38,9 @@ function text(name: string): string {
   return readFileSync(join(folder, name), "utf8");
 }
 
-function open(changes: Partial<LogRotation>, complaints: string[] = []) {
+function open(changes: Partial<LogRotation>, errors: string[] = []) {
   const rotation = { maxBytes: 20, maxAgeDays: 0, maxBackups: 0, localTime: false, compress: false, ...changes };
-  const complain = (line: string): void => void complaints.push(line);
+  const complain = (line: string): void => void errors.push(line);
   const file = new RotatingFile(join(folder, "etcd.log"), rotation, clock, complain);
   const queue = new LineQueue((count) => complain(`dropped ${count}`));
   const output = new FileOutput({ descriptor: file.open(), rotation: file, queue, complain });
@@ -51,7 +51,7 @@ function open(changes: Partial<LogRotation>, complaints: string[] = []) {
   return { write, settled: () => output.settled() };
 }
 
-test("a line that does not fit any more goes into a new file; the old one has the time in its name", async () => {
+test("a line that does not fit starts a new file, and the rotated file gets a timestamp in its name", async () => {
   writeFileSync(join(folder, "etcd.log"), "of before\n");
   chmodSync(join(folder, "etcd.log"), 0o640);
   const file = open({});
@@ -62,14 +62,14 @@ test("a line that does not fit any more goes into a new file; the old one has th
   expect(text("etcd-2026-11-25T03-12-58.294.log")).toBe("of before\nten bytes\n");
   expect(text("etcd.log")).toBe("next\n");
   expect(statSync(join(folder, "etcd.log")).mode & 0o777).toBe(0o640);
-  // Longer than any file may be, and in the same millisecond.
+  // A line longer than the size limit, in the same millisecond.
   await file.write(`${"x".repeat(30)}\n`);
   expect(names()).toContain("etcd-2026-11-25T03-12-58.295.log");
   expect(text("etcd.log")).toHaveLength(31);
 });
 
-test("only the newest old files stay", async () => {
-  writeFileSync(join(folder, "etcd-notes.log"), "somebody's");
+test("only the newest rotated files are retained", async () => {
+  writeFileSync(join(folder, "etcd-notes.log"), "unrelated");
   const file = open({ maxBackups: 2 });
   for (let round = 0; round < 5; round++) {
     await file.write(`${"x".repeat(15)}${round}\n`);
@@ -84,7 +84,7 @@ test("only the newest old files stay", async () => {
   ]);
 });
 
-test("old files go when they are too old, also at a start", async () => {
+test("expired rotated files are removed, also at startup", async () => {
   writeFileSync(join(folder, "etcd-2026-11-21T00-00-00.000.log"), "old");
   writeFileSync(join(folder, "etcd-2026-11-20T00-00-00.000.log.gz"), "older");
   writeFileSync(join(folder, "etcd-2026-11-24T00-00-00.000.log"), "yesterday's");
@@ -98,16 +98,16 @@ test("old files go when they are too old, also at a start", async () => {
   expect(names()).toEqual(["etcd-2026-11-28T03-12-58.294.log", "etcd.log"]);
 });
 
-test("an old file that cannot be removed does not keep the others", async () => {
+test("a rotated file that cannot be removed does not prevent the removal of others", async () => {
   mkdirSync(join(folder, "etcd-2026-11-21T00-00-00.000.log"));
   writeFileSync(join(folder, "etcd-2026-11-20T00-00-00.000.log"), "older");
-  const complaints: string[] = [];
-  await open({ maxAgeDays: 3 }, complaints).settled();
+  const errors: string[] = [];
+  await open({ maxAgeDays: 3 }, errors).settled();
   expect(names()).toEqual(["etcd-2026-11-21T00-00-00.000.log", "etcd.log"]);
-  expect(complaints).toEqual([expect.stringContaining("11-21T00-00-00.000.log: ")]);
+  expect(errors).toEqual([expect.stringContaining("11-21T00-00-00.000.log: ")]);
 });
 
-test("old files are compressed", async () => {
+test("rotated files are compressed", async () => {
   const file = open({ compress: true, maxBackups: 2 });
   for (let round = 0; round < 4; round++) {
     await file.write(`${"x".repeat(15)}${round}\n`);
@@ -119,7 +119,7 @@ test("old files are compressed", async () => {
   expect(gunzipSync(readFileSync(join(folder, first))).toString()).toBe(`${"x".repeat(15)}1\n`);
 });
 
-test("with localtime names bear local time", async () => {
+test("with localtime, rotated files are named in local time", async () => {
   const file = open({ localTime: true });
   await file.write("x".repeat(20));
   await file.write("x");
@@ -127,16 +127,16 @@ test("with localtime names bear local time", async () => {
   expect(names()[0]).toBe(`etcd-${local.slice(0, -1).replaceAll(":", "-")}.log`);
 });
 
-test("without its directory the log loses lines, and says so once", async () => {
-  const complaints: string[] = [];
-  const file = open({}, complaints);
+test("if the log directory is missing, lines are dropped and the error is reported once", async () => {
+  const errors: string[] = [];
+  const file = open({}, errors);
   await file.settled();
   rmSync(folder, { recursive: true });
   for (let round = 0; round < 5; round++) await file.write("x".repeat(15));
-  expect(complaints).toEqual([expect.stringMatching(/^lines are lost: ENOENT/)]);
+  expect(errors).toEqual([expect.stringMatching(/^lines are lost: ENOENT/)]);
   mkdirSync(folder);
   await file.write("y".repeat(15));
-  expect(complaints.slice(1)).toEqual(["the log file can be written again", "dropped 4"]);
+  expect(errors.slice(1)).toEqual(["the log file can be written again", "dropped 4"]);
 });
 
 test.each([
@@ -179,11 +179,11 @@ test.each([
     "invalid log rotation config: json: cannot unmarshal number into Go struct field logRotationConfig.Logger.compress of type bool",
   ],
   ['{"maxbackups":-1}', "invalid log rotation config: maxbackups is -1, and must not be negative"],
-])("the rotation %j is refused", (json, message) => {
+])("the rotation config %j is rejected", (json, message) => {
   expect(() => parseLogRotation(json)).toThrow(new Error(message));
 });
 
-test("what is not said has lumberjack's default; names count in any case, null and unknown ones are nothing", () => {
+test("missing fields get lumberjack's defaults, names are case-insensitive, and null or unknown fields are ignored", () => {
   expect(parseLogRotation('{"MaxSize": 2, "compress": null, "color": "red"}')).toEqual({
     maxBytes: 2 << 20,
     maxAgeDays: 0,
@@ -194,7 +194,7 @@ test("what is not said has lumberjack's default; names count in any case, null a
   expect(parseLogRotation("{}").maxBytes).toBe(100 << 20);
 });
 
-test("rotation is of one file", () => {
+test("rotation requires exactly one log file", () => {
   const message = "--log-outputs requires a single file path when --log-rotate-config-json is defined";
   for (const outputs of [["default"], ["stderr"], ["a", "b"]]) {
     expect(() => checkRotationOutputs(outputs)).toThrow(message);
@@ -203,7 +203,7 @@ test("rotation is of one file", () => {
   checkRotationOutputs(["a", "stderr"]);
 });
 
-test.each(["WARN", "Warn", "warn"])("the level %s is known in any capitals", (level) => {
+test.each(["WARN", "Warn", "warn"])("the level %s is case-insensitive", (level) => {
   const log = createLogger({ level, format: "json", outputs: [join(folder, `${level}.log`)] }, clock);
   expect([log.enabled("info"), log.enabled("warn")]).toEqual([false, true]);
 });
@@ -213,7 +213,7 @@ test("an empty level is info", () => {
   expect([log.enabled("debug"), log.enabled("info")]).toEqual([false, true]);
 });
 
-test("a file can be given as a URL, of this machine", async () => {
+test("an output can be a local file URL", async () => {
   const open = (output: string): Logger => createLogger({ level: "info", format: "console", outputs: [output] }, clock);
   open(`file://${folder}/a%20url.log`).info("here", { logger: "raft", list: ["a,b", 1], deep: { x: "\n" } });
   await expect
@@ -222,7 +222,7 @@ test("a file can be given as a URL, of this machine", async () => {
   expect(() => open("file://relative.log")).toThrow("file URLs must leave host empty or use localhost");
 });
 
-test("lines go to every file, from the level on, in the form asked for", async () => {
+test("lines at or above the level go to every file in the configured format", async () => {
   const outputs = [join(folder, "a.log"), join(folder, "b.log")];
   const log = createLogger({ level: "warn", format: "console", outputs }, clock).withCaller("x/y.ts");
   log.info("not this");
@@ -245,7 +245,7 @@ test("lines go to every file, from the level on, in the form asked for", async (
   ]);
 });
 
-test("a file that cannot be opened is named as etcd does; /dev/null discards all", () => {
+test("a file that cannot be opened gives etcd's error, and /dev/null discards all output", () => {
   const at = (outputs: string[]) => () => createLogger({ level: "info", format: "json", outputs }, clock);
   expect(at(["/nonexistent/x"])).toThrow('open sink "/nonexistent/x": open /nonexistent/x: no such file or directory');
   expect(at([""])).toThrow('open sink "": open : no such file or directory');
@@ -253,7 +253,7 @@ test("a file that cannot be opened is named as etcd does; /dev/null discards all
   expect(names()).toEqual([]);
 });
 
-test("the journal gets lines with their priority; standard error those from before and after", async () => {
+test("the journal receives lines with their priority, and lines written before it connects go to standard error", async () => {
   const path = join(folder, "stdout");
   let received = "";
   let changed = (): void => undefined;
@@ -267,17 +267,17 @@ test("the journal gets lines with their priority; standard error those from befo
   const fallback: string[] = [];
   const output = new JournalOutput((line) => fallback.push(line), path);
   output.write("early\n", "info");
-  const head = "etcd\n\n6\n1\n0\n0\n0\n";
-  while (received !== head) await new Promise<void>((resolve) => (changed = resolve));
+  const streamHeader = "etcd\n\n6\n1\n0\n0\n0\n";
+  while (received !== streamHeader) await new Promise<void>((resolve) => (changed = resolve));
   output.write("careful\n", "warn");
   output.write("the end\n", "fatal");
   while (!received.endsWith("the end\n")) await new Promise<void>((resolve) => (changed = resolve));
-  expect(received).toBe(`${head}<4>careful\n<2>the end\n`);
+  expect(received).toBe(`${streamHeader}<4>careful\n<2>the end\n`);
   expect(fallback).toEqual(["early\n"]);
   server.close();
 });
 
-test("without a journal the member does not start", () => {
+test("the journal output fails to open without a journal", () => {
   expect(() => new JournalOutput(() => undefined, join(folder, "stdout"))).toThrow(
     `can't find journal (dial unixgram ${folder}/socket: connect: no such file or directory)`,
   );

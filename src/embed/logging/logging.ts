@@ -1,6 +1,6 @@
 /**
- * The member's log: one JSON line each with etcd's keys (`level`, `ts`, `caller`, `msg`, fields), or the tab-separated
- * console form. Lines of one message are sampled as etcd does: per second the first 100, then every 100th.
+ * The server log: JSON lines with etcd's keys (`level`, `ts`, `caller`, `msg`, fields), or the tab-separated console
+ * format. As in etcd, each message is sampled: the first 100 lines per second, then every 100th.
  */
 import pino from "pino";
 import { redactUrls } from "../../base/redact.ts";
@@ -16,12 +16,12 @@ const samplePeriodMs = 1000;
 const severity: Readonly<Record<LogLevel, number>> = { debug: 20, info: 30, warn: 40, error: 50, panic: 55, fatal: 60 };
 
 export interface LoggingOptions extends OutputOptions {
-  /** debug, info, warn, error, dpanic, panic or fatal, in any capitals; empty is info. */
+  /** debug, info, warn, error, dpanic, panic or fatal, case-insensitive. Empty means info. */
   readonly level: string;
   readonly format: "json" | "console";
 }
 
-/** A level that is none. @throws by {@link createLogger}. */
+/** Thrown by {@link createLogger} for an invalid log level. */
 export class UnknownLevelError extends Error {
   override readonly name = "UnknownLevelError";
 }
@@ -51,7 +51,7 @@ function lineWriter(format: LoggingOptions["format"], outputs: Outputs): WriteLi
   const stream = { write: (line: string) => outputs.write(redactUrls(line), level) };
   if (format === "console") {
     return (lineLevel, time, caller, message, { logger, ...fields }) => {
-      const rest = Object.keys(fields).length === 0 ? "" : `\t${spacedJson(plain(fields))}`;
+      const rest = Object.keys(fields).length === 0 ? "" : `\t${spacedJson(toJsonFields(fields))}`;
       level = lineLevel;
       const name = typeof logger === "string" ? `${logger}\t` : "";
       stream.write(`${time}\t${lineLevel}\t${name}${caller}\t${message}${rest}\n`);
@@ -70,7 +70,7 @@ function lineWriter(format: LoggingOptions["format"], outputs: Outputs): WriteLi
   return (lineLevel, time, caller, message, fields) => {
     level = lineLevel;
     // The message goes in as a field: pino would put it last, and etcd's lines have it before the fields.
-    logger[lineLevel]({ ts: time, caller, msg: message, ...plain(fields) });
+    logger[lineLevel]({ ts: time, caller, msg: message, ...toJsonFields(fields) });
   };
 }
 
@@ -133,8 +133,8 @@ function timestamp(now: number): string {
   return new Date(now).toISOString().replace("Z", "000Z");
 }
 
-/** What JSON cannot hold becomes text: ids as decimal, errors as their message */
-function plain(fields: LogFields): Record<string, unknown> {
+/** Converts values that JSON cannot represent: a bigint to a decimal string, an error to its message. */
+function toJsonFields(fields: LogFields): Record<string, unknown> {
   const out: Record<string, unknown> = {};
   for (const [key, value] of Object.entries(fields)) {
     if (typeof value === "bigint") out[key] = value.toString();

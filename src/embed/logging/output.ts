@@ -1,4 +1,4 @@
-/** What all log outputs have in common. */
+/** The interface of all log outputs. */
 import type { LogLevel } from "../../platform/logger.ts";
 
 export interface Output {

@@ -51,7 +51,7 @@ export class Outputs {
     if (name === "stderr") return this.#standardError();
     if (name === "systemd/journal") return new JournalOutput((line, level) => this.#standardError().write(line, level));
     try {
-      return this.#openPath(name, rotation && new RotatingFile(name, rotation, clock, this.#complain));
+      return this.#openPath(name, rotation && new RotatingFile(name, rotation, clock, this.#reportError));
     } catch (cause) {
       throw new Error(`open sink ${JSON.stringify(name)}: ${openError(name, cause)}`, { cause });
     }
@@ -61,7 +61,7 @@ export class Outputs {
     const queue = this.#queueFor(path);
     // For a named pipe this waits for a reader, as etcd does.
     const descriptor = rotation?.open() ?? openSync(path, "a", 0o644);
-    if (needsThreadPool(descriptor)) return new FileOutput({ descriptor, queue, rotation, complain: this.#complain });
+    if (needsThreadPool(descriptor)) return new FileOutput({ descriptor, queue, rotation, complain: this.#reportError });
     const output = new StreamOutput(openNonBlocking(path), queue);
     closeSync(descriptor);
     return output;
@@ -70,7 +70,7 @@ export class Outputs {
   #openStandard(descriptor: 1 | 2, name: string): Output {
     const queue = this.#queueFor(name);
     if (!needsThreadPool(descriptor)) return new StreamOutput(standardNonBlocking(descriptor), queue);
-    return new FileOutput({ descriptor, queue, complain: descriptor === 2 ? () => undefined : this.#complain });
+    return new FileOutput({ descriptor, queue, complain: descriptor === 2 ? () => undefined : this.#reportError });
   }
 
   #standardError(): Output {
@@ -81,7 +81,7 @@ export class Outputs {
     return new LineQueue((count) => this.onDropped(name, count));
   }
 
-  readonly #complain = (text: string): void => this.#standardError().write(`etcd: log: ${text}\n`, "error");
+  readonly #reportError = (text: string): void => this.#standardError().write(`etcd: log: ${text}\n`, "error");
 }
 
 /** O_NONBLOCK has no effect on regular files, and Windows does not have it. */

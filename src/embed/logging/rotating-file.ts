@@ -1,11 +1,11 @@
 /**
- * A log file that is put aside when it is full, as lumberjack does for etcd:
+ * A log file that is rotated when it is full, as lumberjack does for etcd:
  *
- *     etcd.log                                  written to
- *     etcd-2026-11-25T03-12-58.294.log          put aside then
- *     etcd-2026-11-24T20-01-07.015.log.gz       compressed, with `compress`
+ *     etcd.log                                  current
+ *     etcd-2026-11-25T03-12-58.294.log          rotated at that time
+ *     etcd-2026-11-24T20-01-07.015.log.gz       rotated, with `compress`
  *
- * Old files are compressed and removed in the background. `FileOutput` does the writing.
+ * Rotated files are compressed and removed in the background. `FileOutput` does the writing.
  */
 import { createReadStream, createWriteStream, mkdirSync, open, openSync } from "node:fs";
 import { chmod, lchown, readdir, rename, rm, stat, unlink } from "node:fs/promises";
@@ -18,10 +18,10 @@ import type { Clock } from "../../platform/clock.ts";
 import type { LogRotation } from "./log-rotation.ts";
 
 const dayMs = 86_400_000;
-const compressed = ".gz";
-const timeForm = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}$/;
+const gzipSuffix = ".gz";
+const timestampPattern = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}$/;
 
-interface OldFile {
+interface RotatedFile {
   readonly path: string;
   readonly time: string;
   readonly isCompressed: boolean;
@@ -31,17 +31,17 @@ export class RotatingFile {
   readonly #path: string;
   readonly #rotation: LogRotation;
   readonly #clock: Clock;
-  readonly #complain: (text: string) => void;
+  readonly #reportError: (text: string) => void;
   /** The cleanup in progress, and whether another must follow it. */
-  #tidying: Promise<void> | undefined;
-  #tidyAgain = false;
+  #cleanup: Promise<void> | undefined;
+  #cleanupAgain = false;
 
-  /** @param complain - receives a line when an old file cannot be compressed or removed. */
-  constructor(path: string, rotation: LogRotation, clock: Clock, complain: (text: string) => void) {
+  /** @param reportError - called when a rotated file cannot be compressed or removed. */
+  constructor(path: string, rotation: LogRotation, clock: Clock, reportError: (text: string) => void) {
     this.#path = path;
     this.#rotation = rotation;
     this.#clock = clock;
-    this.#complain = complain;
+    this.#reportError = reportError;
   }
 
   get maxBytes(): number {
@@ -52,36 +52,36 @@ export class RotatingFile {
   open(): number {
     mkdirSync(dirname(this.#path), { recursive: true, mode: 0o755 });
     const descriptor = openSync(this.#path, "a", 0o600);
-    this.#tidy();
+    this.#cleanUp();
     return descriptor;
   }
 
-  /** Resolves when old files are compressed and removed as configured. */
+  /** Resolves when the cleanup of rotated files has finished. */
   async settled(): Promise<void> {
-    while (this.#tidying !== undefined) await this.#tidying;
+    while (this.#cleanup !== undefined) await this.#cleanup;
   }
 
   /** Renames the file and creates a new one with `mode`. @returns the new descriptor. */
   async rotate(mode: number): Promise<number> {
     // It is missing if it was deleted, or if the previous attempt failed after the rename.
     const previous = await stat(this.#path).catch(() => undefined);
-    if (previous !== undefined) await rename(this.#path, await this.#nameAside());
+    if (previous !== undefined) await rename(this.#path, await this.#rotatedName());
     const descriptor = await promisify(open)(this.#path, "a", mode);
     if (previous !== undefined) await copyOwner(previous, this.#path);
-    this.#tidy();
+    this.#cleanUp();
     return descriptor;
   }
 
-  async #nameAside(): Promise<string> {
+  async #rotatedName(): Promise<string> {
     const [stem, extension] = this.#parts();
     const { localTime } = this.#rotation;
     const now = this.#clock.now();
-    const shown = localTime ? now - new Date(now).getTimezoneOffset() * 60_000 : now;
-    // Two within a millisecond must not have one name.
-    for (let time = shown; ; time++) {
+    const stampMs = localTime ? now - new Date(now).getTimezoneOffset() * 60_000 : now;
+    // Two rotations within one millisecond must get different names.
+    for (let time = stampMs; ; time++) {
       const text = new Date(time).toISOString().slice(0, -1).replaceAll(":", "-");
       const path = join(dirname(this.#path), `${stem}${text}${extension}`);
-      if (!(await exists(path)) && !(await exists(path + compressed))) return path;
+      if (!(await exists(path)) && !(await exists(path + gzipSuffix))) return path;
     }
   }
 
@@ -91,26 +91,26 @@ export class RotatingFile {
     return [`${basename(this.#path, extension)}-`, extension];
   }
 
-  #tidy(): void {
-    if (this.#tidying !== undefined) {
-      this.#tidyAgain = true;
+  #cleanUp(): void {
+    if (this.#cleanup !== undefined) {
+      this.#cleanupAgain = true;
       return;
     }
-    this.#tidying = this.#removeAndCompress()
+    this.#cleanup = this.#removeAndCompress()
       .catch((error: unknown) => {
-        this.#complain(`failed to clean up old log files: ${messageOf(error)}`);
+        this.#reportError(`failed to clean up old log files: ${messageOf(error)}`);
       })
       .finally(() => {
-        this.#tidying = undefined;
-        if (!this.#tidyAgain) return;
-        this.#tidyAgain = false;
-        this.#tidy();
+        this.#cleanup = undefined;
+        if (!this.#cleanupAgain) return;
+        this.#cleanupAgain = false;
+        this.#cleanUp();
       });
   }
 
   async #removeAndCompress(): Promise<void> {
     const { maxBackups, maxAgeDays, compress } = this.#rotation;
-    const files = await this.#oldFiles();
+    const files = await this.#rotatedFiles();
     const times = [...new Set(files.map(({ time }) => time))];
     const keptTimes = new Set(maxBackups === 0 ? times : times.slice(0, maxBackups));
     const oldest = maxAgeDays === 0 ? Number.NEGATIVE_INFINITY : this.#clock.now() - maxAgeDays * dayMs;
@@ -119,7 +119,7 @@ export class RotatingFile {
         if (!keptTimes.has(time) || this.#epochOf(time) < oldest) await unlink(path);
         else if (compress && !isCompressed) await gzip(path);
       } catch (error) {
-        this.#complain(`failed to clean up ${path}: ${messageOf(error)}`);
+        this.#reportError(`failed to clean up ${path}: ${messageOf(error)}`);
       }
     }
   }
@@ -130,30 +130,30 @@ export class RotatingFile {
   }
 
   /** Newest first. */
-  async #oldFiles(): Promise<OldFile[]> {
+  async #rotatedFiles(): Promise<RotatedFile[]> {
     const [stem, extension] = this.#parts();
-    const files: OldFile[] = [];
+    const files: RotatedFile[] = [];
     for (const name of await readdir(dirname(this.#path))) {
-      const isCompressed = name.endsWith(extension + compressed);
-      const end = isCompressed ? extension + compressed : extension;
+      const isCompressed = name.endsWith(extension + gzipSuffix);
+      const end = isCompressed ? extension + gzipSuffix : extension;
       if (!name.startsWith(stem) || !name.endsWith(end)) continue;
       const time = name.slice(stem.length, name.length - end.length);
-      if (timeForm.test(time)) files.push({ path: join(dirname(this.#path), name), time, isCompressed });
+      if (timestampPattern.test(time)) files.push({ path: join(dirname(this.#path), name), time, isCompressed });
     }
     return files.sort((one, other) => (one.time < other.time ? 1 : -1));
   }
 }
 
-/** The compressed file has its name only when it is whole; the plain one goes after that. */
+/** Renames the compressed file into place once it is complete, then removes the original. */
 async function gzip(path: string): Promise<void> {
-  const part = `${path}${compressed}.part`;
+  const part = `${path}${gzipSuffix}.part`;
   const status = await stat(path);
   const { mode } = status;
   try {
     await pipeline(createReadStream(path), createGzip(), createWriteStream(part, { mode }));
     await chmod(part, mode);
     await copyOwner(status, part);
-    await rename(part, path + compressed);
+    await rename(part, path + gzipSuffix);
   } catch (error) {
     await rm(part, { force: true });
     throw error;
@@ -161,7 +161,7 @@ async function gzip(path: string): Promise<void> {
   await unlink(path);
 }
 
-/** Only root can give a file away. Logging continues if this fails. */
+/** Only root can change a file's owner. Logging continues if this fails. */
 function copyOwner({ uid, gid }: { readonly uid: number; readonly gid: number }, path: string): Promise<void> {
   return lchown(path, uid, gid).catch(() => undefined);
 }

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { LineQueue } from "./line-queue.ts";
 import { StreamOutput } from "./stream-output.ts";
 
-test("at exit a fatal line passes a full queue and reaches a reader that is too slow for the rest", () => {
+test("at exit, a fatal line bypasses a full queue and reaches a slow reader", () => {
   let received = "";
   let attempts = 0;
   const slowReader = (bytes: Uint8Array): number => {

@@ -26,7 +26,7 @@ export interface AutoTlsPair {
 export interface AutoTlsOptions {
   /** Two levels below the data directory. */
   readonly directory: string;
-  /** Listen URLs: their hosts are what the certificate is valid for. */
+  /** The listen URLs. The certificate is valid for their hosts. */
   readonly urls: readonly string[];
   readonly validityYears: number;
 }
@@ -44,7 +44,7 @@ export async function autoTlsPair(
   }
   const [certFile, keyFile] = ["cert.pem", "key.pem"].map((name) => resolve(join(directory, name)));
   if (disk.exists(certFile) && disk.exists(keyFile)) return { certFile, keyFile };
-  const made = missingLevels(disk, directory);
+  const createdDirectories = missingLevels(disk, directory);
   const notBeforeMs = clock.now();
   const notAfterMs = notBeforeMs + validityYears * yearMs;
   log.warn("automatically generate certificates", {
@@ -59,20 +59,19 @@ export async function autoTlsPair(
   const stopInheriting = disk.exists(dataDir) ? disk.inheritOwner(dataDir, [directory]) : undefined;
   try {
     disk.makeDirectory(directory);
-    writeWhole(disk, certFile, certificate, permissions.certificate);
+    writeAtomically(disk, certFile, certificate, permissions.certificate);
     log.info("created cert file", { path: certFile });
-    writeWhole(disk, keyFile, key, permissions.key);
+    writeAtomically(disk, keyFile, key, permissions.key);
     log.info("created key file", { path: keyFile });
   } finally {
     stopInheriting?.();
   }
   await disk.syncDirectory(directory);
-  syncNames(disk, made);
+  syncNames(disk, createdDirectories);
   return { certFile, keyFile };
 }
 
-/** Writes a file atomically. */
-function writeWhole(disk: Disk, path: string, text: string, mode: number): void {
+function writeAtomically(disk: Disk, path: string, text: string, mode: number): void {
   const temporary = `${path}.tmp`;
   if (disk.exists(temporary)) disk.remove(temporary);
   const file = disk.open(temporary, "createNew", mode);

@@ -17,7 +17,7 @@ const settingOf = {
   duration: "downgrade-check-time",
 } as const satisfies Record<string, FlagName>;
 
-describe.each(Object.keys(settingOf) as (keyof typeof settingOf)[])("a value where a %s is wanted", (type) => {
+describe.each(Object.keys(settingOf) as (keyof typeof settingOf)[])("a value for a %s setting", (type) => {
   const name = settingOf[type];
   test.each(spellings.map((spelling) => [spelling.written, spelling[type]]))("%j", (written, expected) => {
     const text = `# a comment\n${name}:${written}\n`;
@@ -75,7 +75,7 @@ test.each<[string, Record<string, unknown>]>([
   ],
   ["initial-cluster-token: |\n  t", { "initial-cluster-token": "t" }],
   ["initial-cluster-token: |\n  t\n", { "initial-cluster-token": "t\n" }],
-])("the file %j is read", (text, values) => {
+])("the file %j is accepted", (text, values) => {
   expect(read(text).values).toEqual(values);
 });
 
@@ -89,7 +89,7 @@ test.each([
   ["cors: [a, b\nname: a\n", "a bracket is open here, and no ] closes it"],
   [" name: m1\nmax-wals: 5\n", "line 2: the line is indented less than the lines above it"],
   ["name: 'm1' m2\n", "line 1: unexpected text after the value"],
-  ["name: m\u0007\n", "line 1: control characters are not allowed, and here is one (U+0007)"],
+  ["name: m\u0007\n", "line 1: control characters are not allowed (found U+0007)"],
   ["a: &a [*a]\n", "line 1: an anchor's value contains itself"],
   ["name: *m1\n", "line 1: unknown anchor 'm1' referenced"],
   [
@@ -98,8 +98,8 @@ test.each([
   ],
   ["max-wals: -1\n", "/etc/etcd.yml, line 1: max-wals: -1 is out of range"],
   ["name: [a]\n", "line 1: name: expected a string, not a list"],
-  ["auto-compaction-retention: 0100\n", "0100 is 64 to YAML, and 100 to a reader"],
-  ['grpc-keepalive-min-time: "5"\n', 'line 1: grpc-keepalive-min-time: "5" is no duration: write 5s for seconds'],
+  ["auto-compaction-retention: 0100\n", "0100 is ambiguous because YAML reads it as octal: write 64 or 100"],
+  ['grpc-keepalive-min-time: "5"\n', 'line 1: grpc-keepalive-min-time: "5" is not a duration: write 5s for seconds'],
   ["name: \u201cm1\u201d\n", "line 1: name: it is enclosed in typographic quotes"],
   ["name: m1\u200b\n", "line 1: name: it contains a zero-width space (U+200B)"],
   ["name:\u00a0m1\nmax-wals: 5\n", "it contains a no-break space (U+00A0)"],
@@ -107,7 +107,7 @@ test.each([
   ["client-transport-security:\n\u00a0\u00a0cert-file: a\n", "line 2: the key"],
   ["max-wals: \u201c5\u201d\n", "is not an integer (it contains a typographic quote (U+201C): type it again)"],
   ["listen-peer-urls: x\n", "unexpected error setting up listen-peer-urls: "],
-])("the file %j is refused", (text, message) => {
+])("the file %j is rejected", (text, message) => {
   expect(() => read(text)).toThrow(message);
 });
 
@@ -123,11 +123,11 @@ test.each([
   ["name: a\n---\nname: b\n", "line 2: a second document begins here: only the first one is used"],
   ["max-wals: 0100\n", "line 1: max-wals: 0100 begins with a zero, which makes it octal: it means 64"],
   ["grpc-keepalive-min-time: 5\n", "5 means 5 nanoseconds: write 5s for seconds"],
-])("the file %j is read with a warning", (text, message) => {
+])("the file %j is accepted with a warning", (text, message) => {
   expect(read(text).warnings.join("\n")).toContain(message);
 });
 
-test("references to references cost no more than they are long", () => {
+test("nested aliases do not expand exponentially", () => {
   const levels = Array.from({ length: 40 }, (_, index) => `a${index + 1}: &a${index + 1} [*a${index}, *a${index}]`);
   expect(read(`a0: &a0 [x]\n${levels.join("\n")}\nname: m1\n`).values).toEqual({ name: "m1" });
 });

@@ -11,13 +11,13 @@ import { YamlSyntaxError } from "./yaml-syntax-error.ts";
 import { parseYaml, type YamlNode } from "./yaml-tree.ts";
 
 export interface ConfigFile {
-  /** What the file sets, by flag name. */
+  /** The values that the file sets, by flag name. */
   readonly given: Map<FlagName, unknown>;
-  /** What has no effect, or may not mean what it seems to; each names file, line and key. */
+  /** Warnings about keys that have no effect or a surprising meaning. Each names the file, line and key. */
   readonly warnings: readonly string[];
 }
 
-/** Go has two spellings for one setting. */
+/** Upstream etcd accepts two spellings of this setting. */
 const secondSpelling = "experimental-snapshot-catch-up-entries";
 
 /** Dotted path in the file → flag. */
@@ -64,7 +64,7 @@ export function parseConfigFile(text: string, path: string): ConfigFile {
     if (node.kind === "scalar" && node.value === null) return;
     const place = `${path}, line ${node.line}`;
     if (node.kind !== "section") throw new Error(`${place}: ${notASection(node, prefix)}`);
-    // Go goes through the keys in order of their bytes, so that of two that differ in capitals the small one counts.
+    // Upstream etcd processes the keys in byte order, so if two differ only in case, the lowercase key wins.
     const keys = [...node.entries.keys()].sort();
     for (const key of keys) {
       const value = node.entries.get(key);
@@ -74,8 +74,8 @@ export function parseConfigFile(text: string, path: string): ConfigFile {
 
   function readEntry(key: string, value: YamlNode, prefix: string): void {
     const place = `${path}, line ${value.line}`;
-    const fault = faultOfText(key);
-    if (fault !== undefined) throw new Error(`${place}: the key ${JSON.stringify(key)} cannot be read: ${fault}`);
+    const problem = faultOfText(key);
+    if (problem !== undefined) throw new Error(`${place}: the key ${JSON.stringify(key)} cannot be read: ${problem}`);
     const dotted = prefix + key.toLowerCase();
     if (sections.has(dotted)) {
       readSection(value, `${dotted}.`);
@@ -83,7 +83,7 @@ export function parseConfigFile(text: string, path: string): ConfigFile {
     }
     const name = key.includes(".") ? undefined : settings.get(dotted);
     if (name === undefined) {
-      // Keys of one's own hold what other places refer to.
+      // An unknown key that defines an anchor is intentional.
       if (!anchorLines.has(value.line))
         warnings.push(`${place}: ${prefix}${key} has no effect${adviceFor(key.toLowerCase(), prefix)}`);
       return;

@@ -12,13 +12,13 @@ import { parseUrls } from "./values.ts";
 import { parseGoInteger, resolveWord } from "./yaml-scalar.ts";
 import type { YamlNode, YamlScalar, YamlSection } from "./yaml-tree.ts";
 
-/** A bad URL list in a file: etcd prints it bare to stderr and exits with 1. */
+/** An invalid URL list in a file. etcd prints only the message to stderr and exits with 1. */
 export class FileUrlError extends Error {
   override readonly name = "FileUrlError";
 }
 
 export interface Decoded {
-  /** Undefined when the key is there but means "not set". */
+  /** Undefined if the key is present but means "not set". */
   readonly setting: unknown;
   readonly warning?: string;
 }
@@ -39,8 +39,8 @@ const urlLists: Partial<Record<FlagName, string>> = {
   "listen-metrics-urls": "listen-metrics-urls",
 };
 
-/** Settings that are one text with commas in a file. */
-const commaTexts = new Set<FlagName>([
+/** Settings that are a single comma-separated string in a file. */
+const commaSeparated = new Set<FlagName>([
   ...(Object.keys(urlLists) as FlagName[]),
   "cors",
   "host-whitelist",
@@ -55,15 +55,21 @@ const timeUnits: Partial<Record<FlagName, number>> = {
   "auth-token-ttl": 1000,
 };
 
-/** Texts that make a member what it is: a line end of a block (`|`) belongs to them, as in Go, or it would be another. */
-const exactTexts = new Set<FlagName>(["initial-cluster-token", "data-dir", "wal-dir"]);
+/**
+ * Settings that determine a member's identity. As in upstream etcd, they keep the trailing newline of a block scalar
+ * (`|`).
+ */
+const verbatimSettings = new Set<FlagName>(["initial-cluster-token", "data-dir", "wal-dir"]);
 
-/** @throws {FileUrlError} for a URL list. @throws {Error} that names place, key and what is wrong. */
+/**
+ * @throws {FileUrlError} for a URL list.
+ * @throws {Error} with the location, the key and the problem.
+ */
 export function decodeSetting(name: FlagName, node: YamlNode, { place, key }: ValuePlace): Decoded {
   if (node.kind === "scalar" && node.value === null) return { setting: undefined };
   const { fileType } = flags[name].kind;
   try {
-    if (fileType === "string" || commaTexts.has(name)) return { setting: decodeText(name, textOf(name, node), place) };
+    if (fileType === "string" || commaSeparated.has(name)) return { setting: decodeText(name, textOf(name, node), place) };
     if (fileType === "[]string") return { setting: listOf(name, node) };
     if (node.kind !== "scalar") throw new Error(`expected a single value, not ${describe(node)}`);
     if (fileType === "bool") return { setting: booleanOf(node) };
@@ -83,10 +89,10 @@ function describe(node: YamlNode): string {
 
 function textOf(name: FlagName, node: YamlNode): string {
   if (node.kind === "scalar") return scalarText(name, node);
-  if (node.kind === "list" && commaTexts.has(name)) return node.items.map((item) => itemText(item)).join(",");
+  if (node.kind === "list" && commaSeparated.has(name)) return node.items.map((item) => itemText(item)).join(",");
   if (node.kind === "section") {
     if (name === "log-rotation-config-json") return JSON.stringify(Object.fromEntries(plainEntries(node)));
-    // Names with what belongs to them: `{InitialCorruptCheck: true}`, `{m1: http://...}`.
+    // A mapping of names to values: `{InitialCorruptCheck: true}`, `{m1: http://...}`.
     if (name === "feature-gates" || name === "initial-cluster") {
       return plainEntries(node)
         .map(([key, value]) => `${key}=${String(value)}`)
@@ -98,16 +104,16 @@ function textOf(name: FlagName, node: YamlNode): string {
 
 function scalarText(name: FlagName, { value, written }: YamlScalar): string {
   if (typeof value === "string") {
-    const text = exactTexts.has(name) ? value : value.replace(/\n+$/, "");
-    const fault = faultOfText(text);
-    if (fault !== undefined) throw new Error(fault);
+    const text = verbatimSettings.has(name) ? value : value.replace(/\n+$/, "");
+    const problem = faultOfText(text);
+    if (problem !== undefined) throw new Error(problem);
     return text;
   }
-  // A word of YAML, or a number, is what stands there: a member may be called 007, and a cluster 1e3.
+  // A YAML keyword or number is used as written: a member may be named 007, and a cluster 1e3.
   if (name !== "auto-compaction-retention" || typeof value !== "bigint") return written;
   if (/^[+-]?0\d/.test(written)) {
     throw new Error(
-      `${written} is ${value} to YAML, and ${Number(written.replaceAll("_", ""))} to a reader: write the one you mean`,
+      `${written} is ambiguous because YAML reads it as octal: write ${value} or ${Number(written.replaceAll("_", ""))}`,
     );
   }
   return String(value);
@@ -117,8 +123,8 @@ function itemText(item: YamlNode): string {
   if (item.kind !== "scalar") throw new Error(`expected a list of strings; one of its items is ${describe(item)}`);
   const text =
     typeof item.value === "string" ? item.value.replace(/\n+$/, "") : item.value === null ? "" : item.written;
-  const fault = faultOfText(text);
-  if (fault !== undefined) throw new Error(fault);
+  const problem = faultOfText(text);
+  if (problem !== undefined) throw new Error(problem);
   return text;
 }
 
@@ -144,7 +150,7 @@ function decodeText(name: FlagName, text: string, place: string): unknown {
   if (name === "initial-cluster-state" && text !== "new" && text !== "existing") {
     throw new Error(`unexpected clusterState ${JSON.stringify(text)}: expected new or existing`);
   }
-  if (name === "v2-deprecation") return text; // Go etcd takes any word here, and ignores it
+  if (name === "v2-deprecation") return text; // upstream etcd accepts any value here and ignores it
   if (name === "feature-gates") parseFeatureGates(text);
   return flags[name].kind.parse(text);
 }
@@ -157,14 +163,14 @@ function listOf(name: FlagName, node: YamlNode): readonly string[] {
 
 function booleanOf({ value, written }: YamlScalar): boolean {
   if (typeof value === "boolean") return value;
-  // In quotes, or as flags take it.
+  // Also accept a quoted boolean, and the forms that flags accept.
   const word = resolveWord(written.trim().toLowerCase());
   if (typeof word === "boolean") return word;
   if (/^[01tf]$/i.test(written)) return /^[1t]$/i.test(written);
   throw new Error(`${JSON.stringify(written)} is neither true nor false${oddCharacterHint(written)}`);
 }
 
-/** Go etcd counts nanoseconds here. */
+/** As in upstream etcd, a number without a unit means nanoseconds. */
 function durationOf({ value, written }: YamlScalar): Decoded {
   const nanoseconds = wholeNumber(value);
   if (nanoseconds !== undefined) {
@@ -184,7 +190,7 @@ function durationOf({ value, written }: YamlScalar): Decoded {
   const hint = /^\d+$/.test(text)
     ? `: write ${text}s for seconds, or without quotes for nanoseconds`
     : ": write it as 5s, 100ms or 1h30m";
-  throw new Error(`${JSON.stringify(written)} is no duration${oddCharacterHint(written) || hint}`);
+  throw new Error(`${JSON.stringify(written)} is not a duration${oddCharacterHint(written) || hint}`);
 }
 
 function numberOf(name: FlagName, { value, written }: YamlScalar): Decoded {
@@ -203,7 +209,7 @@ function numberOf(name: FlagName, { value, written }: YamlScalar): Decoded {
     : { setting };
 }
 
-/** `1e3` and `5.0` are whole numbers too. */
+/** `1e3` and `5.0` also count as integers. */
 function wholeNumber(value: unknown): bigint | undefined {
   if (typeof value === "bigint") return value;
   return typeof value === "number" && Number.isInteger(value) && Math.abs(value) < 1e20 ? BigInt(value) : undefined;

@@ -27,14 +27,14 @@ export function discoveryOf(
       }).catch((cause: unknown) => {
         throw new MemberLookupError(messageOf(cause), { cause });
       });
-    // Without a CA of the cluster's own, what is trusted is a certificate for the domain, as in etcd.
+    // As in etcd, without a trusted CA file the peers' certificates must be valid for the discovery domain.
     const peerServerName = values["peer-trusted-ca-file"] === "" ? domain : undefined;
     return { discovery: { kind: "lookup", members }, peerServerName };
   }
   if (values.discovery !== "") {
     const v2 = { platform, url: values.discovery, proxy: values["discovery-proxy"] };
     return {
-      discovery: { kind: "registry", version: 2, join: (memberId, own) => joinByV2Registry(v2, memberId, own) },
+      discovery: { kind: "registry", version: 2, join: (memberId, self) => joinByV2Registry(v2, memberId, self) },
     };
   }
   const endpoints = values["discovery-endpoints"];
@@ -59,11 +59,11 @@ export function discoveryOf(
     credentials: credentialsOf(values),
   };
   return {
-    discovery: { kind: "registry", version: 3, join: (memberId, own) => joinByRegistry(options, memberId, own) },
+    discovery: { kind: "registry", version: 3, join: (memberId, self) => joinByRegistry(options, memberId, self) },
   };
 }
 
-/** What the flags ask for; undefined when they ask for nothing, and the endpoints alone decide. */
+/** The TLS settings from the flags; undefined if none is set, so that the endpoints' schemes decide. */
 function securityOf(values: FlagValues): ClientSecurity | undefined {
   const [certFile, keyFile, caFile] = (["discovery-cert", "discovery-key", "discovery-cacert"] as const).map(
     (name) => values[name] || undefined,
@@ -72,12 +72,12 @@ function securityOf(values: FlagValues): ClientSecurity | undefined {
     throw new Error(`KeyFile and CertFile must both be present[key: ${keyFile ?? ""}, cert: ${certFile ?? ""}]`);
   }
   const verifiesServer = !values["discovery-insecure-skip-tls-verify"];
-  const isAsked =
+  const isConfigured =
     certFile !== undefined || caFile !== undefined || !verifiesServer || !values["discovery-insecure-transport"];
-  return isAsked ? { certFile, keyFile, caFile, verifiesServer } : undefined;
+  return isConfigured ? { certFile, keyFile, caFile, verifiesServer } : undefined;
 }
 
-/** A user without a password is none, as for etcd's client. */
+/** As in etcd's client, a user without a password is ignored. */
 function credentialsOf(values: FlagValues): { user: string; password: string } | undefined {
   const [user, password] = [values["discovery-user"], values["discovery-password"]];
   return user === "" || password === "" ? undefined : { user, password };

@@ -1,4 +1,4 @@
-/** `ETCD_*` variables: each flag has one; it counts when the flag was not given. */
+/** `ETCD_*` environment variables. Each flag has one, which applies if the flag is not set. */
 import { messageOf } from "../../base/errors.ts";
 import { redactVariable } from "../../base/redact.ts";
 import { variableText } from "../../base/user-text.ts";
@@ -18,11 +18,11 @@ export class ShadowedVariableError extends Error {
   }
 }
 
-/** Variables of the process that are no settings: read elsewhere, not reported as unknown. */
+/** Variables that are read elsewhere, and so must not be reported as unrecognized. */
 const otherVariables = new Set(["ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY", "ETCD_CONFIG_FILE"]);
 
-/** What is in a directory, of those settings that name one, once a member uses it. */
-const usedBelow: Partial<Record<FlagName, string>> = { "data-dir": "/member", "wal-dir": "" };
+/** For each directory setting, the subpath that exists once a member has used the directory. */
+const markerPaths: Partial<Record<FlagName, string>> = { "data-dir": "/member", "wal-dir": "" };
 
 export function variableOf(flag: string): string {
   return `ETCD_${flag.toUpperCase().replaceAll("-", "_")}`;
@@ -49,20 +49,20 @@ export function addEnvironment(
   }
   for (const name of flagNames) {
     const variable = variableOf(name);
-    const written = variable === "ETCD_VERSION" ? "" : (environment[variable] ?? "");
-    let value = variableText(written);
+    const raw = variable === "ETCD_VERSION" ? "" : (environment[variable] ?? "");
+    let value = variableText(raw);
     if (value === "") continue;
     if (fromCommandLine.has(name)) throw new ShadowedVariableError(variable);
-    const below = usedBelow[name];
-    if (below !== undefined && value !== written && !exists(value + below) && exists(written + below)) {
+    const marker = markerPaths[name];
+    if (marker !== undefined && value !== raw && !exists(value + marker) && exists(raw + marker)) {
       // etcd treats quotes and carriage returns as part of the name, so a member that it created must keep that
       // directory.
       log.warn("the name of this member's directory contains quotes or a carriage return, as the variable does", {
         "variable-name": variable,
-        directory: written,
+        directory: raw,
         advice: `stop the member, rename the directory to ${value}, and correct the variable`,
       });
-      value = written;
+      value = raw;
     }
     try {
       given.set(name, parseValue(name, value));

@@ -16,7 +16,7 @@ export const gates = {
   },
   InitialCorruptCheck: { default: false, stage: "ALPHA", formerFlag: "experimental-initial-corrupt-check" },
   CompactHashCheck: { default: false, stage: "ALPHA", formerFlag: "experimental-compact-hash-check-enabled" },
-  /** Without effect: the checks of a transaction read what is there, and copy nothing either way. */
+  /** Has no effect: a transaction's checks read the store in place and never copy a buffer. */
   TxnModeWriteWithSharedBuffer: {
     default: true,
     stage: "BETA",
@@ -39,7 +39,8 @@ export type GateValues = Record<GateName, boolean>;
 const gateNames = Object.keys(gates) as GateName[];
 
 /**
- * Reads the value of `--feature-gates`. `AllAlpha` and `AllBeta` set every gate of a stage; a gate named itself wins.
+ * Parses `--feature-gates`. `AllAlpha` and `AllBeta` set every gate of a stage; an explicitly named gate overrides
+ * them.
  *
  * @throws {Error} with etcd's text.
  */
@@ -71,7 +72,10 @@ function namedValues(text: string): [string, boolean][] {
     });
 }
 
-/** All gates as metrics show them, `AllAlpha` and `AllBeta` among them, by name. @param featureGates - valid. */
+/**
+ * All gates for the metrics, including `AllAlpha` and `AllBeta`, sorted by name. @param featureGates - already
+ * validated.
+ */
 export function shownGates(
   values: GateValues,
   featureGates: string,
@@ -85,10 +89,10 @@ export function shownGates(
 }
 
 /**
- * What was set, as etcd logs it: `FastLeaseKeepAlive=false,PriorityRequest=true`, by name, with each gate of a stage that was
- * switched.
+ * Formats the gates that were set as etcd logs them: `FastLeaseKeepAlive=false,PriorityRequest=true`. Sorted by name,
+ * and including every gate of a stage that was set.
  *
- * @param values - {@link resolveGates} of the same.
+ * @param values - the result of {@link resolveGates} for the same arguments.
  */
 export function textOfGates(values: GateValues, featureGates: string, given: ReadonlyMap<string, unknown>): string {
   const text = new Map(namedValues(featureGates));

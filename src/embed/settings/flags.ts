@@ -250,7 +250,7 @@ export const flags = {
     "Clustering",
     bool,
     false,
-    "Repair this member automatically. If the WAL is corrupt, rejoin as a learner. If the corruption check fails, replace the database with the leader's.",
+    "Repair this member automatically. If the WAL is corrupt, rejoin as a learner. If the data differs from the majority's, restart and install a copy from any peer, once an independent source confirms it.",
   ),
   "initial-cluster-token": flag(
     "Clustering",
@@ -666,7 +666,7 @@ export const flags = {
     "Backups (quorate only)",
     duration,
     defaultIntervalMs,
-    "Time between uploads of changes. A disaster loses about this much.",
+    "Time between uploads of changes. Losing the cluster loses the writes of about this period.",
   ),
   "quorate-backup-base-interval": flag(
     "Backups (quorate only)",

@@ -19,8 +19,8 @@ import { joiningTls } from "./tls-settings.ts";
 
 const membersTimeoutMs = 10_000;
 
-/** The flags that `--join` fills in; those that were given are not empty. */
-type Implied = Pick<
+/** The flags that `--join` derives unless they are set. */
+type DerivedFlags = Pick<
   FlagValues,
   | "initial-cluster"
   | "initial-advertise-peer-urls"
@@ -29,7 +29,11 @@ type Implied = Pick<
   | "listen-client-urls"
 >;
 
-/** Settings with what the cluster knows; the same ones without `--join`. @throws {StartError} by rejection. */
+/**
+ * Completes the settings from the cluster's member list. Without `--join`, returns them unchanged.
+ *
+ * @throws {StartError} by rejection.
+ */
 export async function joinSettings(settings: Settings, platform: Platform, log: Logger): Promise<Settings> {
   const { values } = settings;
   if (values.join.length === 0) return settings;
@@ -37,23 +41,23 @@ export async function joinSettings(settings: Settings, platform: Platform, log: 
   if (self?.member !== undefined) {
     const urls = [...self.member.peerUrls, ...self.member.clientUrls];
     const isHere = await localUrls(urls, platform);
-    const implied = impliedBy(settings, { own: self.member, members: [self.member], isHere });
-    log.info("the member has already joined its cluster; not contacting the --join URLs", { ...implied });
-    return withValues(settings, implied);
+    const derived = deriveFlags(settings, { own: self.member, members: [self.member], isHere });
+    log.info("the member has already joined its cluster; not contacting the --join URLs", { ...derived });
+    return withValues(settings, derived);
   }
-  const { members } = await askMembers(settings, platform, log);
+  const { members } = await fetchMembers(settings, platform, log);
   const isHere = await localUrls(
     members.flatMap(({ peerUrls }) => peerUrls),
     platform,
   );
   const hasRun = hasWal(platform.disk, values["data-dir"], settings.member.walDir);
-  const own = ownPlace(values, { id: self?.id, hasRun, isHere }, members);
-  const implied = impliedBy(settings, { own, members, isHere });
-  log.info("derived the join settings from the cluster", { ...implied });
-  return withValues(settings, implied);
+  const own = findOwnMember(values, { id: self?.id, hasRun, isHere }, members);
+  const derived = deriveFlags(settings, { own, members, isHere });
+  log.info("derived the join settings from the cluster", { ...derived });
+  return withValues(settings, derived);
 }
 
-function ownPlace(
+function findOwnMember(
   values: FlagValues,
   facts: Pick<Newcomer, "id" | "hasRun" | "isHere">,
   members: readonly ClusterMember[],
@@ -65,15 +69,15 @@ function ownPlace(
   }
 }
 
-interface Found {
+interface ClusterView {
   readonly own: ClusterMember;
   readonly members: readonly ClusterMember[];
   readonly isHere: (url: string) => boolean;
 }
 
-function impliedBy({ values }: Settings, { own, members, isHere }: Found): Implied {
-  const orElse = (name: keyof Omit<Implied, "initial-cluster">, other: () => readonly string[]): readonly string[] =>
-    values[name].length > 0 ? values[name] : other();
+function deriveFlags({ values }: Settings, { own, members, isHere }: ClusterView): DerivedFlags {
+  const orElse = (name: keyof Omit<DerivedFlags, "initial-cluster">, fallback: () => readonly string[]): readonly string[] =>
+    values[name].length > 0 ? values[name] : fallback();
   const advertised = orElse("advertise-client-urls", () =>
     own.clientUrls.length > 0 ? own.clientUrls : clientUrlsLike(own, members),
   );
@@ -109,7 +113,7 @@ function loopbackFor(url: string): string[] {
   return isCovered || scheme.startsWith("unix") ? [] : [`${scheme}://127.0.0.1:${port}`];
 }
 
-async function askMembers({ values, member }: Settings, platform: Platform, log: Logger): Promise<ClusterMembers> {
+async function fetchMembers({ values, member }: Settings, platform: Platform, log: Logger): Promise<ClusterMembers> {
   const config = { ...member, peerTls: joiningTls(values, platform.clock, log) };
   const client = new PeerClient({
     platform,
@@ -137,7 +141,7 @@ async function askMembers({ values, member }: Settings, platform: Platform, log:
 /** An address is local if this process can listen on it. */
 async function localUrls(urls: readonly string[], { network, resolver }: Platform): Promise<(url: string) => boolean> {
   const local = new Set<string>();
-  const look = async (hostname: string): Promise<void> => {
+  const probe = async (hostname: string): Promise<void> => {
     try {
       for (const host of await resolver.lookupAddresses(hostname)) {
         const listener = await network.listen({ host, port: 0 }, (connection) => connection.destroy());
@@ -149,6 +153,6 @@ async function localUrls(urls: readonly string[], { network, resolver }: Platfor
     }
   };
   const hostnames = new Set(urls.map((url) => Url.parse(url).hostname).filter((name) => name !== ""));
-  await Promise.all([...hostnames].map(look));
+  await Promise.all([...hostnames].map(probe));
   return (url) => local.has(Url.parse(url).hostname);
 }

@@ -1,6 +1,6 @@
 /**
- * Warns of a private key that every user of the machine can read. It is used all the same, as in etcd: keys mounted
- * into containers often have mode 0644, and no other user exists there.
+ * Warns about a world-readable private key. As in etcd, the key is still used: keys mounted into containers often have
+ * mode 0644, and no other user exists there.
  */
 import type { Disk } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -10,7 +10,7 @@ import type { FlagValues } from "./flags.ts";
 const jwtKey = /(?:^|,)priv-key=([^,]+)/;
 const readableByOthers = 0o004;
 
-/** For the key that signs tokens; those of certificates are looked at where they are read (`platform/node/tls-files.ts`). */
+/** Checks the JWT signing key. TLS keys are checked where they are read (`platform/node/tls-files.ts`). */
 export function warnOfReadableTokenKey(values: FlagValues, disk: Disk, log: Logger): void {
   const path = jwtKey.exec(values["auth-token"])?.[1];
   if (path === undefined || !disk.exists(path)) return; // the code that reads the file reports that

@@ -1,6 +1,7 @@
 /**
- * Go's `flag` syntax over the table of flags: `-x`, `--x`, `--x=v`, `--x v`, a switch without a value, `--` and the
- * first plain word end the flags. The last of two equal flags counts, but for feature gates: they add up.
+ * Parses the command line like Go's `flag` package: `-x`, `--x`, `--x=v`, `--x v`, and boolean flags without a value.
+ * `--` or the first positional argument ends the flags. If a flag is repeated the last value wins, except that feature
+ * gates accumulate.
  */
 import { messageOf } from "../../base/errors.ts";
 import { faultOfText, oddCharacterHint } from "../../base/odd-characters.ts";
@@ -8,16 +9,16 @@ import { flags, ignoredFlags, isFlagName, type FlagName } from "./flags.ts";
 import { parseFeatureGates } from "./feature-gates.ts";
 
 export interface ParsedArguments {
-  /** Only what was given, by flag name. */
+  /** Only the flags that were set, by name. */
   readonly given: Map<FlagName, unknown>;
-  /** Accepted names without effect that were used. */
+  /** The obsolete flags that were set, which are accepted and ignored. */
   readonly ignored: readonly string[];
-  /** Words after the flags. */
+  /** The positional arguments after the flags. */
   readonly rest: readonly string[];
   readonly help: boolean;
 }
 
-/** A mistake on the command line: printed with the usage block, exit code 2. */
+/** An invalid command line. It is printed with the usage text, and the exit code is 2. */
 export class UsageError extends Error {
   override readonly name = "UsageError";
 }
@@ -28,15 +29,15 @@ export function parseArguments(args: readonly string[]): ParsedArguments {
   const ignored: string[] = [];
   let index = 0;
   while (index < args.length) {
-    const word = args[index];
-    if (word === "--") {
+    const argument = args[index];
+    if (argument === "--") {
       index++;
       break;
     }
-    if (word.length < 2 || !word.startsWith("-")) break;
+    if (argument.length < 2 || !argument.startsWith("-")) break;
     index++;
-    const body = word.replace(/^--?/, "");
-    if (body === "" || body.startsWith("-") || body.startsWith("=")) throw new UsageError(`bad flag syntax: ${word}`);
+    const body = argument.replace(/^--?/, "");
+    if (body === "" || body.startsWith("-") || body.startsWith("=")) throw new UsageError(`bad flag syntax: ${argument}`);
     const equals = body.indexOf("=");
     const name = equals < 0 ? body : body.slice(0, equals);
     let value = equals < 0 ? undefined : body.slice(equals + 1);
@@ -79,8 +80,8 @@ function parseFlag(name: FlagName, value: string, form: "switch" | "flag"): unkn
  * @throws {Error} whose message is the bare reason.
  */
 export function parseValue(name: FlagName, value: string): unknown {
-  const fault = faultOfText(value);
-  if (fault !== undefined) throw new Error(fault);
+  const problem = faultOfText(value);
+  if (problem !== undefined) throw new Error(problem);
   if (name === "feature-gates") parseFeatureGates(value);
   try {
     return flags[name].kind.parse(value);

@@ -55,19 +55,19 @@ test("without flags the settings are etcd's defaults", () => {
   expect(member.autoCompaction).toEqual({ mode: "off" });
 });
 
-test("the name gives the data directory and the initial cluster", () => {
+test("the data directory and initial cluster default to values derived from the name", () => {
   const { values, member } = resolve(["--name", "infra0", "--initial-advertise-peer-urls=http://10.0.0.1:2380"]);
   expect(values["data-dir"]).toBe("infra0.etcd");
   expect(member.initialCluster).toEqual([{ name: "infra0", peerUrls: ["http://10.0.0.1:2380"] }]);
 });
 
-test("a flag comes as -x v, --x v, -x=v or --x=v, and the last one counts", () => {
+test("a flag can be written -x v, --x v, -x=v or --x=v, and the last value wins", () => {
   for (const form of [["-name", "b"], ["--name", "b"], ["-name=b"], ["--name=b"]]) {
     expect(resolve(["--name=a", ...form]).values.name).toBe("b");
   }
 });
 
-test("a switch takes its value only behind an equals sign", () => {
+test("a boolean flag takes a value only after an equals sign", () => {
   expect(resolve(["--pre-vote=false"]).values["pre-vote"]).toBe(false);
   expect(resolve(["--pre-vote"]).values["pre-vote"]).toBe(true);
   expect(() => resolve(["--pre-vote", "false"])).toThrow('"false" is not a valid flag');
@@ -95,7 +95,7 @@ test.each([
   ],
   [["--feature-gates=Nope=true"], 'invalid value "Nope=true" for flag -feature-gates: unrecognized feature gate: Nope'],
   [["--feature-gates=LeaseCheckpoint"], "missing bool value for LeaseCheckpoint"],
-])("%j is a mistake on the command line", (args, message) => {
+])("%j is a usage error", (args, message) => {
   expect(() => parseArguments(args)).toThrow(message);
 });
 
@@ -137,11 +137,11 @@ test.each([
     ["--experimental-initial-corrupt-check", "--feature-gates=InitialCorruptCheck=false"],
     "cannot specify both flags: --experimental-initial-corrupt-check=true and --feature-gates=InitialCorruptCheck=false",
   ],
-])("%j is refused with etcd's words", (args, message) => {
+])("%j is rejected with etcd's message", (args, message) => {
   expect(() => resolve(args)).toThrow(message);
 });
 
-test("a proxy for a v2 discovery service under TLS is refused because this version does not act on it", () => {
+test("--discovery-proxy is rejected with an https v2 discovery URL, which is unsupported", () => {
   const proxy = "--discovery-proxy=http://proxy.example.com";
   expect(() => resolve(["--discovery=https://d.example.com/t", proxy])).toThrow(/cannot be used/);
   expect(resolve(["--discovery=http://d.example.com/t", proxy]).member.initialClusterToken).toBe(
@@ -149,7 +149,7 @@ test("a proxy for a v2 discovery service under TLS is refused because this versi
   );
 });
 
-test("a variable sets what no flag set, and is logged", () => {
+test("an environment variable applies if its flag is not set, and is logged", () => {
   const lines: Line[] = [];
   const { values } = resolve([], { environment: { ETCD_NAME: "e", ETCD_MAX_WALS: "" }, lines });
   expect(values.name).toBe("e");
@@ -161,7 +161,7 @@ test("a variable sets what no flag set, and is logged", () => {
   });
 });
 
-test("a variable from a file with the line ends of Windows has its value without them", () => {
+test("quotes and a trailing carriage return are stripped from a variable", () => {
   const environment = { ETCD_NAME: '"e"\r', ETCD_INITIAL_CLUSTER_STATE: "existing\r", ETCD_MAX_WALS: "7\r" };
   const { values } = resolve([], { environment });
   expect(values).toMatchObject({ name: "e", "initial-cluster-state": "existing", "max-wals": 7 });
@@ -174,17 +174,17 @@ test.each([
   [["--data-dir", "/d\u200b"], "for flag -data-dir: it contains a zero-width space (U+200B)"],
   [["--max-wals=\u22121"], "parse error (it contains a minus sign (U+2212): type it again)"],
   [["\u2013name", "m1"], "is not a valid flag (it contains a dash (U+2013): type it again)"],
-])("%j, pasted from a letter, is refused with the cause", (args, message) => {
+])("%j, pasted from a word processor, is rejected with the offending character", (args, message) => {
   expect(() => resolve(args)).toThrow(message);
 });
 
-test("a flag and its variable together are refused", () => {
+test("setting both a flag and its variable is rejected", () => {
   expect(() => resolve(["--name=a"], { environment: { ETCD_NAME: "e" } })).toThrow(
     "conflicting environment variable is shadowed by corresponding command-line flag",
   );
 });
 
-test("a bad variable names the variable", () => {
+test("the error for an invalid variable names the variable", () => {
   expect(() => resolve([], { environment: { ETCD_MAX_WALS: "x" } })).toThrow(
     'invalid value "x" for ETCD_MAX_WALS: parse error',
   );
@@ -196,7 +196,7 @@ test("an unknown ETCD_ variable is only a warning", () => {
   expect(lines.map((line) => line.message)).toEqual(["unrecognized environment variable"]);
 });
 
-test("a former name carries its value to the new flag and warns", () => {
+test("a deprecated flag name sets the new flag and warns", () => {
   const { member, warnings } = resolve(["--name=a", "--data-dir=a", "--experimental-compaction-batch-limit=7"]);
   expect(member.compactionBatchLimit).toBe(7);
   expect(warnings).toEqual([
@@ -204,7 +204,7 @@ test("a former name carries its value to the new flag and warns", () => {
   ]);
 });
 
-test("metrics show the gates by name, and whether all of a stage were switched", () => {
+test("metrics list the gates by name, including AllAlpha and AllBeta", () => {
   const text = "AllAlpha=true,SetMemberLocalAddr=false";
   const shown = shownGates(resolve([`--feature-gates=${text}`]).gates, text);
   expect(shown.map(({ name, stage, enabled }) => `${name} ${stage} ${enabled}`)).toEqual([
@@ -222,7 +222,7 @@ test("metrics show the gates by name, and whether all of a stage were switched",
   ]);
 });
 
-test("the log shows the gates that were set: those of all flags, and each of a stage", () => {
+test("the log lists the gates set by repeated flags, by a stage and by 3.5 flags", () => {
   expect(resolve(["--feature-gates=PriorityRequest=1", "--feature-gates", "SetMemberLocalAddr=f"]).gatesText).toBe(
     "PriorityRequest=true,SetMemberLocalAddr=false",
   );
@@ -238,7 +238,7 @@ test("gates come from --feature-gates, AllAlpha, and 3.5's flags", () => {
   expect(resolve(["--experimental-enable-lease-checkpoint"]).member.leaseCheckpoint).toBe(true);
 });
 
-test("a file excludes flags and variables", () => {
+test("with a configuration file, flags and variables are ignored", () => {
   const yaml =
     "name: f\nmax-wals: 9\ngrpc-keepalive-min-time: 1000000000\nlisten-client-urls: http://127.0.0.1:1,http://127.0.0.1:2\nsocket-options: {reuse-address: true}\n";
   const { values, file } = resolve(["--config-file", "c.yaml", "--name=x"], {
@@ -255,7 +255,7 @@ test("a file excludes flags and variables", () => {
 });
 
 test.each([
-  ["grpc-keepalive-min-time: soon", 'c, line 1: grpc-keepalive-min-time: "soon" is no duration'],
+  ["grpc-keepalive-min-time: soon", 'c, line 1: grpc-keepalive-min-time: "soon" is not a duration'],
   ["initial-cluster-state: x", 'unexpected clusterState "x"'],
   [
     "listen-peer-urls: x",
@@ -263,15 +263,15 @@ test.each([
   ],
   ["advertise-client-urls: x", "unexpected error setting up advertise-peer-urls: "],
   ["name: [", "error converting YAML to JSON"],
-])("a file with %j is refused", (yaml, message) => {
+])("a file with %j is rejected", (yaml, message) => {
   expect(() => resolve(["--config-file=c"], { files: { c: yaml } })).toThrow(message);
 });
 
-test("a missing file is named", () => {
+test("the error for a missing file names the file", () => {
   expect(() => resolve(["--config-file=nope"])).toThrow("open nope: no such file or directory");
 });
 
-test("with discovery the cluster is this member alone, under the registry's token, or not known at all", () => {
+test("the initial cluster is only this member with v3 discovery, whose token it uses, and is empty with DNS discovery", () => {
   const registry = resolve(["--name=m1", "--discovery-token=t", "--discovery-endpoints=http://d:1"]).member;
   expect(registry.initialCluster).toEqual([{ name: "m1", peerUrls: ["http://localhost:2380"] }]);
   expect(registry.initialClusterToken).toBe("t");
@@ -282,36 +282,36 @@ test.each([
   ["periodic", "-1", 'time: missing unit in duration "-1"'],
   ["revision", "-1", 'time: missing unit in duration "-1"'],
   ["periodic", "-5m", "must not be negative"],
-])("a negative retention, %s %s, is refused and not compacted without pause", (mode, retention, text) => {
+])("a negative retention (%s %s) is rejected instead of compacting continuously", (mode, retention, text) => {
   expect(() => parseAutoCompaction(mode, retention)).toThrow(text);
 });
 
-test("no retention is none; a time means nanoseconds where revisions are counted, with a warning", () => {
+test("an empty retention disables compaction; in revision mode a duration counts as nanoseconds, with a warning", () => {
   expect(parseAutoCompaction("periodic", "")).toEqual({ mode: "off" });
   expect(parseAutoCompaction("revision", "")).toEqual({ mode: "off" });
   expect(parseAutoCompaction("revision", "1h")).toEqual({ mode: "revision", retentionRevisions: 3.6e12 });
   const mode = "--auto-compaction-mode=revision";
-  const about = expect.stringContaining("counts revisions") as unknown;
-  expect(resolve([mode, "--auto-compaction-retention=1h"]).warnings).toContainEqual(about);
-  expect(resolve([mode, "--auto-compaction-retention=1000"]).warnings).not.toContainEqual(about);
+  const revisionWarning = expect.stringContaining("counts revisions") as unknown;
+  expect(resolve([mode, "--auto-compaction-retention=1h"]).warnings).toContainEqual(revisionWarning);
+  expect(resolve([mode, "--auto-compaction-retention=1000"]).warnings).not.toContainEqual(revisionWarning);
 });
 
-test("a member that etcd founded below a name with quotes is found again, and a new one has none", () => {
-  const found = (environment: Record<string, string>, ...there: string[]): string => {
-    const exists = (path: string): boolean => there.includes(path);
+test("a data directory that etcd created with quotes in its name is still used; otherwise the quotes are stripped", () => {
+  const dataDirOf = (environment: Record<string, string>, ...existing: string[]): string => {
+    const exists = (path: string): boolean => existing.includes(path);
     const sources = { environment, exists, log: recordingLogger([]), readFile: () => "" };
     return resolveSettings(parseArguments([]), sources).values["data-dir"];
   };
-  expect(found({ ETCD_DATA_DIR: '"/data"' })).toBe("/data");
-  expect(found({ ETCD_DATA_DIR: '"/data"' }, '"/data"/member', "/data")).toBe('"/data"');
-  expect(found({ ETCD_DATA_DIR: '"/data"' }, '"/data"/member', "/data/member")).toBe("/data");
-  expect(found({ ETCD_DATA_DIR: "/data\r" }, "/data\r/member")).toBe("/data\r");
+  expect(dataDirOf({ ETCD_DATA_DIR: '"/data"' })).toBe("/data");
+  expect(dataDirOf({ ETCD_DATA_DIR: '"/data"' }, '"/data"/member', "/data")).toBe('"/data"');
+  expect(dataDirOf({ ETCD_DATA_DIR: '"/data"' }, '"/data"/member', "/data/member")).toBe("/data");
+  expect(dataDirOf({ ETCD_DATA_DIR: "/data\r" }, "/data\r/member")).toBe("/data\r");
 });
 
 test("numbers may have underscores between their digits, as in Go", () => {
   expect(resolve(["--quota-backend-bytes=8_589_934_592"]).values["quota-backend-bytes"]).toBe(8_589_934_592);
   expect(resolve(["--snapshot-count=0x_ff"]).values["snapshot-count"]).toBe(255);
-  for (const wrong of ["1__0", "_1", "1_"]) expect(() => resolve([`--snapshot-count=${wrong}`])).toThrow("parse error");
+  for (const invalid of ["1__0", "_1", "1_"]) expect(() => resolve([`--snapshot-count=${invalid}`])).toThrow("parse error");
 });
 
 test("retention is hours, a duration, or revisions", () => {
@@ -323,10 +323,10 @@ test("retention is hours, a duration, or revisions", () => {
   );
 });
 
-test("scheduled backups need a time and a place; the rest has defaults", () => {
-  const wanted = ["--quorate-backup-schedule=0 */6 * * *", "--quorate-backup-dir=/b"];
+test("scheduled backups need a schedule and a directory; the other settings have defaults", () => {
+  const required = ["--quorate-backup-schedule=0 */6 * * *", "--quorate-backup-dir=/b"];
   expect(resolve([]).backup).toBeUndefined();
-  expect(resolve(wanted).backup).toMatchObject({ directory: "/b", retention: { count: 0, ageMs: 0 } });
+  expect(resolve(required).backup).toMatchObject({ directory: "/b", retention: { count: 0, ageMs: 0 } });
   const { backup } = resolve([], {
     environment: {
       ETCD_QUORATE_BACKUP_SCHEDULE: "@daily",
@@ -347,7 +347,7 @@ test("scheduled backups need a time and a place; the rest has defaults", () => {
 test.each([
   [["--quorate-backup-dir=/b"], "--quorate-backup-dir has no effect without --quorate-backup-schedule"],
   [["--quorate-backup-schedule=@daily"], "--quorate-backup-schedule needs --quorate-backup-dir"],
-  [["--quorate-backup-schedule=@dayly", "--quorate-backup-dir=/b"], '--quorate-backup-schedule: "@dayly" is none of'],
+  [["--quorate-backup-schedule=@dayly", "--quorate-backup-dir=/b"], '--quorate-backup-schedule: "@dayly" is not one of'],
   [
     ["--quorate-backup-schedule=@daily", "--quorate-backup-dir=/b", "--quorate-backup-retention=0"],
     '--quorate-backup-retention: "0" would keep nothing',
@@ -372,11 +372,11 @@ test.each([
     ["--quorate-backup-schedule=@daily", "--quorate-backup-dir=default.etcd"],
     "--quorate-backup-dir is in the data directory",
   ],
-])("%j is refused", (args, message) => {
+])("%j is rejected", (args, message) => {
   expect(() => resolve(args)).toThrow(message);
 });
 
-test("--join leaves to the cluster what is not given, and refuses a second way in", () => {
+test("--join clears the defaults that the cluster supplies, and conflicts with other bootstrap flags", () => {
   const { values } = resolve(["--name=m4", "--join=http://10.0.0.2:2380"]);
   expect(values).toMatchObject({
     "initial-cluster-state": "existing",

@@ -1,6 +1,7 @@
 /**
- * From command line, environment and file to checked settings: precedence, former names, feature gates, derived
- * defaults. A file excludes flags and variables; a flag excludes its variable; both beat the default.
+ * Builds validated settings from the command line, environment and configuration file: precedence, deprecated names,
+ * feature gates and derived defaults. With a file, flags and variables are ignored. Setting both a flag and its
+ * variable is an error.
  */
 import { messageOf } from "../../base/errors.ts";
 import { type NamedUrls, parseUrlsMap } from "../../membership/peer-urls.ts";
@@ -48,15 +49,15 @@ export interface SettingsSources {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** The file's text, decoded. @throws {Error} with the system's text when the file cannot be read. */
   readFile(path: string): string;
-  /** Whether there is a file or directory of this name; without it there is none. */
+  /** Whether a file or directory exists. If omitted, no path exists. */
   exists?(path: string): boolean;
   /** The memory limit of the process's cgroup, if it has one. */
   readonly cgroupBytes?: number | undefined;
-  /** Where what happens before the settings are known is logged. */
+  /** The logger to use until the logging settings are known. */
   readonly log: Logger;
 }
 
-/** @throws {Error} with etcd's text; nothing was changed. */
+/** @throws {Error} with etcd's text. */
 export function resolveSettings(parsed: ParsedArguments, sources: SettingsSources): Settings {
   if (parsed.rest.length > 0) {
     const [word] = parsed.rest;
@@ -75,8 +76,8 @@ export function resolveSettings(parsed: ParsedArguments, sources: SettingsSource
   const values = withGiven(given);
   validate({ values, given, fromFile: file !== undefined });
   const gates = resolveGates(values["feature-gates"], given);
-  const refused = refusal(values, process.versions.node);
-  if (refused !== undefined) throw new Error(refused);
+  const unsupportedReason = refusal(values, process.versions.node);
+  if (unsupportedReason !== undefined) throw new Error(unsupportedReason);
   const backup = backupSettings(values);
   const continuousBackup = continuousSettings(values);
   const warnings = [...(fromFile?.warnings ?? []), ...warningsFor(values, gates, given)];
@@ -90,22 +91,22 @@ export function resolveSettings(parsed: ParsedArguments, sources: SettingsSource
   return { values, gates, gatesText, member, memoryLimit, backup, continuousBackup, warnings, file };
 }
 
-/** The same settings, but for some flags. */
+/** A copy of the settings with some flags changed. */
 export function withValues(settings: Settings, changes: Partial<FlagValues>): Settings {
   const values = { ...settings.values, ...changes };
   return { ...settings, values, member: toMemberConfig(values, settings.gates, settings.memoryLimit) };
 }
 
-/** Defaults, then what was given, then former names carried over to their successors. */
+/** Applies the defaults, then the given values, then copies the values of deprecated flags to their successors. */
 function withGiven(given: ReadonlyMap<FlagName, unknown>): FlagValues {
   const values = Object.assign(defaultValues(), Object.fromEntries(given));
   for (const [former, successor] of formerNames) {
     if (given.has(former)) Object.assign(values, { [successor]: values[former] });
   }
-  if (values.join.length > 0) leaveToCluster(values, given);
-  const discovered =
+  if (values.join.length > 0) clearJoinDefaults(values, given);
+  const usesDiscovery =
     values.discovery !== "" || values["discovery-srv"] !== "" || values["discovery-endpoints"].length > 0;
-  if (!given.has("initial-cluster") && !discovered) {
+  if (!given.has("initial-cluster") && !usesDiscovery) {
     values["initial-cluster"] = values["initial-advertise-peer-urls"]
       .map((url) => `${values.name || "default"}=${url}`)
       .join(",");
@@ -120,7 +121,7 @@ function withGiven(given: ReadonlyMap<FlagName, unknown>): FlagValues {
 /**
  * With `--join`, settings that were not given come from the cluster (join-settings.ts), so their defaults are cleared.
  */
-function leaveToCluster(values: FlagValues, given: ReadonlyMap<FlagName, unknown>): void {
+function clearJoinDefaults(values: FlagValues, given: ReadonlyMap<FlagName, unknown>): void {
   values["initial-cluster-state"] = "existing";
   const urlFlags = ["initial-advertise-peer-urls", "listen-peer-urls", "advertise-client-urls", "listen-client-urls"];
   for (const name of urlFlags as (keyof FlagValues)[]) if (!given.has(name)) Object.assign(values, { [name]: [] });
@@ -236,14 +237,14 @@ function initialMembersOf(values: FlagValues): NamedUrls[] {
   }
 }
 
-/** A setting that etcd finds wrong only when it starts: the flags are well-formed. */
+/** A well-formed setting that etcd rejects only at startup, not while parsing flags. */
 export class StartSettingError extends Error {
   override readonly name = "StartSettingError";
 }
 
 /**
- * A bare number counts hours or revisions. Go reads every other text as a duration, in both modes, and takes its
- * nanoseconds for revisions.
+ * A bare number means hours or revisions. In both modes, upstream etcd parses any other text as a duration; in revision
+ * mode it uses the nanoseconds as the number of revisions.
  *
  * @throws {StartSettingError} with etcd's text.
  */
@@ -259,7 +260,7 @@ export function parseAutoCompaction(mode: string, retention: string): AutoCompac
     throw new StartSettingError(`error parsing CompactionRetention: ${text}`, { cause });
   }
   if (amount < 0) {
-    // etcd takes it and compacts without pause (GHSA-pm3m-32r3-7mfh).
+    // Upstream etcd accepts this and compacts continuously (GHSA-pm3m-32r3-7mfh).
     throw new StartSettingError(`--auto-compaction-retention must not be negative, is ${JSON.stringify(retention)}`);
   }
   if (amount === 0) return { mode: "off" };

@@ -16,22 +16,22 @@ const log = {
 const root = makeCertificate({ name: "root", extensions: [isAuthority()] });
 const expired = makeCertificate({ name: "old", issuer: root, fromDay: -20, toDay: -10 });
 
-function refusalOf(der: Uint8Array, nowMs: number): RefusedCertificate {
+function rejectionOf(der: Uint8Array, nowMs: number): RefusedCertificate {
   try {
     runAtOnce(new Trust(() => [parseCertificate(root.der)]).judge([der], { name: "client" }, nowMs));
   } catch (error) {
     return error as RefusedCertificate;
   }
-  throw new Error("it was taken");
+  throw new Error("the certificate was accepted");
 }
 
-test("a refused client is named with its certificate and the reason, once a minute for each host", () => {
+test("a rejected client is logged with its certificate and the reason, once a minute per host", () => {
   lines.length = 0;
   const clock = new ManualClock();
-  const tell = rejectionLog(log, clock, "rejected connection on peer endpoint");
+  const logRejection = rejectionLog(log, clock, "rejected connection on peer endpoint");
   const nowMs = Date.now();
   for (let count = 0; count < 20; count++) {
-    tell({ host: "10.0.0.1", port: 1000 + count }, refusalOf(expired.der, nowMs + 1000 * count));
+    logRejection({ host: "10.0.0.1", port: 1000 + count }, rejectionOf(expired.der, nowMs + 1000 * count));
   }
   expect(lines).toEqual([
     {
@@ -50,17 +50,17 @@ test("a refused client is named with its certificate and the reason, once a minu
     },
   ]);
   const wrong = makeCertificate({ issuer: root, extensions: [extendedUsage("codeSigning")] });
-  tell({ host: "10.0.0.1", port: 1 }, refusalOf(wrong.der, nowMs)); // another reason
-  tell({ host: "10.0.0.2", port: 1 }, refusalOf(expired.der, nowMs)); // another host
+  logRejection({ host: "10.0.0.1", port: 1 }, rejectionOf(wrong.der, nowMs)); // another reason
+  logRejection({ host: "10.0.0.2", port: 1 }, rejectionOf(expired.der, nowMs)); // another host
   expect(lines).toHaveLength(3);
   clock.advance(60_000);
-  tell({ host: "10.0.0.1", port: 1 }, refusalOf(expired.der, nowMs));
+  logRejection({ host: "10.0.0.1", port: 1 }, rejectionOf(expired.der, nowMs));
   expect(lines).toHaveLength(4);
 });
 
-test("a server whose issuer has expired is refused with the issuer's dates too", () => {
+test("the log line for a server whose issuer has expired also describes the issuer", () => {
   lines.length = 0;
-  const middle = makeCertificate({
+  const intermediate = makeCertificate({
     name: "middle",
     keyNumber: 1,
     issuer: root,
@@ -68,16 +68,16 @@ test("a server whose issuer has expired is refused with the issuer's dates too",
     fromDay: -20,
     extensions: [isAuthority()],
   });
-  const leaf = makeCertificate({ issuer: middle });
-  const trust = new Trust(() => [parseCertificate(middle.der)]);
-  let refusal: unknown;
+  const leaf = makeCertificate({ issuer: intermediate });
+  const trust = new Trust(() => [parseCertificate(intermediate.der)]);
+  let rejection: unknown;
   try {
     runAtOnce(trust.judge([leaf.der], { name: "client" }, Date.now()));
   } catch (error) {
-    refusal = error;
+    rejection = error;
   }
-  const tell = refusalLog(log, new ManualClock());
-  for (let count = 0; count < 3; count++) tell("node-1", refusal as RefusedCertificate);
+  const logRejection = refusalLog(log, new ManualClock());
+  for (let count = 0; count < 3; count++) logRejection("node-1", rejection as RefusedCertificate);
   expect(lines).toHaveLength(1);
   expect(lines[0].fields).toMatchObject({
     "server-name": "node-1",

@@ -23,7 +23,7 @@ export function refusalLog(log: Logger, clock: Clock): NonNullable<ClientTls["re
   const causes = new RateLimitedLogger(clock);
   return (serverName, error) => {
     if (!causes.isNews(`${serverName} ${withoutTime(error)}`)) return;
-    log.warn("refused the certificate of a peer", { "server-name": serverName, error, ...certificateFields(error) });
+    log.warn("rejected the certificate of a peer", { "server-name": serverName, error, ...certificateFields(error) });
   };
 }
 
@@ -31,7 +31,7 @@ function certificateFields(error: Error): Readonly<Record<string, string>> {
   return error instanceof RefusedCertificate ? error.fields : {};
 }
 
-/** That a certificate has expired is the same reason a second later. */
+/** Removes the current time, so that repeated expiry errors count as the same reason. */
 function withoutTime({ message }: Error): string {
   return message.replace(/current time \S+/, "");
 }

@@ -1,6 +1,7 @@
 /**
- * The TLS flags as what listeners and dialers need. Texts of errors are etcd's; source: server/embed/etcd.go,
- * client/pkg/transport/listener.go.
+ * Converts the TLS flags into settings for listeners and dialers. The error messages are etcd's.
+ *
+ * @see etcd server/embed/etcd.go and client/pkg/transport/listener.go
  */
 import { join } from "node:path";
 import { messageOf } from "../../base/errors.ts";
@@ -12,7 +13,7 @@ import type { FlagValues } from "./flags.ts";
 import { autoTlsPair } from "./auto-tls.ts";
 import { refusalLog, rejectionLog } from "./tls-log.ts";
 
-/** Go's cipher suites below TLS 1.3 → OpenSSL's; those of TLS 1.3 are always on, as in Go. */
+/** Go's cipher suite names → OpenSSL's. TLS 1.3 suites map to "" because they are always enabled, as in Go. */
 const cipherNames: Readonly<Record<string, string>> = {
   TLS_AES_128_GCM_SHA256: "",
   TLS_AES_256_GCM_SHA384: "",
@@ -38,19 +39,19 @@ const cipherNames: Readonly<Record<string, string>> = {
   TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256: "ECDHE-RSA-AES128-SHA256",
 };
 
-/** Suites that Go still has, and etcd therefore takes. */
+/** Insecure suites that Go still supports, and that upstream etcd therefore accepts. */
 const brokenCiphers = /^TLS_(?:RSA|ECDHE_RSA|ECDHE_ECDSA)_WITH_(?:RC4_128_SHA|3DES_EDE_CBC_SHA)$/;
 
 export function isSecureUrl(url: string): boolean {
   return /^(https|unixs):/i.test(url);
 }
 
-/** TLS of a member, on all its sides. */
+/** All TLS settings of a member. */
 export interface MemberTls {
   /** For clients and metrics. */
   readonly client: ServerTls | undefined;
   readonly peer: ServerTls | undefined;
-  /** How this member dials others at https URLs, but for the server's name. */
+  /** For dialing peers at https URLs. The server name is added per connection. */
   readonly peerDial: Omit<ClientTls, "serverName">;
 }
 
@@ -62,15 +63,15 @@ export interface MemberTls {
 export async function memberTls(values: FlagValues, platform: Platform, log: Logger): Promise<MemberTls> {
   const peerValues = await withPeerPair(values, platform, log);
   const peer = peerSideTls(peerValues, platform.clock, log);
-  if (peer !== undefined) announce("starting with peer TLS", peer, values["peer-client-cert-file"], values, log);
+  if (peer !== undefined) logTlsInfo("starting with peer TLS", peer, values["peer-client-cert-file"], values, log);
   const peerDial = peerDialTls(peerValues, peerValues === values, platform.clock, log);
   await platform.network.checkFiles(peerDial);
   const client = clientSideTls(await withClientPair(values, platform, log), platform.clock, log);
   if (client !== undefined) {
-    announce("starting with client TLS", client, values["client-cert-file"], values, log);
+    logTlsInfo("starting with client TLS", client, values["client-cert-file"], values, log);
     // Upstream's gateway presents this pair to its own server; quorate's calls the server directly. Still check that it
     // loads.
-    const [certFile, keyFile] = [orNone(values["client-cert-file"]), orNone(values["client-key-file"])];
+    const [certFile, keyFile] = [orUndefined(values["client-cert-file"]), orUndefined(values["client-key-file"])];
     if (certFile !== undefined) await platform.network.checkFiles({ certFile, keyFile, log });
   }
   return { client, peer, peerDial };
@@ -80,15 +81,15 @@ export async function memberTls(values: FlagValues, platform: Platform, log: Log
  * TLS settings for contacting peers before this member knows its own URLs, and so before it can generate a certificate.
  */
 export function joiningTls(values: FlagValues, clock: Clock, log: Logger): MemberTls["peerDial"] {
-  const isSelfMade = values["peer-auto-tls"] && values["peer-cert-file"] === "" && values["peer-key-file"] === "";
-  return peerDialTls(isSelfMade ? withoutProofs(values) : values, !isSelfMade, clock, log);
+  const isAutoTls = values["peer-auto-tls"] && values["peer-cert-file"] === "" && values["peer-key-file"] === "";
+  return peerDialTls(isAutoTls ? withoutPeerVerification(values) : values, !isAutoTls, clock, log);
 }
 
 /**
- * Where every member makes its own certificate, none can prove anything with it: asked for a proof, the members would never
- * find together. etcd does not ask either. Members that dial with a certificate of `--peer-client-cert-file` can prove it.
+ * Disables the verification of peers' client certificates for `--peer-auto-tls`, as etcd does: self-signed certificates
+ * cannot pass it, so the peers could never connect. With `--peer-client-cert-file` they can, and it stays enabled.
  */
-function withoutProofs(values: FlagValues): FlagValues {
+function withoutPeerVerification(values: FlagValues): FlagValues {
   if (values["peer-client-cert-file"] !== "") return values;
   return {
     ...values,
@@ -100,11 +101,11 @@ function withoutProofs(values: FlagValues): FlagValues {
   };
 }
 
-function warnOfNoProofs(asked: FlagValues, used: FlagValues, log: Logger): void {
-  const names = Object.keys(asked) as (keyof FlagValues)[];
-  const unused = names.filter((name) => String(asked[name]) !== String(used[name])).map((name) => `--${name}`);
+function warnAboutIgnoredFlags(requested: FlagValues, effective: FlagValues, log: Logger): void {
+  const names = Object.keys(requested) as (keyof FlagValues)[];
+  const unused = names.filter((name) => String(requested[name]) !== String(effective[name])).map((name) => `--${name}`);
   if (unused.length === 0) return;
-  log.warn("with --peer-auto-tls every host that reaches the peer port is let in; these flags change nothing", {
+  log.warn("--peer-auto-tls accepts every host that reaches the peer port; these flags have no effect", {
     flags: unused,
   });
 }
@@ -115,10 +116,10 @@ async function withPeerPair(values: FlagValues, platform: Platform, log: Logger)
     log.warn("ignoring peer auto TLS since certs given");
     return values;
   }
-  const pair = await makePair(values, "peer", values["listen-peer-urls"], platform, log);
-  const used = withoutProofs(values);
-  warnOfNoProofs(values, used, log);
-  return { ...used, "peer-cert-file": pair.certFile, "peer-key-file": pair.keyFile };
+  const pair = await generatePair(values, "peer", values["listen-peer-urls"], platform, log);
+  const effective = withoutPeerVerification(values);
+  warnAboutIgnoredFlags(values, effective, log);
+  return { ...effective, "peer-cert-file": pair.certFile, "peer-key-file": pair.keyFile };
 }
 
 async function withClientPair(values: FlagValues, platform: Platform, log: Logger): Promise<FlagValues> {
@@ -128,11 +129,11 @@ async function withClientPair(values: FlagValues, platform: Platform, log: Logge
     return values;
   }
   const urls = [...values["listen-client-urls"], ...values["listen-client-http-urls"]];
-  const pair = await makePair(values, "client", urls, platform, log);
+  const pair = await generatePair(values, "client", urls, platform, log);
   return { ...values, "cert-file": pair.certFile, "key-file": pair.keyFile };
 }
 
-async function makePair(
+async function generatePair(
   values: FlagValues,
   side: "client" | "peer",
   urls: readonly string[],
@@ -149,7 +150,7 @@ async function makePair(
   }
 }
 
-function announce(
+function logTlsInfo(
   message: string,
   { certFile, keyFile, caFile = "", crlFile = "", requiresClientCertificate }: ServerTls,
   clientCertFile: string,
@@ -167,7 +168,7 @@ function announce(
   log.info(message, { "tls-info": info.join(", "), "cipher-suites": values["cipher-suites"] });
 }
 
-/** For `--cert-file` and what belongs to it; undefined without. @throws {Error} with etcd's text. */
+/** TLS for the client listeners; undefined without `--cert-file`. @throws {Error} with etcd's text. */
 function clientSideTls(values: FlagValues, clock: Clock, log: Logger): ServerTls | undefined {
   const [certFile, keyFile] = [values["cert-file"], values["key-file"]];
   if (certFile === "" && keyFile === "") return undefined;
@@ -177,16 +178,16 @@ function clientSideTls(values: FlagValues, clock: Clock, log: Logger): ServerTls
     ...tlsPolicy(values, log),
     certFile,
     keyFile,
-    caFile: orNone(values["trusted-ca-file"]),
+    caFile: orUndefined(values["trusted-ca-file"]),
     requiresClientCertificate: values["client-cert-auth"] || values["trusted-ca-file"] !== "",
-    crlFile: orNone(values["client-crl-file"]),
+    crlFile: orUndefined(values["client-crl-file"]),
     allowedHostnames: values["client-cert-allowed-hostname"],
     offersHttp2: true,
     rejected: rejectionLog(log, clock, "rejected connection on client endpoint"),
   };
 }
 
-/** For `--peer-cert-file` and what belongs to it; undefined without. @throws {Error} with etcd's text. */
+/** TLS for the peer listeners; undefined without `--peer-cert-file`. @throws {Error} with etcd's text. */
 function peerSideTls(values: FlagValues, clock: Clock, log: Logger): ServerTls | undefined {
   const [certFile, keyFile] = [values["peer-cert-file"], values["peer-key-file"]];
   if (certFile === "" && keyFile === "") return undefined;
@@ -200,10 +201,10 @@ function peerSideTls(values: FlagValues, clock: Clock, log: Logger): ServerTls |
     ...tlsPolicy(values, log),
     certFile,
     keyFile,
-    caFile: orNone(values["peer-trusted-ca-file"]),
+    caFile: orUndefined(values["peer-trusted-ca-file"]),
     requiresClientCertificate: values["peer-client-cert-auth"] || values["peer-trusted-ca-file"] !== "",
     checksClientAddress: !values["peer-skip-client-san-verification"],
-    crlFile: orNone(values["peer-crl-file"]),
+    crlFile: orUndefined(values["peer-crl-file"]),
     allowedNames: names,
     allowedHostnames: hostnames,
     offersHttp2: false,
@@ -211,7 +212,10 @@ function peerSideTls(values: FlagValues, clock: Clock, log: Logger): ServerTls |
   };
 }
 
-/** @param verifiesServer - not where every member has made a certificate for itself. @throws {Error} with etcd's text. */
+/**
+ * @param verifiesServer - false if the peers use self-signed certificates.
+ * @throws {Error} with etcd's text.
+ */
 function peerDialTls(
   values: FlagValues,
   verifiesServer: boolean,
@@ -222,9 +226,9 @@ function peerDialTls(
   requireBothOrNone(ownCert, ownKey);
   return {
     ...tlsPolicy(values, log),
-    certFile: orNone(ownCert === "" ? values["peer-cert-file"] : ownCert),
-    keyFile: orNone(ownKey === "" ? values["peer-key-file"] : ownKey),
-    caFile: orNone(values["peer-trusted-ca-file"]),
+    certFile: orUndefined(ownCert === "" ? values["peer-cert-file"] : ownCert),
+    keyFile: orUndefined(ownKey === "" ? values["peer-key-file"] : ownKey),
+    caFile: orUndefined(values["peer-trusted-ca-file"]),
     allowedNames: values["peer-cert-allowed-cn"],
     allowedHostnames: values["peer-cert-allowed-hostname"],
     verifiesServer,
@@ -245,7 +249,7 @@ export function tlsPolicy(
     return openssl;
   });
   const chosen = names.filter((name) => name !== "");
-  // Suites of TLS 1.3 alone leave none for TLS 1.2.
+  // If only TLS 1.3 suites are listed, TLS 1.2 has none.
   const isOnly13 = names.length > 0 && chosen.length === 0;
   return {
     minVersion: isOnly13 ? "TLSv1.3" : version(values["tls-min-version"]),
@@ -260,7 +264,7 @@ function version(text: string): TlsVersion | undefined {
   return text === "TLS1.3" ? "TLSv1.3" : "TLSv1.2";
 }
 
-/** @throws {Error} with etcd's text unless both are there. */
+/** @throws {Error} with etcd's text unless both files are set. */
 export function requirePair(certFile: string, keyFile: string): void {
   if (certFile !== "" && keyFile !== "") return;
   throw new Error(`KeyFile and CertFile must both be present[key: ${keyFile}, cert: ${certFile}]`);
@@ -271,7 +275,7 @@ function requireBothOrNone(cert: string, key: string): void {
   throw new Error(`ClientKeyFile and ClientCertFile must both be present or both absent: key: ${key}, cert: ${cert}]`);
 }
 
-function orNone(path: string): string | undefined {
+function orUndefined(path: string): string | undefined {
   return path === "" ? undefined : path;
 }
 

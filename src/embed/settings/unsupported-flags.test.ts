@@ -1,4 +1,4 @@
-/** What this version refuses to start with. */
+/** Settings that this version does not support. */
 import { expect, test } from "vitest";
 import { defaultValues } from "./flags.ts";
 import { refusal } from "./unsupported-flags.ts";
@@ -10,15 +10,15 @@ test.each([
   ["22.12.0", false],
   ["23.1.0", false],
   ["24.0.0", false],
-])("Node.js %s cannot share a port: %s", (runtime, isRefused) => {
+])("--socket-reuse-port on Node.js %s is rejected: %s", (runtime, isRejected) => {
   const values = { ...defaultValues(), "socket-reuse-port": true };
   const text = refusal(values, runtime);
   expect(text).toEqual(
-    isRefused ? expect.stringMatching(`needs Node.js 22.12 or newer.*; this is ${runtime}`) : undefined,
+    isRejected ? expect.stringMatching(`needs Node.js 22.12 or newer.*; this is ${runtime}`) : undefined,
   );
 });
 
-test("the other socket option, locked memory and a proxy for no discovery are taken", () => {
+test("--socket-reuse-address, --memory-mlock and an unused --discovery-proxy are accepted", () => {
   const values = {
     ...defaultValues(),
     "socket-reuse-address": true,

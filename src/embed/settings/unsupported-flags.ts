@@ -19,7 +19,7 @@ export function refusal(values: FlagValues, runtime: string): string | undefined
   return undefined;
 }
 
-/** Whether this Node.js listens with SO_REUSEPORT when asked to. */
+/** Whether this Node.js version supports SO_REUSEPORT. */
 function canReusePort(runtime: string): boolean {
   const [major, minor] = runtime.split(".").map(Number);
   return major > 23 || (major === 23 && minor >= 1) || (major === 22 && minor >= 12);

@@ -1,4 +1,4 @@
-/** The checks that etcd makes on its settings before it starts, in etcd's order and words. */
+/** The checks that etcd runs on its settings before startup, in etcd's order and with its messages. */
 import { formatDuration } from "../../base/duration.ts";
 import { ipVersion } from "../../base/ip.ts";
 import { Url } from "../../base/url.ts";
@@ -12,7 +12,7 @@ const tlsVersions = ["", "TLS1.2", "TLS1.3"];
 
 export interface ValidationInput {
   readonly values: FlagValues;
-  /** What was given, by any means. */
+  /** The flags that were set on the command line, in the environment or in the file. */
   readonly given: ReadonlyMap<FlagName, unknown>;
   /** The settings came from a file, where some rules do not apply. */
   readonly fromFile: boolean;
@@ -96,7 +96,7 @@ function checkBindUrl(url: string): void {
   throw new Error(`expected IP in URL for binding (${url})`);
 }
 
-const registryAccess = [
+const discoveryAuthFlags = [
   "discovery-cert",
   "discovery-key",
   "discovery-cacert",
@@ -105,12 +105,12 @@ const registryAccess = [
 ] as const;
 
 function checkBootstrap(values: FlagValues, given: ReadonlyMap<FlagName, unknown>): void {
-  const isNamed = values["discovery-token"] !== "";
-  const hasRegistry = values["discovery-endpoints"].length > 0;
+  const hasToken = values["discovery-token"] !== "";
+  const hasEndpoints = values["discovery-endpoints"].length > 0;
   const chosen = [
     given.has("initial-cluster"),
     values.discovery !== "",
-    hasRegistry,
+    hasEndpoints,
     values["discovery-srv"] !== "",
   ].filter(Boolean).length;
   if (chosen > 1) {
@@ -118,13 +118,13 @@ function checkBootstrap(values: FlagValues, given: ReadonlyMap<FlagName, unknown
       'multiple discovery or bootstrap flags are set. Choose one of "initial-cluster", "discovery", "discovery-endpoints" or "discovery-srv"',
     );
   }
-  const isV3 = isNamed || hasRegistry || registryAccess.some((name) => values[name] !== "");
+  const isV3 = hasToken || hasEndpoints || discoveryAuthFlags.some((name) => values[name] !== "");
   if (values["discovery-proxy"] !== "" && isV3) {
     throw new Error(
       "both v2 discovery settings (discovery, discovery-proxy) and v3 discovery settings (discovery-token, discovery-endpoints, discovery-cert, discovery-key, discovery-cacert, discovery-user, discovery-password) are set",
     );
   }
-  if (isNamed !== hasRegistry) {
+  if (hasToken !== hasEndpoints) {
     throw new Error("both --discovery-token and --discovery-endpoints must be set");
   }
   if (values["discovery-endpoints"].includes("")) {
@@ -133,12 +133,12 @@ function checkBootstrap(values: FlagValues, given: ReadonlyMap<FlagName, unknown
 }
 
 /** Mutually exclusive ways to specify the other members. */
-const otherWaysIn = ["initial-cluster", "discovery", "discovery-srv", "discovery-endpoints"] as const;
+const otherBootstrapFlags = ["initial-cluster", "discovery", "discovery-srv", "discovery-endpoints"] as const;
 
 /** Validates `--join`, a quorate extension. */
 function checkJoin(values: FlagValues, given: ReadonlyMap<FlagName, unknown>): void {
   if (values.join.length === 0) return;
-  const other = otherWaysIn.find((name) => given.has(name) && String(given.get(name)) !== "");
+  const other = otherBootstrapFlags.find((name) => given.has(name) && String(given.get(name)) !== "");
   if (other !== undefined) {
     throw new Error(`--join gets the members from the cluster: omit either --${other} or --join`);
   }
@@ -196,7 +196,7 @@ function checkTls(values: FlagValues): void {
   }
 }
 
-/** Go's `%q` for the plain texts that occur here. */
+/** Equivalent to Go's `%q` for the simple strings that occur here. */
 function goQuote(value: string): string {
   return JSON.stringify(value);
 }

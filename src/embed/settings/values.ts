@@ -1,16 +1,16 @@
 /**
- * Kinds of flag values: how a text becomes a value, with the error texts that Go's `flag` package and etcd's own
- * value types print after `invalid value "x" for flag -name: `.
+ * The types of flag values and their parsers. The error messages are those that Go's `flag` package and etcd's value
+ * types print after `invalid value "x" for flag -name: `.
  */
 import { parseDuration } from "../../base/duration.ts";
 import { checkUrls } from "../../membership/peer-urls.ts";
 
 export interface ValueKind<T> {
-  /** What help shows in place of the value; empty for a boolean switch. */
+  /** Shown in place of the value in the help; empty for a boolean flag. */
   readonly placeholder: string;
   /** A boolean flag needs no value: `--pre-vote` is `--pre-vote=true`. */
   readonly isBoolean: boolean;
-  /** What this value is in a YAML file once converted to JSON. */
+  /** The type of this value in a configuration file. */
   readonly fileType: FileType;
   /** @throws {Error} whose message is the reason alone. */
   parse(text: string): T;
@@ -44,8 +44,8 @@ export const bool: ValueKind<boolean> = {
 };
 
 /**
- * Go's `strconv.ParseInt(s, 0, bits)`. A number beyond what a `number` holds exactly becomes the largest one: these are
- * sizes, times and counts, and both mean "never".
+ * Like Go's `strconv.ParseInt(s, 0, bits)`, but clamps to the safe integer range. The values are sizes, times and
+ * counts, for which anything that large means "unlimited".
  */
 function integer(fileType: FileType, min: bigint, max: bigint): ValueKind<number> {
   return {
@@ -86,7 +86,7 @@ export const duration: ValueKind<number> = {
   },
 };
 
-/** Comma-separated texts in the order given. */
+/** A comma-separated list, in the order given. */
 export const strings: ValueKind<readonly string[]> = {
   placeholder: "''",
   isBoolean: false,
@@ -94,19 +94,19 @@ export const strings: ValueKind<readonly string[]> = {
   parse: (value) => (value === "" ? [] : value.split(",")),
 };
 
-/** Comma-separated texts, each once, sorted. */
+/** A comma-separated list, deduplicated and sorted. */
 export const uniqueStrings: ValueKind<readonly string[]> = {
   ...strings,
   parse: (value) => [...new Set(strings.parse(value))].sort(),
 };
 
-/** Where lines go: as {@link uniqueStrings}, but the empty text is an output without a name, which cannot be opened. */
+/** Log outputs. Like {@link uniqueStrings}, but an empty string is an output with an empty name, which fails to open. */
 export const outputs: ValueKind<readonly string[]> = {
   ...strings,
   parse: (value) => [...new Set(value.split(","))].sort(),
 };
 
-/** One of a few words. */
+/** One of a fixed set of strings. */
 export function oneOf<const T extends string>(...valid: readonly T[]): ValueKind<T> {
   return {
     placeholder: `'${valid[0] ?? ""}'`,
@@ -134,7 +134,7 @@ export function quotingRejected<T>(kind: ValueKind<T>): ValueKind<T> {
   };
 }
 
-/** Comma-separated URLs, each once, sorted by their text; the empty text is no URL at all. */
+/** Comma-separated URLs, deduplicated and sorted. An empty string is an empty list. */
 export const urls: ValueKind<readonly string[]> = {
   placeholder: "''",
   isBoolean: false,

@@ -1,6 +1,8 @@
 /**
- * What an unquoted word means in the YAML that Go etcd reads: YAML 1.1 as gopkg.in/yaml.v2 has it. `yes` and `off` are
- * booleans, `0100` is 64, `1_000` is 1000; `1:30` and `2024-01-01` stay text. Source: sigs.k8s.io/yaml goyaml.v2/resolve.go.
+ * Resolves unquoted scalars as upstream etcd does, by the YAML 1.1 rules of gopkg.in/yaml.v2: `yes` and `off` are
+ * booleans, `0100` is 64, `1_000` is 1000; `1:30` and `2024-01-01` stay strings.
+ *
+ * @see sigs.k8s.io/yaml goyaml.v2/resolve.go
  */
 
 export type ScalarValue = null | boolean | bigint | number | string;
@@ -14,7 +16,7 @@ const words = new Map<string, ScalarValue>([
   ...spellings([".inf"], Number.NEGATIVE_INFINITY, "-"),
 ]);
 
-/** In small letters, in capitals, and with one capital. */
+/** Each keyword in lowercase, capitalized and uppercase form. */
 function spellings(list: readonly string[], value: ScalarValue, sign = ""): [string, ScalarValue][] {
   return list.flatMap((word) => {
     const capitalized = word.replace(/[a-z]/, (letter) => letter.toUpperCase());

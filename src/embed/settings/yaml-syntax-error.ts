@@ -2,7 +2,7 @@
 import type { LineCounter, YAMLParseError } from "yaml";
 import { oddCharacterHint } from "../../base/odd-characters.ts";
 
-/** The text is no YAML. `line` counts from 1. */
+/** Invalid YAML. `line` starts at 1. */
 export class YamlSyntaxError extends Error {
   override readonly name = "YamlSyntaxError";
   readonly line: number;
@@ -12,7 +12,7 @@ export class YamlSyntaxError extends Error {
   }
 }
 
-// oxlint-disable-next-line no-control-regex -- they are what it looks for
+// oxlint-disable-next-line no-control-regex -- this check is for control characters
 const control = /[\u0000-\u0008\u000b\u000c\u000e-\u001f\u007f-\u0084\u0086-\u009f]/;
 
 /** @throws {YamlSyntaxError} */
@@ -21,12 +21,12 @@ export function refuseControlCharacters(text: string): void {
   if (at < 0) return;
   const code = text.charCodeAt(at).toString(16).toUpperCase().padStart(4, "0");
   const line = text.slice(0, at).split("\n").length;
-  throw new YamlSyntaxError(line, `control characters are not allowed, and here is one (U+${code})`);
+  throw new YamlSyntaxError(line, `control characters are not allowed (found U+${code})`);
 }
 
 /**
- * Tags are read by the tree. YAML reserves `@` and `%` at the start of a word, and has no use for them. Go's reader
- * needs no space between a quoted string and a following comment.
+ * Whether a parser error can be ignored: yaml-tree.ts resolves tags itself, a leading `@` or `%` is reserved but
+ * unambiguous, and Go's parser needs no space between a quoted string and a comment.
  */
 export function isHarmless({ code, pos }: YAMLParseError, text: string): boolean {
   const character = text[pos[0]] ?? "";
@@ -40,7 +40,7 @@ export function isHarmless({ code, pos }: YAMLParseError, text: string): boolean
 const openQuote = /^Missing closing (["'])/;
 const openBracket = /^Flow .* must be sufficiently indented and end with a (.)/;
 
-/** Where the line begins that a quote or bracket of the line before goes on in, if that is what the library did not see. */
+/** For an unclosed quote or bracket, the offset of the unindented line on which it may continue. */
 export function continuedLineAt({ message, pos }: YAMLParseError, text: string): number | undefined {
   if (!openQuote.test(message) && !openBracket.test(message)) return undefined;
   const start = text[pos[0]] === "\n" ? pos[0] + 1 : text.lastIndexOf("\n", pos[0] - 1) + 1;
@@ -54,7 +54,7 @@ export function syntaxErrorOf(failure: YAMLParseError, text: string, lines: Line
   return new YamlSyntaxError(line, `${reason}${hint}`, { cause: failure });
 }
 
-/** In plain words, where the library's own need a reader who knows its grammar. */
+/** Replaces the library's messages that require knowledge of the YAML grammar. */
 const reasons: Partial<Record<string, string>> = {
   BAD_SCALAR_START: "a value begins with a character that is reserved in YAML: put the value in quotes",
   TAB_AS_INDENT: "a tab cannot indent a line: use spaces",

@@ -1,6 +1,6 @@
 /**
- * A YAML file as a tree of sections, lists and values with their lines, read as Go etcd reads it: the first document
- * counts, of equal keys the last one, and what `<<` merges in replaces what stands before it.
+ * Parses YAML into a tree of sections, lists and scalars with line numbers. As in upstream etcd, only the first
+ * document is used, the last duplicate key wins, and a `<<` merge overrides the keys before it.
  */
 import {
   Composer,
@@ -29,7 +29,7 @@ import {
 export interface YamlScalar {
   readonly kind: "scalar";
   readonly value: ScalarValue;
-  /** As it stands in the file, without quotes. */
+  /** The source text, without quotes. */
   readonly written: string;
   readonly line: number;
 }
@@ -47,7 +47,7 @@ export type YamlNode = YamlScalar | YamlList | YamlSection;
 
 export interface YamlFile {
   readonly root: YamlNode;
-  /** Lines where something begins that other places refer to. */
+  /** The lines on which an anchor is defined. */
   readonly anchorLines: ReadonlySet<number>;
   /** Line of a second document, which has no effect. */
   readonly secondDocumentLine: number | undefined;
@@ -55,9 +55,9 @@ export interface YamlFile {
 
 /** @throws {YamlSyntaxError} */
 export function parseYaml(file: string): YamlFile {
-  const text = file.replace(/[\u0085\u2028\u2029]/g, "\n"); // line ends in YAML 1.1
+  const text = file.replace(/[\u0085\u2028\u2029]/g, "\n"); // line breaks in YAML 1.1
   refuseControlCharacters(text);
-  const { lines, first, second } = composeWhole(text);
+  const { lines, first, second } = composeWithContinuations(text);
   const builder = new TreeBuilder(first, lines);
   const root = builder.build(first.contents);
   const hasSecond = second !== undefined && second.contents !== null && second.range !== undefined;
@@ -83,12 +83,12 @@ function compose(text: string): Composed {
   const documents = composer.compose(tokens, true, text.length);
   const first = documents.next().value as Document.Parsed;
   const second = documents.next().value as Document.Parsed | undefined;
-  if (!text.endsWith("\n")) endOpenBlock(first, text.length);
+  if (!text.endsWith("\n")) trimFinalBlock(first, text.length);
   return { lines, first, second, failure: first.errors.find((error) => !isHarmless(error, text)) };
 }
 
-/** The library gives a line end to a block whose last line has none, because the file ends there. */
-function endOpenBlock(document: Document.Parsed, end: number): void {
+/** Removes the newline that the library appends to a block scalar at the end of a file without a final newline. */
+function trimFinalBlock(document: Document.Parsed, end: number): void {
   visit(document, {
     Scalar(_, node) {
       const isLast = node.type?.startsWith("BLOCK") === true && (node.range?.[1] ?? 0) >= end;
@@ -97,29 +97,29 @@ function endOpenBlock(document: Document.Parsed, end: number): void {
   });
 }
 
-/** Deeper than any key; blanks before a line that goes on with a quote or bracket have no meaning. */
+/** Deeper than any key. Leading spaces on the continuation line of a quote or bracket are insignificant. */
 const indentation = " ".repeat(64);
 const continuedLinesMax = 100;
 
 /**
- * Quotes and brackets that go on in the next line, wherever that begins, as Go's reader takes them: a long `initial-cluster` is
- * often wrapped so. The library wants such a line indented.
+ * Go's parser lets a quote or bracket continue on an unindented line, and a long `initial-cluster` is often wrapped
+ * that way. The library requires indentation, so this indents such lines and parses again.
  */
-function composeWhole(text: string): Composed {
-  const given = compose(text);
-  let [whole, composed] = [text, given];
+function composeWithContinuations(text: string): Composed {
+  const original = compose(text);
+  let [indented, composed] = [text, original];
   for (let count = 0; composed.failure !== undefined; count++) {
-    const start = continuedLineAt(composed.failure, whole);
-    if (start === undefined || count === continuedLinesMax || whole.startsWith(indentation, start)) {
-      throw syntaxErrorOf(given.failure ?? composed.failure, text, given.lines);
+    const start = continuedLineAt(composed.failure, indented);
+    if (start === undefined || count === continuedLinesMax || indented.startsWith(indentation, start)) {
+      throw syntaxErrorOf(original.failure ?? composed.failure, text, original.lines);
     }
-    whole = whole.slice(0, start) + indentation + whole.slice(start);
-    composed = compose(whole);
+    indented = indented.slice(0, start) + indentation + indented.slice(start);
+    composed = compose(indented);
   }
   return composed;
 }
 
-/** `cors: *` is meant as the star itself; YAML has a reference there, to a name that is missing. */
+/** Treats the `*` in `cors: *` as a string. In YAML it would be an alias without a name. */
 function* withoutBareStars(tokens: Iterable<CST.Token>): Iterable<CST.Token> {
   for (const token of tokens) {
     if (token.type === "document") {
@@ -135,7 +135,7 @@ class TreeBuilder {
   readonly #document: Document.Parsed;
   readonly #lines: LineCounter;
   readonly anchorLines = new Set<number>();
-  /** Undefined: being built. A node that several references share is built once, so that they cannot multiply it. */
+  /** Undefined while a node is being built. Each node is built once, so aliases cannot expand exponentially. */
   readonly #built = new Map<unknown, YamlNode | undefined>();
 
   constructor(document: Document.Parsed, lines: LineCounter) {
@@ -187,7 +187,7 @@ class TreeBuilder {
   }
 }
 
-/** Messages name the line where the key stands, also when the value is defined elsewhere. */
+/** Error messages use the key's line, even if the value is defined elsewhere. */
 function atLine(node: YamlNode, line: number): YamlNode {
   return node.line === line ? node : { ...node, line };
 }

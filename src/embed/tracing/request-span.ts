@@ -26,40 +26,40 @@ export interface RequestSpan {
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
-const makers: Readonly<Record<string, (request: unknown) => RequestSpan>> = {
+const spanBuilders: Readonly<Record<string, (request: unknown) => RequestSpan>> = {
   "/etcdserverpb.KV/Range": (request) => {
     const range = request as RangeRequest;
-    return read("range", { ...rangeAttributes(range), keys_only: range.keysOnly });
+    return readSpan("range", { ...rangeAttributes(range), keys_only: range.keysOnly });
   },
-  "/etcdserverpb.KV/RangeStream": (request) => read("range_streaming", rangeAttributes(request as RangeRequest)),
-  "/etcdserverpb.KV/Put": (request) => written("put", { key: text((request as PutSummary).key) }),
+  "/etcdserverpb.KV/RangeStream": (request) => readSpan("range_streaming", rangeAttributes(request as RangeRequest)),
+  "/etcdserverpb.KV/Put": (request) => writeSpan("put", { key: text((request as PutSummary).key) }),
   "/etcdserverpb.KV/DeleteRange": (request) => {
     const { key, rangeEnd } = request as DeleteRangeRequest;
-    return written("delete_range", { range_begin: text(key), range_end: text(rangeEnd) });
+    return writeSpan("delete_range", { range_begin: text(key), range_end: text(rangeEnd) });
   },
   "/etcdserverpb.KV/Txn": (request) => txnSpan(decodeTxnRequest(request as Uint8Array)),
   "/etcdserverpb.KV/Compact": (request) => {
     const { physical, revision } = request as CompactionRequest;
-    return written("compact", { is_physical: physical, rev: revision });
+    return writeSpan("compact", { is_physical: physical, rev: revision });
   },
   "/etcdserverpb.Lease/LeaseGrant": (request) => {
     const { ID, TTL } = request as LeaseGrantRequest;
-    return written("lease_grant", { id: ID, ttl: TTL });
+    return writeSpan("lease_grant", { id: ID, ttl: TTL });
   },
-  "/etcdserverpb.Lease/LeaseRevoke": (request) => written("lease_revoke", { id: (request as LeaseRevokeRequest).ID }),
+  "/etcdserverpb.Lease/LeaseRevoke": (request) => writeSpan("lease_revoke", { id: (request as LeaseRevokeRequest).ID }),
 };
 
-/** From the handler's note of what was asked; undefined without one. */
+/** Builds the span from the request that the handler recorded; undefined if it recorded none. */
 export function requestSpan({ method, request }: HandledCall): RequestSpan | undefined {
-  return request === undefined ? undefined : makers[method.path]?.(request);
+  return request === undefined ? undefined : spanBuilders[method.path]?.(request);
 }
 
-/** @param key - that is watched. */
+/** @param key - the watched key. */
 export function watchSpan(key: Uint8Array, request: WatchCreateRequest): RequestSpan {
   const { rangeEnd, startRevision, progressNotify, prevKv, fragment } = request;
-  // One zero byte means "to the last key", which etcd keeps as an end that is empty.
+  // A single zero byte means "to the last key", which etcd represents as an empty range end.
   const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
-  return read("watch", {
+  return readSpan("watch", {
     key: text(key),
     range_end: isOpen ? "" : text(rangeEnd),
     start_rev: startRevision,
@@ -70,14 +70,14 @@ export function watchSpan(key: Uint8Array, request: WatchCreateRequest): Request
 }
 
 export function renewalSpan(leaseId: bigint): RequestSpan {
-  return read("lease_renew", { id: leaseId });
+  return readSpan("lease_renew", { id: leaseId });
 }
 
-function read(name: string, attributes: Attributes): RequestSpan {
+function readSpan(name: string, attributes: Attributes): RequestSpan {
   return { name, attributes, isProposal: false };
 }
 
-function written(name: string, attributes: Attributes): RequestSpan {
+function writeSpan(name: string, attributes: Attributes): RequestSpan {
   return { name, attributes, isProposal: true };
 }
 

@@ -1,13 +1,13 @@
-/** Where the spans of one call belong. */
+/** The trace and span IDs of a call. */
 import type { HandledCall } from "../../grpc/calls.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Span } from "./span-encoder.ts";
 import { parseTraceParent } from "./trace-context.ts";
 
-/** Longest `tracestate` that is passed on, as the standard asks for. */
+/** The longest `tracestate` that is propagated, as W3C Trace Context recommends. */
 const traceStateMax = 512;
 
-/** The part of a call's span that is known from its first moment. */
+/** The part of a span that is known when the call starts. */
 export type SpanContext = Pick<Span, "traceId" | "spanId" | "parentSpanId" | "traceState">;
 
 /**
@@ -32,7 +32,7 @@ export function spanContextOf(
   };
 }
 
-/** The place of a span inside that of the call. */
+/** The context for a child of the call's span. */
 export function childContext({ traceId, traceState, spanId }: SpanContext, random: Random): SpanContext {
   return { traceId, traceState, spanId: random.bytes(8), parentSpanId: spanId };
 }

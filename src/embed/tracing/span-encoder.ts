@@ -1,5 +1,5 @@
 /**
- * Spans as OpenTelemetry's collector takes them, the part of OTLP that is used:
+ * Encodes spans for an OpenTelemetry collector, using this subset of OTLP:
  *
  *     ExportTraceServiceRequest  1 resource_spans*
  *     ResourceSpans              1 resource { 1 attributes* }  2 scope_spans*
@@ -17,14 +17,14 @@ export type Attributes = Readonly<Record<string, string | number | bigint | bool
 
 export interface SpanEvent {
   readonly name: string;
-  /** As those of the span. */
+  /** Wall clock, milliseconds with fraction. */
   readonly at: number;
 }
 
 export interface Span {
   readonly traceId: Uint8Array;
   readonly spanId: Uint8Array;
-  /** Undefined: the trace begins here. */
+  /** Undefined for the root span of a trace. */
   readonly parentSpanId: Uint8Array | undefined;
   readonly traceState: string;
   readonly name: string;
@@ -33,9 +33,9 @@ export interface Span {
   readonly endedAt: number;
   readonly attributes: Attributes;
   readonly events?: readonly SpanEvent[];
-  /** It is a part of what the server does for a call, not the call. */
+  /** True for a child span (kind INTERNAL); false for the span of the call (kind SERVER). */
   readonly isInternal?: boolean;
-  /** Why the server failed. */
+  /** The message of a server error. */
   readonly error?: string;
 }
 

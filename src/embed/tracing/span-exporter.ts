@@ -1,6 +1,6 @@
 /**
- * Sends spans to a collector, many at a time and in the background: whatever happens there, calls of clients wait for
- * nothing. The sizes and times are those of OpenTelemetry's batch processor.
+ * Exports spans to a collector in background batches, so client calls never wait for it. The sizes and intervals are
+ * the defaults of OpenTelemetry's batch processor.
  */
 import { Channel } from "../../client/channel.ts";
 import { GrpcError } from "../../grpc/status.ts";
@@ -11,14 +11,14 @@ import { Code } from "../../wire/errors.ts";
 import { encodeExport, type Attributes } from "./span-encoder.ts";
 
 const exportPath = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
-/** Spans that wait; more are dropped. */
-const waitingMax = 2048;
+/** Spans beyond this limit are dropped. */
+const queuedMax = 2048;
 const batchSize = 512;
 const periodMs = 5000;
 const exportTimeoutMs = 10_000;
 const dialTimeoutMs = 5000;
-/** For the last spans when the member stops. */
-const farewellMs = 2000;
+/** The time allowed for the final export at shutdown. */
+const shutdownTimeoutMs = 2000;
 
 export class SpanExporter {
   readonly #platform: Platform;
@@ -26,13 +26,13 @@ export class SpanExporter {
   readonly #resource: Attributes;
   readonly #channel: Channel;
   readonly #ticker: Timer;
-  #waiting: Uint8Array[] = [];
+  #queue: Uint8Array[] = [];
   #sending: Promise<void> | undefined;
   /** A failure has been logged since the last success. */
   #isFailing = false;
   #dropped = 0;
 
-  /** @param address - `host:port`, reached in plain text as by etcd. */
+  /** @param address - `host:port`. As in etcd, the connection is plaintext. */
   constructor(platform: Platform, address: string, resource: Attributes) {
     const { network, clock, random } = platform;
     this.#platform = platform;
@@ -53,30 +53,30 @@ export class SpanExporter {
     this.#ticker = clock.setTicker(() => this.#flush(exportTimeoutMs), periodMs);
   }
 
-  /** @param span - encoded; owned from now on. */
+  /** @param span - an encoded span, which the exporter now owns. */
   add(span: Uint8Array): void {
-    if (this.#waiting.length >= waitingMax) {
+    if (this.#queue.length >= queuedMax) {
       this.#dropped++;
       return;
     }
-    this.#waiting.push(span);
-    if (this.#waiting.length === batchSize) this.#flush(exportTimeoutMs);
+    this.#queue.push(span);
+    if (this.#queue.length === batchSize) this.#flush(exportTimeoutMs);
   }
 
-  /** Sends what waits, for a short while. */
+  /** Exports the queued spans, within a time limit. */
   async stop(): Promise<void> {
     this.#ticker.cancel();
     // An export in flight fails when the channel closes.
-    const timer = this.#platform.clock.setTimer(() => this.#channel.close(), farewellMs);
+    const timer = this.#platform.clock.setTimer(() => this.#channel.close(), shutdownTimeoutMs);
     await this.#sending;
-    this.#flush(farewellMs);
+    this.#flush(shutdownTimeoutMs);
     await this.#sending;
     timer.cancel();
     this.#channel.close();
   }
 
   #flush(timeoutMs: number): void {
-    if (this.#waiting.length === 0 || this.#sending !== undefined) return;
+    if (this.#queue.length === 0 || this.#sending !== undefined) return;
     this.#sending = this.#send(timeoutMs).finally(() => {
       this.#sending = undefined;
     });
@@ -84,26 +84,26 @@ export class SpanExporter {
 
   async #send(timeoutMs: number): Promise<void> {
     const deadline = this.#platform.clock.monotonic() + timeoutMs;
-    while (this.#waiting.length > 0) {
-      const batch = this.#waiting.slice(0, batchSize);
+    while (this.#queue.length > 0) {
+      const batch = this.#queue.slice(0, batchSize);
       try {
         const connection = await this.#channel.connection(deadline);
-        const leftMs = Math.max(1, deadline - this.#platform.clock.monotonic());
-        await connection.unary(exportPath, encodeExport(this.#resource, batch), { timeoutMs: leftMs });
-        this.#waiting.splice(0, batch.length);
+        const remainingMs = Math.max(1, deadline - this.#platform.clock.monotonic());
+        await connection.unary(exportPath, encodeExport(this.#resource, batch), { timeoutMs: remainingMs });
+        this.#queue.splice(0, batch.length);
         this.#isFailing = false;
       } catch (error) {
         if (!(error instanceof GrpcError)) throw error;
         // An unreachable collector may come up later; a rejected export would be rejected again.
-        const isPassing = error.code === Code.Unavailable || error.code === Code.DeadlineExceeded;
-        if (!isPassing) this.#waiting.splice(0, batch.length);
-        this.#tell(error);
+        const isTransient = error.code === Code.Unavailable || error.code === Code.DeadlineExceeded;
+        if (!isTransient) this.#queue.splice(0, batch.length);
+        this.#logFailure(error);
         return;
       }
     }
   }
 
-  #tell(error: GrpcError): void {
+  #logFailure(error: GrpcError): void {
     if (this.#isFailing) return;
     this.#isFailing = true;
     this.#log.warn("traces cannot be exported", { error: error.toGoString(), "dropped-spans": this.#dropped });

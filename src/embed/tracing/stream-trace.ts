@@ -1,4 +1,4 @@
-/** What was asked on one stream: a span for each, open for as long as the member works on it. */
+/** The spans of one stream. Each request has a span that stays open while the member handles it. */
 import type { Clock } from "../../platform/clock.ts";
 import type { RequestSpan } from "./request-span.ts";
 import type { SpanContext } from "./span-context.ts";
@@ -10,15 +10,18 @@ export interface OpenSpan {
 }
 
 export class StreamTrace {
-  /** Undefined: the stream's trace is not kept. */
-  readonly place: SpanContext | undefined;
+  /** Undefined if the stream is not sampled. */
+  readonly context: SpanContext | undefined;
   readonly #clock: Clock;
-  /** Between the two clocks, read once: within a stream times keep their order whatever happens to the wall clock. */
+  /**
+   * The offset from the monotonic to the wall clock. Read once, so that a wall clock jump cannot reorder a stream's
+   * times.
+   */
   readonly #epochMs: number;
   readonly #open = new Set<OpenSpan>();
 
-  constructor(place: SpanContext | undefined, clock: Clock) {
-    this.place = place;
+  constructor(context: SpanContext | undefined, clock: Clock) {
+    this.context = context;
     this.#clock = clock;
     this.#epochMs = clock.now() - clock.monotonic();
   }
@@ -34,12 +37,12 @@ export class StreamTrace {
     return span;
   }
 
-  /** False when it had ended before. */
+  /** @returns false if the span had already ended. */
   end(span: OpenSpan): boolean {
     return this.#open.delete(span);
   }
 
-  /** Ends all that are still open. */
+  /** Ends and returns all open spans. */
   close(): OpenSpan[] {
     const open = [...this.#open];
     this.#open.clear();

@@ -10,7 +10,7 @@ test.each([
   [`00-${traceId}-${spanId}-00`, false],
   [`00-${traceId}-${spanId}-03`, true],
   [`cc-${traceId}-${spanId}-01-more`, true],
-])("%s is read", (header, isSampled) => {
+])("%s is parsed", (header, isSampled) => {
   const parent = parseTraceParent(header);
   expect(parent).toMatchObject({ isSampled });
   expect(Buffer.from(parent!.traceId).toString("hex")).toBe(traceId);

@@ -12,13 +12,13 @@ export interface TraceParent {
   readonly isSampled: boolean;
 }
 
-/** Undefined for a header that is none, which counts as absent. */
+/** @returns undefined if the header is absent or invalid. */
 export function parseTraceParent(header: string | undefined): TraceParent | undefined {
   const match = /^(?!ff)([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/.exec(header ?? "");
   if (match === null) return undefined;
-  const [, version, traceId, spanId, flags, more] = match;
-  // Later versions may have more fields, this one has not.
-  if (version === "00" && more !== undefined) return undefined;
+  const [, version, traceId, spanId, flags, extraFields] = match;
+  // Only later versions may have additional fields.
+  if (version === "00" && extraFields !== undefined) return undefined;
   if (/^0+$/.test(traceId) || /^0+$/.test(spanId)) return undefined;
   return {
     traceId: Buffer.from(traceId, "hex"),

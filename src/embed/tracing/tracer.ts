@@ -1,8 +1,8 @@
 /**
- * `--enable-distributed-tracing`: a span for each gRPC call that is sampled, by the caller if it takes part in a trace, and
- * else by `--distributed-tracing-sampling-rate`; inside it one for each thing that was asked.
+ * `--enable-distributed-tracing`: records a span for each sampled gRPC call, with a child span for each request. The
+ * caller's trace decides the sampling if there is one, and otherwise `--distributed-tracing-sampling-rate`.
  *
- * @see etcd server/embed/config_tracing.go; names and attributes are those of OpenTelemetry's otelgrpc, and of etcd 3.7
+ * @see etcd server/embed/config_tracing.go. Names and attributes follow OpenTelemetry's otelgrpc and etcd 3.7.
  */
 import type { HandledCall, StreamCall } from "../../grpc/calls.ts";
 import { isNew, parseVersion } from "../../membership/version.ts";
@@ -19,10 +19,10 @@ import { SpanExporter } from "./span-exporter.ts";
 import { type OpenSpan, StreamTrace } from "./stream-trace.ts";
 import { childContext, type SpanContext, spanContextOf } from "./span-context.ts";
 
-const ratePerWhole = 1_000_000;
+const rateDenominator = 1_000_000;
 
 /** Status codes that indicate a server error rather than a caller error. */
-const serverFaults: ReadonlySet<number> = new Set([
+const serverErrorCodes: ReadonlySet<number> = new Set([
   Code.Unknown,
   Code.DeadlineExceeded,
   Code.Unimplemented,
@@ -44,7 +44,7 @@ export class Tracer implements StreamTracer {
     this.#exporter = exporter;
   }
 
-  /** Undefined when the flags do not ask for traces. */
+  /** @returns undefined if tracing is disabled. */
   static start(values: FlagValues, platform: Platform): Tracer | undefined {
     if (!values["enable-distributed-tracing"]) return undefined;
     const instance = values["distributed-tracing-instance-id"];
@@ -53,7 +53,7 @@ export class Tracer implements StreamTracer {
       ...(instance === "" ? {} : { "service.instance.id": instance }),
     });
     platform.log.withCaller("embed/tracing/tracer.ts").info("distributed tracing setup enabled");
-    return new Tracer(platform, values["distributed-tracing-sampling-rate"] / ratePerWhole, exporter);
+    return new Tracer(platform, values["distributed-tracing-sampling-rate"] / rateDenominator, exporter);
   }
 
   /** Call once the member exists. Spans follow the conventions of the etcd version that it reports. */
@@ -65,13 +65,13 @@ export class Tracer implements StreamTracer {
   readonly onHandled = (call: HandledCall, code: number, tookMs: number, message: string): void => {
     const stream = this.#streams.get(call);
     const { random, clock } = this.#platform;
-    const place = stream === undefined ? spanContextOf(call, this.#rate, random) : stream.place;
-    if (place === undefined) return;
+    const context = stream === undefined ? spanContextOf(call, this.#rate, random) : stream.context;
+    if (context === undefined) return;
     const endedAt = stream?.now ?? clock.now();
-    for (const span of stream?.close() ?? []) this.#recordOpen(place, span, endedAt);
-    const isError = serverFaults.has(code);
+    for (const span of stream?.close() ?? []) this.#recordOpen(context, span, endedAt);
+    const isError = serverErrorCodes.has(code);
     const startedAt = endedAt - tookMs;
-    this.#record(place, {
+    this.#record(context, {
       name: call.method.path.slice(1),
       startedAt,
       endedAt,
@@ -81,7 +81,7 @@ export class Tracer implements StreamTracer {
       ...(isError ? { error: message } : {}),
     });
     const request = requestSpan(call);
-    if (request !== undefined) this.#recordRequest(place, request, { startedAt, endedAt, code });
+    if (request !== undefined) this.#recordRequest(context, request, { startedAt, endedAt, code });
   };
 
   watch(call: StreamCall, key: Uint8Array, request: WatchCreateRequest): EndSpan | undefined {
@@ -98,11 +98,11 @@ export class Tracer implements StreamTracer {
 
   #begin(call: StreamCall, describe: () => RequestSpan): EndSpan | undefined {
     const stream = this.#streamOf(call);
-    const { place } = stream;
-    if (place === undefined) return undefined;
+    const { context } = stream;
+    if (context === undefined) return undefined;
     const span = stream.begin(describe());
     return () => {
-      if (stream.end(span)) this.#recordOpen(place, span, stream.now);
+      if (stream.end(span)) this.#recordOpen(context, span, stream.now);
     };
   }
 
@@ -117,11 +117,11 @@ export class Tracer implements StreamTracer {
 
   #recordOpen(call: SpanContext, { request, startedAt }: OpenSpan, endedAt: number): void {
     const { name, attributes } = request;
-    const place = childContext(call, this.#platform.random);
-    this.#record(place, { name, attributes, startedAt, endedAt, isInternal: true });
+    const context = childContext(call, this.#platform.random);
+    this.#record(context, { name, attributes, startedAt, endedAt, isInternal: true });
   }
 
-  /** What was asked by a call with one request. */
+  /** Records the child span of a unary call. */
   #recordRequest(
     call: SpanContext,
     { name, attributes, isProposal }: RequestSpan,
@@ -143,7 +143,7 @@ export class Tracer implements StreamTracer {
     });
   }
 
-  #record(place: SpanContext, span: Omit<Span, keyof SpanContext>): void {
-    this.#exporter.add(encodeSpan({ ...place, ...span }));
+  #record(context: SpanContext, span: Omit<Span, keyof SpanContext>): void {
+    this.#exporter.add(encodeSpan({ ...context, ...span }));
   }
 }
