@@ -1,8 +1,8 @@
 /**
- * Files. A method that returns no promise blocks the event loop, and is for startup and command-line tools.
+ * The file system. Methods that return no promise block the event loop, and are for startup and command-line tools.
  *
- * Durability contract, which the virtual disk enforces: written bytes survive a crash only after `datasync`/`sync` of
- * that file resolved; a created, renamed or removed name only after `syncDirectory` of its parent resolved.
+ * Durability contract, which the virtual disk enforces: written bytes survive a crash only after `datasync` or `sync`
+ * of that file has resolved; a created, renamed or removed name only after `syncDirectory` of its parent has resolved.
  */
 export interface Disk {
   /** Opens a file. @throws {DiskError} with the system's code (`ENOENT`, `EACCES`, `ENOSPC`, ...). */
@@ -21,13 +21,13 @@ export interface Disk {
   rename(from: string, to: string): void;
   renameAsync(from: string, to: string): Promise<void>;
   /**
-   * Copies a file to a name that is free, for the owner's eyes only, unsynced. Where the file system can, both share their blocks until one is changed.
-   * @throws {DiskError} by rejection; a part of the copy may be left.
+   * Copies a file to a new path with mode 0600, without fsync. Uses a reflink if the file system supports it.
+   * @throws {DiskError} by rejection; a partial copy may remain.
    */
   copy(from: string, to: string): Promise<void>;
-  /** Gives a file a second name on the same file system. @throws {DiskError} `EXDEV` on another one. */
+  /** Creates a hard link. @throws {DiskError} `EXDEV` across file systems. */
   link(from: string, to: string): void;
-  /** Removes a file; `recursive` also a directory tree. */
+  /** Removes a file, or with `recursive` a directory tree. */
   remove(path: string, options?: { recursive?: boolean }): void;
   removeAsync(path: string, options?: { recursive?: boolean }): Promise<void>;
   syncDirectory(path: string): Promise<void>;
@@ -40,12 +40,12 @@ export interface Disk {
   hasRecordLock(path: string): Promise<boolean>;
   /**
    * If this process runs as root, the files and directories that it creates in `roots` get the owner of `model`.
-   * @returns a function that ends this.
+   * @returns a function that stops the inheritance.
    */
   inheritOwner(model: string, roots: readonly string[]): () => void;
 }
 
-/** Ends with `release` or with the process. */
+/** Held until `release` is called or the process exits. */
 export interface DirectoryLock {
   /** Idempotent. */
   release(): void;
@@ -54,7 +54,10 @@ export interface DirectoryLock {
 export interface DirectoryLockOptions {
   /** The caller only reads, and may be unable to create files in the directory. */
   readonly isReadOnly?: boolean;
-  /** Also excludes another container when only one of the two has the `flock` program. The one without it waits a second. */
+  /**
+   * Also excludes a process in another container if only one of the two has the `flock` program. The process without it
+   * waits a second.
+   */
   readonly mayBeShared?: boolean;
 }
 
@@ -68,12 +71,12 @@ export function isLockSocket(name: string): boolean {
 }
 
 /**
- * `only`: the path is the file's only name. `shared`: it is one of several. `none`: it leads to another file or to nothing.
- * `deleted`: as `none`, and the file is known to have no name at all.
+ * How a path relates to an open file. `only`: it is the file's only name. `shared`: it is one of several. `none`: it
+ * refers to another file or to nothing. `deleted`: like `none`, and the file is known to have no name at all.
  */
 export type LinkStatus = "only" | "shared" | "none" | "deleted";
 
-/** Bytes that this process may still write, and all there are. */
+/** The space available to this process, and the size of the volume. */
 export interface VolumeSpace {
   readonly freeBytes: number;
   readonly totalBytes: number;
@@ -88,13 +91,13 @@ export interface FileStatus {
   /** Permission bits, such as 0o600. */
   readonly permissions: number;
   readonly modifiedMs: number;
-  /** Paths with the same number share their space. */
+  /** The device ID. Paths with the same ID are on the same file system. */
   readonly device: number;
   /** The number of hard links. With more than one, the contents are shared with another path. */
   readonly links: number;
 }
 
-/** `needed`, the default, overtakes `ahead`. */
+/** `needed` (the default) has priority over `ahead`, which is for read-ahead. */
 export type ReadUrgency = "needed" | "ahead";
 
 export interface DiskFile {
@@ -104,9 +107,9 @@ export interface DiskFile {
   readSync(target: Uint8Array, position: number): number;
   /** As {@link readSync}. Reads run in parallel, and hung ones delay no other kind of call. */
   read(target: Uint8Array, position: number, urgency?: ReadUrgency): Promise<number>;
-  /** Writes all of `source` at `position`. The bytes belong to the disk until the promise settles. */
+  /** Writes all of `source` at `position`. The caller must not modify it until the promise settles. */
   write(source: Uint8Array, position: number): Promise<void>;
-  /** Writes all of `sources` one after the other at `position` (one `writev`). */
+  /** Writes all of `sources` consecutively at `position`, with one `writev`. */
   writeMany(sources: readonly Uint8Array[], position: number): Promise<void>;
   writeSync(source: Uint8Array, position: number): void;
   /** fdatasync: contents and the size needed to read them. */
@@ -125,7 +128,7 @@ export interface DiskFile {
    */
   tryLock(): Promise<boolean>;
   linkAt(path: string): Promise<LinkStatus>;
-  /** Copies as much as this process is allowed to, durably. Does nothing unless `path` is this file's only name. */
+  /** Durably copies the owner and mode, as far as permitted. Does nothing unless `path` is this file's only name. */
   copyOwnerAndMode(model: DiskFile, path: string): Promise<void>;
   close(): void;
   /** Closing can block: it frees the blocks of a deleted file, and flushes on NFS. Logs an error instead of rejecting. */
@@ -145,7 +148,7 @@ export interface WriteTimes {
   readonly syncMs: number;
 }
 
-/** An operating-system error of a disk call; `code` is the system's (`ENOSPC`, `EIO`, ...). */
+/** A failed disk call. `code` is the system's error code (`ENOSPC`, `EIO`, ...). */
 export class DiskError extends Error {
   override readonly name = "DiskError";
   readonly code: string;

@@ -28,7 +28,7 @@ export function describingFailure<Value>(operation: string, path: string, work: 
   }
 }
 
-/** The error to show for `error`; itself when it is not a disk's. */
+/** Rewrites a {@link DiskError} with a known code in Go's format. Returns any other error unchanged. */
 export function describeFailure(operation: string, path: string, error: unknown): unknown {
   if (!(error instanceof DiskError) || reasons[error.code] === undefined) return error;
   return new Error(`${operation} ${path}: ${reasons[error.code]}`, { cause: error });

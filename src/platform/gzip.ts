@@ -3,12 +3,15 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { messageOf } from "../base/errors.ts";
 
 export interface GunzipFault {
-  /** `too-large`: there is more in it than was allowed, and no more than that was unpacked. `head`: it is no gzip. */
+  /**
+   * `too-large`: the output exceeds the limit, at which decompression stopped. `head`: the gzip header is invalid.
+   * `damaged`: the data is corrupt.
+   */
   readonly fault: "too-large" | "head" | "damaged";
   readonly reason: string;
 }
 
-const headBytes = 10;
+const headerBytes = 10;
 
 export function gzip(bytes: Uint8Array): Uint8Array {
   return gzipSync(bytes);
@@ -17,7 +20,7 @@ export function gzip(bytes: Uint8Array): Uint8Array {
 /** @param bytesMax - maximum output size. @returns owned bytes, or the error, with the message of Go's reader. */
 export function gunzip(bytes: Uint8Array, bytesMax: number): Uint8Array | GunzipFault {
   if (bytes.length === 0) return { fault: "head", reason: "EOF" };
-  if (bytes.length < headBytes) return { fault: "head", reason: "unexpected EOF" };
+  if (bytes.length < headerBytes) return { fault: "head", reason: "unexpected EOF" };
   try {
     return gunzipSync(bytes, { maxOutputLength: bytesMax });
   } catch (error) {

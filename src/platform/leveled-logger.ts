@@ -1,7 +1,7 @@
 /** The base of all log sinks: one method per level, each of which calls `log`. */
 import type { LogFields, Logger, LogLevel } from "./logger.ts";
 
-/** Levels in rising order; `severityOf[a] >= severityOf[b]`: a line of level `a` is printed where `b` is the lowest. */
+/** A line of level `a` is printed under the minimum level `b` if `severityOf[a] >= severityOf[b]`. */
 export const severityOf: Readonly<Record<LogLevel, number>> = {
   debug: 0,
   info: 1,

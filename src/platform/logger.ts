@@ -7,15 +7,15 @@ export type LogLevel = "debug" | "info" | "warn" | "error" | "panic" | "fatal";
 export type LogFields = Readonly<Record<string, unknown>>;
 
 export interface Logger {
-  /** False lets a caller skip building costly fields. */
+  /** Lets a caller skip building expensive fields for a disabled level. */
   enabled(level: LogLevel): boolean;
   log(level: LogLevel, message: string, fields?: LogFields): void;
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;
-  /** Prints at level `fatal`. It does not exit: the one place that decides to stop does. */
+  /** Logs at level `fatal`. Unlike zap's, it does not exit the process. */
   fatal(message: string, fields?: LogFields): void;
-  /** A logger whose lines carry this `caller` (our source file, such as `server/consensus/raft-loop.ts`). */
+  /** A logger whose lines have this `caller`: a source file such as `server/consensus/raft-loop.ts`. */
   withCaller(caller: string): Logger;
 }

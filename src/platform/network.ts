@@ -6,26 +6,25 @@ import type { ClientTls, ServerTls, TlsMaterial } from "./tls.ts";
 
 export interface Network {
   /**
-   * @param options.places - the connection limit; undefined = no limit.
-   * @param options.tls - `onConnection` gets connections whose handshake is done and whose certificate is accepted.
-   * @throws {NetworkError} `EADDRINUSE`, `EACCES`, ...; `ETLS` for certificate files that cannot be used. By rejection.
+   * @param options.tls - if set, `onConnection` is called only after the handshake and the certificate checks succeed.
+   * @throws {NetworkError} `EADDRINUSE`, `EACCES`, ...; `ETLS` for unusable certificate files. By rejection.
    */
   listen(address: Address, onConnection: (connection: Connection) => void, options?: ListenOptions): Promise<Listener>;
   /**
-   * @param options.timeoutMs - for all of it, the handshake included unless that has a limit of its own; 0 = the system's.
-   * @throws {NetworkError} the system's code; `ETLS` when the handshake fails, with Go's text. By rejection.
+   * @param options.timeoutMs - includes the handshake unless that has its own timeout; 0 uses the system's timeout.
+   * @throws {NetworkError} with the system's code, or `ETLS` with Go's message if the handshake fails. By rejection.
    */
   connect(address: Address, options?: ConnectOptions): Promise<Connection>;
-  /** Reads certificate, key and CA as a later connection will. @throws {NetworkError} `ETLS`, with Go's text. By rejection. */
+  /** Checks that the certificate, key and CA files load. @throws {NetworkError} `ETLS`, with Go's message. By rejection. */
   checkFiles(material: TlsMaterial): Promise<void>;
 }
 
 export interface ConnectOptions {
   readonly timeoutMs?: number;
-  /** For the TLS handshake alone; default: what is left of {@link timeoutMs}. */
+  /** For the TLS handshake alone. Defaults to the remainder of {@link timeoutMs}. */
   readonly handshakeTimeoutMs?: number;
   readonly tls?: ClientTls | undefined;
-  /** IP address of this machine that the connection comes from; default: the system's choice. */
+  /** The source IP address. By default the system chooses it. */
   readonly localAddress?: string | undefined;
   /**
    * Applies the proxy variables as upstream does for this protocol; default: no proxy. `grpc` tries the proxy first, `http`
@@ -38,45 +37,45 @@ export interface ConnectOptions {
 }
 
 export interface ListenOptions {
-  /** Other processes may listen at the same port, which shares the connections out. */
+  /** Sets SO_REUSEPORT, so that the kernel distributes connections among the processes that listen on the port. */
   readonly reusesPort?: boolean | undefined;
   readonly tls?: ServerTls | undefined;
-  /** With `tls`: clients that begin in clear text are taken too. Not on virtual networks, which have no TLS. */
+  /** With `tls`, also accept plaintext clients. Ignored by virtual networks, which have no TLS. */
   readonly takesClearText?: boolean | undefined;
-  readonly places?: ConnectionLimiter | undefined;
+  /** Limits the number of accepted connections. Unlimited by default. */ readonly places?: ConnectionLimiter | undefined;
 }
 
 export interface Listener {
   /** The bound address, with the real port. */
   readonly address: Address;
-  /** Stops accepting; open connections live on. */
+  /** Stops accepting. Established connections stay open. */
   close(): Promise<void>;
 }
 
 /**
- * One duplex byte stream. Handlers are set right after the connection is handed over and before the loop turns; a later
- * owner (the sniffer hands over to the gRPC server) replaces them by setting its own.
+ * A duplex byte stream. The owner must set the handlers in the event loop iteration in which it receives the
+ * connection. A later owner, such as the gRPC server after protocol detection, replaces them.
  */
 export interface Connection {
   readonly remote: Address;
   readonly local: Address;
-  /** Set when the stream is a TLS session; what the peer proved. */
+  /** The peer's identity, if the connection uses TLS. */
   readonly tls: TlsIdentity | undefined;
   /** Set for a connection that a listener with a limit accepted. Received bytes count as activity until {@link detach}. */
   readonly slot?: ConnectionSlot | undefined;
   /** Set when the other end is a forwarding HTTP proxy: requests need an absolute URL and these header fields. */
   readonly proxyFields?: readonly (readonly [string, string])[] | undefined;
-  /** @param handlers.data - the chunk is borrowed until the call returns: copy what is kept. */
+  /** @param handlers.data - the chunk is valid only until the call returns; copy it to retain it. */
   setHandlers(handlers: ConnectionHandlers): void;
   /**
-   * Queues bytes; they belong to the connection until written. Returns false when more than the high-water mark
-   * is waiting: stop producing until `drained`.
+   * Queues bytes, which the caller must not modify until they are written. Returns false if the queue exceeds the
+   * high-water mark; the caller should then stop writing until `drained`.
    */
   write(bytes: Uint8Array): boolean;
   /** Collects the writes made until `uncork` into one system call. */
   cork(): void;
   uncork(): void;
-  /** Bytes accepted by `write` and not yet taken by the system. */
+  /** Bytes accepted by `write` and not yet passed to the kernel. */
   readonly waitingBytes: number;
   pause(): void;
   resume(): void;
@@ -85,10 +84,10 @@ export interface Connection {
   /** Closes immediately; queued bytes are lost. */
   destroy(): void;
   /**
-   * Gives the connection away as a Node stream, paused and without our handlers: Node's own server speaks HTTP/1.1 on it.
-   * `unshift` what was read already, hand it on, then `resume()` it. Callable while the first bytes arrive.
+   * Converts the connection into a paused Node.js stream without handlers, for Node's HTTP/1.1 server. The caller must
+   * `unshift` the bytes already read, pass the stream on, then `resume()` it. Valid only while the first bytes arrive.
    *
-   * @internal Users of quorate/testing may not have the types of Node.
+   * @internal Users of quorate/testing may not have Node's type declarations.
    */
   detach(): Duplex;
 }
@@ -100,20 +99,20 @@ export interface ConnectionHandlers {
   /** `waitingBytes` fell to zero after `write` returned false. */
   drained(): void;
   /**
-   * `waitingBytes` fell to zero, whatever `write` returned. Connections that hand nothing to the system within `write`
-   * (TLS) report it each time; others need not.
+   * `waitingBytes` fell to zero, regardless of what `write` returned. Connections whose writes are always asynchronous
+   * (TLS) report it every time; others need not.
    */
   emptied?(): void;
-  /** Exactly once, last. */
+  /** Called exactly once, after all other handlers. */
   closed(error: NetworkError | undefined): void;
 }
 
 export interface TlsIdentity {
-  /** The peer presented a certificate that our roots verify. */
+  /** The peer presented a certificate that chains to a trusted root. */
   readonly verified: boolean;
   /** The certificate's common name; the last if it has several, as in Go. */
   readonly commonName: string | undefined;
-  /** What both ends agreed to speak; undefined when the client did not ask. */
+  /** The negotiated application protocol; undefined if the client offered none. */
   readonly alpn: string | undefined;
 }
 

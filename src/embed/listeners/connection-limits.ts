@@ -39,21 +39,21 @@ export function listenerLimits(
         `${Math.ceil(reservedFiles / (1 - peersShare))}`,
     );
   }
-  return { ...clientLimits(clients, hasMetricsListener, reporting), peers: limiterOf("peers", peers, reporting) };
+  return { ...clientLimits(clients, hasMetricsListener, reporting), peers: limiterOf("peer", peers, reporting) };
 }
 
 /** Reserves some of `descriptors` for probes, so that clients cannot make a working process fail its liveness check. */
 export function clientLimits(descriptors: number, hasMetricsListener: boolean, reporting: Reporting): ClientLimits {
   const probes = hasMetricsListener ? Math.min(probesMax, Math.ceil(descriptors * probesShare)) : 0;
   return {
-    clients: limiterOf("clients", descriptors - probes, reporting),
-    probes: limiterOf("probes", probes, reporting),
+    clients: limiterOf("client", descriptors - probes, reporting),
+    probes: limiterOf("probe", probes, reporting),
   };
 }
 
 function limiterOf(kind: string, share: number, { clock, log }: Reporting): ConnectionLimiter {
   const max = Math.max(1, share);
   return new ConnectionLimiter(max, clock, () => {
-    log.warn(`too many connections of ${kind}; closing further ones`, { "connections-limit": max });
+    log.warn(`too many ${kind} connections; closing inactive or new ones`, { "connections-limit": max });
   });
 }

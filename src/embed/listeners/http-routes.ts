@@ -70,9 +70,9 @@ export class HttpRoutes {
   }
 
   /** Call when the member is ready. Adds the remaining routes. */
-  complete(shown: ShownMember): void {
-    const { member, grpc, backups } = shown;
-    if (backups !== undefined) this.#attachMetrics(shown);
+  complete(served: ShownMember): void {
+    const { member, grpc, backups } = served;
+    if (backups !== undefined) this.#attachMetrics(served);
     const routes = this.#clientRoutes(this.#statusHandlers(memberHealth(member)));
     if (!this.#settings.values["enable-grpc-gateway"]) {
       this.client.show(routes);
@@ -106,9 +106,9 @@ export class HttpRoutes {
     return { pages: handlers, prefixes: this.#prefixes };
   }
 
-  #attachMetrics(shown: ShownMember): void {
+  #attachMetrics(served: ShownMember): void {
     this.#metricsHandler.show({
-      ...shown,
+      ...served,
       health: this.#health,
       features: this.#features,
       startedAt: this.#startedAt,

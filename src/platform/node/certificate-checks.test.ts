@@ -37,28 +37,28 @@ afterAll(async () => {
 async function check(address: string, ...names: readonly string[]): Promise<string> {
   const certificate = parseCertificate(makeCertificate({ extensions: [alternativeNames(...names)] }).der);
   return checkClientAddress(certificate, address, resolver).then(
-    () => "taken",
+    () => "accepted",
     (error: Error) => error.message,
   );
 }
 
 test.each([
   ["the last name of its line in the hosts file", "10.0.0.1", ["DNS:m1.example.com"]],
-  ["a wildcard over that name", "10.0.0.1", ["DNS:*.example.com"]],
+  ["a wildcard that matches that name", "10.0.0.1", ["DNS:*.example.com"]],
   ["a name that resolves to it", "10.0.0.2", ["DNS:other.example.com", "DNS:forward.example.com"]],
   ["a name that resolves to it, by IPv6", "2001:db8::2", ["DNS:forward.example.com"]],
   ["the second name that a name server has for it", "10.0.0.3", ["DNS:second.example.com"]],
   ["a name that a name server has for its IPv6 address", "2001:db8::2", ["DNS:v6.example.com"]],
-  ["a name that nobody answers for, and its own", "10.0.0.1", ["DNS:silent.example.com", "DNS:node-1"]],
-  ["its address beside other names", "10.0.0.9", ["DNS:other.example.com", "IP:10.0.0.9"]],
+  ["a name whose lookup times out, and its own name", "10.0.0.1", ["DNS:silent.example.com", "DNS:node-1"]],
+  ["its address and unrelated names", "10.0.0.9", ["DNS:other.example.com", "IP:10.0.0.9"]],
   ["its address as IPv6", "10.0.0.9", ["IP:::ffff:10.0.0.9"]],
-])("a peer is taken whose certificate is for %s", async (_what, address, names) => {
-  expect(await check(address, ...names)).toBe("taken");
+])("a peer is accepted if its certificate is for %s", async (_what, address, names) => {
+  expect(await check(address, ...names)).toBe("accepted");
 });
 
-test("others are refused in etcd's words, with the reason why a name could not be found", async () => {
-  const wanted = 'tls: "10.0.0.3" does not match any of DNSNames ["forward.example.com"]';
-  expect(await check("10.0.0.3", "DNS:forward.example.com")).toBe(wanted);
+test("other peers are rejected with etcd's message, including any lookup error", async () => {
+  const expected = 'tls: "10.0.0.3" does not match any of DNSNames ["forward.example.com"]';
+  expect(await check("10.0.0.3", "DNS:forward.example.com")).toBe(expected);
   const unknown = await check("10.0.0.3", "DNS:nobody.example.com");
   expect(unknown).toBe(
     `tls: "10.0.0.3" does not match any of DNSNames ["nobody.example.com"] (lookup nobody.example.com on ${server.address}: no such host)`,

@@ -10,7 +10,7 @@ import { RefusedCertificate, type TlsMaterial } from "../tls.ts";
 import type { NodeResolver } from "./resolver.ts";
 import type { RevocationList } from "./tls-files.ts";
 
-/** @throws {RefusedCertificate} when `--…-allowed-…` settings are there and the certificate has none of the names. */
+/** @throws {RejectedCertificateError} if an `--…-allowed-…` flag is set and the certificate has none of its names. */
 export function checkAllowed(
   certificate: Certificate | undefined,
   { allowedNames = [], allowedHostnames = [] }: TlsMaterial,
@@ -24,7 +24,10 @@ export function checkAllowed(
   if (!isAllowed) throw new RefusedCertificate("client certificate authentication failed", certificate);
 }
 
-/** @param certificates - all that the other end sent. @throws {Error} when one is revoked, or the list cannot be used. */
+/**
+ * @param certificates - the chain that the remote end sent.
+ * @throws {Error} if a certificate is revoked or the list is unusable.
+ */
 export function checkRevoked(certificates: readonly Certificate[], list: RevocationList): void {
   for (const certificate of certificates) {
     if (!list.has(certificate.serialNumber)) continue;
@@ -33,10 +36,10 @@ export function checkRevoked(certificates: readonly Certificate[], list: Revocat
 }
 
 /**
- * The certificate of a peer names its machine: an IP among its names must be the address that the peer comes from, or one
- * of its host names must resolve to it, forward or backward. A certificate without names fits everywhere.
+ * Checks that a peer's certificate matches its source address: an IP SAN must equal the address, or a DNS SAN must
+ * match it by forward or reverse lookup. A certificate without SANs matches any address.
  *
- * @throws {RefusedCertificate} with etcd's text, by rejection.
+ * @throws {RejectedCertificateError} with etcd's message, by rejection.
  */
 export async function checkClientAddress(
   certificate: Certificate,
@@ -46,7 +49,7 @@ export async function checkClientAddress(
   const { ips = [], hosts = [] } = certificate.alternativeNames ?? {};
   if (ips.length > 0) {
     if (isValidFor(certificate, address)) return;
-    if (hosts.length === 0) refuseWith(certificate, () => checkHost(certificate, address));
+    if (hosts.length === 0) rejectOnError(certificate, () => checkHost(certificate, address));
   }
   if (hosts.length === 0) return;
   const problem = await problemWithHosts(address, hosts, resolver);
@@ -59,8 +62,7 @@ export async function checkClientAddress(
 /**
  * All lookups run concurrently and the first match wins, so that an unresolvable name does not delay a peer.
  *
- * @returns undefined when a host has the address, or the address a host's name; else why that cannot be known, or
- *   nothing.
+ * @returns undefined on a match. Otherwise a suffix for the error message: the lookup error, or an empty string.
  */
 async function problemWithHosts(
   address: string,
@@ -70,15 +72,15 @@ async function problemWithHosts(
   const names = hosts.filter((host) => !host.startsWith("*."));
   const suffixes = hosts.filter((host) => host.startsWith("*.")).map((host) => host.slice(1));
   const isHost = (name: string): boolean => names.includes(name) || suffixes.some((suffix) => name.endsWith(suffix));
-  const questions = [
+  const lookups = [
     resolver.lookupNames(address).then((found) => found.some(isHost)),
     ...names.map((name) => resolver.lookupAddresses(name).then((found) => found.includes(address))),
   ];
   const mismatch = new Error("");
   try {
     await Promise.any(
-      questions.map(async (question) => {
-        if (!(await question)) throw mismatch;
+      lookups.map(async (lookup) => {
+        if (!(await lookup)) throw mismatch;
       }),
     );
     return undefined;
@@ -88,7 +90,7 @@ async function problemWithHosts(
   }
 }
 
-function refuseWith(certificate: Certificate, check: () => void): void {
+function rejectOnError(certificate: Certificate, check: () => void): void {
   try {
     check();
   } catch (error) {

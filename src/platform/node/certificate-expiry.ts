@@ -1,4 +1,4 @@
-/** When the certificates of a PEM file or of a TLS server expire. */
+/** Reads the expiry dates of the certificates in a PEM file or on a TLS server. */
 import { once } from "node:events";
 import { constants, open } from "node:fs/promises";
 import { isIP } from "node:net";
@@ -20,15 +20,15 @@ export interface Expiry {
 }
 
 /**
- * @param kind - a `chain` fails with its first expiry. A bundle of `authorities` often keeps an old CA during a rotation, so the
- *   last expiry counts.
+ * @param kind - for a `chain`, the earliest expiry counts. For a bundle of `authorities`, the latest counts, because it
+ * often retains an old CA during a rotation.
  * @returns undefined if the file is unreadable, on a stalled volume, or has no certificate, which the TLS code reports.
  */
 export async function readExpiry(path: string, kind: "chain" | "authorities"): Promise<Expiry | undefined> {
   try {
     const certificates: Certificate[] = [];
     if (certificateLane.isStalled) return undefined;
-    const file = await certificateLane.unlessStalled(certificateLane.run(() => readHead(path)));
+    const file = await certificateLane.unlessStalled(certificateLane.run(() => readPrefix(path)));
     if (file === undefined) return undefined;
     for (const { type, bytes } of pemBlocks(file)) {
       if (type === "CERTIFICATE") certificates.push(parseCertificate(bytes));
@@ -74,7 +74,7 @@ export async function servedExpiry(
   }
 }
 
-async function readHead(path: string): Promise<Uint8Array> {
+async function readPrefix(path: string): Promise<Uint8Array> {
   const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
   try {
     const size = Math.min((await file.stat()).size, fileBytesMax);

@@ -31,17 +31,17 @@ const forms: readonly (readonly [KeyKind, "pkcs1" | "pkcs8" | "sec1"])[] = [
   ["ed25519", "pkcs8"],
 ];
 
-test.each(forms)("a key of kind %s in %s", (kind, type) => {
+test.each(forms)("reads a %s key in %s format", (kind, type) => {
   const { privateKey } = keyPair(kind);
   const key = privateKey.export({ type, format: "pem" }) as string;
   expect(subjectOf(makeCertificate({ key: kind }).pem, key)).toBe("CN=leaf");
-  // Some tools call every key so.
+  // Some tools label every key "PRIVATE KEY".
   expect(subjectOf(makeCertificate({ key: kind }).pem, key.replace(/(BEGIN|END) \w+ PRIVATE/g, "$1 PRIVATE"))).toBe(
     "CN=leaf",
   );
 });
 
-test("files as people save them", () => {
+test("reads PEM files with surrounding text, any line ending and any Unicode encoding", () => {
   const { pem, key } = makeCertificate();
   const keyText = key.export({ type: "sec1", format: "pem" }) as string;
   const parameters = "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n";
@@ -62,16 +62,16 @@ test("files as people save them", () => {
   expect(subjectOf(pem, Buffer.from(`\ufeff${keyText}`, "utf16le"))).toBe("CN=leaf");
 });
 
-test("the own certificate is found wherever it stands in its file", () => {
+test("finds the leaf certificate at any position in the file", () => {
   const root = makeCertificate({ name: "root", keyNumber: 1, extensions: [isAuthority()] });
-  const own = makeCertificate({ issuer: root });
-  const key = own.key.export({ type: "pkcs8", format: "pem" }) as string;
-  const pair = readKeyPair(write("chain.crt", root.pem + own.pem), write("chain.key", key));
+  const leaf = makeCertificate({ issuer: root });
+  const key = leaf.key.export({ type: "pkcs8", format: "pem" }) as string;
+  const pair = readKeyPair(write("chain.crt", root.pem + leaf.pem), write("chain.key", key));
   expect(pair.certificate.subject.text).toBe("CN=leaf");
-  expect(pair.chain.map((der) => Buffer.from(der))).toEqual([own.der, root.der]);
+  expect(pair.chain.map((der) => Buffer.from(der))).toEqual([leaf.der, root.der]);
 });
 
-test("who is trusted: all of a file, whatever else is in it, and none when one cannot be read", () => {
+test("a CA file yields all its certificates, ignores other blocks, and fails if a certificate is malformed", () => {
   const [one, other] = [1, 2].map((keyNumber) => makeCertificate({ name: "twin", keyNumber }));
   const key = one.key.export({ type: "pkcs8", format: "pem" }) as string;
   expect(parseAuthorities(Buffer.from(`old:\n${one.pem}${key}new:\r\n${other.pem}`), "ca.crt")).toHaveLength(2);
@@ -80,11 +80,11 @@ test("who is trusted: all of a file, whatever else is in it, and none when one c
   expect(() => parseAuthorities(Buffer.from("nothing"), "ca.crt")).toThrow("no certificate in this file");
 });
 
-test("what cannot be used is refused in Go's words", () => {
+test("unusable key pairs are rejected with Go's messages", () => {
   const { pem, key } = makeCertificate();
   const keyText = key.export({ type: "pkcs8", format: "pem" }) as string;
-  const strange = keyPair("p256", 7).privateKey.export({ type: "pkcs8", format: "pem" }) as string;
-  expect(() => subjectOf(pem, strange)).toThrow("tls: private key does not match public key");
+  const unrelatedKey = keyPair("p256", 7).privateKey.export({ type: "pkcs8", format: "pem" }) as string;
+  expect(() => subjectOf(pem, unrelatedKey)).toThrow("tls: private key does not match public key");
   expect(() => subjectOf(keyText, pem)).toThrow("PEM inputs may have been switched");
   expect(() => subjectOf(pem, pem)).toThrow("tls: found a certificate rather than a key");
   expect(() => subjectOf(pem, "nothing")).toThrow("tls: failed to find any PEM data in key input");

@@ -1,6 +1,6 @@
 /**
- * Reads certificate and key files as Go does: RSA, ECDSA and Ed25519 keys in PKCS#1, PKCS#8 or SEC 1, whatever the
- * block is called. The result is re-encoded, so that OpenSSL sees exactly what was parsed.
+ * Reads certificate and key files as Go does: RSA, ECDSA and Ed25519 keys in PKCS#1, PKCS#8 or SEC 1, regardless of the
+ * PEM block type. The result is re-encoded, so that OpenSSL sees exactly what was parsed.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readdir, readlink } from "node:fs/promises";
@@ -25,17 +25,17 @@ const systemRootFiles = [
   "/etc/ssl/cert.pem",
 ];
 
-/** All files in these count too. */
+/** Every file in these folders is also read. */
 const systemRootFolders = ["/etc/ssl/certs", "/etc/pki/tls/certs"];
 
 export interface KeyPair {
-  /** The one that the key belongs to. */
+  /** The leaf certificate, which matches the key. */
   readonly certificate: Certificate;
-  /** PEM, followed by its issuers. */
+  /** The leaf and its issuers, as PEM. */
   readonly cert: string;
-  /** PEM of PKCS#8. */
+  /** PKCS#8, as PEM. */
   readonly key: string;
-  /** The certificates of `cert`. */
+  /** The certificates of `cert`, as DER. */
   readonly chain: readonly Uint8Array[];
 }
 
@@ -46,13 +46,13 @@ export function readKeyPair(certFile: string, keyFile: string): KeyPair {
 
 /** @throws {NetworkError} `ETLS`, with Go's text. */
 export function parseKeyPair(certFile: Buffer, keyFile: Buffer): KeyPair {
-  const written = certificatesOf(certFile);
+  const certificates = certificatesOf(certFile);
   const key = privateKey(keyBlock(keyFile));
   // Go requires the leaf certificate first, followed by its issuers. In hand-assembled files it may be anywhere.
-  const own = written.find((bytes) => belongsTo(bytes, key));
-  const certificate = attempt(() => parseCertificate(own ?? written[0]));
-  if (own === undefined) throw unusable("tls: private key does not match public key");
-  const chain = [own, ...written.filter((bytes) => bytes !== own)];
+  const leaf = certificates.find((bytes) => matchesKey(bytes, key));
+  const certificate = attempt(() => parseCertificate(leaf ?? certificates[0]));
+  if (leaf === undefined) throw unusable("tls: private key does not match public key");
+  const chain = [leaf, ...certificates.filter((bytes) => bytes !== leaf)];
   return {
     certificate,
     cert: chain.map((bytes) => toPem(bytes)).join(""),
@@ -61,15 +61,15 @@ export function parseKeyPair(certFile: Buffer, keyFile: Buffer): KeyPair {
   };
 }
 
-function belongsTo(certificate: Uint8Array, key: KeyObject): boolean {
+function matchesKey(certificate: Uint8Array, key: KeyObject): boolean {
   try {
     return new X509Certificate(certificate).checkPrivateKey(key);
   } catch {
-    return false; // it cannot be read
+    return false; // the certificate cannot be parsed
   }
 }
 
-/** The certificates in a file without a key to them. @throws {NetworkError} `ETLS` when there is none to be read. */
+/** Validates a certificate file without its key. @throws {NetworkError} `ETLS` unless its first certificate parses. */
 export function checkCertificateFile(file: Buffer): void {
   const [first] = certificatesOf(file);
   attempt(() => parseCertificate(first));
@@ -82,43 +82,43 @@ export function parseAuthorities(file: Buffer, path: string): Certificate[] {
   return blocks.map(({ bytes }) => attempt(() => parseCertificate(bytes)));
 }
 
-/** Whom the system trusts, as Go finds it; the runtime's own roots where the system has none. */
+/** The system's root certificates, located as Go does. Falls back to Node's bundled roots if there are none. */
 export async function readSystemRoots(): Promise<Certificate[]> {
   const { SSL_CERT_FILE: file = "", SSL_CERT_DIR: folders = "" } = process.env;
-  const bundle = await firstOf(file === "" ? systemRootFiles : [file]);
+  const bundle = await firstReadable(file === "" ? systemRootFiles : [file]);
   const others = await Promise.all((folders === "" ? systemRootFolders : folders.split(":")).map(filesIn));
   const roots = rootsIn([...bundle, ...others.flat()]);
   return roots.length > 0 ? roots : rootsIn([Buffer.from(rootCertificates.join("\n"))]);
 }
 
-async function firstOf(paths: readonly string[]): Promise<Buffer[]> {
+async function firstReadable(paths: readonly string[]): Promise<Buffer[]> {
   for (const path of paths) {
-    const file = await attemptToRead(path);
+    const file = await tryRead(path);
     if (file !== undefined) return [file];
   }
   return [];
 }
 
-/** Without links within the folder, which give a certificate a second name. */
+/** Reads the files in a folder, skipping symlinks to other files in the same folder. */
 async function filesIn(folder: string): Promise<Buffer[]> {
   const files: Buffer[] = [];
   // Most systems have only one of the folders.
   for (const entry of await certificateLane.run(() => readdir(folder, { withFileTypes: true })).catch(() => [])) {
     const path = join(folder, entry.name);
     const target = entry.isSymbolicLink() ? await certificateLane.run(() => readlink(path)).catch(() => "") : path;
-    const file = target === path || target.includes("/") ? await attemptToRead(path) : undefined;
+    const file = target === path || target.includes("/") ? await tryRead(path) : undefined;
     if (file !== undefined) files.push(file);
   }
   return files;
 }
 
-async function attemptToRead(path: string): Promise<Buffer | undefined> {
+async function tryRead(path: string): Promise<Buffer | undefined> {
   try {
     return await certificateLane.run(() => loadUserBytes(path, fileBytesMax.pem));
   } catch (error) {
     const isNamed = path === process.env["SSL_CERT_FILE"];
     if (isNamed && error instanceof FileTooLargeError) throw unusable(error.message, error);
-    return undefined; // a folder, or not for us
+    return undefined; // a directory, or unreadable
   }
 }
 

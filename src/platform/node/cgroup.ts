@@ -1,6 +1,6 @@
 /**
  * The memory limit of this process's control group, v1 or v2. `process.constrainedMemory()` is not used: it misses a limit on a
- * parent group, such as a pod or a systemd slice, and takes the reservation of cgroup v1 for a limit.
+ * parent group, such as a pod or a systemd slice, and mistakes the reservation of cgroup v1 for a limit.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

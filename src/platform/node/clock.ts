@@ -1,13 +1,13 @@
-/** Time of the Node binding: the wall clock, the monotonic clock, and the timers of the event loop. */
+/** The real clock: wall time, monotonic time and event loop timers. */
 import type { Clock, Timer } from "../clock.ts";
 
-/** Longest delay Node's timers take; a longer one would fire immediately (and warn), so it is waited for in parts. */
+/** The longest delay that Node's timers support. A longer one would fire immediately, so it is split. */
 const DELAY_MS_MAX = 0x7fff_ffff;
 
 export class NodeClock implements Clock {
   readonly #isBackground: boolean;
 
-  /** @param isBackground - its timers keep no process alive: they fire as long as something else does. */
+  /** @param isBackground - if true, timers do not keep the process alive. */
   constructor(isBackground = false) {
     this.#isBackground = isBackground;
   }

@@ -28,7 +28,7 @@ test("a write that fails just before the move to the shared read buffer closes t
   expect(socket.destroyed).toBe(true);
 });
 
-test("a client that only receives is active until its socket takes no more", async () => {
+test("a client that only receives counts as active until its socket buffer is full", async () => {
   const listener = createServer().listen(0, "127.0.0.1");
   await once(listener, "listening");
   const client = connect((listener.address() as AddressInfo).port, "127.0.0.1").on("error", () => undefined);

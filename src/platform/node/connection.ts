@@ -1,15 +1,17 @@
 /**
  * A connection over a node:net socket.
  *
- * Reading is the hot path. A socket that hands out its chunks by events allocates 64 KiB for each read and walks through
- * the stream machinery; since a chunk is only borrowed, all connections read into one shared buffer instead, by node:net's
- * `onread`. Measured for messages of 200 bytes on 50 connections: a quarter less CPU (7.9 instead of 10.4 µs a message),
- * on one connection also (40 instead of 53 µs). `onread` can only be chosen when a socket is made, and then stays, while
- * HTTP/1.1 needs the events: an accepted connection therefore begins as an ordinary socket and moves to a new one, over
- * the same handle, once it has received more than the sniffer needs to tell the protocols apart.
+ * Reading is the hot path. A socket that emits `data` events allocates 64 KiB per read and goes through the stream
+ * machinery. Because chunks are only borrowed, all connections instead read into one shared buffer with node:net's
+ * `onread`. For 200-byte messages this saves a quarter of the CPU time: 7.9 instead of 10.4 µs per message on 50
+ * connections, and 40 instead of 53 µs on one.
  *
- * Writes go straight to the socket, which tries the system call at once; only what the system did not take waits
- * (`waitingBytes`).
+ * `onread` can be set only when a socket is created, and HTTP/1.1 needs `data` events. So an accepted connection starts
+ * as a stream socket, and moves to a new socket on the same handle once it has received enough bytes for protocol
+ * detection.
+ *
+ * Writes go directly to the socket, which attempts the system call immediately. Only bytes that the kernel did not
+ * accept are queued (`waitingBytes`).
  */
 import * as net from "node:net";
 import { assert } from "../../base/assert.ts";
@@ -18,16 +20,16 @@ import type { ConnectionSlot } from "../connection-limiter.ts";
 import type { Connection, ConnectionHandlers, NetworkError, TlsIdentity } from "../network.ts";
 import { networkError } from "./network-errors.ts";
 
-/** `write` returns false when more than this waits in the process; about what a fast link drains in a few ms. */
+/** `write` returns false when more than this is queued. A fast link drains it in a few milliseconds. */
 export const WAITING_BYTES_HIGH = 256 << 10;
 
-/** After this many bytes {@link NodeConnection.detach} is no longer asked for: the length of HTTP/2's preface. */
+/** The length of the HTTP/2 preface. After this many bytes, {@link NodeConnection.detach} must not be called. */
 const DETACHABLE_BYTES = 24;
 
-/** Taken here: a test that runs on a clock of its own may replace it later. */
+/** Captured at load time, because a test with fake timers may replace it later. */
 const nextTick = process.nextTick.bind(process);
 
-/** Every connection reads into this; a chunk is used up before the next read. */
+/** Shared by all connections. Each chunk is consumed before the next read. */
 const readBuffer = new Uint8Array(64 << 10);
 
 export class NodeConnection implements Connection {
@@ -38,34 +40,34 @@ export class NodeConnection implements Connection {
   #handlers: ConnectionHandlers | undefined;
   #error: NetworkError | undefined;
   /** `write` returned false and `drained` has not been called since. */
-  #full = false;
-  /** The socket hands out its chunks by events, and {@link detach} is possible. */
-  #isOrdinary: boolean;
+  #needsDrain = false;
+  /** The socket emits `data` events, so {@link detach} is possible. */
+  #isStreamMode: boolean;
   #receivedBytes = 0;
   /** The remote end closed before sending anything. */
-  #isSilent = false;
-  readonly #explainSilence: (() => NetworkError) | undefined;
+  #closedWithoutData = false;
+  readonly #earlyCloseError: (() => NetworkError) | undefined;
 
   /**
    * @param slot - released when the socket closes.
-   * @param explainSilence - the error to report if the remote end closes before sending anything.
+   * @param earlyCloseError - the error to report if the remote end closes before sending anything.
    */
   constructor(
     socket: net.Socket,
-    isOrdinary: boolean,
+    isStreamMode: boolean,
     tls: TlsIdentity | undefined,
     slot: ConnectionSlot | undefined,
-    explainSilence?: () => NetworkError,
+    earlyCloseError?: () => NetworkError,
   ) {
     this.tls = tls;
-    this.#explainSilence = explainSilence;
+    this.#earlyCloseError = earlyCloseError;
     this.slot = slot;
     if (slot !== undefined) {
       slot.close = () => this.destroy();
       socket.once("close", slot.release);
     }
     this.#socket = socket;
-    this.#isOrdinary = isOrdinary;
+    this.#isStreamMode = isStreamMode;
     socket.on("error", this.#onError);
   }
 
@@ -87,22 +89,22 @@ export class NodeConnection implements Connection {
     const first = this.#handlers === undefined;
     this.#handlers = handlers;
     if (!first) return;
-    if (this.#isOrdinary) this.#socket.on("data", this.#onData);
-    // A socket that has been dialed is paused until it has an owner.
-    if (!this.#isOrdinary || this.proxyFields !== undefined) this.#socket.resume();
-    this.#listen(this.#socket);
+    if (this.#isStreamMode) this.#socket.on("data", this.#onData);
+    // A dialed socket is paused until it has an owner.
+    if (!this.#isStreamMode || this.proxyFields !== undefined) this.#socket.resume();
+    this.#addListeners(this.#socket);
   }
 
   write(bytes: Uint8Array): boolean {
     const socket = this.#socket;
     if (socket.destroyed || socket.writableEnded) return true; // `closed` notifies the owner; nothing will drain
-    // The earlier writes have been taken, so a client that only receives is active.
+    // The kernel has accepted all earlier writes, so a client that only receives counts as active.
     if (socket.writableLength === 0) this.slot?.touch();
     // With TLS the write is always asynchronous, so the owner of the bytes must be notified when it completes.
     if (this.tls === undefined) socket.write(bytes);
     else socket.write(bytes, this.#onWritten);
     if (socket.writableLength <= WAITING_BYTES_HIGH) return true;
-    this.#full = true;
+    this.#needsDrain = true;
     return false;
   }
 
@@ -131,20 +133,20 @@ export class NodeConnection implements Connection {
   }
 
   /**
-   * Gives away the `net.Socket`, paused and without our listeners: `unshift` the bytes already read, hand it on
-   * (`server.emit("connection", socket)`), then `resume()` it. Callable from within `data`, while no more than
-   * {@link DETACHABLE_BYTES} have been received before this chunk.
+   * Returns the `net.Socket`, paused and without this class's listeners. The caller must `unshift` the bytes already
+   * read, pass it on (`server.emit("connection", socket)`), then `resume()` it. Call it from `data`, while at most
+   * {@link DETACHABLE_BYTES} were received before the current chunk.
    */
   detach(): net.Socket {
-    assert(this.#isOrdinary, "a connection is detached while its first bytes arrive");
+    assert(this.#isStreamMode, "a connection is detached while its first bytes arrive");
     const socket = this.#socket;
     this.#handlers = undefined;
     socket.pause();
-    this.#leave(socket);
+    this.#removeListeners(socket);
     return socket;
   }
 
-  /** Bytes from the system, in a buffer that is used again. */
+  /** Delivers received bytes, whose buffer will be reused. */
   receive(chunk: Uint8Array): void {
     this.slot?.touch();
     this.#handlers?.data(chunk);
@@ -157,22 +159,21 @@ export class NodeConnection implements Connection {
   };
 
   /**
-   * Moves to a socket that reads into the shared buffer, over the same handle. Only when the old one holds nothing; if
-   * it does, the next chunk tries again. `_handle` is how node:net itself passes connections on; without it the ordinary
-   * socket stays in use.
+   * Moves the handle to a new socket that reads into the shared buffer. If the old socket has buffered data, the next
+   * chunk retries. node:net itself passes connections by `_handle`; if that is missing, the stream socket stays in use.
    */
   readonly #useReadBuffer = (): void => {
     const old = this.#socket as net.Socket & { _handle?: StreamHandle | null };
     const handle = old._handle;
-    if (!this.#isOrdinary || this.#handlers === undefined || handle?.readStop === undefined) return;
+    if (!this.#isStreamMode || this.#handlers === undefined || handle?.readStop === undefined) return;
     // The socket to an https proxy is encrypted although the connection is not.
     if ("encrypted" in old) return;
     const isBusy = old.readableLength > 0 || old.writableLength > 0 || old.isPaused();
     if (isBusy || old.destroyed || old.readableEnded || old.writableEnded) return;
     // A failed write emits its error in a later tick, and the old socket must still have its listener then.
     if (old.errored !== null) return;
-    this.#isOrdinary = false;
-    this.#leave(old);
+    this.#isStreamMode = false;
+    this.#removeListeners(old);
     handle.readStop();
     handle.reading = false;
     old._handle = null;
@@ -186,17 +187,17 @@ export class NodeConnection implements Connection {
     this.#socket = socket;
     if (this.slot !== undefined) socket.once("close", this.slot.release);
     socket.on("error", this.#onError);
-    this.#listen(socket);
+    this.#addListeners(socket);
     socket.resume();
   };
 
-  #listen(socket: net.Socket): void {
+  #addListeners(socket: net.Socket): void {
     socket.on("end", this.#onEnd);
     socket.on("drain", this.#onDrain);
     socket.on("close", this.#onClose);
   }
 
-  #leave(socket: net.Socket): void {
+  #removeListeners(socket: net.Socket): void {
     socket.off("error", this.#onError);
     socket.off("data", this.#onData);
     socket.off("end", this.#onEnd);
@@ -205,23 +206,23 @@ export class NodeConnection implements Connection {
   }
 
   readonly #onEnd = (): void => {
-    this.#isSilent = this.#explainSilence !== undefined && this.#receivedBytes === 0 && !this.#socket.writableEnded;
-    if (!this.#isSilent) this.#handlers?.end();
+    this.#closedWithoutData = this.#earlyCloseError !== undefined && this.#receivedBytes === 0 && !this.#socket.writableEnded;
+    if (!this.#closedWithoutData) this.#handlers?.end();
     // A TLS alert from the remote end, which explains the failure, is reported just after the end.
     else setImmediate(() => this.#socket.destroy());
   };
 
   /** Node also emits `drain` after a write that completed immediately. Report it only after `write` returned false. */
   readonly #onDrain = (): void => {
-    if (!this.#full) return;
-    this.#full = false;
+    if (!this.#needsDrain) return;
+    this.#needsDrain = false;
     this.#handlers?.drained();
   };
 
   readonly #onError = (error: Error): void => {
     this.#error = networkError(error);
-    const isCut = this.#error.code === "ECONNRESET" || this.#error.code === "EPIPE";
-    if (isCut && this.#receivedBytes === 0) this.#error = this.#explainSilence?.() ?? this.#error;
+    const isReset = this.#error.code === "ECONNRESET" || this.#error.code === "EPIPE";
+    if (isReset && this.#receivedBytes === 0) this.#error = this.#earlyCloseError?.() ?? this.#error;
   };
 
   readonly #onWritten = (error?: Error | null): void => {
@@ -229,12 +230,12 @@ export class NodeConnection implements Connection {
   };
 
   readonly #onClose = (): void => {
-    if (this.#isSilent) this.#error ??= this.#explainSilence?.();
+    if (this.#closedWithoutData) this.#error ??= this.#earlyCloseError?.();
     this.#handlers?.closed(this.#error);
   };
 }
 
-/** What node:net keeps in `_handle`, as far as it is used here. */
+/** The part of a socket's private `_handle` that this file uses. */
 interface StreamHandle {
   reading: boolean;
   readStop(): number;

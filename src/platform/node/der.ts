@@ -1,5 +1,5 @@
 /**
- * Writes DER (X.690), as much of it as a certificate needs: each function gives a complete element, which is
+ * Encodes the subset of DER (X.690) that a certificate needs. Each function returns a complete element:
  *
  *     tag (1 byte) | length (1 byte below 128; else 0x80 + count, then count bytes) | content
  */
@@ -55,14 +55,14 @@ export function printableString(text: string): Buffer {
   return element(tag.printableString, Buffer.from(text, "ascii"));
 }
 
-/** To the second. Two digits for the year up to 2049, as RFC 5280 demands. */
+/** With second precision. RFC 5280 requires UTCTime, with a two-digit year, through 2049. */
 export function time(date: Date): Buffer {
   const digits = `${date.toISOString().slice(0, 19).replace(/[-:T]/g, "")}Z`;
   if (date.getUTCFullYear() < 2050) return element(tag.utcTime, Buffer.from(digits.slice(2)));
   return element(tag.generalizedTime, Buffer.from(digits));
 }
 
-/** `[number]`: constructed around elements, or primitive with bytes of its own. */
+/** A context-specific tag `[number]`: constructed from elements, or primitive with raw bytes. */
 export function context(number: number, form: "constructed" | "primitive", ...content: readonly Uint8Array[]): Buffer {
   return element((form === "constructed" ? 0xa0 : 0x80) | number, ...content);
 }

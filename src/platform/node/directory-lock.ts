@@ -1,5 +1,5 @@
 /**
- * An exclusive lock on a directory that ends with its process. See docs/decisions/0004-file-lock.md.
+ * An exclusive lock on a directory that is released when its process exits. See docs/decisions/0004-file-lock.md.
  *
  *     Windows   a named pipe
  *     Linux     an abstract socket, and for other network namespaces flock(2) or, without the `flock` program, a socket file
@@ -106,7 +106,7 @@ class NodeDirectoryLock implements DirectoryLock {
     } catch (error) {
       // A reader may be given a read-only directory, and some file systems cannot hold sockets.
       if (this.#resources.length > 0 || isReadOnly === true) {
-        if (isReadOnly !== true) this.#warnOfContainers(error);
+        if (isReadOnly !== true) this.#warnAboutContainers(error);
         return true;
       }
       throw new DiskError("ENOLCK", this.#path, `cannot lock ${this.#path}: ${messageOf(error)}`, { cause: error });
@@ -117,7 +117,7 @@ class NodeDirectoryLock implements DirectoryLock {
 
   /** A contender in another container that lacks the `flock` program can see only a socket file. */
   #respondToSocketFiles(): void {
-    const warn = (error: unknown): void => this.#warnOfContainers(error);
+    const warn = (error: unknown): void => this.#warnAboutContainers(error);
     let hasResponded = false;
     const respond = async (name: string): Promise<void> => {
       // The removal of a stale socket is an event too.
@@ -136,7 +136,7 @@ class NodeDirectoryLock implements DirectoryLock {
     }
   }
 
-  #warnOfContainers(error: unknown): void {
+  #warnAboutContainers(error: unknown): void {
     const message = "the directory lock excludes a process in another container only if both have the flock program";
     this.#log.warn(message, { path: this.#path, error });
   }

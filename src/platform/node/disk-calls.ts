@@ -1,6 +1,6 @@
 /**
  * Runs file system calls and converts their errors to {@link DiskError}.
- * Asynchronous calls keep to their share of libuv's thread pool.
+ * Asynchronous calls are limited to their share of libuv's thread pool.
  */
 import { getSystemErrorMap } from "node:util";
 import { messageOf } from "../../base/errors.ts";
@@ -11,7 +11,7 @@ let running = 0;
 /** Bounded by the number of running tasks, because each awaits its call before making the next. */
 const queued: (() => void)[] = [];
 
-/** @param call - has one request in the pool at a time, and does not call this function. */
+/** @param call - must have at most one request in the pool at a time, and must not call `inPool`. */
 export async function inPool<T>(path: string, call: () => Promise<T>): Promise<T> {
   if (running < poolShares().otherDiskCalls) running++;
   else await new Promise<void>((resolve) => queued.push(resolve));

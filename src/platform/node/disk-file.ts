@@ -31,7 +31,7 @@ let hasWarnedOfMissingFlock = false;
 
 export class NodeFile implements DiskFile {
   readonly path: string;
-  readonly #number: number;
+  readonly #fd: number;
   readonly #log: Logger;
   readonly #usesThread: boolean;
   readonly #source: ReadSource;
@@ -41,7 +41,7 @@ export class NodeFile implements DiskFile {
 
   constructor(path: string, descriptor: number, log: Logger, usesThread: boolean) {
     this.path = path;
-    this.#number = descriptor;
+    this.#fd = descriptor;
     this.#log = log;
     this.#usesThread = usesThread;
     this.#source = { path, descriptor: () => this.#descriptor };
@@ -154,7 +154,7 @@ export class NodeFile implements DiskFile {
   }
 
   async copyOwnerAndMode(model: DiskFile, path: string): Promise<void> {
-    // Root must not give away a file that the directory's owner has linked into it.
+    // Root must not chown a file that the directory's owner has hard-linked or symlinked into it.
     if (!(model instanceof NodeFile) || (await this.linkAt(path)) !== "only") return;
     await inPool(path, async () => {
       const { uid, gid, mode } = await fstat(model.#descriptor);
@@ -174,7 +174,7 @@ export class NodeFile implements DiskFile {
     this.#isOpen = false;
     blocking(this.path, () => {
       if (this.#lockDescriptor !== undefined) fs.closeSync(this.#lockDescriptor);
-      fs.closeSync(this.#number);
+      fs.closeSync(this.#fd);
     });
   }
 
@@ -184,24 +184,24 @@ export class NodeFile implements DiskFile {
     try {
       await inPool(this.path, async () => {
         if (this.#lockDescriptor !== undefined) await close(this.#lockDescriptor);
-        await close(this.#number);
+        await close(this.#fd);
       });
     } catch (error) {
       this.#log.warn("failed to close a file", { path: this.path, error });
     }
   }
 
-  /** A call that was queued when the file closed must not reach the next file with the same number. */
+  /** A call that was queued when the file closed must not use the descriptor, which may have been reused. */
   get #descriptor(): number {
     if (!this.#isOpen) throw new DiskError("EBADF", this.path, `${this.path}: file already closed`);
-    return this.#number;
+    return this.#fd;
   }
 
   readonly #toError = ({ message, ...fields }: SystemFailure): Error =>
     diskError(this.path, Object.assign(new Error(message), fields));
 }
 
-/** What is left of `sources` after its first `count` bytes; empty in the usual case of a full write. */
+/** `sources` without the first `count` bytes; empty in the usual case of a complete write. */
 function dropFirst(sources: readonly Uint8Array[], count: number): readonly Uint8Array[] {
   let index = 0;
   let rest = count;

@@ -26,14 +26,14 @@ test("concurrent reads of any size return their own bytes, and are short only at
   const file = await open();
   const batches = vi.spyOn(readThread, "read");
   onTestFinished(() => batches.mockRestore());
-  const isRight = async (number: number): Promise<boolean> => {
+  const isCorrect = async (number: number): Promise<boolean> => {
     const position = (number * 104_729) % (contents.length + 20_000);
     const target = Buffer.alloc([1, 4_096, 30_000, 100_000][(number % 7) % 4]);
     const count = await file.read(target, position, number % 3 === 0 ? "needed" : "ahead");
     return target.subarray(0, count).equals(contents.subarray(position, position + target.length));
   };
   for (let round = 0; round < 4; round++) {
-    expect(await Promise.all(Array.from({ length: 700 }, (_, at) => isRight(round * 700 + at)))).not.toContain(false);
+    expect(await Promise.all(Array.from({ length: 700 }, (_, at) => isCorrect(round * 700 + at)))).not.toContain(false);
   }
   expect(batches).toHaveBeenCalled();
 });

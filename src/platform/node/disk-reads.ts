@@ -67,7 +67,7 @@ function dispatchSmall(): void {
   const batch = small.splice(0, count).filter(takeDescriptor);
   readThread.read(batch, (done) => {
     for (let at = 0; at < done; at++) batch[at].resolve(batch[at].target.length);
-    // What queues behind a slow batch is probably slow too.
+    // Reads queued after a slow batch are probably slow too.
     if (done < batch.length) sendToPool([...batch.slice(done), ...small.splice(0)]);
     dispatchSmall();
   });

@@ -19,7 +19,7 @@ afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 
-test("writes at a position, of one and of many buffers, are read back, and a read is short only at the end", async () => {
+test("positional writes of one or several buffers are read back, and a read is short only at the end of the file", async () => {
   const file = disk.open(join(directory, "f"), "createNew", 0o600);
   await file.writeMany([text("abc"), text(""), text("defg")], 0);
   await file.write(text("XY"), 2);
@@ -37,17 +37,17 @@ test("writes at a position, of one and of many buffers, are read back, and a rea
   expect(disk.stat(join(directory, "f"))).toMatchObject({ size: 3, isDirectory: false, permissions: 0o600 });
 });
 
-test.each(["a/b/", "a/b/.", "a/./b", "a//b", "missing/../a/b"])("a directory written as %s is made", (path) => {
+test.each(["a/b/", "a/b/.", "a/./b", "a//b", "missing/../a/b"])("makeDirectory creates %s", (path) => {
   disk.makeDirectory(`${directory}/${path}`);
   expect(disk.stat(join(directory, "a", "b"))).toMatchObject({ isDirectory: true, permissions: 0o700 });
 });
 
-test("a link to nothing does not count as a directory that is made already", () => {
+test("makeDirectory does not treat a dangling symlink as an existing directory", () => {
   symlinkSync("nothing", join(directory, "link"));
   expect(() => disk.makeDirectory(join(directory, "link"))).toThrow("file already exists");
 });
 
-/** Repeats a write until the fsync thread, which starts lazily, has taken it. */
+/** Repeats a write until the fsync thread, which starts lazily, performs it. */
 async function writeDurably(file: DiskFile, source: Uint8Array, position: number, zeros: number): Promise<void> {
   const inPool = vi.spyOn(file, "datasync");
   do {
@@ -58,7 +58,7 @@ async function writeDurably(file: DiskFile, source: Uint8Array, position: number
   } while (inPool.mock.calls.length > 0);
 }
 
-test("a wake-up that comes after its write is done does not repeat the write", async () => {
+test("a late wake-up does not repeat a completed write", async () => {
   const file = disk.open(join(directory, "f"), "createNew");
   file.writeSync(text("head, body"), 0);
   const notify = vi.spyOn(Atomics, "notify");
@@ -74,7 +74,7 @@ test("a wake-up that comes after its write is done does not repeat the write", a
   file.close();
 });
 
-test("a write that is made durable in one go is read back, with the zeros behind it", async () => {
+test("a durable write is read back, including its trailing zeros", async () => {
   const file = disk.open(join(directory, "f"), "createNew");
   file.writeSync(text("aaaaaaaaaa"), 0);
   await writeDurably(file, text("bcd"), 2, 4);
@@ -111,7 +111,7 @@ test("all disks of a process share one thread", async () => {
   file.close();
 });
 
-test("a write that fails in the thread says what the system said", async () => {
+test("a write that fails in the fsync thread reports the system's error", async () => {
   const path = join(directory, "f");
   disk.open(path, "createNew").close();
   const file = disk.open(path, "read");
@@ -138,7 +138,7 @@ test("errors carry the system's code and the path", () => {
   expect(() => disk.open(path, "createNew")).toThrow(expect.objectContaining({ code: "EEXIST" }));
 });
 
-test("a lock keeps another open file and another process out until it is closed", async () => {
+test("a lock excludes other descriptors and processes until its file is closed", async () => {
   const path = join(directory, "f");
   const first = disk.open(path, "create");
   const second = disk.open(path, "create");
@@ -151,7 +151,7 @@ test("a lock keeps another open file and another process out until it is closed"
   second.close();
 });
 
-test("without the flock program a lock held by another process is still seen", async () => {
+test("without the flock program, an existing lock is still detected", async () => {
   const path = join(directory, "f");
   const holder = disk.open(path, "create");
   expect(await holder.tryLock()).toBe(true);

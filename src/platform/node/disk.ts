@@ -128,7 +128,7 @@ export class NodeDisk implements Disk {
       try {
         fs.mkdirSync(at, { mode: permissions });
       } catch (error) {
-        // It may be there by now: made by another process, or by this loop under another name (`a/.` is `a`).
+        // It may exist by now, created by another process or by this loop under another name (`a/.` is `a`).
         if (!this.exists(at) || !this.stat(at).isDirectory) throw diskError(at, error);
         continue;
       }
@@ -156,7 +156,7 @@ export class NodeDisk implements Disk {
   async copy(from: string, to: string): Promise<void> {
     const mode = fs.constants.COPYFILE_EXCL | fs.constants.COPYFILE_FICLONE;
     await inPool(to, () => fs.promises.copyFile(from, to, mode));
-    // It came with the permissions of the other one.
+    // The copy has the source's permissions.
     await inPool(to, () => fs.promises.chmod(to, 0o600));
     await this.#applyOwner(to);
   }

@@ -1,6 +1,6 @@
 /**
- * Failpoints of this process: `GOFAIL_FAILPOINTS="name=terms;..."` switches them on at the start, as in test builds of
- * etcd. Without that variable and `GOFAIL_HTTP` there are none.
+ * The failpoints of this process. As in etcd's test builds, `GOFAIL_FAILPOINTS="name=terms;..."` enables them at
+ * startup. They exist only if that variable or `GOFAIL_HTTP` is set.
  */
 import { writeSync } from "node:fs";
 import { Failpoints } from "../../base/failpoints.ts";
@@ -12,7 +12,7 @@ export function failpointsOfProcess(environment: Readonly<Record<string, string 
   const failpoints = new Failpoints({
     panic: (message) => {
       writeSync(2, `panic: ${message}\n`);
-      // The hardest end there is: no handlers, no buffers written, no work of the thread pool waited for.
+      // SIGKILL runs no handlers, flushes no buffers and does not wait for the thread pool.
       process.kill(process.pid, "SIGKILL");
       for (;;) Atomics.wait(neverWoken, 0, 0);
     },

@@ -26,20 +26,21 @@ export class FileLane {
   unlessStalled<Result>(work: Promise<Result>): Promise<Result | undefined> {
     if (this.#isStalled) return Promise.resolve(undefined);
     return new Promise((resolve, reject) => {
-      const giveUp = (): void => resolve(undefined);
-      this.#waiters.add(giveUp);
-      void work.then(resolve, reject).finally(() => this.#waiters.delete(giveUp));
+      const stopWaiting = (): void => resolve(undefined);
+      this.#waiters.add(stopWaiting);
+      void work.then(resolve, reject).finally(() => this.#waiters.delete(stopWaiting));
     });
   }
 
   async #runNow<Result>(operation: () => Promise<Result>): Promise<Result> {
-    // Two periods, so that a blocked event loop, which fires a timer before it polls for completions, is not taken for a stall.
+    // Uses two periods, so that a blocked event loop, which fires timers before it polls for completions, is not
+    // mistaken for a stall.
     let periods = 0;
     const timer = setInterval(() => {
       if (++periods < 2) return;
       clearInterval(timer);
       this.#isStalled = true;
-      for (const giveUp of this.#waiters) giveUp();
+      for (const stopWaiting of this.#waiters) stopWaiting();
       this.#waiters.clear();
     }, stalledAfterMs / 2);
     try {

@@ -1,27 +1,27 @@
 /**
- * One port for TLS and clear text, as etcd has it: a client of TLS begins with a handshake record, whose first byte no
- * text has.
+ * Serves TLS and plaintext on one port, as etcd does. A TLS client starts with a handshake record, whose first byte
+ * cannot start a plaintext request.
  */
 import type { Socket } from "node:net";
 
 const handshakeRecord = 22;
 /** Timeout for a client that connects and sends nothing; the same as for an incomplete protocol preface. */
-const silenceMsMax = 20_000;
+const firstByteTimeoutMs = 20_000;
 
 export interface FirstByteHandlers {
-  /** The socket still holds all bytes that came. */
+  /** In both handlers, the socket still holds all received bytes. */
   tls(): void;
   clear(): void;
 }
 
 /** Waits for the first byte of a socket that was just accepted. */
 export function tellByFirstByte(socket: Socket, handlers: FirstByteHandlers): void {
-  const timer = setTimeout(() => socket.destroy(), silenceMsMax).unref();
+  const timer = setTimeout(() => socket.destroy(), firstByteTimeoutMs).unref();
   const onError = (): void => undefined; // `close` follows
   const onClose = (): void => clearTimeout(timer);
   const onReadable = (): void => {
     const first = socket.read() as Buffer | null;
-    if (first === null) return; // the end
+    if (first === null) return; // end of stream
     clearTimeout(timer);
     socket.off("readable", onReadable).off("close", onClose).off("error", onError);
     socket.unshift(first);

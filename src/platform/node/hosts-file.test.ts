@@ -9,10 +9,10 @@ const path = join(folder, "hosts");
 
 afterAll(() => rmSync(folder, { recursive: true }));
 
-test("each name of a line has the address, and the address each name", async () => {
+test("every name on a line maps to its address, and the address to every name", async () => {
   writeFileSync(
     path,
-    "# ours\r\n10.0.0.1\tM1.example.com  m1 # first\r\n10.0.0.2 m1 m2\r\nFD00::0:1 m1\r\n127.1 m3\r\n",
+    "# local\r\n10.0.0.1\tM1.example.com  m1 # first\r\n10.0.0.2 m1 m2\r\nFD00::0:1 m1\r\n127.1 m3\r\n",
   );
   const hosts = new HostsFile(path);
   expect(await hosts.addressesOf("m1.Example.com.")).toEqual(["10.0.0.1"]);
@@ -24,7 +24,7 @@ test("each name of a line has the address, and the address each name", async () 
   expect(await hosts.namesOf("10.0.0.9")).toEqual([]);
 });
 
-test("a change of the file counts at once, and a file that is gone says nothing", async () => {
+test("a change to the file takes effect immediately, and a missing file has no entries", async () => {
   writeFileSync(path, "10.0.0.1 m1\n");
   const hosts = new HostsFile(path);
   expect(await hosts.addressesOf("m1")).toEqual(["10.0.0.1"]);

@@ -1,6 +1,6 @@
 /**
- * `/etc/hosts`, both ways: each name of a line is a name of its address, and an address may stand in several lines. The
- * system's own look-ups backward give only the first name.
+ * Forward and reverse lookups in `/etc/hosts`. Every name on a line belongs to its address, and an address may appear
+ * on several lines. The C library's reverse lookup returns only the first name.
  *
  *     10.0.0.1   m1.example.com m1     # comment
  *
@@ -11,7 +11,7 @@ import { parsedFile } from "./parsed-file.ts";
 import type { ReloadedFiles } from "./reloaded-files.ts";
 
 interface Hosts {
-  /** By name in small letters, without the dot at the end. */
+  /** By lowercase name, without a trailing dot. */
   readonly addresses: ReadonlyMap<string, readonly string[]>;
   /** By address as {@link formatIp} writes it. */
   readonly names: ReadonlyMap<string, readonly string[]>;
@@ -24,18 +24,18 @@ export class HostsFile {
     this.#file = parsedFile(path, parseHosts);
   }
 
-  /** In the order of the file; none for a name that is not there. Capitals and a dot at the end make no difference. */
+  /** The addresses in file order; empty for an unknown name. Ignores case and a trailing dot. */
   async addressesOf(name: string): Promise<readonly string[]> {
     return (await this.#file.current()).addresses.get(keyOf(name)) ?? [];
   }
 
-  /** As they are written, in the order of the file. @param address - also as IPv4 in the clothes of IPv6. */
+  /** The names as written, in file order. @param address - may be an IPv4-mapped IPv6 address. */
   async namesOf(address: string): Promise<readonly string[]> {
     const ip = parseIp(address);
     if (ip === undefined) return [];
     const { names } = await this.#file.current();
-    const plain = isMappedV4(ip.bytes) ? { bytes: ip.bytes.slice(12), zone: "" } : ip;
-    return names.get(formatIp(ip)) ?? names.get(formatIp(plain)) ?? [];
+    const unmapped = isMappedV4(ip.bytes) ? { bytes: ip.bytes.slice(12), zone: "" } : ip;
+    return names.get(formatIp(ip)) ?? names.get(formatIp(unmapped)) ?? [];
   }
 }
 
@@ -50,10 +50,10 @@ function parseHosts(text: string): Hosts {
     const [address = "", ...lineNames] = line.replace(/#.*/, "").split(/\s+/).filter(Boolean);
     const ip = parseIp(address);
     if (ip === undefined) continue;
-    const known = formatIp(ip);
+    const canonical = formatIp(ip);
     for (const name of lineNames) {
-      add(addresses, keyOf(name), known);
-      add(names, known, name);
+      add(addresses, keyOf(name), canonical);
+      add(names, canonical, name);
     }
   }
   return { addresses, names };

@@ -1,4 +1,4 @@
-/** The Node binding of the platform: the process' own clock, generator, files and sockets. */
+/** The production platform: the real clock, random generator, file system and sockets. */
 import type { FailpointSlots } from "../../base/failpoints.ts";
 import type { Logger } from "../logger.ts";
 import type { Platform } from "../platform.ts";
@@ -18,8 +18,8 @@ export interface NodePlatformOptions {
   readonly log: Logger;
   readonly failpoints?: FailpointSlots;
   /**
-   * Its timers and sockets do their work as long as something else keeps the process alive ({@link ProcessHold}), and no
-   * thread outlives what is done with it. Default false.
+   * If true, timers and sockets do not keep the process alive (see {@link ProcessHold}), and no fsync thread is
+   * started. Default false.
    */
   readonly isBackground?: boolean;
 }

@@ -20,7 +20,7 @@ export class InheritedOwners {
     return () => void this.#rules.delete(rule);
   }
 
-  /** The owner of a new path below a root, or of a new directory on the way to a root. */
+  /** The owner for a new path below a root, or for a new ancestor directory of a root. */
   of(path: string): Owner | undefined {
     if (this.#rules.size === 0) return undefined;
     const prefix = resolve(path) + sep;

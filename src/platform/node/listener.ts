@@ -1,16 +1,16 @@
-/** A bound socket: where it listens, and how it ends. */
+/** Binds and closes listening sockets. */
 import type { ListenOptions, Server } from "node:net";
 import type { Address } from "../address.ts";
 import { type Listener, NetworkError } from "../network.ts";
 import { networkError } from "./network-errors.ts";
 import type { TlsAcceptor } from "./tls-acceptor.ts";
 
-/** Pending connections in the kernel; Linux cuts it to net.core.somaxconn, which is also what Go asks for. */
+/** The accept queue length. Linux caps it at net.core.somaxconn, which is the value that Go requests. */
 const BACKLOG = 4096;
 /** The error codes of a system without IPv6 or without IPv4. */
-const addressIsMissing = new Set(["EADDRNOTAVAIL", "EAFNOSUPPORT", "EINVAL"]);
+const missingAddressCodes = new Set(["EADDRNOTAVAIL", "EAFNOSUPPORT", "EINVAL"]);
 
-/** Listens at the first of these places that the machine has. @throws {NetworkError} by rejection. */
+/** Listens on the first target whose address this machine has. @throws {NetworkError} by rejection. */
 export async function startListening(
   server: Server,
   targets: readonly ListenOptions[],
@@ -20,18 +20,18 @@ export async function startListening(
     try {
       return await listenAt(server, target, reusesPort);
     } catch (error) {
-      const isMissing = error instanceof NetworkError && addressIsMissing.has(error.code);
+      const isMissing = error instanceof NetworkError && missingAddressCodes.has(error.code);
       if (!isMissing || index === targets.length - 1) throw error;
     }
   }
 }
 
-/** @throws {NetworkError} by rejection; the server may then listen elsewhere. */
+/** @throws {NetworkError} by rejection; the server can then try another target. */
 function listenAt(server: Server, target: ListenOptions, reusesPort: boolean): Promise<void> {
   return new Promise((resolve, reject) => {
     const fail = (error: Error): void => reject(networkError(error));
     server.once("error", fail);
-    // Known to Node from 22.12 on, and not to its types yet.
+    // Supported since Node.js 22.12, but missing from its type declarations.
     const sharing = reusesPort ? { reusePort: true } : {};
     server.listen({ ...target, ...sharing, backlog: BACKLOG }, () => {
       server.off("error", fail);
@@ -53,7 +53,7 @@ export class NodeListener implements Listener {
     else this.address = { host: bound.address, port: bound.port };
   }
 
-  /** The socket is closed when this returns; node's own callback would wait for the open connections too. */
+  /** The socket is closed when this returns. Node's close callback would also wait for the open connections. */
   close(): Promise<void> {
     this.#server.close();
     this.#acceptor?.close();

@@ -33,7 +33,7 @@ export async function bindKernelName(id: string, isWindows: boolean): Promise<Se
 function listen(options: ListenOptions): Promise<Server> {
   return new Promise((resolve, reject) => {
     const server = createServer((socket) => socket.destroy());
-    // The listener stays: a failed accept does not affect the lock.
+    // This handler stays attached, because a failed accept does not affect the lock.
     server.on("error", reject);
     // Workers of node:cluster would otherwise share the socket.
     server.listen({ ...options, exclusive: true }, () => resolve(server.unref()));
@@ -68,7 +68,10 @@ export class SocketFiles {
     return this.#server !== undefined && !(await this.#names()).includes(this.#ownName);
   }
 
-  /** Removes the sockets of dead processes. Only the lock holder may call this: a socket also refuses between bind and listen. */
+  /**
+   * Removes the sockets of dead processes. Only the lock holder may call this, because a live socket also refuses
+   * connections between bind and listen.
+   */
   async removeStale(): Promise<void> {
     for (const name of await this.#names()) {
       if (name === this.#ownName || (await this.#isListening(name))) continue;
@@ -86,7 +89,7 @@ export class SocketFiles {
       // libuv unlinks the path that it bound, which may have led through a temporary link.
       fs.unlinkSync(join(this.#directory, this.#ownName));
     } catch {
-      // It is gone already, or the next holder removes it.
+      // It was already removed, or the next holder removes it.
     }
   }
 

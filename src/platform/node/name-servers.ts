@@ -8,7 +8,7 @@ import { promises as dns } from "node:dns";
 /** Authoritative negative results; querying another server would not help. */
 export const unknownName: ReadonlySet<string> = new Set(["ENOTFOUND", "ENODATA"]);
 
-/** After this the next server is asked too. */
+/** After this delay, the next server is queried too. */
 const headStartMs = 300;
 /**
  * After this long, a later server's "no such host" is accepted and the query is resent, because datagrams can be lost.
@@ -20,17 +20,17 @@ interface Server {
   isSilent: boolean;
 }
 
-type Question<T> = (resolver: dns.Resolver) => Promise<T>;
+type Query<T> = (resolver: dns.Resolver) => Promise<T>;
 
 export interface NameServersOptions {
-  /** `host:port`, the preferred first. */
+  /** `host:port`, in order of preference. */
   readonly servers: readonly string[];
-  /** For one question, which is repeated until then. */
+  /** The timeout of one query, which is resent until then. */
   readonly timeoutMs: number;
 }
 
 export class NameServers {
-  /** Silent ones come last. */
+  /** Unresponsive servers come last. */
   #servers: readonly Server[];
 
   constructor({ servers, timeoutMs }: NameServersOptions) {
@@ -42,14 +42,14 @@ export class NameServers {
     });
   }
 
-  /** Rejects with the error of the server that counts, which has c-ares' code. */
-  ask<T>(question: Question<T>): Promise<T> {
+  /** Rejects with the error of the server that takes precedence. The error has a c-ares code. */
+  ask<T>(query: Query<T>): Promise<T> {
     const servers = this.#servers;
     const errors = new Map<Server, NodeJS.ErrnoException>();
     const timers: NodeJS.Timeout[] = [];
-    let asked = 0;
-    const answer = new Promise<T>((resolve, reject) => {
-      const judge = (): void => {
+    let queriedCount = 0;
+    const result = new Promise<T>((resolve, reject) => {
+      const rejectIfDecided = (): void => {
         for (const server of servers) {
           const error = errors.get(server);
           if (error === undefined && !server.isSilent) return;
@@ -58,31 +58,31 @@ export class NameServers {
         const first = errors.get(servers[0]);
         if (errors.size === servers.length && first !== undefined) reject(first);
       };
-      const askNext = (count: number): void => {
-        if (asked !== count || count === servers.length) return;
-        const server = servers[asked++];
-        const heard = (): boolean => (server.isSilent = false);
-        askAgain(() => question(server.resolver), timers).then(
+      const queryNext = (count: number): void => {
+        if (queriedCount !== count || count === servers.length) return;
+        const server = servers[queriedCount++];
+        const markResponsive = (): boolean => (server.isSilent = false);
+        resendUntilSettled(() => query(server.resolver), timers).then(
           (found) => {
-            heard();
+            markResponsive();
             resolve(found);
           },
           (error: NodeJS.ErrnoException) => {
             errors.set(server, error);
-            askNext(asked);
-            judge();
+            queryNext(queriedCount);
+            rejectIfDecided();
           },
         );
-        const silent = (): void => {
+        const markSilent = (): void => {
           if (errors.has(server)) return;
           server.isSilent = true;
-          judge();
+          rejectIfDecided();
         };
-        timers.push(setTimeout(askNext, headStartMs, asked), setTimeout(silent, silenceMs));
+        timers.push(setTimeout(queryNext, headStartMs, queriedCount), setTimeout(markSilent, silenceMs));
       };
-      askNext(0);
+      queryNext(0);
     });
-    return answer.finally(() => {
+    return result.finally(() => {
       for (const timer of timers) clearTimeout(timer);
       this.#servers = [...servers].sort((a, b) => Number(a.isSilent) - Number(b.isSilent));
     });
@@ -95,9 +95,9 @@ export class NameServers {
 }
 
 /** Repeats a query until there is a response or an error. */
-function askAgain<T>(ask: () => Promise<T>, timers: NodeJS.Timeout[]): Promise<T> {
+function resendUntilSettled<T>(send: () => Promise<T>, timers: NodeJS.Timeout[]): Promise<T> {
   return new Promise((resolve, reject) => {
-    const begin = (): void => void ask().then(resolve, reject);
+    const begin = (): void => void send().then(resolve, reject);
     begin();
     timers.push(setInterval(begin, silenceMs));
   });

@@ -21,7 +21,7 @@ describe.skipIf(certificatesMissing !== undefined)(
   () => {
     let folder: string;
     let authority: CertificateAuthority;
-    let stranger: CertificateAuthority;
+    let otherAuthority: CertificateAuthority;
     let server: Pair;
     let client: Pair;
     const rejections: string[] = [];
@@ -30,7 +30,7 @@ describe.skipIf(certificatesMissing !== undefined)(
     beforeAll(() => {
       folder = mkdtempSync(join(tmpdir(), "quorate-tls-"));
       authority = new CertificateAuthority(folder);
-      stranger = new CertificateAuthority(folder, "stranger");
+      otherAuthority = new CertificateAuthority(folder, "stranger");
       server = authority.sign("server", { usage: ["serverAuth"], names: ["DNS:localhost", "IP:127.0.0.1"] });
       client = authority.sign("client");
     });
@@ -68,7 +68,7 @@ describe.skipIf(certificatesMissing !== undefined)(
       return { listener, identities };
     }
 
-    /** What comes back for a "ping"; the connection's end when nothing does. */
+    /** Sends "ping". Returns the response, or how the connection closed. */
     async function ping(listener: Listener, pair: Pair | undefined, changes: Partial<ClientTls> = {}): Promise<string> {
       const tls: ClientTls = {
         caFile: authority.cert,
@@ -94,42 +94,42 @@ describe.skipIf(certificatesMissing !== undefined)(
       });
     }
 
-    /** The server's reason for not letting a client in. */
+    /** The server's reason for rejecting a client. */
     async function rejectionOf(listener: Listener, pair: Pair | undefined): Promise<string> {
       rejections.length = 0;
-      const answer = await ping(listener, pair).catch((error: Error) => `closed ${error.message}`);
-      expect(answer).toMatch(/^closed/);
-      await eventually("the client is refused", () => rejections.length > 0);
+      const response = await ping(listener, pair).catch((error: Error) => `closed ${error.message}`);
+      expect(response).toMatch(/^closed/);
+      await eventually("the client is rejected", () => rejections.length > 0);
       return rejections[0];
     }
 
-    test("a handshake may take longer than the connection when it has a limit of its own", async () => {
+    test("a handshake with its own timeout may exceed the connect timeout", async () => {
       const { listener } = await listen({ requiresClientCertificate: false });
       const { port: target } = listener.address as { port: number };
-      // Lets nothing through before the time for the connection is over.
-      const door = createServer((socket) => {
+      // A relay that forwards nothing until the connect timeout has passed.
+      const relay = createServer((socket) => {
         socket.on("error", () => undefined);
         setTimeout(() => socket.pipe(connectPlainly(target, "127.0.0.1")).pipe(socket), 1300);
       });
-      await new Promise<void>((resolve) => door.listen(0, "127.0.0.1", resolve));
-      const address = { host: "127.0.0.1", port: (door.address() as AddressInfo).port };
+      await new Promise<void>((resolve) => relay.listen(0, "127.0.0.1", resolve));
+      const address = { host: "127.0.0.1", port: (relay.address() as AddressInfo).port };
       const tls: ClientTls = { caFile: authority.cert, serverName: "localhost", verifiesServer: true, alpn: [], log };
-      const [patient, hasty] = await Promise.allSettled([
+      const [withOwnTimeout, withSharedTimeout] = await Promise.allSettled([
         network.connect(address, { timeoutMs: 1000, handshakeTimeoutMs: 20_000, tls }),
         network.connect(address, { timeoutMs: 1000, tls }),
       ]);
-      expect([patient.status, hasty.status]).toEqual(["fulfilled", "rejected"]);
-      if (patient.status === "fulfilled") patient.value.destroy();
-      door.close();
+      expect([withOwnTimeout.status, withSharedTimeout.status]).toEqual(["fulfilled", "rejected"]);
+      if (withOwnTimeout.status === "fulfilled") withOwnTimeout.value.destroy();
+      relay.close();
     });
 
-    test("both ends know each other: the server sees the client's name, and h2 is agreed on", async () => {
+    test("with mutual TLS, the server sees the client's common name and h2 is negotiated", async () => {
       const { listener, identities } = await listen();
       expect(await ping(listener, client)).toBe("ping");
       expect(identities).toEqual([{ verified: true, commonName: "client", alpn: "h2" }]);
     });
 
-    test("both ends hear when what they wrote has been taken, also when `write` never said that it is too much", async () => {
+    test("emptied is called when a write completes, even if `write` never returned false", async () => {
       const { listener } = await listen();
       const { cert: certFile, key: keyFile } = client;
       const tls = {
@@ -159,7 +159,7 @@ describe.skipIf(certificatesMissing !== undefined)(
       connection.destroy();
     });
 
-    test("who can do both gets HTTP/2, and without an offer there is no agreement", async () => {
+    test("ALPN prefers h2, and negotiates nothing if the client offers nothing", async () => {
       const { listener, identities } = await listen();
       await ping(listener, client, { alpn: ["http/1.1", "h2"] });
       await ping(listener, client, { alpn: ["http/1.1"] });
@@ -167,23 +167,23 @@ describe.skipIf(certificatesMissing !== undefined)(
       expect(identities.map(({ alpn }) => alpn)).toEqual(["h2", "http/1.1", undefined]);
     });
 
-    test("a server without a CA asks for no certificate", async () => {
+    test("a server without a CA requests no certificate", async () => {
       const { listener, identities } = await listen({ caFile: undefined, requiresClientCertificate: false });
       expect(await ping(listener, undefined)).toBe("ping");
       expect(identities[0]).toMatchObject({ verified: false, commonName: undefined });
     });
 
-    test("no certificate, another CA's, an expired one, a server's: refused with the reason", async () => {
+    test("a missing, untrusted, expired or server-only client certificate is rejected with the reason", async () => {
       const { listener } = await listen();
       expect(await rejectionOf(listener, undefined)).toBe("tls: client didn't provide a certificate");
-      expect(await rejectionOf(listener, stranger.sign("client"))).toBe(
+      expect(await rejectionOf(listener, otherAuthority.sign("client"))).toBe(
         "tls: failed to verify certificate: x509: certificate signed by unknown authority",
       );
       expect(await rejectionOf(listener, authority.sign("old", { isExpired: true }))).toContain("has expired");
       expect(await rejectionOf(listener, server)).toContain("incompatible key usage");
     });
 
-    test("a revoked certificate is refused from the moment the list changes, be it DER or PEM", async () => {
+    test("a certificate is rejected as soon as a DER or PEM revocation list includes it", async () => {
       const [first, second] = [authority.sign("first"), authority.sign("second")];
       const crlFile = authority.revoke();
       const { listener } = await listen({ crlFile });
@@ -198,7 +198,7 @@ describe.skipIf(certificatesMissing !== undefined)(
       expect(await rejectionOf(listener, client)).toContain("malformed crl");
     });
 
-    test("only allowed names get in", async () => {
+    test("only allowed common names and host names are accepted", async () => {
       const byName = await listen({ allowedNames: ["other", "client"] });
       expect(await ping(byName.listener, client)).toBe("ping");
       expect(await rejectionOf(byName.listener, authority.sign("third"))).toBe(
@@ -209,7 +209,7 @@ describe.skipIf(certificatesMissing !== undefined)(
       expect(await rejectionOf(byHost.listener, client)).toBe("client certificate authentication failed");
     });
 
-    test("a peer's certificate must name the address it comes from, when it names one at all", async () => {
+    test("a peer's certificate with SANs must match its source address", async () => {
       const { listener } = await listen({ checksClientAddress: true });
       expect(await ping(listener, client)).toBe("ping");
       expect(await ping(listener, authority.sign("here", { names: ["IP:127.0.0.1"] }))).toBe("ping");
@@ -218,10 +218,10 @@ describe.skipIf(certificatesMissing !== undefined)(
       expect(await rejectionOf(listener, elsewhere)).toBe("x509: certificate is valid for 192.0.2.1, not 127.0.0.1");
     });
 
-    test("a client refuses a server that it does not know, or that has another name, in Go's words", async () => {
+    test("a client rejects an untrusted server or a wrong server name with Go's message", async () => {
       const { listener } = await listen();
       const prefix = "tls: failed to verify certificate: x509: ";
-      await expect(ping(listener, client, { caFile: stranger.cert })).rejects.toThrow(
+      await expect(ping(listener, client, { caFile: otherAuthority.cert })).rejects.toThrow(
         `${prefix}certificate signed by unknown authority`,
       );
       await expect(ping(listener, client, { serverName: "example.com" })).rejects.toThrow(
@@ -231,31 +231,31 @@ describe.skipIf(certificatesMissing !== undefined)(
         `${prefix}certificate is valid for 127.0.0.1, not 127.0.0.2`,
       );
       expect(await ping(listener, client, { serverName: "127.0.0.1" })).toBe("ping");
-      expect(await ping(listener, client, { caFile: stranger.cert, verifiesServer: false })).toBe("ping");
+      expect(await ping(listener, client, { caFile: otherAuthority.cert, verifiesServer: false })).toBe("ping");
     });
 
-    test("new certificate, key and CA files count for the next connection; unusable ones leave the old in use", async () => {
+    test("changed certificate, key and CA files apply to the next connection; unusable files leave the previous ones in use", async () => {
       const [certFile, keyFile, caFile] = ["live.crt", "live.key", "live-ca.crt"].map((name) => join(folder, name));
       copyFileSync(server.cert, certFile);
       copyFileSync(server.key, keyFile);
       copyFileSync(authority.cert, caFile);
       const { listener } = await listen({ certFile, keyFile, caFile });
       expect(await ping(listener, client)).toBe("ping");
-      const next = stranger.sign("server", { usage: ["serverAuth"], names: ["DNS:localhost"] });
+      const next = otherAuthority.sign("server", { usage: ["serverAuth"], names: ["DNS:localhost"] });
       warnings.length = 0;
-      copyFileSync(next.cert, certFile); // does not fit the key
+      copyFileSync(next.cert, certFile); // does not match the key
       expect(await ping(listener, client)).toBe("ping");
-      expect(warnings).toEqual(["changed certificate files cannot be used; those read before stay in use"]);
+      expect(warnings).toEqual(["failed to reload the changed certificate files; keeping the previous ones"]);
       copyFileSync(next.key, keyFile);
-      expect(await ping(listener, client, { caFile: stranger.cert })).toBe("ping");
-      copyFileSync(stranger.cert, caFile);
+      expect(await ping(listener, client, { caFile: otherAuthority.cert })).toBe("ping");
+      copyFileSync(otherAuthority.cert, caFile);
       rejections.length = 0;
-      await ping(listener, client, { caFile: stranger.cert }).catch(() => undefined);
-      await eventually("the client is refused", () => rejections.length > 0);
-      expect(await ping(listener, stranger.sign("client"), { caFile: stranger.cert })).toBe("ping");
+      await ping(listener, client, { caFile: otherAuthority.cert }).catch(() => undefined);
+      await eventually("the client is rejected", () => rejections.length > 0);
+      expect(await ping(listener, otherAuthority.sign("client"), { caFile: otherAuthority.cert })).toBe("ping");
     });
 
-    test("versions and cipher suites are limited as asked", async () => {
+    test("the configured versions and cipher suites are enforced", async () => {
       const { listener } = await listen({ maxVersion: "TLSv1.2", ciphers: "ECDHE-ECDSA-AES256-GCM-SHA384" });
       expect(await ping(listener, client)).toBe("ping");
       await expect(ping(listener, client, { minVersion: "TLSv1.3" })).rejects.toMatchObject({ code: "ETLS" });
@@ -263,7 +263,7 @@ describe.skipIf(certificatesMissing !== undefined)(
       await expect(ping(listener, client, weak)).rejects.toMatchObject({ code: "ETLS" });
     });
 
-    test("a certificate that is signed with SHA-1 is shown, and left to the client to judge", async () => {
+    test("a server presents a SHA-1 certificate, and a verifying client rejects it", async () => {
       const file = (name: string): string => join(folder, `old.${name}`);
       const openssl = (...args: string[]) => execFileSync("openssl", args, { stdio: "ignore" });
       openssl("req", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=old", "-keyout", file("key"), "-out", file("csr"));
@@ -275,7 +275,7 @@ describe.skipIf(certificatesMissing !== undefined)(
       await expect(ping(listener, undefined)).rejects.toMatchObject({ code: "ETLS" });
     });
 
-    test("without a choice, TLS 1.2 has Go's cipher suites: none without forward secrecy", async () => {
+    test("by default TLS 1.2 uses Go's cipher suites, all with forward secrecy", async () => {
       const [certFile, keyFile] = [join(folder, "rsa.crt"), join(folder, "rsa.key")];
       const request = ["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=rsa"];
       execFileSync("openssl", [...request, "-keyout", keyFile, "-out", certFile], { stdio: "ignore" });
@@ -289,7 +289,7 @@ describe.skipIf(certificatesMissing !== undefined)(
       }
     });
 
-    test("files that cannot be used stop the listener from starting", async () => {
+    test("unusable files prevent the listener from starting", async () => {
       await expect(listen({ certFile: "/nowhere/a.crt" })).rejects.toThrow(
         "open /nowhere/a.crt: no such file or directory",
       );
@@ -301,15 +301,15 @@ describe.skipIf(certificatesMissing !== undefined)(
       await expect(listen({ keyFile })).rejects.toThrow("tls: failed to parse private key: it is encrypted");
     });
 
-    test("who asks for another protocol than ours is refused, and the log says so in Go's words", async () => {
+    test("a client that offers only unsupported protocols is rejected with Go's message", async () => {
       const { listener } = await listen();
       rejections.length = 0;
       await expect(ping(listener, client, { alpn: ["smtp"] })).rejects.toMatchObject({ code: "ETLS" });
-      await eventually("the client is refused", () => rejections.length > 0);
+      await eventually("the client is rejected", () => rejections.length > 0);
       expect(rejections).toEqual(["tls: client requested unsupported application protocols"]);
     });
 
-    test("clients that never begin a handshake are limited in number, and one is evicted for another client", async () => {
+    test("connections that never start a handshake are limited, and one is evicted for a new client", async () => {
       const { listener } = await listen();
       const { port } = listener.address as { port: number };
       const idle = Array.from({ length: 1024 }, () => connectPlainly(port, "127.0.0.1").on("error", () => undefined));
@@ -332,7 +332,7 @@ describe.skipIf(certificatesMissing !== undefined)(
       socket.write("GET /health HTTP/1.1\r\nHost: a\r\n\r\n");
       socket.on("error", () => undefined);
       await new Promise((resolve) => socket.once("close", resolve).resume());
-      await eventually("the client is refused", () => rejections.length > 0);
+      await eventually("the client is rejected", () => rejections.length > 0);
       expect(rejections).toEqual(["tls: first record does not look like a TLS handshake"]);
     });
   },

@@ -12,12 +12,12 @@ import { NodeNetwork } from "./network.ts";
 const network = new NodeNetwork();
 const loopback: Address = { host: "127.0.0.1", port: 0 };
 
-/** Handlers that do nothing but what the test replaces. */
-function handlers(own: Partial<ConnectionHandlers>): ConnectionHandlers {
-  return { data() {}, end() {}, drained() {}, closed() {}, ...own };
+/** No-op handlers with the given overrides. */
+function handlers(overrides: Partial<ConnectionHandlers>): ConnectionHandlers {
+  return { data() {}, end() {}, drained() {}, closed() {}, ...overrides };
 }
 
-test("bytes go both ways, corked writes arrive in order, and both sides see the end", async () => {
+test("data flows in both directions, corked writes arrive in order, and both sides see the end", async () => {
   const listener = await network.listen(loopback, (connection) => {
     connection.setHandlers(
       handlers({
@@ -74,7 +74,7 @@ test("an accepted connection moves to the shared read buffer", async () => {
   await listener.close();
 });
 
-test("write says false while the peer does not read, and drained follows when it does", async () => {
+test("write returns false while the peer does not read, and drained is called once it does", async () => {
   const accepted = deferred<Connection>();
   const listener = await network.listen(loopback, (connection) => {
     connection.setHandlers(handlers({}));
@@ -95,7 +95,7 @@ test("write says false while the peer does not read, and drained follows when it
   await listener.close();
 });
 
-test("a long conversation arrives whole and in order in both directions, with pauses on the way", async () => {
+test("a long echo arrives complete and in order despite pauses", async () => {
   const total = 8 << 20;
   const listener = await network.listen(loopback, (connection) => {
     connection.setHandlers(
@@ -144,7 +144,7 @@ test("a long conversation arrives whole and in order in both directions, with pa
   await listener.close();
 });
 
-test("a connection that the peer resets says so, once, before and after many bytes", async () => {
+test("a reset by the peer is reported as ECONNRESET, after few or many bytes", async () => {
   for (const size of [1, 100_000]) {
     let received = 0;
     const closed = deferred<NetworkError | undefined>();
@@ -221,6 +221,6 @@ function deferred<T>(): { promise: Promise<T>; resolve: (value: T) => void } {
   return { promise, resolve };
 }
 
-test("connecting to a port that cannot be is an error, not an exception", async () => {
+test("connecting to an out-of-range port rejects instead of throwing", async () => {
   await expect(network.connect({ host: "127.0.0.1", port: 99_999 })).rejects.toThrow(NetworkError);
 });

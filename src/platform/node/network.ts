@@ -1,8 +1,8 @@
 /**
- * Sockets of the Node binding: TCP and Unix streams over node:net.
+ * The real network: TCP and Unix stream sockets over node:net.
  *
- * TLS (`tls-acceptor.ts`, `tls-dial.ts`) wraps the accepted or connected socket; such a connection stays an ordinary one.
- * Its code is loaded when it is first needed: node:tls costs a command line that runs for 30 ms another four.
+ * TLS (`tls-acceptor.ts`, `tls-dial.ts`) wraps the accepted or connected socket, and never uses the shared read buffer.
+ * It is loaded on first use, because node:tls would add 4 ms to a command that runs for 30 ms.
  */
 import * as net from "node:net";
 import { joinHostPort } from "../../base/host-port.ts";
@@ -33,7 +33,7 @@ export class NodeNetwork implements Network {
   /** Members that were reached without the proxy that applies to them; one entry per URL. */
   readonly #reachedDirectly = new Set<string>();
 
-  /** @param isBackground - its sockets keep no process alive: they are served as long as something else does. */
+  /** @param isBackground - if true, sockets do not keep the process alive. */
   constructor(isBackground = false, resolver = new NodeResolver()) {
     this.#isBackground = isBackground;
     this.#resolver = resolver;
@@ -44,11 +44,12 @@ export class NodeNetwork implements Network {
     onConnection: (connection: Connection) => void,
     options?: ListenOptions,
   ): Promise<Listener> {
-    const places = options?.places;
+    const limiter = options?.places;
     const acceptor = await acceptorFor(options?.tls, this.#resolver);
     const server = net.createServer(
       {
-        // Under TLS a client that leaves during the handshake must not hold its place until that times out.
+        // With TLS, a client that disconnects during the handshake must not hold its slot until the handshake times
+        // out.
         allowHalfOpen: acceptor === undefined,
         // The handshake starts after the certificate files have been checked.
         pauseOnConnect: acceptor !== undefined && options?.takesClearText !== true,
@@ -59,22 +60,22 @@ export class NodeNetwork implements Network {
       },
       (socket) => {
         if (this.#isBackground) socket.unref();
-        const slot = places?.take(socket.remoteAddress ?? "", () => socket.destroy());
-        if (places !== undefined && slot === undefined) return void socket.destroy();
+        const slot = limiter?.take(socket.remoteAddress ?? "", () => socket.destroy());
+        if (limiter !== undefined && slot === undefined) return void socket.destroy();
         if (slot !== undefined) socket.once("close", slot.release);
-        const clear = (): void => onConnection(new NodeConnection(socket, true, undefined, slot));
-        const secure = (by: TlsAcceptor): void =>
-          void by.accept(socket, (secured, identity) =>
+        const acceptPlaintext = (): void => onConnection(new NodeConnection(socket, true, undefined, slot));
+        const secure = (tlsAcceptor: TlsAcceptor): void =>
+          void tlsAcceptor.accept(socket, (secured, identity) =>
             onConnection(new NodeConnection(secured, true, identity, slot)),
           );
-        if (acceptor === undefined) clear();
+        if (acceptor === undefined) acceptPlaintext();
         else if (options?.takesClearText !== true) secure(acceptor);
         else {
           tellByFirstByte(socket, {
             tls: () => secure(acceptor),
             clear: () => {
               socket.allowHalfOpen = true;
-              clear();
+              acceptPlaintext();
             },
           });
         }
@@ -82,14 +83,14 @@ export class NodeNetwork implements Network {
     );
     if (this.#isBackground) server.unref();
     await startListening(server, await this.#listenTargets(address), options?.reusesPort);
-    // An accept that fails (EMFILE) concerns one connection, which the peer sees closed; the listener lives on.
+    // A failed accept (EMFILE) closes only that connection. The listener keeps running.
     server.on("error", () => undefined);
     return new NodeListener(server, acceptor);
   }
 
   /**
-   * Where to listen, the next one if the machine has no such address: `localhost` may be known by one that is switched off.
-   * As in Go, an unspecified host (also `0.0.0.0`) means IPv6 and IPv4 alike where the system has both.
+   * The addresses to try in order; `localhost` may resolve to a disabled address family. As in Go, an unspecified host,
+   * including `0.0.0.0`, means both IPv6 and IPv4 if the system has both.
    */
   async #listenTargets(address: Address): Promise<readonly net.ListenOptions[]> {
     if ("path" in address) return [{ path: address.path }];
@@ -149,12 +150,12 @@ export class NodeNetwork implements Network {
   /** Completes a dial that has just started, with the TLS handshake if there is one. */
   async #establish(dialing: Promise<Dialed | ProxiedSocket>, options: ConnectOptions): Promise<Connection> {
     const { timeoutMs = 0, handshakeTimeoutMs, tls } = options;
-    const begunMs = performance.now();
+    const startMs = performance.now();
     const dialed = await dialing;
     if (tls === undefined) return plainConnection(dialed);
     const { dialTls } = await import("./tls-dial.ts");
-    const leftMs = timeoutMs === 0 ? 0 : Math.max(1, timeoutMs - (performance.now() - begunMs));
-    const secure = await dialTls({ socket: dialed.socket }, tls, handshakeTimeoutMs ?? leftMs);
+    const remainingMs = timeoutMs === 0 ? 0 : Math.max(1, timeoutMs - (performance.now() - startMs));
+    const secure = await dialTls({ socket: dialed.socket }, tls, handshakeTimeoutMs ?? remainingMs);
     if (this.#isBackground) secure.socket.unref();
     return new NodeConnection(secure.socket, true, secure.identity, undefined, secure.explainSilence);
   }
@@ -171,7 +172,7 @@ export class NodeNetwork implements Network {
         noDelay: true,
         keepAlive: true,
         keepAliveInitialDelay: KEEP_ALIVE_MS,
-        highWaterMark: WAITING_BYTES_HIGH, // a stream option: known to Socket, missing in its types
+        highWaterMark: WAITING_BYTES_HIGH, // a stream option that Socket supports but its type omits
         ...(usesReadBuffer ? { onread: readInto((chunk) => reader.connection?.receive(chunk)) } : {}),
       };
       const socket = net.connect(settings);
@@ -185,23 +186,23 @@ export class NodeNetwork implements Network {
       return dialTcp({ addresses: [address.path], open: (path) => open({ path }, path), timeoutMs });
     }
     const { host, port } = address;
-    const begunMs = performance.now();
+    const startMs = performance.now();
     const addresses = await this.#addressesOf(host, options);
     const dialed = await dialTcp({
       addresses,
       open: (to) => open({ host: to, port, ...(localAddress === undefined ? {} : { localAddress }) }, to),
-      timeoutMs: timeoutMs === 0 ? 0 : Math.max(1, timeoutMs - (performance.now() - begunMs)),
+      timeoutMs: timeoutMs === 0 ? 0 : Math.max(1, timeoutMs - (performance.now() - startMs)),
     });
     if (addresses.length > 1) this.#resolver.worked(host, dialed.address);
     return dialed;
   }
 
-  /** As for Go, no host at all is this machine. */
+  /** As in Go, an empty host means the local machine. */
   async #addressesOf(host: string, { timeoutMs = 0, localAddress }: ConnectOptions): Promise<readonly string[]> {
     if (net.isIP(host) !== 0) return [host];
     const found = await this.#resolver.addressesToDial(host === "" ? "localhost" : host, timeoutMs);
-    const fitting = found.filter((each) => net.isIP(each) === net.isIP(localAddress ?? each));
-    return fitting.length === 0 ? found : fitting;
+    const sameFamily = found.filter((each) => net.isIP(each) === net.isIP(localAddress ?? each));
+    return sameFamily.length === 0 ? found : sameFamily;
   }
 
   async checkFiles(material: TlsMaterial): Promise<void> {
@@ -210,7 +211,7 @@ export class NodeNetwork implements Network {
   }
 }
 
-/** Who gets what a socket reads, as soon as there is one. */
+/** Receives the socket's reads once the connection exists. */
 interface Reader {
   connection?: NodeConnection;
 }

@@ -1,8 +1,8 @@
 /**
- * How one of our programs starts another. They lie side by side, in one of two ways:
+ * Locates a sibling quorate program. There are two layouts:
  *
- *     package, checkout    <root>/dist/tools/quorate.cjs runs, <root>/bin/etcd is started by the same Node
- *     executables          <folder>/quorate runs, Node and program in one file, and <folder>/etcd is started
+ *     package, checkout    <root>/dist/tools/quorate.cjs is running, and the same Node.js runs <root>/bin/etcd
+ *     single executables   <folder>/quorate is running, and starts <folder>/etcd
  */
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -11,15 +11,15 @@ import { fileURLToPath } from "node:url";
 
 export interface ProgramCommand {
   readonly file: string;
-  /** Stand before those of the program. */
+  /** Arguments that precede the program's own. */
   readonly args: readonly string[];
 }
 
-/** @throws {Error} when the program is not where it belongs. */
+/** @throws {Error} if the program is missing. */
 export function commandOf(program: "etcd" | "quorate"): ProgramCommand {
   const launcher = isSea()
     ? join(dirname(process.execPath), program)
     : fileURLToPath(new URL(`../../bin/${program}`, import.meta.url));
-  if (!existsSync(launcher)) throw new Error(`the program ${program} is missing: it belongs to ${launcher}`);
+  if (!existsSync(launcher)) throw new Error(`the program ${program} is missing: expected it at ${launcher}`);
   return isSea() ? { file: launcher, args: [] } : { file: process.execPath, args: [launcher] };
 }

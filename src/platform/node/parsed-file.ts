@@ -5,10 +5,10 @@ import { ReloadedFiles } from "./reloaded-files.ts";
 
 const lane = new FileLane();
 
-/** @param parse - given the empty text when the file is missing or unreadable. */
+/** @param parse - receives an empty string if the file is missing or unreadable. */
 export function parsedFile<T>(path: string, parse: (text: string) => T): ReloadedFiles<T> {
   return new ReloadedFiles(lane, [path], async (stats) => {
-    // A pipe or a device would never end.
+    // Reading a pipe or device might never finish.
     const isFile = stats.get(path)?.isFile() === true;
     return parse(isFile ? await lane.run(() => readFile(path, "utf8")).catch(() => "") : "");
   });

@@ -1,27 +1,27 @@
 /**
- * The loop's place among all that want a processor. Every request waits for this one thread, and a heartbeat that comes late costs
- * a cluster its leader. So it comes before other programs where the system allows that, and before the threads that collect
- * garbage and compile: on a machine of two cores these would hold it up for tens of milliseconds.
+ * Raises the scheduling priority of the event loop's thread. Every request depends on it, and a late heartbeat can
+ * cause an election. Where permitted, it gets priority over other programs and over V8's garbage collection and
+ * compiler threads, which can delay it by tens of milliseconds on two cores.
  */
 import { readdirSync } from "node:fs";
 import { getPriority, setPriority } from "node:os";
 
-const FIRST = -10;
-const OTHERS = 0;
+const EVENT_LOOP_PRIORITY = -10;
+const OTHER_THREADS_PRIORITY = 0;
 
-/** To be called early: threads that are started later have the loop's priority. */
+/** Call early: threads that start later inherit the event loop's priority. */
 export function comeFirst(): void {
-  // Elsewhere a priority is that of the whole process.
+  // Only Linux has per-thread priorities.
   if (process.platform !== "linux") return;
-  const given = getPriority();
+  const current = getPriority();
   // Respect a priority that the operator lowered with `nice`.
-  if (given > 0) return;
+  if (current > 0) return;
   const others = otherThreads();
-  if (given === 0 && !trySetPriority(0, FIRST)) return;
-  for (const id of others) trySetPriority(id, OTHERS);
+  if (current === 0 && !trySetPriority(0, EVENT_LOOP_PRIORITY)) return;
+  for (const id of others) trySetPriority(id, OTHER_THREADS_PRIORITY);
 }
 
-/** None where there is no /proc. */
+/** Empty without /proc. */
 function otherThreads(): number[] {
   try {
     return readdirSync("/proc/self/task")
@@ -32,7 +32,7 @@ function otherThreads(): number[] {
   }
 }
 
-/** @returns false when that is not allowed, or the thread has ended. */
+/** @returns false if that is not permitted or the thread has exited. */
 function trySetPriority(thread: number, priority: number): boolean {
   try {
     setPriority(thread, priority);

@@ -1,11 +1,11 @@
 /**
- * Keeps the process alive during work that Node cannot see. Node exits as soon as no socket and no timer holds it, even
- * while a promise is being awaited; what runs in the background (see `createNodePlatform`) holds nothing.
+ * Keeps the process alive during background work (see `createNodePlatform`). Node.js exits as soon as no referenced
+ * socket or timer remains, even while a promise is awaited.
  */
 export class ProcessHold {
   #timer: ReturnType<typeof setTimeout> | undefined;
 
-  /** Holds until `promise` settles, but no longer than `limitMs`: what never ends must not be waited for. */
+  /** Keeps the process alive until `promise` settles, but for at most `limitMs`. */
   async during<T>(promise: Promise<T>, limitMs: number): Promise<T> {
     const handle = setTimeout(() => undefined, limitMs);
     try {
@@ -15,13 +15,13 @@ export class ProcessHold {
     }
   }
 
-  /** Holds for so long from now on, whatever was asked for before. */
+  /** Keeps the process alive for `durationMs`, replacing any earlier call. */
   keepFor(durationMs: number): void {
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => undefined, durationMs);
   }
 
-  /** Ends what {@link keepFor} has begun. */
+  /** Cancels {@link keepFor}. */
   release(): void {
     clearTimeout(this.#timer);
   }

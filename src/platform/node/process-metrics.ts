@@ -1,4 +1,4 @@
-/** Figures that belong to the process rather than to a member. `/metrics` exports them. */
+/** Metrics of the process rather than of a member. `/metrics` exports them. */
 import { exponentialBounds, Histogram } from "../../base/histogram.ts";
 
 export const processMetrics = {

@@ -28,10 +28,10 @@ export interface ProxiedSocket {
 export async function dialThroughProxy(dial: ProxyDial): Promise<ProxiedSocket> {
   const { proxy, options } = dial;
   try {
-    if (isSocks(proxy)) return { socket: await shakeHands(dial, openSocksTunnel) };
+    if (isSocks(proxy)) return { socket: await connectWithHandshake(dial, openSocksTunnel) };
     if (options.proxy === "grpc" || options.tls !== undefined)
-      return { socket: await shakeHands(dial, openHttpTunnel) };
-    (await shakeHands(dial, probeForwarding)).destroy();
+      return { socket: await connectWithHandshake(dial, openHttpTunnel) };
+    (await connectWithHandshake(dial, probeForwarding)).destroy();
     return { socket: await connectToProxy(dial), proxyFields: proxyFields(proxy) };
   } catch (cause) {
     throw new NetworkError("EPROXY", `proxy ${proxy.origin}: ${messageOf(cause)}`, { cause });
@@ -42,12 +42,12 @@ function isSocks({ scheme }: Url): boolean {
   return scheme === "socks5" || scheme === "socks5h";
 }
 
-async function shakeHands(dial: ProxyDial, handshake: typeof openHttpTunnel): Promise<Socket> {
+async function connectWithHandshake(dial: ProxyDial, handshake: typeof openHttpTunnel): Promise<Socket> {
   const timeoutMs = dial.options.timeoutMs || handshakeMsDefault;
   const deadline = performance.now() + timeoutMs;
   const socket = await connectToProxy(dial);
-  const leftMs = Math.max(1, deadline - performance.now());
-  const timer = setTimeout(() => socket.destroy(timedOut(timeoutMs)), leftMs).unref();
+  const remainingMs = Math.max(1, deadline - performance.now());
+  const timer = setTimeout(() => socket.destroy(timedOut(timeoutMs)), remainingMs).unref();
   try {
     await handshake(socket, dial.proxy, dial.target);
     return socket;

@@ -6,7 +6,7 @@ import { quote } from "../../base/quote.ts";
 import type { Url } from "../../base/url.ts";
 import type { TcpAddress } from "../proxy-environment.ts";
 
-const headBytesMax = 16 << 10;
+const responseBytesMax = 16 << 10;
 
 /** The header fields that every request to this HTTP proxy carries. */
 export function proxyFields({ user }: Url): readonly (readonly [string, string])[] {
@@ -30,15 +30,15 @@ function authorityOf({ host, port }: TcpAddress): string {
   return joinHostPort(host, port);
 }
 
-/** Rejects unless the status is 200. Bytes after the response head stay in the socket. */
+/** Rejects unless the status is 200. Bytes after the response headers stay in the socket. */
 async function request(socket: Socket, proxy: Url, start: string, authority: string): Promise<void> {
   const fields = [["Host", authority], ...proxyFields(proxy)].map(([name, value]) => `${name}: ${value}\r\n`);
   socket.write(`${start} HTTP/1.1\r\n${fields.join("")}\r\n`);
-  const head = await readMessage(socket, (bytes) => {
+  const headers = await readMessage(socket, (bytes) => {
     const end = /\n\r?\n/.exec(bytes.toString("latin1"));
     return end === null ? Infinity : end.index + end[0].length;
   });
-  const [statusLine] = head.toString("latin1").split(/\r?\n/, 1);
+  const [statusLine] = headers.toString("latin1").split(/\r?\n/, 1);
   if (!/^HTTP\/1\.[01] 200\b/.test(statusLine)) throw new Error(`unexpected response ${quote(statusLine)}`);
 }
 
@@ -83,7 +83,7 @@ function readMessage(socket: Socket, lengthOf: (received: Buffer) => number): Pr
     const fail = (): void => reject(socket.errored ?? new Error("the proxy closed the connection"));
     const read = (): void => {
       while (received.length < lengthOf(received)) {
-        if (received.length > headBytesMax) return reject(new Error("the proxy's response is too large"));
+        if (received.length > responseBytesMax) return reject(new Error("the proxy's response is too large"));
         const chunk = socket.read() as Buffer | null;
         if (chunk === null) return;
         received = Buffer.concat([received, chunk]);

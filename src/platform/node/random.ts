@@ -1,6 +1,4 @@
-/**
- * Randomness for the Node platform: the system's generator, drawn in blocks because one call costs more than a block.
- */
+/** The system's random generator, read in blocks to amortize the cost of each call. */
 import { randomBytes, randomFillSync } from "node:crypto";
 import type { Random } from "../random.ts";
 

@@ -1,10 +1,10 @@
 /**
- * A thread that performs many small reads in one round trip. libuv's pool needs a round trip for each, which costs several times as
- * much as a read from the kernel's page cache.
+ * A thread that performs many small reads in one round trip. libuv's pool needs a round trip for each, which costs
+ * several times as much as a read from the kernel's page cache.
  *
- * The thread reads one after the other, so it is only for cached pages. It ends a batch when reads are slow, and a batch is
- * taken away from it if a read hangs. It reads into its own memory, so a late result changes nothing. Its source is a string for
- * the reason given in sync-thread.ts.
+ * The thread reads sequentially, so it suits only cached pages. It ends a batch when reads are slow, and the main
+ * thread abandons a batch if a read hangs. The thread reads into its own memory, so a late result is harmless. Its
+ * source is a string for the reason given in sync-thread.ts.
  */
 import { Worker } from "node:worker_threads";
 
@@ -16,11 +16,11 @@ export const batchBytesMax = 1 << 20;
  */
 const slowReadMs = 0.1;
 const slowMsMax = 3;
-/** The thread is given up when a read lasts from one check to the next. */
+/** A batch is abandoned if one read lasts from one check to the next. */
 const checkMs = 20;
 
-/** Shared memory: the words, the descriptor, position and length of each read as 64-bit floats, the bytes. */
-const Word = { turn: 0, count: 1, done: 2, begunTurn: 3 } as const;
+/** Shared memory: these control words; the descriptor, position and length of each read as 64-bit floats; the data. */
+const Word = { batch: 0, count: 1, done: 2, startedBatch: 3 } as const;
 const tableOffset = 16;
 const bytesOffset = tableOffset + batchReadsMax * 24;
 
@@ -30,12 +30,12 @@ const { readSync } = require("node:fs");
 const words = new Int32Array(memory, 0, 4);
 const table = new Float64Array(memory, ${tableOffset}, ${batchReadsMax * 3});
 const bytes = new Uint8Array(memory, ${bytesOffset});
-for (let turn = 0; ; ) {
+for (let batch = 0; ; ) {
   parentPort.postMessage(undefined);
-  while (Atomics.load(words, ${Word.turn}) === turn) Atomics.wait(words, ${Word.turn}, turn);
-  turn = Atomics.load(words, ${Word.turn});
+  while (Atomics.load(words, ${Word.batch}) === batch) Atomics.wait(words, ${Word.batch}, batch);
+  batch = Atomics.load(words, ${Word.batch});
   try {
-    Atomics.store(words, ${Word.begunTurn}, turn);
+    Atomics.store(words, ${Word.startedBatch}, batch);
     let before = performance.now();
     for (let at = 0, offset = 0, slowMs = 0; slowMs < ${slowMsMax} && at < Atomics.load(words, ${Word.count}); at++) {
       const length = table[3 * at + 2];
@@ -106,17 +106,17 @@ class ReadThread {
     };
     this.state = "busy";
     this.#doneAtCheck = -1;
-    // It also keeps the process alive.
+    // The timer also keeps the process alive.
     this.#timer = setInterval(this.#check, checkMs);
     Atomics.store(words, Word.done, 0);
     Atomics.store(words, Word.count, reads.length);
-    Atomics.add(words, Word.turn, 1);
-    Atomics.notify(words, Word.turn);
+    Atomics.add(words, Word.batch, 1);
+    Atomics.notify(words, Word.batch);
   }
 
   readonly #check = (): void => {
     const words = this.#words;
-    if (Atomics.load(words, Word.begunTurn) !== Atomics.load(words, Word.turn)) return;
+    if (Atomics.load(words, Word.startedBatch) !== Atomics.load(words, Word.batch)) return;
     const done = Atomics.load(words, Word.done);
     if (done === this.#doneAtCheck) this.#enter("unavailable");
     this.#doneAtCheck = done;

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { namesToAsk, parseResolvConf } from "./resolv-conf.ts";
 import { hasOtherSources } from "./system-lookup.ts";
 
-test("a file as the kubelet writes it", () => {
+test("parses a file written by the kubelet", () => {
   const text =
     "search default.svc.cluster.local svc.cluster.local. cluster.local\nnameserver 10.96.0.10\noptions ndots:5 timeout:1\n";
   expect(parseResolvConf(text)).toEqual({
@@ -15,7 +15,7 @@ test("a file as the kubelet writes it", () => {
   });
 });
 
-test("what it does not say is as in Go; names of servers and the fourth of them do not count", () => {
+test("missing options get Go's defaults; server host names and servers after the third are ignored", () => {
   const text =
     "# nameserver 9.9.9.9\nnameserver dns.example\nnameserver ::1\r\nnameserver 10.0.0.2\nnameserver 10.0.0.3\nnameserver 10.0.0.4\noptions rotate attempts:0";
   expect(parseResolvConf(text, "example.com")).toMatchObject({
@@ -29,7 +29,7 @@ test("what it does not say is as in Go; names of servers and the fourth of them 
   expect(parseResolvConf("").servers).toEqual(["127.0.0.1:53", "[::1]:53"]);
 });
 
-test("a name with enough dots is first asked as it is, a shorter one last, a complete one alone", () => {
+test("a name with ndots dots is queried before the search domains, a shorter name after them, and an absolute name alone", () => {
   const conf = { search: ["a.test", "test"], ndots: 2 };
   expect(namesToAsk("x.y.z", conf)).toEqual(["x.y.z", "x.y.z.a.test", "x.y.z.test"]);
   expect(namesToAsk("x.y", conf)).toEqual(["x.y.a.test", "x.y.test", "x.y"]);
@@ -42,6 +42,6 @@ test.each([
   ["hosts: files mdns4_minimal [NOTFOUND=return] dns", true],
   ["hosts: resolve files", true],
   ["", false],
-])("%j has other sources than files and name servers: %s", (text, expected) => {
+])("%j has sources other than files and DNS: %s", (text, expected) => {
   expect(hasOtherSources(text)).toBe(expected);
 });

@@ -14,11 +14,11 @@ import { ipVersion } from "../../base/ip.ts";
 export interface ResolvConf {
   /** `host:port`; three at most. */
   readonly servers: readonly string[];
-  /** Without the dot at the end. */
+  /** Without trailing dots. */
   readonly search: readonly string[];
-  /** A name with as many dots is first asked as it is. */
+  /** A name with at least this many dots is queried before the search domains. */
   readonly ndots: number;
-  /** For one question to one server. */
+  /** For one query to one server. */
   readonly timeoutMs: number;
   readonly attempts: number;
   /** Queries rotate among the servers. */
@@ -58,7 +58,7 @@ export function parseResolvConf(text: string, domain = domainOf(hostname())): Re
   return { servers, search, ndots, timeoutMs: timeout * 1000, attempts, rotates };
 }
 
-/** The full names that a name may stand for, in the order in which they are asked. */
+/** The fully qualified candidates for a name, in query order. */
 export function namesToAsk(name: string, { search, ndots }: Pick<ResolvConf, "search" | "ndots">): string[] {
   if (name.endsWith(".")) return [withoutDot(name)];
   const longer = search.map((domain) => `${name}.${domain}`).filter((each) => each.length <= nameLengthMax);

@@ -27,7 +27,7 @@ afterEach(async () => {
 
 afterAll(() => rmSync(folder, { recursive: true }));
 
-/** Asks a server of our own, and no other source of this machine. */
+/** A resolver that queries a local test server and uses no system source. */
 async function resolver(zone = example): Promise<NodeResolver> {
   server = await DnsServer.start(zone);
   writeFileSync(hosts, "127.0.0.7 m7.example.com m7\n::1 localhost\n");
@@ -48,7 +48,7 @@ test.each(["darwin", "win32"] as const)("on %s, names and name servers come from
   expect(await names.lookupServices("_etcd-server._tcp.example.com")).toHaveLength(2);
 });
 
-test("SRV records come by priority, with full names; a short name is looked for in the search domains", async () => {
+test("SRV records are sorted by priority and fully qualified; a short name uses the search domains", async () => {
   const names = await resolver();
   const expected = [
     { target: "m1.example.com.", port: 1, priority: 10, weight: 0 },
@@ -58,7 +58,7 @@ test("SRV records come by priority, with full names; a short name is looked for 
   expect(await names.lookupServices("_etcd-server._tcp")).toEqual(expected);
 });
 
-test("a host has its addresses, and an IP is its own", async () => {
+test("a host resolves to its addresses, and an IP address to itself", async () => {
   const names = await resolver();
   const found = await names.lookupAddresses("m1.example.com");
   expect([...found.slice(0, 2).toSorted(), found[2]]).toEqual(["127.0.0.1", "127.0.0.9", "::1"]);
@@ -66,14 +66,14 @@ test("a host has its addresses, and an IP is its own", async () => {
   expect(await names.lookupAddresses("etcd.1")).toEqual(["127.0.0.5"]);
 });
 
-test("the hosts file comes first, and localhost is this machine even where the file knows half of it", async () => {
+test("the hosts file takes precedence, and localhost has both families even if the file lists one", async () => {
   const names = await resolver();
   expect(await names.lookupAddresses("M7")).toEqual(["127.0.0.7"]);
   expect(await names.lookupAddresses("localhost")).toEqual(["::1", "127.0.0.1"]);
   expect(server?.asked).toEqual([]);
 });
 
-test("what nobody knows is refused in Go's words", async () => {
+test("an unknown name is rejected with Go's message", async () => {
   const names = await resolver();
   await expect(names.lookupServices("_etcd-client._tcp.example.com")).rejects.toMatchObject({
     name: "NetworkError",
@@ -84,7 +84,7 @@ test("what nobody knows is refused in Go's words", async () => {
 });
 
 test.each(["127.1", "010.0.0.1", "user:secret@m1.example.com", "a b", "-x.example.com", "", "m1.invalid"])(
-  "%j is no name: nobody is asked for it",
+  "the invalid name %j is rejected without a query",
   async (host) => {
     const names = await resolver();
     await expect(names.lookupAddresses(host)).rejects.toThrow(`lookup ${host}: no such host`);
@@ -92,35 +92,35 @@ test.each(["127.1", "010.0.0.1", "user:secret@m1.example.com", "a b", "-x.exampl
   },
 );
 
-test("names that are never answered hold up no other, nor the threads of the disk", async () => {
+test("lookups that get no response do not block other lookups", async () => {
   const silent = Array.from({ length: 8 }, (_, number) => `dead${number}.example.com`);
   const names = await resolver({ ...example, silent });
-  let isOver = false;
-  const dead = Promise.allSettled(silent.map((name) => names.lookupAddresses(name))).then((answers) => {
-    isOver = true;
-    return answers;
+  let haveSettled = false;
+  const unanswered = Promise.allSettled(silent.map((name) => names.lookupAddresses(name))).then((results) => {
+    haveSettled = true;
+    return results;
   });
   expect(await names.lookupAddresses("etcd.1.example.com")).toEqual(["127.0.0.5"]);
-  expect(isOver).toBe(false);
-  for (const answer of await dead)
-    expect(answer).toMatchObject({ reason: { message: expect.stringMatching(/i\/o timeout/) } });
+  expect(haveSettled).toBe(false);
+  for (const result of await unanswered)
+    expect(result).toMatchObject({ reason: { message: expect.stringMatching(/i\/o timeout/) } });
 });
 
-test("who dials gets the last answer while the server is silent, but not when it says that the host is gone", async () => {
+test("a dial uses the cached result while the server is silent, and fails if the host does not exist", async () => {
   const names = await resolver();
   const host = "etcd.1.example.com";
   expect(await names.addressesToDial(host, 5000)).toEqual(["127.0.0.5"]);
   server!.zone = { silent: [host] };
   expect(await names.addressesToDial(host, 5000)).toEqual(["127.0.0.5"]);
-  const begunMs = performance.now();
+  const startMs = performance.now();
   for (let dial = 0; dial < 20; dial++) await names.addressesToDial(host, 5000);
-  expect(performance.now() - begunMs).toBeLessThan(2000); // only the first waits to see whether the server speaks
+  expect(performance.now() - startMs).toBeLessThan(2000); // only the first dial waits for the server
   server!.zone = {};
   const later = new NodeResolver({ servers: [server!.address], hosts, resolvConf, nsswitch });
   await expect(later.addressesToDial(host, 5000)).rejects.toThrow("no such host");
 });
 
-test("the address that worked comes first", async () => {
+test("the address that last connected comes first", async () => {
   const names = await resolver();
   names.worked("m1.example.com", "::1");
   expect((await names.addressesToDial("m1.example.com", 5000))[0]).toBe("::1");

@@ -20,8 +20,8 @@ import type { ReloadedFiles } from "./reloaded-files.ts";
 import { namesToAsk, parseResolvConf, type ResolvConf } from "./resolv-conf.ts";
 import { SystemLookup } from "./system-lookup.ts";
 
-/** c-ares' code → Go's words. */
-const texts: Readonly<Record<string, string>> = {
+/** c-ares error code → Go's message. */
+const goMessages: Readonly<Record<string, string>> = {
   ENOTFOUND: "no such host",
   ENODATA: "no such host",
   ESERVFAIL: "server misbehaving",
@@ -35,14 +35,14 @@ const texts: Readonly<Record<string, string>> = {
 };
 
 /** How long to wait for a lookup before using the cached result. */
-const patienceMs = 300;
+const cacheGraceMs = 300;
 /** How long to wait for one address family once the other has resolved; some servers never respond for IPv6. */
-const otherKindMs = 300;
+const otherFamilyMs = 300;
 /** Maximum number of cached names. */
-const keptMax = 1000;
+const cacheSizeMax = 1000;
 
 export interface NodeResolverOptions {
-  /** `host:port` of the DNS servers; default: those of {@link resolvConf}. */
+  /** `host:port` of the DNS servers. Defaults to the servers in {@link resolvConf}. */
   readonly servers?: readonly string[];
   /** Default `/etc/resolv.conf`. */
   readonly resolvConf?: string;
@@ -54,8 +54,8 @@ export interface NodeResolverOptions {
 
 /** A lookup in flight. */
 interface Pending {
-  readonly answer: Promise<readonly string[]>;
-  readonly begunMs: number;
+  readonly result: Promise<readonly string[]>;
+  readonly startMs: number;
 }
 
 export class NodeResolver implements Resolver {
@@ -66,10 +66,10 @@ export class NodeResolver implements Resolver {
   /** Windows has no resolv.conf, and on macOS it omits VPN and mDNS domains. Go also calls getaddrinfo there. */
   readonly #usesSystemSettings: boolean;
   /** The last result for each name, used when the name servers do not respond. */
-  readonly #answers = new Map<string, readonly string[]>();
-  readonly #worked = new Map<string, string>();
+  readonly #cache = new Map<string, readonly string[]>();
+  readonly #lastConnected = new Map<string, string>();
   readonly #pending = new Map<string, Pending>();
-  #turn = 0;
+  #rotation = 0;
 
   constructor({ servers, resolvConf = "/etc/resolv.conf", hosts, nsswitch }: NodeResolverOptions = {}) {
     this.hostsFile = new HostsFile(hosts);
@@ -82,16 +82,16 @@ export class NodeResolver implements Resolver {
 
   async lookupAddresses(host: string): Promise<readonly string[]> {
     if (ipVersion(host) !== 0) return [host];
-    const known = await this.#knownHere(host);
+    const known = await this.#lookupLocally(host);
     if (known.length > 0) return known;
     const name = asciiName(host);
     if (name === undefined) throw failure("ENOTFOUND", host);
     let pending = this.#pending.get(name);
     if (pending === undefined) {
-      const answer = this.#ask(name).finally(() => this.#pending.delete(name));
-      this.#pending.set(name, (pending = { answer, begunMs: performance.now() }));
+      const result = this.#query(name).finally(() => this.#pending.delete(name));
+      this.#pending.set(name, (pending = { result, startMs: performance.now() }));
     }
-    return pending.answer;
+    return pending.result;
   }
 
   /**
@@ -100,23 +100,23 @@ export class NodeResolver implements Resolver {
    */
   async addressesToDial(host: string, timeoutMs: number): Promise<readonly string[]> {
     const name = asciiName(host) ?? host;
-    const last = this.#answers.get(name);
-    const asked = this.lookupAddresses(host);
-    // Who comes while others wait already does not wait as long again.
-    const waitedMs = performance.now() - (this.#pending.get(name)?.begunMs ?? Infinity);
-    const leftMs = Math.max(0, patienceMs - Math.max(0, waitedMs));
-    const found = await (last === undefined ? within(asked, timeoutMs, host) : answerOr(asked, last, leftMs));
-    const good = this.#worked.get(name);
-    return good === undefined || !found.includes(good) ? found : [good, ...found.filter((each) => each !== good)];
+    const cached = this.#cache.get(name);
+    const lookup = this.lookupAddresses(host);
+    // A caller that joins a pending lookup waits only for the rest of the grace period.
+    const waitedMs = performance.now() - (this.#pending.get(name)?.startMs ?? Infinity);
+    const remainingMs = Math.max(0, cacheGraceMs - Math.max(0, waitedMs));
+    const found = await (cached === undefined ? withTimeout(lookup, timeoutMs, host) : resultOrCached(lookup, cached, remainingMs));
+    const preferred = this.#lastConnected.get(name);
+    return preferred === undefined || !found.includes(preferred) ? found : [preferred, ...found.filter((each) => each !== preferred)];
   }
 
   /** Records that a connection to this address succeeded. */
   worked(host: string, address: string): void {
-    keep(this.#worked, asciiName(host) ?? host, address);
+    cacheSet(this.#lastConnected, asciiName(host) ?? host, address);
   }
 
   async lookupServices(name: string): Promise<readonly ServiceRecord[]> {
-    const records = await this.#askInTurn(name, (resolver, each) => resolver.resolveSrv(each));
+    const records = await this.#queryCandidates(name, (resolver, each) => resolver.resolveSrv(each));
     return records
       .sort((a, b) => a.priority - b.priority || b.weight - a.weight)
       .map(({ name: target, port, priority, weight }) => ({
@@ -127,64 +127,62 @@ export class NodeResolver implements Resolver {
       }));
   }
 
-  /** Names of an IP address: all that the hosts file has for it, else all that name servers have. Never empty. */
+  /** Reverse lookup: the names from the hosts file, or else from DNS. Never empty. */
   async lookupNames(address: string): Promise<readonly string[]> {
     const known = await this.hostsFile.namesOf(address);
     if (known.length > 0) return known;
-    const names = await this.#askInTurn(reverseName(address), (resolver, each) => resolver.resolvePtr(each));
+    const names = await this.#queryCandidates(reverseName(address), (resolver, each) => resolver.resolvePtr(each));
     return names.map((name) => name.replace(/\.$/, ""));
   }
 
-  /**
-   * `localhost` is this machine, whatever the hosts file contains, and has both address families if the file omits it.
-   */
-  async #knownHere(host: string): Promise<readonly string[]> {
+  /** Looks up the hosts file. `localhost` always has both loopback addresses, whatever the file contains. */
+  async #lookupLocally(host: string): Promise<readonly string[]> {
     const found = ipv4First(await this.hostsFile.addressesOf(host));
     return /^localhost\.?$/i.test(host) ? [...new Set([...found, "127.0.0.1", "::1"])] : found;
   }
 
-  async #ask(name: string): Promise<readonly string[]> {
+  async #query(name: string): Promise<readonly string[]> {
     let found: readonly string[];
     try {
-      found = await (this.#usesSystemSettings ? askSystem(name) : this.#askInTurn(name, bothFamilies));
+      found = await (this.#usesSystemSettings ? lookupWithSystem(name) : this.#queryCandidates(name, bothFamilies));
     } catch (error) {
       const others = await this.#system.lookup(name.replace(/\.$/, ""));
       if (others.length === 0) throw error;
       found = ipv4First(others);
     }
-    keep(this.#answers, name, found);
+    cacheSet(this.#cache, name, found);
     return found;
   }
 
   /** Queries each candidate for `name` until one resolves. @throws {NetworkError} by rejection. */
-  async #askInTurn<T>(name: string, ask: (resolver: dns.Resolver, name: string) => Promise<T>): Promise<T> {
+  async #queryCandidates<T>(name: string, query: (resolver: dns.Resolver, name: string) => Promise<T>): Promise<T> {
     const conf = await this.#conf.current();
-    const servers = this.#serversInTurn(conf);
-    const asked = new NameServers({ servers, timeoutMs: conf.timeoutMs * conf.attempts });
+    const servers = this.#rotatedServers(conf);
+    const nameServers = new NameServers({ servers, timeoutMs: conf.timeoutMs * conf.attempts });
     let code: string | undefined;
     try {
       for (const each of namesToAsk(name, conf)) {
         try {
-          return await asked.ask((resolver) => ask(resolver, each));
+          return await nameServers.ask((resolver) => query(resolver, each));
         } catch (error) {
-          // The name as it was given is what people want to hear of.
+          // Prefer the error for the name as given over errors for its search domains.
           if (code === undefined || each === name) code = (error as NodeJS.ErrnoException).code ?? "EIO";
         }
       }
     } finally {
-      asked.close();
+      nameServers.close();
     }
     throw failure(code ?? "ENOTFOUND", name, servers[0]);
   }
 
-  #serversInTurn({ servers, rotates }: ResolvConf): readonly string[] {
+  #rotatedServers({ servers, rotates }: ResolvConf): readonly string[] {
     const all = this.#servers ?? servers;
-    const first = rotates ? this.#turn++ % all.length : 0;
+    const first = rotates ? this.#rotation++ % all.length : 0;
     return [...all.slice(first), ...all.slice(0, first)];
   }
 }
 
-async function askSystem(name: string): Promise<readonly string[]> {
+async function lookupWithSystem(name: string): Promise<readonly string[]> {
   try {
     return ipv4First((await dns.lookup(name, { all: true })).map(({ address }) => address));
   } catch (error) {
@@ -193,50 +191,50 @@ async function askSystem(name: string): Promise<readonly string[]> {
 }
 
 async function bothFamilies(resolver: dns.Resolver, name: string): Promise<readonly string[]> {
-  const asked = [resolver.resolve4(name), resolver.resolve6(name)];
+  const queries = [resolver.resolve4(name), resolver.resolve6(name)];
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<string[]>((resolve) => {
-    const startTimer = (): void => void (timer ??= setTimeout(resolve, otherKindMs, []));
-    for (const answer of asked) answer.then(startTimer, () => undefined);
+    const startTimer = (): void => void (timer ??= setTimeout(resolve, otherFamilyMs, []));
+    for (const result of queries) result.then(startTimer, () => undefined);
   });
-  const answers = await Promise.allSettled(asked.map((answer) => Promise.race([answer, late])));
+  const results = await Promise.allSettled(queries.map((result) => Promise.race([result, late])));
   clearTimeout(timer);
-  const found = answers.flatMap((answer) => (answer.status === "fulfilled" ? answer.value : []));
+  const found = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
   if (found.length > 0) return found;
-  const reasons = answers.map((answer) => (answer as PromiseRejectedResult).reason as NodeJS.ErrnoException);
+  const reasons = results.map((result) => (result as PromiseRejectedResult).reason as NodeJS.ErrnoException);
   // "No such host" for one address family is inconclusive if the other query failed.
   throw reasons.find(({ code }) => !unknownName.has(code ?? "")) ?? reasons[0];
 }
 
 /** @param timeoutMs - 0 = no limit. */
-async function within<T>(asked: Promise<T>, timeoutMs: number, name: string): Promise<T> {
-  if (timeoutMs === 0) return asked;
+async function withTimeout<T>(lookup: Promise<T>, timeoutMs: number, name: string): Promise<T> {
+  if (timeoutMs === 0) return lookup;
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
     timer = setTimeout(() => reject(failure("ETIMEOUT", name)), timeoutMs);
   });
-  return Promise.race([asked, late]).finally(() => clearTimeout(timer));
+  return Promise.race([lookup, late]).finally(() => clearTimeout(timer));
 }
 
-/** Those of `last` when `asked` takes longer than `leftMs` or fails for another reason than that there is no such host. */
-async function answerOr(
-  asked: Promise<readonly string[]>,
-  last: readonly string[],
-  leftMs: number,
+/** Falls back to `cached` if the lookup exceeds `remainingMs` or fails with any error but "no such host". */
+async function resultOrCached(
+  lookup: Promise<readonly string[]>,
+  cached: readonly string[],
+  remainingMs: number,
 ): Promise<readonly string[]> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<readonly string[]>((resolve) => {
-    timer = setTimeout(() => resolve(last), leftMs);
+    timer = setTimeout(() => resolve(cached), remainingMs);
   });
-  const answer = asked.catch((error: unknown) => {
+  const result = lookup.catch((error: unknown) => {
     if (error instanceof NetworkError && error.code === "ENOTFOUND") throw error;
-    return last;
+    return cached;
   });
-  return Promise.race([answer, late]).finally(() => clearTimeout(timer));
+  return Promise.race([result, late]).finally(() => clearTimeout(timer));
 }
 
-function keep<T>(values: Map<string, T>, name: string, value: T): void {
-  if (values.size >= keptMax && !values.has(name)) values.clear();
+function cacheSet<T>(values: Map<string, T>, name: string, value: T): void {
+  if (values.size >= cacheSizeMax && !values.has(name)) values.clear();
   values.set(name, value);
 }
 
@@ -245,19 +243,19 @@ function ipv4First(addresses: readonly string[]): readonly string[] {
 }
 
 /**
- * Undefined for what no name server can know, which is not asked then: `127.1` and `010.0.0.1`, which the C library would take
- * for addresses, blanks, `user:password@host`, and names that are kept for other ends (RFC 6761, RFC 7686).
+ * The name to query, or undefined if it must not be sent to DNS: `127.1` and `010.0.0.1`, which the C library would
+ * parse as addresses, names with spaces, `user:password@host`, and special-use domains (RFC 6761, RFC 7686).
  */
 function asciiName(host: string): string | undefined {
   if (/\.(invalid|onion)\.?$/i.test(host)) return undefined;
-  // oxlint-disable-next-line no-control-regex -- ASCII is what is meant
+  // oxlint-disable-next-line no-control-regex -- matches all of ASCII
   const name = /^[\x00-\x7f]*$/.test(host) ? host : domainToASCII(host);
   const isName =
     /^(?=.{1,254}$)(?!-)[\w-]{1,63}(?<!-)(\.(?!-)[\w-]{1,63}(?<!-))*\.?$/.test(name) && /[^\d.]/.test(name);
   return isName ? name : undefined;
 }
 
-/** `1.0.0.10.in-addr.arpa.` for 10.0.0.1. @throws {NetworkError} for a text that is no IP address. */
+/** `1.0.0.10.in-addr.arpa.` for 10.0.0.1. @throws {NetworkError} if `address` is not an IP address. */
 function reverseName(address: string): string {
   const ip = parseIp(address);
   if (ip === undefined) throw failure("ENOTFOUND", address);
@@ -270,5 +268,5 @@ function reverseName(address: string): string {
 function failure(code: string, name: string, server?: string): NetworkError {
   const on = server === undefined ? "" : ` on ${server}`;
   const isUnknown = unknownName.has(code);
-  return new NetworkError(isUnknown ? "ENOTFOUND" : code, `lookup ${name}${on}: ${texts[code] ?? code}`);
+  return new NetworkError(isUnknown ? "ENOTFOUND" : code, `lookup ${name}${on}: ${goMessages[code] ?? code}`);
 }
