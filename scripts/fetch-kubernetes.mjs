@@ -95,7 +95,9 @@ function buildAll(folder) {
 
   const [major, minor] = KUBERNETES.split(".");
   const versionInfo = { gitVersion: `v${KUBERNETES}`, gitMajor: major, gitMinor: minor };
-  const versionFlags = Object.entries(versionInfo).map(([name, value]) => `-X k8s.io/component-base/version.${name}=${value}`);
+  const versionFlags = Object.entries(versionInfo).map(
+    ([name, value]) => `-X k8s.io/component-base/version.${name}=${value}`,
+  );
   const flags = ["-trimpath", "-ldflags", `-s -w ${versionFlags.join(" ")}`];
   for (const [name, path] of Object.entries(PROGRAMS)) {
     make(join(folder, name), ["build", ...flags, path], { module, sources: [text] });

@@ -35,7 +35,9 @@ function sum(operation, terms) {
 }
 
 /** Loads the blocks that are folded into the step at `$window + restBytes`. */
-const folded = distances.map((distance) => `(v128.load offset=${restBytes - distance * stepBytes} (local.get $window))`);
+const folded = distances.map(
+  (distance) => `(v128.load offset=${restBytes - distance * stepBytes} (local.get $window))`,
+);
 
 // `fold` needs restBytes of zeros before `$at`, as much free space after `$end`, and a longer input than that. It
 // overwrites the input.

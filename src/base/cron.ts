@@ -97,7 +97,8 @@ function bounds(field: Field, range: string, hasStep: boolean, item: string): [f
   const [from, to, extra] = range.split("-");
   const first = valueOf(field, from);
   const last = to === undefined ? (hasStep ? field.max : first) : valueOf(field, to);
-  if (first === undefined || last === undefined || extra !== undefined || first > last) throw invalidItemError(field, item);
+  if (first === undefined || last === undefined || extra !== undefined || first > last)
+    throw invalidItemError(field, item);
   return [first, last];
 }
 

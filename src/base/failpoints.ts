@@ -225,7 +225,9 @@ export function isFailpointName(name: string): name is FailpointName {
   return (failpointNames as readonly string[]).includes(name);
 }
 
-type Condition = { readonly kind: "probability"; readonly probability: number } | { readonly kind: "count"; left: number };
+type Condition =
+  | { readonly kind: "probability"; readonly probability: number }
+  | { readonly kind: "count"; left: number };
 
 interface Term {
   readonly conditions: readonly Condition[];

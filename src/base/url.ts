@@ -288,7 +288,9 @@ function unescape(text: string, component: Component): string {
     const decoded = String.fromCharCode(code);
     const isAllowed =
       code >= 0 &&
-      (!isHost || escaped === "%25" || (component === "host" ? code >= 0x80 : decoded === " " || isPlain(decoded, component)));
+      (!isHost ||
+        escaped === "%25" ||
+        (component === "host" ? code >= 0x80 : decoded === " " || isPlain(decoded, component)));
     if (!isAllowed) fail(`invalid URL escape ${quote(textOf(escaped))}`);
     result += decoded;
     index += 2;

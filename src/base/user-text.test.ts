@@ -28,10 +28,13 @@ describe("decodes to the same text in every encoding", () => {
   });
 });
 
-test.each(["\n", "\r\n", "\r"])("a file in a legacy code page is rejected with the line number, with line ending %j", (end) => {
-  const bytes = Buffer.from(["# gr\u00fcn".replace("\u00fc", "u"), "", "name: m\u00e9", "x: 1"].join(end), "latin1");
-  expect(() => decodeUserText(bytes)).toThrow("line 3 is not UTF-8 (byte 0xE9)");
-});
+test.each(["\n", "\r\n", "\r"])(
+  "a file in a legacy code page is rejected with the line number, with line ending %j",
+  (end) => {
+    const bytes = Buffer.from(["# gr\u00fcn".replace("\u00fc", "u"), "", "name: m\u00e9", "x: 1"].join(end), "latin1");
+    expect(() => decodeUserText(bytes)).toThrow("line 3 is not UTF-8 (byte 0xE9)");
+  },
+);
 
 test("a file truncated in the middle of a character is rejected", () => {
   expect(() => decodeUserText(Buffer.from("a: 1\nb: \u00e9").subarray(0, -1))).toThrow(

@@ -170,7 +170,10 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
   }
 }
 
-function withDiscoveryCallback(discoveryConfig: ReturnType<typeof discoveryOf>, onDiscovery = (): void => undefined): typeof discoveryConfig {
+function withDiscoveryCallback(
+  discoveryConfig: ReturnType<typeof discoveryOf>,
+  onDiscovery = (): void => undefined,
+): typeof discoveryConfig {
   const { discovery } = discoveryConfig;
   if (discovery?.kind !== "registry") return discoveryConfig;
   const join: typeof discovery.join = (memberId, self) => {

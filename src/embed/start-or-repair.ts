@@ -119,6 +119,10 @@ function disarm(member: Member, log: Logger): void {
   member.propose("alarm", AlarmRequest.encode(request).finish(), (error) => {
     const fields = { "member-id": formatId(memberId), alarm: "CORRUPT" };
     if (error === undefined) log.info("disarmed the alarm of this member, whose data is consistent again", fields);
-    else log.warn("this member's data is repaired, but its alarm is still active; run `etcdctl alarm disarm`", { ...fields, error });
+    else
+      log.warn("this member's data is repaired, but its alarm is still active; run `etcdctl alarm disarm`", {
+        ...fields,
+        error,
+      });
   });
 }

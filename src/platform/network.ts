@@ -42,7 +42,8 @@ export interface ListenOptions {
   readonly tls?: ServerTls | undefined;
   /** With `tls`, also accept plaintext clients. Ignored by virtual networks, which have no TLS. */
   readonly takesClearText?: boolean | undefined;
-  /** Limits the number of accepted connections. Unlimited by default. */ readonly places?: ConnectionLimiter | undefined;
+  /** Limits the number of accepted connections. Unlimited by default. */
+  readonly places?: ConnectionLimiter | undefined;
 }
 
 export interface Listener {

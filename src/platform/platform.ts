@@ -1,8 +1,8 @@
 /**
- * The one boundary between quorate and the world: clock and timers, randomness, disk, network, names and logs.
- * Production binds it to Node (`src/platform/node/`), the simulator to virtual time, and to a disk and a network with
- * injected faults (`src/platform/virtual/`). Nothing above imports `node:fs`, `node:net`, `Date`, `Math.random` or
- * timers.
+ * quorate's only interface to the operating system: clock and timers, randomness, disk, network, DNS and logging.
+ * Production implements it with Node.js (`src/platform/node/`); the simulator with virtual time, and a disk and network
+ * with injected faults (`src/platform/virtual/`). Higher layers do not use `node:fs`, `node:net`, `Date`, `Math.random`
+ * or timers directly.
  */
 import type { FailpointSlots } from "../base/failpoints.ts";
 import type { Clock } from "./clock.ts";
@@ -19,6 +19,6 @@ export interface Platform {
   readonly network: Network;
   readonly resolver: Resolver;
   readonly log: Logger;
-  /** Places where a test makes this member die, wait or fail; absent: none of them is ever on. */
+  /** This member's failpoints. If absent, all are disabled. */
   readonly failpoints?: FailpointSlots;
 }

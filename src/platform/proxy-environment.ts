@@ -28,7 +28,7 @@ export function proxyFor(scheme: "http" | "https", target: TcpAddress, environme
   return parseProxy(text) ?? parseProxy(`http://${text}`);
 }
 
-/** A proxy would take these for its own addresses. */
+/** Never proxied, because the proxy would connect to itself. */
 const localRanges = ["127.0.0.0/8", "::1", "0.0.0.0", "::"];
 
 function parseProxy(text: string): Url | undefined {

@@ -1,11 +1,12 @@
-/** A logger that writes only what an operator must know. */
+/** Loggers that suppress some or all output. */
 import type { Logger } from "./logger.ts";
 
-/** Warnings only: for steps inside another command that are not worth a line each. */
+/** Passes only warnings, for steps that run inside another command. */
 export function quiet(log: Logger): Logger {
   return { ...mute, withCaller: () => quiet(log), warn: (text, fields) => log.warn(text, fields) };
 }
 
+/** Discards everything. */
 export const mute: Logger = {
   enabled: () => false,
   log: () => undefined,

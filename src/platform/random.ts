@@ -4,6 +4,6 @@ export interface Random {
   uint32(): number;
   /** Uniform in [0, 1). */
   float(): number;
-  /** Owned, cryptographically strong bytes in production. */
+  /** A new array of random bytes, cryptographically strong in production. */
   bytes(length: number): Uint8Array;
 }

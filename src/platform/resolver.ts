@@ -1,4 +1,4 @@
-/** Names of the network as addresses and services: DNS, and what the machine knows besides. */
+/** Name resolution: DNS, the hosts file and the system's other sources. */
 
 export interface Resolver {
   /**
@@ -17,11 +17,11 @@ export interface Resolver {
 }
 
 export interface ServiceRecord {
-  /** A full host name, with the dot at its end. */
+  /** A fully qualified host name, with a trailing dot. */
   readonly target: string;
   readonly port: number;
-  /** Records of the lowest number are used before all others; absent: 0. */
+  /** Lower values are preferred. Default 0. */
   readonly priority?: number;
-  /** Share among records of one priority; absent or 0: whatever is left. */
+  /** The relative weight among records of the same priority. Default 0, the lowest. */
   readonly weight?: number;
 }

@@ -15,7 +15,7 @@ export interface Job {
   cancel(): void;
 }
 
-/** Slicing for `async` code that also waits for I/O: `if (pace.due()) await pace.turn()`. */
+/** Slicing for `async` code that also waits for I/O: `if (pace.due()) await pace.nextSlice()`. */
 export interface Pace {
   /** Whether the current slice is over. */
   due(): boolean;
@@ -62,10 +62,10 @@ export class Slicer {
    * Starts a job. If the budget allows, its first step runs immediately, so a callback may be called before this returns.
    *
    * @param operation - a constant name such as "range"; never user data.
-   * @param failed - receives what a step throws. Without it the error is uncaught.
+   * @param onError - receives what a step throws. Without it the error is uncaught.
    */
-  start<T>(operation: string, steps: Steps<T>, done: (value: T) => void, failed?: (error: unknown) => void): Job {
-    const job = new SteppedJob(steps, done, failed);
+  start<T>(operation: string, steps: Steps<T>, done: (value: T) => void, onError?: (error: unknown) => void): Job {
+    const job = new SteppedJob(steps, done, onError);
     const advance = (): boolean => this.#step(operation, job);
     this.#schedule();
     if (!this.#hasBudget() || advance()) this.#enqueue(operation, advance);
@@ -81,15 +81,15 @@ export class Slicer {
     operation: string,
     steps: Steps<T>,
     wait: Wait | undefined,
-    ends: { readonly done: (value: T) => void; readonly failed?: (error: unknown) => void },
+    callbacks: { readonly done: (value: T) => void; readonly failed?: (error: unknown) => void },
   ): Job {
-    const job = new SteppedJob(steps, ends.done, ends.failed);
+    const job = new SteppedJob(steps, callbacks.done, callbacks.failed);
     if (wait === undefined) this.#enqueue(operation, () => this.#step(operation, job));
     else this.#stepAfter(operation, wait, job);
     return job;
   }
 
-  /** Begins a wait. When it is over, `callback` runs as one step of `operation`. */
+  /** Starts a wait. When it completes, `callback` runs as one step of `operation`. */
   after(operation: string, wait: Wait, callback: () => void): void {
     // oxlint-disable-next-line require-yield
     function* step(): Steps<void> {
@@ -99,8 +99,8 @@ export class Slicer {
   }
 
   /** As {@link start}, but no step runs before this returns. */
-  defer<T>(operation: string, steps: Steps<T>, done: (value: T) => void, failed?: (error: unknown) => void): Job {
-    const job = new SteppedJob(steps, done, failed);
+  defer<T>(operation: string, steps: Steps<T>, done: (value: T) => void, onError?: (error: unknown) => void): Job {
+    const job = new SteppedJob(steps, done, onError);
     this.#enqueue(operation, () => this.#step(operation, job));
     return job;
   }
@@ -112,7 +112,7 @@ export class Slicer {
     });
   }
 
-  /** Accounts for a step of a job that schedules itself because it also rests between steps. */
+  /** Accounts for a step of a job that schedules itself because it also sleeps between steps. */
   charge(operation: string, durationMs: number): void {
     this.#spentMs += durationMs;
     this.#schedule();
@@ -129,7 +129,7 @@ export class Slicer {
       return false;
     };
     const due = (): boolean => this.#clock.monotonic() - startMs >= paceSliceMs;
-    const turn = async (): Promise<void> => {
+    const nextSlice = async (): Promise<void> => {
       await new Promise<void>((resolve) => this.#enqueue(operation, () => resume(resolve)));
       startMs = this.#clock.monotonic();
       // Its real duration is unknown: it may include waiting for I/O.
@@ -141,10 +141,10 @@ export class Slicer {
         if (step.done === true) return step.value;
         const wait = step.value;
         if (wait !== undefined) await new Promise<void>((resolve) => wait.begin(resolve));
-        if (wait !== undefined || due()) await turn();
+        if (wait !== undefined || due()) await nextSlice();
       }
     };
-    return { due, turn, run };
+    return { due, turn: nextSlice, run };
   }
 
   #stepAfter<T>(operation: string, wait: Wait, job: SteppedJob<T>): void {
@@ -212,14 +212,14 @@ export class Slicer {
 class SteppedJob<T> implements Job {
   readonly #steps: Steps<T>;
   readonly #done: (value: T) => void;
-  readonly #failed: ((error: unknown) => void) | undefined;
+  readonly #onError: ((error: unknown) => void) | undefined;
   #isCancelled = false;
   #isInStep = false;
 
-  constructor(steps: Steps<T>, done: (value: T) => void, failed: ((error: unknown) => void) | undefined) {
+  constructor(steps: Steps<T>, done: (value: T) => void, onError: ((error: unknown) => void) | undefined) {
     this.#steps = steps;
     this.#done = done;
-    this.#failed = failed;
+    this.#onError = onError;
   }
 
   /** @returns whether more steps remain, or what the next one waits for. */
@@ -243,8 +243,8 @@ class SteppedJob<T> implements Job {
     try {
       return this.#steps.next();
     } catch (error) {
-      if (this.#failed === undefined) throw error;
-      this.#failed(error);
+      if (this.#onError === undefined) throw error;
+      this.#onError(error);
       return undefined;
     } finally {
       this.#isInStep = false;

@@ -2,7 +2,7 @@
 import { Wait } from "../base/waits.ts";
 import type { Clock, Timer } from "./clock.ts";
 
-/** Is over when another wait is, or after a timeout. Releasing it does not release the other. */
+/** Completes when another wait completes or the timeout expires. Releasing it does not release the other wait. */
 export class TimedWait extends Wait {
   readonly error = undefined;
   isOver = false;

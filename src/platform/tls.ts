@@ -1,6 +1,6 @@
 /**
- * TLS on a listener or a connection: which files, whom to trust, what to check. The files are named, not read, here:
- * the network reads them, and reads them again when they change on disk.
+ * TLS settings for a listener or a connection. They contain only file paths: the network implementation reads the
+ * files, and reloads them when they change.
  */
 import type { Certificate } from "../x509/certificate.ts";
 import { CertificateError, type Description } from "../x509/certificate-error.ts";
@@ -10,20 +10,20 @@ import type { Address } from "./address.ts";
 
 export type TlsVersion = "TLSv1.2" | "TLSv1.3";
 
-/** What both ends have; a path is undefined when there is none. */
+/** The settings that clients and servers have in common. */
 export interface TlsMaterial {
-  /** PEM: the certificate, then those of its issuers. Comes with `keyFile`. */
+  /** A PEM file with the certificate and its issuers. Requires `keyFile`. */
   readonly certFile?: string | undefined;
   readonly keyFile?: string | undefined;
-  /** PEM: whom we trust. Default: the roots of the system. */
+  /** A PEM file with the trusted CAs. Defaults to the system's roots. */
   readonly caFile?: string | undefined;
   readonly minVersion?: TlsVersion | undefined;
   readonly maxVersion?: TlsVersion | undefined;
-  /** OpenSSL names, joined by colons, for TLS 1.2; TLS 1.3 has no choice of them. Default: Go's. */
+  /** Colon-separated OpenSSL names for TLS 1.2; TLS 1.3 suites are not configurable. Defaults to Go's suites. */
   readonly ciphers?: string | undefined;
-  /** Common names of which the other end's certificate must bear one; empty = any. */
+  /** The remote certificate must have one of these common names. Empty allows any. */
   readonly allowedNames?: readonly string[] | undefined;
-  /** Host names or IPs of which the other end's certificate must be valid for one; empty = any. */
+  /** The remote certificate must be valid for one of these host names or IP addresses. Empty allows any. */
   readonly allowedHostnames?: readonly string[] | undefined;
   /**
    * Receives warnings about files that became unusable (the previous ones stay in use) and about world-readable keys.
@@ -36,13 +36,13 @@ export interface ServerTls extends TlsMaterial {
   readonly keyFile: string;
   /** Clients without a certificate that `caFile` verifies are rejected. */
   readonly requiresClientCertificate: boolean;
-  /** The certificate's IPs or host names, if it has any, must fit the address that the client comes from. */
+  /** If the client's certificate has IP or DNS SANs, one must match the client's source address. */
   readonly checksClientAddress?: boolean | undefined;
-  /** Revoked certificates, DER or PEM; read at every handshake in which it changed. */
+  /** A revocation list in DER or PEM. A change applies to the next handshake. */
   readonly crlFile?: string | undefined;
-  /** Clients that offer h2 get it; all others HTTP/1.1. */
+  /** Negotiate h2 with clients that offer it, and HTTP/1.1 with all others. */
   readonly offersHttp2: boolean;
-  /** A handshake failed, or the client's certificate was not good enough ({@link RefusedCertificate}). */
+  /** Called when a handshake fails or the client's certificate is rejected ({@link RejectedCertificateError}). */
   rejected(remote: Address, error: Error): void;
 }
 
@@ -51,19 +51,19 @@ export interface ClientTls extends TlsMaterial {
   readonly serverName: string;
   /** If false, the server's certificate is not verified. */
   readonly verifiesServer: boolean;
-  /** Protocols offered, best first. */
+  /** The protocols to offer, in order of preference. */
   readonly alpn: readonly string[];
-  /** The server's certificate was not good enough; the connection fails with the same text. */
+  /** Called when the server's certificate is rejected. The connection fails with the same message. */
   refused?(serverName: string, error: RefusedCertificate): void;
 }
 
-/** A handshake that failed because of the other end's certificate. The text is Go's. */
+/** A handshake failed because of the remote end's certificate. The message is Go's. */
 export class RefusedCertificate extends Error {
-  override readonly name = "RefusedCertificate";
+  override readonly name = "RejectedCertificateError";
   /** The certificate's subject, issuer and validity dates, for logging. */
   readonly fields: Readonly<Record<string, string>>;
 
-  /** @param certificate - undefined when it could not be read. */
+  /** @param certificate - undefined if it could not be parsed. */
   constructor(message: string, certificate: Certificate | undefined, cause?: unknown) {
     super(message, cause === undefined ? undefined : { cause });
     const culprit = cause instanceof CertificateError ? cause.certificate : undefined;

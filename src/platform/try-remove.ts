@@ -7,13 +7,13 @@ import type { Logger } from "./logger.ts";
  * work.
  *
  * @param log - omit it if the preceding work has failed and that error is being reported instead.
- * @returns whether the file is gone.
+ * @returns whether the file was removed or did not exist.
  */
 export function tryRemove(disk: Disk, path: string, log?: Logger, options?: { readonly recursive: boolean }): boolean {
   try {
     disk.remove(path, options);
   } catch (error) {
-    return isGone(error, path, log);
+    return handleFailure(error, path, log);
   }
   return true;
 }
@@ -27,11 +27,11 @@ export function tryRemoveAsync(
 ): Promise<boolean> {
   return disk.removeAsync(path, options).then(
     () => true,
-    (error: unknown) => isGone(error, path, log),
+    (error: unknown) => handleFailure(error, path, log),
   );
 }
 
-function isGone(error: unknown, path: string, log: Logger | undefined): boolean {
+function handleFailure(error: unknown, path: string, log: Logger | undefined): boolean {
   if (!(error instanceof DiskError)) throw error;
   if (error.code === "ENOENT") return true;
   log?.error("failed to remove a file that is not needed; remove it by hand", { path, error });

@@ -57,7 +57,12 @@ export class HttpRoutes {
     });
     const handlers = this.#statusHandlers(healthBeforeStart);
     this.metrics = new HttpServer({ clock, pages: handlers });
-    this.client = new HttpServer({ clock, access: this.#accessRules(), isOpening: true, ...this.#clientRoutes(handlers) });
+    this.client = new HttpServer({
+      clock,
+      access: this.#accessRules(),
+      isOpening: true,
+      ...this.#clientRoutes(handlers),
+    });
   }
 
   /** Call when the member has started; it may still be waiting for its peers. */

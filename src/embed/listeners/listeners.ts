@@ -41,7 +41,7 @@ export interface Service {
    * If true, HTTP/2 clients wait for the next {@link Listeners.serve}, which enables gRPC. With TLS, requests for an
    * existing HTTP route do not wait. Default false.
    */
-  readonly callsWait?: boolean | undefined;
+  readonly holdsGrpc?: boolean | undefined;
   /** Serves the peer protocol to HTTP/1.1 clients instead of `http`. */
   readonly peers?: PeerServer | undefined;
 }
@@ -114,7 +114,7 @@ export class Listeners {
     this.#service = service;
     if (service.grpc !== undefined) service.http?.chargeTo(service.grpc.budget);
     for (const connection of this.#waiting.splice(0)) this.#dispatch(connection, service);
-    if (service.callsWait !== true) this.#pending.release((client, bytes) => serveHttp2(client, bytes, service));
+    if (service.holdsGrpc !== true) this.#pending.release((client, bytes) => serveHttp2(client, bytes, service));
   }
 
   get addresses(): Address[] {
@@ -144,10 +144,10 @@ export class Listeners {
   }
 
   #dispatch(connection: Connection, service: Service): void {
-    const { http, peers, callsWait = false } = service;
+    const { http, peers, holdsGrpc = false } = service;
     sniffConnection(connection, this.#platform.clock, {
       http2: (accepted, firstBytes) => {
-        if (callsWait) this.#holdUntilReady(accepted, firstBytes, service);
+        if (holdsGrpc) this.#holdUntilReady(accepted, firstBytes, service);
         else serveHttp2(accepted, firstBytes, service);
       },
       http1(accepted, firstBytes) {
@@ -176,10 +176,14 @@ export class Listeners {
   }
 }
 
-function serveHttp2(connection: Connection, firstBytes: Uint8Array, { grpc, http, takesCalls = true }: Service): void {
+function serveHttp2(
+  connection: Connection,
+  firstBytes: Uint8Array,
+  { grpc, http, takesCalls: servesGrpc = true }: Service,
+): void {
   const pages = http === undefined || connection.tls === undefined ? undefined : http2Handlers(http);
-  if (grpc === undefined || (pages === undefined && !takesCalls)) connection.destroy();
-  else grpc.handleConnection(connection, firstBytes, pages && { pages, takesCalls });
+  if (grpc === undefined || (pages === undefined && !servesGrpc)) connection.destroy();
+  else grpc.handleConnection(connection, firstBytes, pages && { pages, takesCalls: servesGrpc });
 }
 
 /** `http://host:port`, or `unix://name:port`, which names the socket file `name:port`. */

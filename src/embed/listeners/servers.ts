@@ -97,7 +97,7 @@ export class Servers {
   /** Starts serving HTTP before the member is ready. gRPC calls wait until {@link openClients}. */
   openPages({ client, metrics }: HttpRoutes, grpc: GrpcServer, log: Logger): void {
     this.#httpServers.push(client, metrics);
-    this.#client.serve({ grpc, http: this.#hasSeparateHttp ? undefined : client, callsWait: true });
+    this.#client.serve({ grpc, http: this.#hasSeparateHttp ? undefined : client, holdsGrpc: true });
     this.#clientHttp.serve({ grpc, http: client, takesCalls: false });
     this.#metrics.serve({ grpc, http: metrics, takesCalls: false });
     for (const address of this.#metrics.addresses) log.info("serving metrics", { address: addressText(address) });

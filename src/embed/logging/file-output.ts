@@ -17,7 +17,7 @@ export interface FileOutputParts {
   readonly descriptor: number;
   readonly queue: LineQueue;
   /** Reports problems with the file to another output. */
-  readonly complain: (text: string) => void;
+  readonly reportError: (text: string) => void;
   readonly rotation?: RotatingFile | undefined;
 }
 
@@ -58,7 +58,8 @@ export class FileOutput implements Output {
     } catch {
       this.#isFailing = true;
     }
-    if ((isHung || this.#isFailing) && this.#fatalLine !== undefined) this.#parts.complain(this.#fatalLine.trimEnd());
+    if ((isHung || this.#isFailing) && this.#fatalLine !== undefined)
+      this.#parts.reportError(this.#fatalLine.trimEnd());
     return !isHung;
   }
 
@@ -86,7 +87,7 @@ export class FileOutput implements Output {
   }
 
   async #writeBatch(): Promise<void> {
-    const { queue, rotation, complain } = this.#parts;
+    const { queue, rotation, reportError } = this.#parts;
     const sizeMax = rotation?.maxBytes ?? Infinity;
     let lines: string[] | undefined;
     try {
@@ -95,11 +96,11 @@ export class FileOutput implements Output {
         await this.#rotate(rotation);
       lines = queue.take(sizeMax - this.#size);
       await this.#append(this.#encode(lines));
-      if (this.#isFailing) complain("the log file can be written again");
+      if (this.#isFailing) reportError("the log file can be written again");
       this.#isFailing = false;
     } catch (error) {
       queue.countDropped((lines ?? queue.take(Infinity)).length);
-      if (!this.#isFailing) complain(`lines are lost: ${messageOf(error)}`);
+      if (!this.#isFailing) reportError(`lines are lost: ${messageOf(error)}`);
       this.#isFailing = true;
       this.#lastWriteGrewFile = false;
     }

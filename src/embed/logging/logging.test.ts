@@ -40,10 +40,10 @@ function text(name: string): string {
 
 function open(changes: Partial<LogRotation>, errors: string[] = []) {
   const rotation = { maxBytes: 20, maxAgeDays: 0, maxBackups: 0, localTime: false, compress: false, ...changes };
-  const complain = (line: string): void => void errors.push(line);
-  const file = new RotatingFile(join(folder, "etcd.log"), rotation, clock, complain);
-  const queue = new LineQueue((count) => complain(`dropped ${count}`));
-  const output = new FileOutput({ descriptor: file.open(), rotation: file, queue, complain });
+  const reportError = (line: string): void => void errors.push(line);
+  const file = new RotatingFile(join(folder, "etcd.log"), rotation, clock, reportError);
+  const queue = new LineQueue((count) => reportError(`dropped ${count}`));
+  const output = new FileOutput({ descriptor: file.open(), rotation: file, queue, reportError });
   const write = (line: string): Promise<void> => {
     output.write(line, "info");
     return output.settled();

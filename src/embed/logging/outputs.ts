@@ -61,7 +61,8 @@ export class Outputs {
     const queue = this.#queueFor(path);
     // For a named pipe this waits for a reader, as etcd does.
     const descriptor = rotation?.open() ?? openSync(path, "a", 0o644);
-    if (needsThreadPool(descriptor)) return new FileOutput({ descriptor, queue, rotation, complain: this.#reportError });
+    if (needsThreadPool(descriptor))
+      return new FileOutput({ descriptor, queue, rotation, reportError: this.#reportError });
     const output = new StreamOutput(openNonBlocking(path), queue);
     closeSync(descriptor);
     return output;
@@ -70,7 +71,7 @@ export class Outputs {
   #openStandard(descriptor: 1 | 2, name: string): Output {
     const queue = this.#queueFor(name);
     if (!needsThreadPool(descriptor)) return new StreamOutput(standardNonBlocking(descriptor), queue);
-    return new FileOutput({ descriptor, queue, complain: descriptor === 2 ? () => undefined : this.#reportError });
+    return new FileOutput({ descriptor, queue, reportError: descriptor === 2 ? () => undefined : this.#reportError });
   }
 
   #standardError(): Output {

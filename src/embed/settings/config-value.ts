@@ -69,7 +69,8 @@ export function decodeSetting(name: FlagName, node: YamlNode, { place, key }: Va
   if (node.kind === "scalar" && node.value === null) return { setting: undefined };
   const { fileType } = flags[name].kind;
   try {
-    if (fileType === "string" || commaSeparated.has(name)) return { setting: decodeText(name, textOf(name, node), place) };
+    if (fileType === "string" || commaSeparated.has(name))
+      return { setting: decodeText(name, textOf(name, node), place) };
     if (fileType === "[]string") return { setting: listOf(name, node) };
     if (node.kind !== "scalar") throw new Error(`expected a single value, not ${describe(node)}`);
     if (fileType === "bool") return { setting: booleanOf(node) };

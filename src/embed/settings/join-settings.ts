@@ -76,8 +76,10 @@ interface ClusterView {
 }
 
 function deriveFlags({ values }: Settings, { own, members, isHere }: ClusterView): DerivedFlags {
-  const orElse = (name: keyof Omit<DerivedFlags, "initial-cluster">, fallback: () => readonly string[]): readonly string[] =>
-    values[name].length > 0 ? values[name] : fallback();
+  const orElse = (
+    name: keyof Omit<DerivedFlags, "initial-cluster">,
+    fallback: () => readonly string[],
+  ): readonly string[] => (values[name].length > 0 ? values[name] : fallback());
   const advertised = orElse("advertise-client-urls", () =>
     own.clientUrls.length > 0 ? own.clientUrls : clientUrlsLike(own, members),
   );

@@ -37,7 +37,8 @@ export function parseArguments(args: readonly string[]): ParsedArguments {
     if (argument.length < 2 || !argument.startsWith("-")) break;
     index++;
     const body = argument.replace(/^--?/, "");
-    if (body === "" || body.startsWith("-") || body.startsWith("=")) throw new UsageError(`bad flag syntax: ${argument}`);
+    if (body === "" || body.startsWith("-") || body.startsWith("="))
+      throw new UsageError(`bad flag syntax: ${argument}`);
     const equals = body.indexOf("=");
     const name = equals < 0 ? body : body.slice(0, equals);
     let value = equals < 0 ? undefined : body.slice(equals + 1);

@@ -311,7 +311,8 @@ test("a data directory that etcd created with quotes in its name is still used; 
 test("numbers may have underscores between their digits, as in Go", () => {
   expect(resolve(["--quota-backend-bytes=8_589_934_592"]).values["quota-backend-bytes"]).toBe(8_589_934_592);
   expect(resolve(["--snapshot-count=0x_ff"]).values["snapshot-count"]).toBe(255);
-  for (const invalid of ["1__0", "_1", "1_"]) expect(() => resolve([`--snapshot-count=${invalid}`])).toThrow("parse error");
+  for (const invalid of ["1__0", "_1", "1_"])
+    expect(() => resolve([`--snapshot-count=${invalid}`])).toThrow("parse error");
 });
 
 test("retention is hours, a duration, or revisions", () => {
@@ -347,7 +348,10 @@ test("scheduled backups need a schedule and a directory; the other settings have
 test.each([
   [["--quorate-backup-dir=/b"], "--quorate-backup-dir has no effect without --quorate-backup-schedule"],
   [["--quorate-backup-schedule=@daily"], "--quorate-backup-schedule needs --quorate-backup-dir"],
-  [["--quorate-backup-schedule=@dayly", "--quorate-backup-dir=/b"], '--quorate-backup-schedule: "@dayly" is not one of'],
+  [
+    ["--quorate-backup-schedule=@dayly", "--quorate-backup-dir=/b"],
+    '--quorate-backup-schedule: "@dayly" is not one of',
+  ],
   [
     ["--quorate-backup-schedule=@daily", "--quorate-backup-dir=/b", "--quorate-backup-retention=0"],
     '--quorate-backup-retention: "0" would keep nothing',

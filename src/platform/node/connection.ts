@@ -206,7 +206,8 @@ export class NodeConnection implements Connection {
   }
 
   readonly #onEnd = (): void => {
-    this.#closedWithoutData = this.#earlyCloseError !== undefined && this.#receivedBytes === 0 && !this.#socket.writableEnded;
+    this.#closedWithoutData =
+      this.#earlyCloseError !== undefined && this.#receivedBytes === 0 && !this.#socket.writableEnded;
     if (!this.#closedWithoutData) this.#handlers?.end();
     // A TLS alert from the remote end, which explains the failure, is reported just after the end.
     else setImmediate(() => this.#socket.destroy());

@@ -46,7 +46,7 @@ test("a response that arrives after a dial timed out serves the next dial", asyn
   expect(servers[0].asked).toEqual(["m4.example.com 1", "m4.example.com 28"]);
 });
 
-test("\"no such host\" from the second server does not override a late response from the first", async () => {
+test('"no such host" from the second server does not override a late response from the first', async () => {
   const names = await resolver({ ...zone, lateMs: 500 }, {});
   expect(await names.lookupAddresses("m4.example.com")).toEqual(["10.0.0.4"]);
 });

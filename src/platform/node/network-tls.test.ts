@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { createPrivateKey } from "node:crypto";
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { type AddressInfo, connect as connectPlainly, createServer } from "node:net";
+import { type AddressInfo, connect as connectTcp, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -109,7 +109,7 @@ describe.skipIf(certificatesMissing !== undefined)(
       // A relay that forwards nothing until the connect timeout has passed.
       const relay = createServer((socket) => {
         socket.on("error", () => undefined);
-        setTimeout(() => socket.pipe(connectPlainly(target, "127.0.0.1")).pipe(socket), 1300);
+        setTimeout(() => socket.pipe(connectTcp(target, "127.0.0.1")).pipe(socket), 1300);
       });
       await new Promise<void>((resolve) => relay.listen(0, "127.0.0.1", resolve));
       const address = { host: "127.0.0.1", port: (relay.address() as AddressInfo).port };
@@ -312,7 +312,7 @@ describe.skipIf(certificatesMissing !== undefined)(
     test("connections that never start a handshake are limited, and one is evicted for a new client", async () => {
       const { listener } = await listen();
       const { port } = listener.address as { port: number };
-      const idle = Array.from({ length: 1024 }, () => connectPlainly(port, "127.0.0.1").on("error", () => undefined));
+      const idle = Array.from({ length: 1024 }, () => connectTcp(port, "127.0.0.1").on("error", () => undefined));
       await Promise.all(idle.map((socket) => new Promise((resolve) => socket.once("connect", resolve))));
       await eventually(
         "another client is served",
@@ -328,7 +328,7 @@ describe.skipIf(certificatesMissing !== undefined)(
       const { listener } = await listen();
       const { port } = listener.address as { port: number };
       rejections.length = 0;
-      const socket = connectPlainly(port, "127.0.0.1");
+      const socket = connectTcp(port, "127.0.0.1");
       socket.write("GET /health HTTP/1.1\r\nHost: a\r\n\r\n");
       socket.on("error", () => undefined);
       await new Promise((resolve) => socket.once("close", resolve).resume());

@@ -157,7 +157,7 @@ export class NodeNetwork implements Network {
     const remainingMs = timeoutMs === 0 ? 0 : Math.max(1, timeoutMs - (performance.now() - startMs));
     const secure = await dialTls({ socket: dialed.socket }, tls, handshakeTimeoutMs ?? remainingMs);
     if (this.#isBackground) secure.socket.unref();
-    return new NodeConnection(secure.socket, true, secure.identity, undefined, secure.explainSilence);
+    return new NodeConnection(secure.socket, true, secure.identity, undefined, secure.earlyCloseError);
   }
 
   /** @param usesReadBuffer - false if a handshake has to read from the socket as a stream. */

@@ -105,9 +105,13 @@ export class NodeResolver implements Resolver {
     // A caller that joins a pending lookup waits only for the rest of the grace period.
     const waitedMs = performance.now() - (this.#pending.get(name)?.startMs ?? Infinity);
     const remainingMs = Math.max(0, cacheGraceMs - Math.max(0, waitedMs));
-    const found = await (cached === undefined ? withTimeout(lookup, timeoutMs, host) : resultOrCached(lookup, cached, remainingMs));
+    const found = await (cached === undefined
+      ? withTimeout(lookup, timeoutMs, host)
+      : resultOrCached(lookup, cached, remainingMs));
     const preferred = this.#lastConnected.get(name);
-    return preferred === undefined || !found.includes(preferred) ? found : [preferred, ...found.filter((each) => each !== preferred)];
+    return preferred === undefined || !found.includes(preferred)
+      ? found
+      : [preferred, ...found.filter((each) => each !== preferred)];
   }
 
   /** Records that a connection to this address succeeded. */

@@ -6,7 +6,7 @@ import { selfSigned } from "./self-signed.ts";
 const hour = 3_600_000;
 const notBeforeMs = Date.UTC(2026, 10, 25, 3);
 
-test("the certificate is its own issuer, valid for the hosts and the time asked for, and fits the key", () => {
+test("the certificate is self-signed, valid for the given hosts and period, and matches the key", () => {
   const hosts = ["127.0.0.1", "::1", "fe80::1:2", "localhost", "etcd-0.example"];
   const { certificate, key } = selfSigned({ hosts, notBeforeMs, notAfterMs: notBeforeMs + hour });
   const parsed = new X509Certificate(certificate);
@@ -24,7 +24,7 @@ test("the certificate is its own issuer, valid for the hosts and the time asked 
   expect(parsed.checkHost("elsewhere")).toBeUndefined();
 });
 
-test("a certificate that outlives 2049 is dated with four digits", () => {
+test("a certificate that expires after 2049 uses a four-digit year", () => {
   const notAfterMs = Date.UTC(2056, 0, 2);
   const parsed = new X509Certificate(selfSigned({ hosts: [], notBeforeMs, notAfterMs }).certificate);
   expect(Date.parse(parsed.validTo)).toBe(notAfterMs);
@@ -41,18 +41,22 @@ test("no two certificates have the same serial number or key", () => {
 
 test.each([
   ["a zero", integer(Buffer.from([0, 0])), "020100"],
-  ["a number without its zeros", integer(Buffer.from([0, 0x7f])), "02017f"],
+  ["a number without its leading zeros", integer(Buffer.from([0, 0x7f])), "02017f"],
   ["a number whose first bit is set", integer(Buffer.from([0x80])), "02020080"],
   ["an identifier with large parts", objectIdentifier("1.2.840.10045.4.3.4"), "06082a8648ce3d040304"],
-  ["a time of two digits", time(new Date(Date.UTC(2049, 11, 31, 23, 59, 59))), "170d3439313233313233353935395a"],
-  ["a time of four digits", time(new Date(Date.UTC(2050, 0, 1))), "180f32303530303130313030303030305a"],
-])("DER writes %s", (_what, bytes, hex) => expect(bytes.toString("hex")).toBe(hex));
+  [
+    "a time with a two-digit year",
+    time(new Date(Date.UTC(2049, 11, 31, 23, 59, 59))),
+    "170d3439313233313233353935395a",
+  ],
+  ["a time with a four-digit year", time(new Date(Date.UTC(2050, 0, 1))), "180f32303530303130313030303030305a"],
+])("DER encodes %s", (_what, bytes, hex) => expect(bytes.toString("hex")).toBe(hex));
 
 test.each([
   [127, "047f"],
   [128, "048180"],
   [256, "04820100"],
   [65_536, "0483010000"],
-])("DER writes a length of %i", (length, head) => {
-  expect(octetString(new Uint8Array(length)).toString("hex").slice(0, head.length)).toBe(head);
+])("DER encodes a length of %i", (length, header) => {
+  expect(octetString(new Uint8Array(length)).toString("hex").slice(0, header.length)).toBe(header);
 });

@@ -1,6 +1,6 @@
 /**
- * A certificate that signs itself, as `--auto-tls` wants it (RFC 5280): key on P-521, organization `etcd`, valid for the
- * hosts given.
+ * Generates the self-signed certificate for `--auto-tls` (RFC 5280): a P-521 key, organization `etcd`, valid for the
+ * given hosts.
  *
  * @see etcd client/pkg/transport/listener.go, `SelfCert`
  */
@@ -34,13 +34,13 @@ const oid = {
 /** digitalSignature, keyEncipherment, cRLSign; the last bit of the byte is not used. */
 const keyUsageBits = { byte: 0b1010_0010, unused: 1 } as const;
 const serialBytes = 16;
-/** Choices of GeneralName. */
+/** The tags of the GeneralName choices. */
 const generalName = { dns: 2, ip: 7 } as const;
 
 export interface SelfSignedOptions {
   /** Host names and IPs, IPv6 without brackets. */
   readonly hosts: readonly string[];
-  /** Milliseconds since 1970; `notAfterMs` is the last one. */
+  /** Milliseconds since 1970; both are inclusive. */
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
 }
@@ -76,15 +76,15 @@ function extensions(hosts: readonly string[], publicKeyInfo: Uint8Array): Buffer
   const keyIdentifier = createHash("sha1").update(publicKeyInfo).digest();
   return [
     extension(oid.keyUsage, "critical", bitString(Buffer.from([keyUsageBits.byte]), keyUsageBits.unused)),
-    extension(oid.extendedKeyUsage, "advice", sequence(objectIdentifier(oid.serverAuth))),
+    extension(oid.extendedKeyUsage, "nonCritical", sequence(objectIdentifier(oid.serverAuth))),
     extension(oid.basicConstraints, "critical", sequence(boolean(true))),
-    extension(oid.subjectKeyIdentifier, "advice", octetString(keyIdentifier)),
-    ...(hosts.length === 0 ? [] : [extension(oid.subjectAltName, "advice", sequence(...hosts.map(hostName)))]),
+    extension(oid.subjectKeyIdentifier, "nonCritical", octetString(keyIdentifier)),
+    ...(hosts.length === 0 ? [] : [extension(oid.subjectAltName, "nonCritical", sequence(...hosts.map(hostName)))]),
   ];
 }
 
-function extension(id: string, weight: "critical" | "advice", value: Uint8Array): Buffer {
-  const critical = weight === "critical" ? [boolean(true)] : []; // false is the default, and defaults are left out
+function extension(id: string, criticality: "critical" | "nonCritical", value: Uint8Array): Buffer {
+  const critical = criticality === "critical" ? [boolean(true)] : []; // DER omits the default value, false
   return sequence(objectIdentifier(id), ...critical, octetString(value));
 }
 

@@ -1,12 +1,12 @@
 /**
- * The smallest log sink: one JSON object a line on standard error, with the fields of etcd's default logger
- * (`level`, `ts`, `caller`, `msg`, then the caller's own). For tools, tests and the time before the real sink is up.
+ * A minimal logger: one JSON object per line on standard error, with etcd's default fields (`level`, `ts`, `caller`,
+ * `msg`, then the given fields). For tools, tests and startup before the configured logger exists.
  */
 import { redactUrls } from "../../base/redact.ts";
 import type { LogFields, Logger, LogLevel } from "../logger.ts";
 import { LeveledLogger, severityOf } from "../leveled-logger.ts";
 
-/** A logger that prints `level` and above through `write` (standard error when left out). */
+/** A logger that prints `level` and above through `write`, by default to standard error. */
 export function createStderrLogger(
   level: LogLevel,
   write: (line: string) => void = (line) => void process.stderr.write(line),
@@ -51,7 +51,7 @@ function printable(_name: string, value: unknown): unknown {
  * Go's layout `2006-01-02T15:04:05.999999Z0700`: local time, microseconds without trailing zeros, `Z` for UTC or
  * `+hhmm`.
  *
- * @param epochMs - milliseconds since 1970 with fraction; now when left out.
+ * @param epochMs - milliseconds since 1970 with fraction; defaults to now.
  */
 export function formatTimestamp(epochMs: number = performance.timeOrigin + performance.now()): string {
   const micros = Math.floor(epochMs * 1000);

@@ -10,10 +10,10 @@
  * early, but a write can block on the disk (a journal commit, the dirty page limit). `O_DSYNC` would need one call, but
  * tools that measure or delay fsync must be able to see it.
  *
- * A server starts the thread before it has clients; other programs start it once they have written enough. It does not keep
- * the process alive while idle, and takes one write at a time; other writes use the pool. There is one per process, because a thread lives until the process exits and a
- * test run may start hundreds of members. Its source is a string, so that it runs from the sources, the build and a
- * bundle alike.
+ * A server starts the thread before it has clients; other programs start it once they have written enough. It does not
+ * keep the process alive while idle, and handles one write at a time; other writes use the pool. There is one per
+ * process, because a thread lives until the process exits and a test run may start hundreds of members. Its source is
+ * a string, so that it runs from the sources, the build and a bundle alike.
  */
 import { Worker } from "node:worker_threads";
 import type { DurableWrite, WriteTimes } from "../disk.ts";
@@ -25,10 +25,10 @@ const BYTES_MAX = 1 << 20;
 const ZEROS_MAX = 1 << 20;
 
 /**
- * Shared memory: the words, two 64-bit floats, the bytes. The floats are the position (first) on the way there, and the two
- * durations on the way back.
+ * Shared memory: these control words, two 64-bit floats, then the data. In a request the first float is the position;
+ * in the response the floats are the two durations.
  */
-const Word = { turn: 0, descriptor: 1, length: 2, zeros: 3 } as const;
+const Word = { sequence: 0, descriptor: 1, length: 2, zeros: 3 } as const;
 const NUMBERS_OFFSET = 32;
 const BYTES_OFFSET = 64;
 
@@ -43,20 +43,20 @@ function write(descriptor, source, length, position) {
   for (let count = 0; count < length; ) count += writeSync(descriptor, source, count, length - count, position + count);
 }
 parentPort.postMessage(undefined);
-for (let turn = 0; ; ) {
-  // Again and again: on a busy machine the wake-up for a write can come when that is done already.
-  while (Atomics.load(words, ${Word.turn}) === turn) Atomics.wait(words, ${Word.turn}, turn);
-  turn = Atomics.load(words, ${Word.turn});
+for (let sequence = 0; ; ) {
+  // A loop, because on a busy machine the wake-up for a write can arrive after that write has completed.
+  while (Atomics.load(words, ${Word.sequence}) === sequence) Atomics.wait(words, ${Word.sequence}, sequence);
+  sequence = Atomics.load(words, ${Word.sequence});
   let failure;
   try {
     const descriptor = words[${Word.descriptor}];
     const length = words[${Word.length}];
-    const begun = performance.now();
+    const started = performance.now();
     write(descriptor, bytes, length, numbers[0]);
     if (words[${Word.zeros}] > 0) write(descriptor, zeros, words[${Word.zeros}], numbers[0] + length);
     const written = performance.now();
     fdatasyncSync(descriptor);
-    numbers[0] = written - begun;
+    numbers[0] = written - started;
     numbers[1] = performance.now() - written;
   } catch ({ code, errno, syscall, message }) {
     failure = { code, errno, syscall, message };
@@ -68,7 +68,7 @@ for (let turn = 0; ; ) {
 /** The parts of a system error that can be passed between threads. */
 export type SystemFailure = Pick<NodeJS.ErrnoException, "code" | "errno" | "syscall" | "message">;
 
-interface Waiting {
+interface PendingWrite {
   readonly resolve: (times: WriteTimes) => void;
   readonly reject: (error: Error) => void;
   readonly toError: (failure: SystemFailure) => Error;
@@ -77,7 +77,7 @@ interface Waiting {
 interface WriteTarget {
   readonly descriptor: number;
   readonly toError: (failure: SystemFailure) => Error;
-  /** Hears when the thread ends, if this was the last write it took. */
+  /** Receives the warning if the thread exits and this was its last write. */
   readonly log: Logger;
 }
 
@@ -85,16 +85,19 @@ class SyncThread {
   #log: Logger | undefined;
   #worker: Worker | undefined;
   #writes = 0;
-  /** Runs and waits for work. */
+  /** The thread is running and idle. */
   #isReady = false;
-  #hasEnded = false;
-  #waiting: Waiting | undefined;
+  #hasExited = false;
+  #pending: PendingWrite | undefined;
   #memory = new SharedArrayBuffer(0);
   #words = new Int32Array(this.#memory);
   #numbers = new Float64Array(this.#memory);
   #bytes = new Uint8Array(this.#memory);
 
-  /** @returns undefined when it is not taken, and nothing was done. The bytes are copied before this returns. */
+  /**
+   * Copies the bytes before returning. @returns undefined, having written nothing, if the thread cannot accept the
+   * write.
+   */
   write(
     { descriptor, toError, log }: WriteTarget,
     { source, position, zeros }: DurableWrite,
@@ -111,9 +114,9 @@ class SyncThread {
     this.#numbers[0] = position;
     this.#worker?.ref();
     return new Promise((resolve, reject) => {
-      this.#waiting = { resolve, reject, toError };
-      Atomics.add(words, Word.turn, 1);
-      Atomics.notify(words, Word.turn);
+      this.#pending = { resolve, reject, toError };
+      Atomics.add(words, Word.sequence, 1);
+      Atomics.notify(words, Word.sequence);
     });
   }
 
@@ -128,33 +131,33 @@ class SyncThread {
     this.#bytes = new Uint8Array(memory, BYTES_OFFSET);
     const resourceLimits = { maxYoungGenerationSizeMb: 1, maxOldGenerationSizeMb: 16, stackSizeMb: 1 };
     const worker = new Worker(program, { eval: true, workerData: { memory }, resourceLimits, execArgv: [] });
-    worker.on("message", (failure: SystemFailure | undefined) => this.#done(failure));
+    worker.on("message", (failure: SystemFailure | undefined) => this.#onResponse(failure));
     worker.unref();
-    worker.on("error", (error) => this.#ended(error));
-    worker.on("exit", () => this.#ended(undefined));
+    worker.on("error", (error) => this.#onExit(error));
+    worker.on("exit", () => this.#onExit(undefined));
     this.#worker = worker;
   }
 
-  #done(failure: SystemFailure | undefined): void {
-    const waiting = this.#waiting;
-    this.#waiting = undefined;
+  #onResponse(failure: SystemFailure | undefined): void {
+    const pending = this.#pending;
+    this.#pending = undefined;
     this.#isReady = true;
     this.#worker?.unref();
-    if (failure !== undefined) waiting?.reject(waiting.toError(failure));
-    else if (waiting !== undefined) {
+    if (failure !== undefined) pending?.reject(pending.toError(failure));
+    else if (pending !== undefined) {
       const [writeMs, syncMs] = this.#numbers;
-      waiting.resolve({ writeMs, syncMs });
+      pending.resolve({ writeMs, syncMs });
     }
   }
 
   /** The outcome of a write in flight is unknown. */
-  #ended(error: Error | undefined): void {
+  #onExit(error: Error | undefined): void {
     this.#isReady = false;
-    const waiting = this.#waiting;
-    waiting?.reject(waiting.toError({ code: "EIO", message: "the WAL writer thread has exited" }));
-    this.#waiting = undefined;
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
+    const pending = this.#pending;
+    pending?.reject(pending.toError({ code: "EIO", message: "the WAL writer thread has exited" }));
+    this.#pending = undefined;
+    if (this.#hasExited) return;
+    this.#hasExited = true;
     this.#log?.warn("the WAL writer thread has exited; continuing without it", { error });
   }
 }

@@ -1,4 +1,4 @@
-/** Sockets are stand-ins whose connect takes as long as the test says, on a clock of its own. */
+/** Uses fake timers and fake sockets with a configurable connect delay. */
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
@@ -22,84 +22,84 @@ class SlowSocket extends EventEmitter {
   pause(): void {}
 }
 
-/** Address → milliseconds until it answers; `refuses`: with a refusal; not there: never. */
-type World = Readonly<Record<string, { readonly afterMs: number; readonly refuses?: boolean }>>;
+/** Address → delay until it accepts, or refuses if `refuses` is set. An address that is not listed never responds. */
+type Responses = Readonly<Record<string, { readonly afterMs: number; readonly refuses?: boolean }>>;
 
-/** Who answers and when, and which sockets were opened and are left open. */
-async function dial(world: World, addresses: readonly string[], timeoutMs = 10_000) {
+/** Returns the outcome of a dial, its duration, and the sockets that were opened and that remain open. */
+async function dial(responses: Responses, addresses: readonly string[], timeoutMs = 10_000) {
   const sockets = new Map<string, SlowSocket>();
   const open = (address: string): Attempt => {
     const socket = new SlowSocket();
     sockets.set(address, socket);
-    const answer = world[address];
-    if (answer !== undefined) {
+    const response = responses[address];
+    if (response !== undefined) {
       setTimeout(() => {
-        if (answer.refuses === true) socket.destroy(new Error(`${address} refuses`));
+        if (response.refuses === true) socket.destroy(new Error(`${address} refuses`));
         else if (!socket.isClosed) socket.emit("connect");
-      }, answer.afterMs);
+      }, response.afterMs);
     }
     return { socket: socket as unknown as Socket, address };
   };
-  const begunMs = performance.now();
+  const startMs = performance.now();
   const result = dialTcp({ addresses, open, timeoutMs }).then(
-    (attempt) => ({ address: attempt.address, afterMs: performance.now() - begunMs }),
-    (error: Error) => ({ error: error.message, afterMs: performance.now() - begunMs }),
+    (attempt) => ({ address: attempt.address, afterMs: performance.now() - startMs }),
+    (error: Error) => ({ error: error.message, afterMs: performance.now() - startMs }),
   );
   await vi.advanceTimersByTimeAsync(30_000);
-  const left = [...sockets].filter(([, socket]) => !socket.isClosed).map(([address]) => address);
-  return { ...(await result), left, opened: [...sockets.keys()] };
+  const stillOpen = [...sockets].filter(([, socket]) => !socket.isClosed).map(([address]) => address);
+  return { ...(await result), stillOpen, opened: [...sockets.keys()] };
 }
 
 test("an address may take longer than 300 ms", async () => {
   expect(await dial({ "10.0.0.1": { afterMs: 900 } }, ["10.0.0.1"])).toMatchObject({
     address: "10.0.0.1",
     afterMs: 900,
-    left: ["10.0.0.1"],
+    stillOpen: ["10.0.0.1"],
   });
 });
 
-test("the other kind of address begins 300 ms later, and the first that answers is kept", async () => {
-  const world = { "10.0.0.1": { afterMs: 800 }, "fd00::1": { afterMs: 400 } };
-  expect(await dial(world, ["10.0.0.1", "fd00::1"])).toMatchObject({
+test("the other address family starts after 300 ms, and the first connection wins", async () => {
+  const responses = { "10.0.0.1": { afterMs: 800 }, "fd00::1": { afterMs: 400 } };
+  expect(await dial(responses, ["10.0.0.1", "fd00::1"])).toMatchObject({
     address: "fd00::1",
     afterMs: 700,
-    left: ["fd00::1"],
+    stillOpen: ["fd00::1"],
   });
 });
 
-test("it begins at once when the first kind fails", async () => {
-  const world = { "10.0.0.1": { afterMs: 50, refuses: true }, "fd00::1": { afterMs: 400 } };
-  expect(await dial(world, ["10.0.0.1", "fd00::1"])).toMatchObject({ address: "fd00::1", afterMs: 450 });
+test("the other address family starts immediately if the first fails", async () => {
+  const responses = { "10.0.0.1": { afterMs: 50, refuses: true }, "fd00::1": { afterMs: 400 } };
+  expect(await dial(responses, ["10.0.0.1", "fd00::1"])).toMatchObject({ address: "fd00::1", afterMs: 450 });
 });
 
-test("addresses of one kind follow each other in time, and none is given up for the next", async () => {
+test("addresses of one family are tried at intervals, without abandoning earlier attempts", async () => {
   const addresses = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
   expect(await dial({ "10.0.0.3": { afterMs: 600 } }, addresses, 2000)).toMatchObject({
     address: "10.0.0.3",
     afterMs: 1600,
-    left: ["10.0.0.3"],
+    stillOpen: ["10.0.0.3"],
   });
   expect(await dial({ "10.0.0.1": { afterMs: 1900 } }, addresses, 2000)).toMatchObject({ address: "10.0.0.1" });
 });
 
-test("both kinds take turns, and a distance of 600 ms opens no second connection of the same kind", async () => {
-  const world = { "10.0.0.1": { afterMs: 600 } };
-  expect(await dial(world, ["10.0.0.1", "10.0.0.2"], 2000)).toMatchObject({ opened: ["10.0.0.1"] });
+test("address families alternate, and a 600 ms connect opens no second connection in the same family", async () => {
+  const responses = { "10.0.0.1": { afterMs: 600 } };
+  expect(await dial(responses, ["10.0.0.1", "10.0.0.2"], 2000)).toMatchObject({ opened: ["10.0.0.1"] });
   const opened = ["10.0.0.1", "fd00::1", "10.0.0.2", "10.0.0.3"];
   expect(await dial({}, ["10.0.0.1", "10.0.0.2", "10.0.0.3", "fd00::1"], 2000)).toMatchObject({ opened });
 });
 
-test("when nobody answers in time, that is said; when the first refuses, its reason", async () => {
+test("a dial fails with a timeout if no address responds, and with the first address's error if all refuse", async () => {
   expect(await dial({}, ["10.0.0.1", "fd00::1"], 1000)).toMatchObject({
     error: "connect timed out after 1000 ms",
     afterMs: 1000,
-    left: [],
+    stillOpen: [],
   });
   const refusing = { "10.0.0.1": { afterMs: 10, refuses: true }, "fd00::1": { afterMs: 5, refuses: true } };
-  expect(await dial(refusing, ["10.0.0.1", "fd00::1"])).toMatchObject({ error: "10.0.0.1 refuses", left: [] });
+  expect(await dial(refusing, ["10.0.0.1", "fd00::1"])).toMatchObject({ error: "10.0.0.1 refuses", stillOpen: [] });
 });
 
-test("of two that answer in the same turn one is closed", async () => {
-  const world = { "10.0.0.1": { afterMs: 700 }, "fd00::1": { afterMs: 400 } };
-  expect((await dial(world, ["10.0.0.1", "fd00::1"])).left).toHaveLength(1);
+test("if two addresses connect at the same time, one connection is closed", async () => {
+  const responses = { "10.0.0.1": { afterMs: 700 }, "fd00::1": { afterMs: 400 } };
+  expect((await dial(responses, ["10.0.0.1", "fd00::1"])).stillOpen).toHaveLength(1);
 });

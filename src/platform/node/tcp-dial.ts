@@ -10,39 +10,42 @@ import type { Socket } from "node:net";
 import { ipVersion } from "../../base/ip.ts";
 import { timedOut } from "./network-errors.ts";
 
-/** Head start of the first kind. */
-const otherKindMs = 300;
-/** Between further addresses: soon enough for a client, late enough that one that is only far away stays alone. */
+/** The head start of the first address family. */
+const otherFamilyMs = 300;
+/**
+ * Bounds of the delay between further addresses: short enough for a client, but long enough that a distant host gets
+ * only one connection.
+ */
 const nextMsMax = 1000;
 const nextMsMin = 100;
 
-/** One connection that is being made. */
+/** One connection attempt. */
 export interface Attempt {
   readonly socket: Socket;
   readonly address: string;
 }
 
 export interface DialOptions<A extends Attempt> {
-  /** At least one, the preferred first. */
+  /** Not empty, in order of preference. */
   readonly addresses: readonly string[];
-  /** Begins to connect. May throw. */
+  /** Starts connecting. May throw. */
   readonly open: (address: string) => A;
-  /** For all of it; 0 = the system's, for each address. */
+  /** For the whole dial. With 0, each address has the system's timeout. */
   readonly timeoutMs: number;
 }
 
-/** The first that is connected, paused; all others are closed. Rejects with the error of the first address. */
+/** Resolves to the first connected socket, paused, and closes the others. Rejects with the error of the first address. */
 export function dialTcp<A extends Attempt>({ addresses, open, timeoutMs }: DialOptions<A>): Promise<A> {
-  const order = alternating(addresses);
+  const order = interleaveFamilies(addresses);
   const pending = new Set<Socket>();
   const errors: unknown[] = [];
-  let begun = 0;
-  let isOver = false;
+  let startedCount = 0;
+  let isSettled = false;
   let nextTimer: NodeJS.Timeout | undefined;
   return new Promise((resolve, reject) => {
     const end = (settle: () => void): void => {
-      if (isOver) return;
-      isOver = true;
+      if (isSettled) return;
+      isSettled = true;
       clearTimeout(nextTimer);
       clearTimeout(deadline);
       for (const socket of pending) socket.destroy();
@@ -52,12 +55,12 @@ export function dialTcp<A extends Attempt>({ addresses, open, timeoutMs }: DialO
       timeoutMs > 0 ? setTimeout(() => end(() => reject(errors[0] ?? timedOut(timeoutMs))), timeoutMs) : undefined;
     const tryNext = (): void => {
       clearTimeout(nextTimer);
-      if (isOver) return;
-      if (begun === order.length) {
+      if (isSettled) return;
+      if (startedCount === order.length) {
         if (pending.size === 0) end(() => reject(errors[0]));
         return;
       }
-      const index = begun++;
+      const index = startedCount++;
       const fail = (error: unknown): void => {
         errors[index] = error;
         tryNext();
@@ -69,7 +72,7 @@ export function dialTcp<A extends Attempt>({ addresses, open, timeoutMs }: DialO
         whenSettled(socket, (error) => {
           pending.delete(socket);
           if (error !== undefined) fail(error);
-          else if (isOver) socket.destroy();
+          else if (isSettled) socket.destroy();
           else end(() => resolve(attempt));
         });
         nextTimer = setTimeout(tryNext, delayMs(order, index, timeoutMs));
@@ -81,11 +84,11 @@ export function dialTcp<A extends Attempt>({ addresses, open, timeoutMs }: DialO
   });
 }
 
-/** Calls back once: when the socket is connected, or with why it is closed. */
+/** Calls back once: when the socket connects, or with the error that closed it. */
 function whenSettled(socket: Socket, callback: (error?: Error) => void): void {
   let problem = new Error("stopped");
   const closed = (): void => callback(problem);
-  // Stays: nothing that comes late may end the process.
+  // This handler stays attached, so that a late error cannot crash the process.
   socket.on("error", (error) => (problem = error));
   socket.once("close", closed);
   socket.once("connect", () => {
@@ -95,18 +98,18 @@ function whenSettled(socket: Socket, callback: (error?: Error) => void): void {
   });
 }
 
-/** From the beginning of one address to that of the next. */
+/** The delay between the start of the attempt at `index` and the start of the next. */
 function delayMs(order: readonly string[], index: number, timeoutMs: number): number {
-  if (index === 0 && order.length > 1 && ipVersion(order[0]) !== ipVersion(order[1])) return otherKindMs;
+  if (index === 0 && order.length > 1 && ipVersion(order[0]) !== ipVersion(order[1])) return otherFamilyMs;
   const shareMs = timeoutMs === 0 ? nextMsMax : timeoutMs / (order.length + 1);
   return Math.min(nextMsMax, Math.max(nextMsMin, shareMs));
 }
 
-/** The first, then the first of the other kind, and so on in turn. */
-function alternating(addresses: readonly string[]): readonly string[] {
-  const kind = ipVersion(addresses[0]);
+/** Interleaves the two address families, starting with the family of the first address. */
+function interleaveFamilies(addresses: readonly string[]): readonly string[] {
+  const family = ipVersion(addresses[0]);
   const [same, other] = [true, false].map((isSame) =>
-    addresses.filter((each) => (ipVersion(each) === kind) === isSame),
+    addresses.filter((each) => (ipVersion(each) === family) === isSame),
   );
   return same.flatMap((each, index) => [each, ...other.slice(index, index + 1)]).concat(other.slice(same.length));
 }

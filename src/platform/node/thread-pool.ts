@@ -17,8 +17,8 @@ export interface PoolShares {
 let shares: PoolShares | undefined;
 
 /**
- * Makes room for parallel reads, unless the operator has set a size. libuv reads the size at the pool's first use, so call this
- * before any asynchronous call. On Windows it does not see a change of the environment.
+ * Enlarges the pool for parallel reads, unless the operator has set a size. libuv reads the size at the pool's first
+ * use, so call this before any asynchronous call. On Windows, libuv does not see changes to `process.env`.
  */
 export function enlargeThreadPool(): void {
   if (process.platform !== "win32") process.env[variable] ??= String(sizeOfServer);

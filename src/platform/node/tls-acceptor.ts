@@ -1,9 +1,9 @@
 /**
- * The accepting side of TLS: sockets go in, and come out when the handshake is done and the client's certificate has
- * passed all checks. Concurrent handshakes are limited in number and in time.
+ * The server side of TLS. Runs the handshake on accepted sockets and passes them on once the client's certificate has
+ * passed all checks. Handshakes are limited in number and duration.
  *
- * The sockets are made here and not by node:tls's server: that server either rejects clients based on OpenSSL's
- * verification, or admits clients without a certificate, to which OpenSSL could still send an explanatory alert.
+ * node:tls's server is not used: it either rejects clients by OpenSSL's verification, or admits clients without a
+ * certificate, to which OpenSSL could otherwise send an explanatory alert.
  */
 import type { Socket } from "node:net";
 import { TLSSocket, type TlsOptions, type TLSSocketOptions } from "node:tls";
@@ -21,30 +21,30 @@ import { type Prepared, RevocationList, TlsContextSource } from "./tls-files.ts"
 import { handshakeText } from "./tls-errors.ts";
 import { presentedCertificates, type Trust } from "./trust.ts";
 
-/** etcd's: all of a handshake, from the first byte on. */
+/** For the whole handshake, as in etcd. */
 const handshakeTimeoutMs = 10_000;
-/** Maximum concurrent handshakes per listener. Each holds some 50 KiB. */
+/** Maximum concurrent handshakes per listener. Each holds about 50 KiB. */
 const handshakesMax = 1024;
 
 const clock = new NodeClock();
 
-type Accepted = (socket: TLSSocket, identity: TlsIdentity) => void;
+type OnAccepted = (socket: TLSSocket, identity: TlsIdentity) => void;
 
 interface Client {
   readonly remote: Address;
   /** Returns the handshake slot. */
   readonly release: () => void;
-  readonly accepted: Accepted;
+  readonly accepted: OnAccepted;
 }
 
 /** One handshake. */
-interface Attempt extends Client {
+interface Handshake extends Client {
   readonly socket: TLSSocket;
   readonly trust: Trust;
-  /** Our certificate. */
+  /** The server's certificate. */
   readonly own: Certificate | undefined;
   readonly timer: NodeJS.Timeout;
-  isOver: boolean;
+  isFinished: boolean;
 }
 
 export class TlsAcceptor {
@@ -53,7 +53,7 @@ export class TlsAcceptor {
   readonly #files: TlsContextSource;
   readonly #revoked: RevocationList | undefined;
   readonly #slots = new ConnectionLimiter(handshakesMax, clock, () => undefined);
-  readonly #underWay = new Set<Socket>();
+  readonly #inProgress = new Set<Socket>();
 
   private constructor(tls: ServerTls, resolver: NodeResolver, files: TlsContextSource, revoked?: RevocationList) {
     this.#tls = tls;
@@ -71,43 +71,44 @@ export class TlsAcceptor {
   }
 
   /** Runs the handshake on a socket that was just accepted. Never rejects. */
-  async accept(below: Socket, accepted: Accepted): Promise<void> {
-    const remote = remoteOf(below);
-    const slot = this.#slots.take(hostOf(remote), () => below.destroy());
-    if (slot === undefined) return void below.destroy();
+  async accept(tcpSocket: Socket, accepted: OnAccepted): Promise<void> {
+    const remote = remoteOf(tcpSocket);
+    const slot = this.#slots.take(hostOf(remote), () => tcpSocket.destroy());
+    if (slot === undefined) return void tcpSocket.destroy();
     const release = (): void => {
       slot.release();
-      this.#underWay.delete(below);
+      this.#inProgress.delete(tcpSocket);
     };
-    this.#underWay.add(below);
-    below.on("error", () => undefined).once("close", release);
+    this.#inProgress.add(tcpSocket);
+    tcpSocket.on("error", () => undefined).once("close", release);
     const [prepared] = await Promise.all([this.#files.current(), this.#revoked?.refresh()]);
-    if (!below.destroyed) this.#handshake(below, prepared, { remote, release, accepted });
+    if (!tcpSocket.destroyed) this.#handshake(tcpSocket, prepared, { remote, release, accepted });
   }
 
-  #handshake(below: Socket, { context, trust, pair }: Prepared, client: Client): void {
+  #handshake(tcpSocket: Socket, { context, trust, pair }: Prepared, client: Client): void {
     const options: TLSSocketOptions & Pick<TlsOptions, "ALPNCallback"> = {
       isServer: true,
       secureContext: context,
       requestCert: this.#tls.requiresClientCertificate,
-      // OpenSSL ends the handshake of a client that has no certificate at all. What it thinks of others is not asked for.
+      // Makes OpenSSL abort the handshake of a client without a certificate. Its verification result is otherwise
+      // ignored.
       rejectUnauthorized: this.#tls.requiresClientCertificate,
       ALPNCallback: ({ protocols }) => this.#protocolFor(protocols),
     };
-    const socket = new TLSSocket(below, options);
-    const timer = setTimeout(() => this.#fail(attempt, new Error("i/o timeout")), handshakeTimeoutMs);
+    const socket = new TLSSocket(tcpSocket, options);
+    const timer = setTimeout(() => this.#fail(handshake, new Error("i/o timeout")), handshakeTimeoutMs);
     const own = pair?.certificate;
-    const attempt: Attempt = { ...client, socket, trust, own, timer, isOver: false };
-    socket.on("error", (error) => this.#fail(attempt, error));
-    // Errors of a session that is up come by this event alone; without an end the socket would stay open.
+    const handshake: Handshake = { ...client, socket, trust, own, timer, isFinished: false };
+    socket.on("error", (error) => this.#fail(handshake, error));
+    // Errors after the handshake are emitted only as this event, and would leave the socket open.
     socket.on("_tlsError", (error: Error) => socket.destroy(error));
-    socket.once("close", () => this.#fail(attempt, new Error("EOF")));
-    socket.once("secure", () => void this.#check(attempt));
+    socket.once("close", () => this.#fail(handshake, new Error("EOF")));
+    socket.once("secure", () => void this.#check(handshake));
   }
 
   /** Aborts the handshakes in progress. */
   close(): void {
-    for (const below of this.#underWay) below.destroy();
+    for (const tcpSocket of this.#inProgress) tcpSocket.destroy();
   }
 
   /** Prefers HTTP/2, which serves both gRPC and the HTTP handlers. */
@@ -116,70 +117,73 @@ export class TlsAcceptor {
     return offered.includes("http/1.1") ? "http/1.1" : undefined;
   }
 
-  async #check(attempt: Attempt): Promise<void> {
-    const { socket } = attempt;
+  async #check(handshake: Handshake): Promise<void> {
+    const { socket } = handshake;
     let certificates: readonly Certificate[];
     try {
-      certificates = await this.#judge(attempt);
+      certificates = await this.#verifyClient(handshake);
       const [certificate] = certificates;
       checkAllowed(certificate, this.#tls);
       if (this.#revoked !== undefined) checkRevoked(certificates, this.#revoked);
       if (this.#tls.checksClientAddress === true && certificate !== undefined) {
-        await checkClientAddress(certificate, hostOf(attempt.remote), this.#resolver);
+        await checkClientAddress(certificate, hostOf(handshake.remote), this.#resolver);
       }
     } catch (error) {
-      this.#fail(attempt, error as Error);
+      this.#fail(handshake, error as Error);
       return;
     }
-    if (attempt.isOver) return;
-    this.#end(attempt);
+    if (handshake.isFinished) return;
+    this.#end(handshake);
     const alpn =
       typeof socket.alpnProtocol === "string" && socket.alpnProtocol !== "" ? socket.alpnProtocol : undefined;
     const commonName = certificates[0]?.subject.commonName || undefined;
-    attempt.accepted(socket, { verified: certificates.length > 0, commonName, alpn });
+    handshake.accepted(socket, { verified: certificates.length > 0, commonName, alpn });
   }
 
-  /** The client's certificates; none when none was asked for. @throws {Error} when they are not to be trusted, by rejection. */
-  async #judge({ socket, trust }: Attempt): Promise<readonly Certificate[]> {
+  /**
+   * Returns the client's verified certificates; empty if none was requested. @throws {Error} if they are untrusted, by
+   * rejection.
+   */
+  async #verifyClient({ socket, trust }: Handshake): Promise<readonly Certificate[]> {
     if (!this.#tls.requiresClientCertificate) return [];
     const presented = presentedCertificates(socket);
     if (presented.length === 0) throw new Error("tls: client didn't provide a certificate");
     return slicerOf(clock).run("certificate verification", trust.judge(presented, { name: "client" }, clock.now()));
   }
 
-  #fail(attempt: Attempt, error: Error): void {
-    if (attempt.isOver) return;
-    this.#end(attempt);
-    const text = handshakeText(error) + ownFault(error, attempt.own);
-    this.#tls.rejected(attempt.remote, text === error.message ? error : new Error(text, { cause: error }));
-    attempt.socket.destroy();
+  #fail(handshake: Handshake, error: Error): void {
+    if (handshake.isFinished) return;
+    this.#end(handshake);
+    const text = handshakeText(error) + serverCertificateHint(error, handshake.own);
+    this.#tls.rejected(handshake.remote, text === error.message ? error : new Error(text, { cause: error }));
+    handshake.socket.destroy();
   }
 
-  #end(attempt: Attempt): void {
-    attempt.isOver = true;
-    clearTimeout(attempt.timer);
-    attempt.release();
+  #end(handshake: Handshake): void {
+    handshake.isFinished = true;
+    clearTimeout(handshake.timer);
+    handshake.release();
   }
 }
 
 /** If the local certificate is not currently valid, some clients close silently and others send `bad certificate`. */
-function ownFault(error: Error, own: Certificate | undefined): string {
+function serverCertificateHint(error: Error, own: Certificate | undefined): string {
   const nowMs = clock.now();
   if (own === undefined || error instanceof RefusedCertificate) return "";
   if (own.notBeforeMs <= nowMs && nowMs <= own.notAfterMs) return "";
   const dates = `from ${timeText(own.notBeforeMs)} to ${timeText(own.notAfterMs)}`;
-  return `: our own certificate (${own.subject.text}) is valid ${dates} only`;
+  return `: this server's certificate (${own.subject.text}) is valid only ${dates}`;
 }
 
 function remoteOf({ remoteAddress, remotePort }: Socket): Address {
-  return remoteAddress === undefined ? { path: "" } : { host: plainAddress(remoteAddress), port: remotePort ?? 0 };
+  return remoteAddress === undefined ? { path: "" } : { host: unmapIpv4(remoteAddress), port: remotePort ?? 0 };
 }
 
 function hostOf(address: Address): string {
   return "path" in address ? "" : address.host;
 }
 
-/** An IPv4 client on a socket that listens for IPv6 too. */
-function plainAddress(address: string): string {
+/** Unmaps the address of an IPv4 client on a dual-stack socket. */
+function unmapIpv4(address: string): string {
   return address.replace(/^::ffff:(?=\d+\.)/, "");
 }

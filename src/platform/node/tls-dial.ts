@@ -1,4 +1,4 @@
-/** The connecting side of TLS: a socket whose server has proved who it is. */
+/** The client side of TLS: the handshake and the verification of the server's certificate. */
 import { isIP, type Socket } from "node:net";
 import { connect, type TLSSocket } from "node:tls";
 import { runAtOnce } from "../../base/steps.ts";
@@ -17,24 +17,24 @@ import { presentedCertificates, readWithoutTrust, type Trust } from "./trust.ts"
 const clock = new NodeClock();
 
 export interface SecureSocket {
-  /** Not read from yet: reading begins with the first listener of its data. */
+  /** Reading starts when the first `data` listener is added. */
   readonly socket: TLSSocket;
   readonly identity: TlsIdentity;
   /** The error to report if the server closes the connection before sending anything. */
-  readonly explainSilence: () => NetworkError;
+  readonly earlyCloseError: () => NetworkError;
 }
 
-/** A connection that is made and has read nothing. */
+/** A connected socket from which nothing has been read. */
 interface Target {
   readonly socket: Socket;
 }
 
 /** @throws {NetworkError} by rejection. */
 export async function dialTls(target: Target, tls: ClientTls, timeoutMs: number): Promise<SecureSocket> {
-  const begunMs = performance.now();
+  const startMs = performance.now();
   const prepared = await filesFor(target.socket, tls, timeoutMs);
-  const leftMs = timeoutMs === 0 ? 0 : Math.max(1, timeoutMs - (performance.now() - begunMs));
-  return handshake(target, tls, prepared, leftMs, timeoutMs);
+  const remainingMs = timeoutMs === 0 ? 0 : Math.max(1, timeoutMs - (performance.now() - startMs));
+  return handshake(target, tls, prepared, remainingMs, timeoutMs);
 }
 
 /** Only the first dial with these files waits for a stalled volume. The socket is closed on failure. */
@@ -45,7 +45,7 @@ function filesFor(socket: Socket, tls: ClientTls, timeoutMs: number): Promise<Pr
       socket.destroy();
       reject(error);
     };
-    const closed = (): void => fail(handshakeError(endedText, undefined));
+    const closed = (): void => fail(handshakeError(closedInHandshakeText, undefined));
     const timer = timeoutMs > 0 ? setTimeout(() => fail(timedOut(timeoutMs)), timeoutMs) : undefined;
     socket.on("error", () => undefined).once("close", closed);
     TlsContextSource.forDial(tls).then((prepared) => {
@@ -61,7 +61,7 @@ function handshake(
   target: Target,
   tls: ClientTls,
   { context, trust, pair }: Prepared,
-  leftMs: number,
+  remainingMs: number,
   timeoutMs: number,
 ): Promise<SecureSocket> {
   return new Promise((resolve, reject) => {
@@ -75,21 +75,21 @@ function handshake(
       checkServerIdentity: () => undefined,
       ...(isIP(tls.serverName) === 0 && tls.serverName !== "" ? { servername: tls.serverName.replace(/\.$/, "") } : {}),
     });
-    const timer = timeoutMs > 0 ? setTimeout(() => socket.destroy(timedOut(timeoutMs)), leftMs) : undefined;
+    const timer = timeoutMs > 0 ? setTimeout(() => socket.destroy(timedOut(timeoutMs)), remainingMs) : undefined;
     const fail = (error: Error): void => {
       clearTimeout(timer);
       socket.destroy();
-      const reason = described(error);
-      const isEnd = reason.message === endedText && chain.length > 0;
-      reject(isEnd ? handshakeError(silenceError(trust, chain).message, error) : reason);
+      const reason = toNetworkError(error);
+      const isEnd = reason.message === closedInHandshakeText && chain.length > 0;
+      reject(isEnd ? handshakeError(diagnoseEarlyClose(trust, chain).message, error) : reason);
     };
-    const closed = (): void => fail(new NetworkError("ECONNRESET", endedText));
+    const closed = (): void => fail(new NetworkError("ECONNRESET", closedInHandshakeText));
     socket.once("error", fail);
     socket.once("close", closed);
     const finish = async (): Promise<void> => {
       let certificate: Certificate;
       try {
-        certificate = await judge(socket, tls, trust);
+        certificate = await verifyServer(socket, tls, trust);
       } catch (error) {
         if (error instanceof RefusedCertificate) tls.refused?.(tls.serverName, error);
         fail(handshakeError((error as Error).message, error));
@@ -98,23 +98,24 @@ function handshake(
       clearTimeout(timer);
       const alpn = socket.alpnProtocol || undefined;
       const identity = { verified: tls.verifiesServer, commonName: certificate.subject.commonName || undefined, alpn };
-      resolve({ socket, identity, explainSilence: () => silenceError(trust, chain) });
+      resolve({ socket, identity, earlyCloseError: () => diagnoseEarlyClose(trust, chain) });
       socket.off("error", fail);
       socket.off("close", closed);
-      // Until its owner listens, which is within this turn; an error before that shows as a closed socket.
+      // Covers the gap until the owner adds its handlers, in this event loop iteration. An earlier error appears as a
+      // closed socket.
       socket.on("error", () => undefined);
     };
     socket.once("secureConnect", () => void finish());
   });
 }
 
-/** The server's certificate. @throws {Error} when it is not good enough, by rejection. */
-async function judge(socket: TLSSocket, tls: ClientTls, trust: Trust): Promise<Certificate> {
+/** Verifies and returns the server's certificate. @throws {Error} if it is rejected, by rejection. */
+async function verifyServer(socket: TLSSocket, tls: ClientTls, trust: Trust): Promise<Certificate> {
   const presented = presentedCertificates(socket);
   if (presented.length === 0) throw new Error("tls: server presented no certificate");
   const role = { name: "server", host: tls.serverName } as const;
-  const judged = tls.verifiesServer ? trust.judge(presented, role, clock.now()) : readWithoutTrust(presented, role);
-  const [certificate] = await slicerOf(clock).run("certificate verification", judged);
+  const steps = tls.verifiesServer ? trust.judge(presented, role, clock.now()) : readWithoutTrust(presented, role);
+  const [certificate] = await slicerOf(clock).run("certificate verification", steps);
   // As in Go, a name in an unverified certificate never counts as allowed.
   checkAllowed(tls.verifiesServer ? certificate : undefined, tls);
   return certificate;
@@ -124,7 +125,7 @@ async function judge(socket: TLSSocket, tls: ClientTls, trust: Trust): Promise<C
  * With TLS 1.3 the server verifies the client certificate after the client's handshake has completed, and not every
  * server sends an alert. So verify the local certificate here to find the likely cause.
  */
-function silenceError(trust: Trust, chain: readonly Uint8Array[]): NetworkError {
+function diagnoseEarlyClose(trust: Trust, chain: readonly Uint8Array[]): NetworkError {
   if (chain.length === 0) return new NetworkError("EOF", "EOF: the server closed the connection without sending data");
   try {
     const [{ subject }] = runAtOnce(trust.judge(chain, { name: "client" }, clock.now()));
@@ -139,22 +140,22 @@ function silenceError(trust: Trust, chain: readonly Uint8Array[]): NetworkError 
     const reason = cause.message.replace(/^tls: failed to verify certificate: /, "");
     return new NetworkError(
       "EOF",
-      `${refusalTexts[refusal]}: the server closed the connection, probably because of the client certificate ` +
+      `${alertTexts[refusal]}: the server closed the connection, probably because of the client certificate ` +
         `(${subject}): ${reason}`,
     );
   }
 }
 
-const endedText = "EOF: the server closed the connection during the handshake";
+const closedInHandshakeText = "EOF: the server closed the connection during the handshake";
 
 /** The alerts that a Go server sends. */
-const refusalTexts = {
+const alertTexts = {
   expired: "tls: expired certificate",
   unknownAuthority: "tls: unknown certificate authority",
   other: "tls: bad certificate",
 } as const;
 
-function described(error: Error): NetworkError {
+function toNetworkError(error: Error): NetworkError {
   if (error instanceof NetworkError) return error;
   const code = (error as NodeJS.ErrnoException).code ?? "";
   const alert = alertText(code);
@@ -162,8 +163,9 @@ function described(error: Error): NetworkError {
   if (code === "ERR_SSL_WRONG_VERSION_NUMBER" || code === "ERR_SSL_PACKET_LENGTH_TOO_LONG") {
     return handshakeError("tls: first record does not look like a TLS handshake", error);
   }
-  // Node's message for the case that the other end closed the connection, as an etcd without TLS does.
-  if (error.message.startsWith("Client network socket disconnected")) return handshakeError(endedText, error);
+  // Node's message when the server closes the connection, as an etcd without TLS does.
+  if (error.message.startsWith("Client network socket disconnected"))
+    return handshakeError(closedInHandshakeText, error);
   if (code.startsWith("ERR_SSL_") || code === "EPROTO") return handshakeError(error.message, error);
   return networkError(error);
 }

@@ -1,6 +1,6 @@
 /** Translates OpenSSL's and Node's handshake errors into the messages of Go's crypto/tls. */
 
-/** What comes in an alert from the other end; OpenSSL puts the lowest version that has it into the name. */
+/** TLS alerts by the suffix of OpenSSL's error code. The prefix names the protocol version that introduced the alert. */
 const alerts: Readonly<Record<string, string>> = {
   BAD_CERTIFICATE: "bad certificate",
   CERTIFICATE_EXPIRED: "expired certificate",
@@ -16,7 +16,7 @@ const alerts: Readonly<Record<string, string>> = {
   UNSUPPORTED_CERTIFICATE: "unsupported certificate",
 };
 
-/** Go's words for an alert of the other end. @param code - of a Node error; undefined when it is no alert. */
+/** Go's message for an alert from the remote end. @returns undefined if the Node.js error `code` is not an alert. */
 export function alertText(code: string): string | undefined {
   const name = /^ERR_SSL_(?:SSLV3|TLSV1|TLSV13)_ALERT_(.+)$/.exec(code)?.[1];
   return name === undefined || !(name in alerts) ? undefined : `remote error: tls: ${alerts[name]}`;
@@ -34,7 +34,7 @@ const handshakeFailures: Readonly<Record<string, string>> = {
   ERR_TLS_HANDSHAKE_TIMEOUT: "i/o timeout",
 };
 
-/** Go's words for what ended a client's handshake, or the error's own. */
+/** Go's message for a failed handshake with a client, or else the error's own message. */
 export function handshakeText(error: Error): string {
   const { code = "" } = error as NodeJS.ErrnoException;
   return handshakeFailures[code] ?? alertText(code) ?? error.message.trim();

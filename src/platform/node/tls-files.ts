@@ -23,46 +23,49 @@ import { certificateLane } from "./file-lane.ts";
 import { type FileStats, ReloadedFiles } from "./reloaded-files.ts";
 import { Trust } from "./trust.ts";
 
-/** Always on in TLS 1.3. */
-const suitesOf13 = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
+/** Always enabled in TLS 1.3. */
+const tls13Suites = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
 
 /**
- * Go's choice for TLS 1.2. OpenSSL's has key exchange by RSA too, which scanners report: without forward secrecy, a key that
- * is stolen one day opens all that was recorded before.
+ * Go's default suites for TLS 1.2. OpenSSL's also include RSA key exchange, which scanners flag: without forward
+ * secrecy, a stolen key decrypts all previously recorded traffic.
  */
-const defaultSuitesOf12 = ["AES128-GCM-SHA256", "AES256-GCM-SHA384", "CHACHA20-POLY1305", "AES128-SHA", "AES256-SHA"]
+const defaultTls12Suites = ["AES128-GCM-SHA256", "AES256-GCM-SHA384", "CHACHA20-POLY1305", "AES128-SHA", "AES256-SHA"]
   .map((suite) => `ECDHE-ECDSA-${suite}:ECDHE-RSA-${suite}`)
   .join(":");
 
-/** Keys that were warned of, each once: several listeners share a key. */
-const openKeys = new Set<string>();
+/** World-readable keys that were already reported. Several listeners can share a key. */
+const reportedKeys = new Set<string>();
 
-/** The sources of outgoing connections, by their settings. The logger stands for their owner, and limits their lifetime. */
+/**
+ * The sources for outgoing connections, by settings. They are keyed by their owner's logger, so they are freed with the
+ * owner.
+ */
 const dialSources = new WeakMap<Logger, Map<string, TlsContextSource>>();
 const dialSourcesMax = 64;
 
-/** What the files of one end make. */
+/** The result of loading the TLS files. */
 export interface Prepared {
   readonly context: SecureContext;
   readonly trust: Trust;
-  /** What we show; undefined without certificate. */
+  /** The local certificate and key, if any. */
   readonly pair: KeyPair | undefined;
 }
 
-/** Certificate, key and trusted roots of one end. */
+/** Loads and reloads the local certificate, key and trusted roots. */
 export class TlsContextSource {
   readonly #material: TlsMaterial;
   readonly #files: ReloadedFiles<Prepared>;
   #systemRoots: readonly Certificate[] = [];
   #loadingRoots: Promise<void> | undefined;
-  #warned = "";
+  #lastWarning = "";
 
   private constructor(material: TlsMaterial) {
     this.#material = material;
     const paths = [material.certFile, material.keyFile, material.caFile].filter((path) => path !== undefined);
     this.#files = new ReloadedFiles(certificateLane, paths, async (stats) => {
       const prepared = await prepare(material, () => this.#systemRoots);
-      this.#warnOfOpenKey(stats);
+      this.#warnAboutReadableKey(stats);
       return prepared;
     });
   }
@@ -90,25 +93,26 @@ export class TlsContextSource {
     await (this.#loadingRoots ??= readSystemRoots().then((roots) => void (this.#systemRoots = roots)));
   }
 
-  /** The same object as long as nothing changed. Rejects only if the files have never been usable. */
+  /** Returns the same object until the files change. Rejects only if the files have never been usable. */
   async current(): Promise<Prepared> {
     const prepared = await this.#files.current();
     const { error } = this.#files;
-    if (error !== undefined && this.#warned !== error.message) {
+    if (error !== undefined && this.#lastWarning !== error.message) {
       const { certFile, keyFile, log } = this.#material;
       const fields = { "cert-file": certFile, "key-file": keyFile, error };
-      log.warn("changed certificate files cannot be used; those read before stay in use", fields);
+      log.warn("failed to reload the changed certificate files; keeping the previous ones", fields);
     }
-    this.#warned = error?.message ?? "";
+    this.#lastWarning = error?.message ?? "";
     return prepared;
   }
 
-  #warnOfOpenKey(stats: FileStats): void {
+  #warnAboutReadableKey(stats: FileStats): void {
     // Windows uses ACLs, and libuv reports every file there as readable by all.
     if (process.platform === "win32") return;
     const { keyFile, log } = this.#material;
-    if (keyFile === undefined || openKeys.has(keyFile) || ((stats.get(keyFile)?.mode ?? 0n) & 0o004n) === 0n) return;
-    openKeys.add(keyFile);
+    if (keyFile === undefined || reportedKeys.has(keyFile) || ((stats.get(keyFile)?.mode ?? 0n) & 0o004n) === 0n)
+      return;
+    reportedKeys.add(keyFile);
     log.warn("the private key can be read by every user of this machine", { "key-file": keyFile });
   }
 }
@@ -123,7 +127,7 @@ function settingsKey({ certFile, keyFile, caFile, minVersion, maxVersion, cipher
   return JSON.stringify([certFile, keyFile, caFile, minVersion, maxVersion, ciphers]);
 }
 
-/** The revocation list; when it cannot be read, no certificate is good. */
+/** A certificate revocation list. While it cannot be read, every certificate is rejected. */
 export class RevocationList {
   readonly #files: ReloadedFiles<ReadonlySet<string>>;
   #serials: ReadonlySet<string> = new Set();
@@ -143,7 +147,10 @@ export class RevocationList {
     this.#serials = await this.#files.current();
   }
 
-  /** @param serial - as a certificate has it. @throws {NetworkError} when the list cannot be used. */
+  /**
+   * @param serial - in the format of `Certificate.serialNumber`.
+   * @throws {NetworkError} if the list is unusable.
+   */
   has(serial: string): boolean {
     if (this.#files.error !== undefined) throw this.#files.error;
     return this.#serials.has(serial);
@@ -174,8 +181,8 @@ async function prepare(material: TlsMaterial, systemRoots: () => readonly Certif
     ca: authorities?.map(({ raw }) => toPem(raw)) ?? [],
     minVersion: minVersion ?? "TLSv1.2",
     ...(maxVersion === undefined ? {} : { maxVersion }),
-    ciphers: `${ciphers ?? defaultSuitesOf12}:${suitesOf13}`,
-    // A resumed session would carry an old verdict past a new CA or revocation list.
+    ciphers: `${ciphers ?? defaultTls12Suites}:${tls13Suites}`,
+    // A resumed session would bypass a new CA file or revocation list.
     secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
   });
   const trust = new Trust(() => authorities ?? systemRoots());

@@ -1,4 +1,4 @@
-/** Handshakes on real sockets: what no way around may change, and what both ends are told. */
+/** TLS handshakes on real sockets: checks that must not be bypassed, and the errors that each side reports. */
 import { execFileSync } from "node:child_process";
 import { closeSync, mkdtempSync, openSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { stat } from "node:fs/promises";
@@ -24,7 +24,7 @@ const log = { warn() {} } as unknown as Logger;
 const network = new NodeNetwork();
 const names = alternativeNames("DNS:localhost", "IP:127.0.0.1");
 const root = makeCertificate({ name: "root", extensions: [isAuthority()] });
-const stranger = makeCertificate({ name: "stranger", keyNumber: 1, extensions: [isAuthority()] });
+const otherRoot = makeCertificate({ name: "stranger", keyNumber: 1, extensions: [isAuthority()] });
 const rejections: string[] = [];
 const listeners: Listener[] = [];
 let folder: string;
@@ -76,15 +76,19 @@ async function listen(changes: Partial<ServerTls> = {}): Promise<number> {
   return (listener.address as { port: number }).port;
 }
 
-/** `ping`, or why there is no answer. */
-async function ping(port: number, own: MadeCertificate | undefined, changes: Partial<ClientTls> = {}): Promise<string> {
+/** Sends "ping". Returns the response, or the error message. */
+async function ping(
+  port: number,
+  local: MadeCertificate | undefined,
+  changes: Partial<ClientTls> = {},
+): Promise<string> {
   const tls: ClientTls = {
     caFile: write(root.pem),
     serverName: "localhost",
     verifiesServer: true,
     alpn: ["h2"],
     log,
-    ...(own === undefined ? {} : pairOf(own)),
+    ...(local === undefined ? {} : pairOf(local)),
     ...changes,
   };
   const dialed = network.connect({ host: "127.0.0.1", port }, { timeoutMs: 20_000, tls });
@@ -106,82 +110,85 @@ async function ping(port: number, own: MadeCertificate | undefined, changes: Par
 
 const versions: readonly TlsVersion[] = ["TLSv1.2", "TLSv1.3"];
 
-test.each(versions)("%s: who is refused hears of the certificate, and never only of an end", async (maxVersion) => {
+test.each(versions)("%s: a rejected client gets an error about its certificate, not a bare EOF", async (maxVersion) => {
   const port = await listen();
-  const refused = { expired: leaf({ fromDay: -9, toDay: -1 }), strange: leaf({ issuer: stranger }) };
-  expect(await ping(port, refused.expired, { maxVersion })).toMatch(
+  const rejected = { expired: leaf({ fromDay: -9, toDay: -1 }), untrusted: leaf({ issuer: otherRoot }) };
+  expect(await ping(port, rejected.expired, { maxVersion })).toMatch(
     /^tls: expired certificate: .* \(CN=leaf\): x509: certificate has expired/,
   );
-  expect(await ping(port, refused.strange, { maxVersion })).toMatch(/^tls: unknown certificate authority: /);
+  expect(await ping(port, rejected.untrusted, { maxVersion })).toMatch(/^tls: unknown certificate authority: /);
   const forServers = leaf({ extensions: [names, extendedUsage("serverAuth")] });
   expect(await ping(port, forServers, { maxVersion })).toMatch(/^tls: bad certificate: .*incompatible key usage$/);
-  // Only the server knows what is wrong.
-  const strict = await listen({ allowedNames: ["somebody else"] });
+  // The client cannot detect this cause locally.
+  const strict = await listen({ allowedNames: ["other"] });
   expect(await ping(strict, leaf(), { maxVersion })).toMatch(/^EOF: the server closed .*CN=leaf/);
 });
 
-test("a server whose certificate has expired says so when clients leave", async () => {
+test("a server with an expired certificate mentions it when a handshake fails", async () => {
   rejections.length = 0;
   const port = await listen(pairOf(leaf({ name: "old", fromDay: -9, toDay: -1 })));
   expect(await ping(port, leaf())).toMatch(/^tls: failed to verify certificate: x509: certificate has expired/);
   await expect
     .poll(() => rejections)
-    .toEqual([expect.stringMatching(/our own certificate \(CN=old\) is valid from .* only$/)]);
+    .toEqual([expect.stringMatching(/this server's certificate \(CN=old\) is valid only from .* to /)]);
 });
 
-test.each(versions)("%s: the key usages of Kubernetes' own recipe do, on both ends", async (maxVersion) => {
-  const extensions = [
-    names,
-    keyUsage("keyEncipherment", "dataEncipherment"),
-    extendedUsage("serverAuth", "clientAuth"),
-  ];
-  const own = leaf({ key: "rsa2048", extensions });
-  const port = await listen(pairOf(own));
-  expect(await ping(port, own, { maxVersion })).toBe("ping");
+test.each(versions)(
+  "%s: the key usages from the Kubernetes documentation work for client and server",
+  async (maxVersion) => {
+    const extensions = [
+      names,
+      keyUsage("keyEncipherment", "dataEncipherment"),
+      extendedUsage("serverAuth", "clientAuth"),
+    ];
+    const local = leaf({ key: "rsa2048", extensions });
+    const port = await listen(pairOf(local));
+    expect(await ping(port, local, { maxVersion })).toBe("ping");
+  },
+);
+
+test.each(versions)("%s: 1024-bit RSA keys are accepted, as in Go", async (maxVersion) => {
+  const local = leaf({ key: "rsa1024" });
+  expect(await ping(await listen(pairOf(local)), local, { maxVersion })).toBe("ping");
 });
 
-test.each(versions)("%s: RSA keys of 1024 bits still do, as with Go", async (maxVersion) => {
-  const own = leaf({ key: "rsa1024" });
-  expect(await ping(await listen(pairOf(own)), own, { maxVersion })).toBe("ping");
+test("an intermediate CA can be the only trust anchor", async () => {
+  const intermediate = makeCertificate({ name: "middle", issuer: root, keyNumber: 2, extensions: [isAuthority()] });
+  const local = leaf({ issuer: intermediate });
+  const caFile = write(intermediate.pem);
+  const port = await listen({ ...pairOf(local), caFile });
+  expect(await ping(port, local, { caFile })).toBe("ping");
+  // The whole chain in one file, with the leaf last.
+  const certFile = write(`${root.pem}${intermediate.pem}${local.pem}`);
+  expect(await ping(await listen({ certFile, keyFile: pairOf(local).keyFile }), local, { certFile })).toBe("ping");
 });
 
-test("a chain of a company's authority, with its intermediate as the only trusted one", async () => {
-  const middle = makeCertificate({ name: "middle", issuer: root, keyNumber: 2, extensions: [isAuthority()] });
-  const own = leaf({ issuer: middle });
-  const caFile = write(middle.pem);
-  const port = await listen({ ...pairOf(own), caFile });
-  expect(await ping(port, own, { caFile })).toBe("ping");
-  // The whole chain in one file, the own certificate last.
-  const certFile = write(`${root.pem}${middle.pem}${own.pem}`);
-  expect(await ping(await listen({ certFile, keyFile: pairOf(own).keyFile }), own, { certFile })).toBe("ping");
-});
-
-/** A client of another make, which says what it did. */
-async function otherClient(port: number, options: ConnectionOptions): Promise<TLSSocket> {
-  const own = leaf();
-  const key = own.key.export({ type: "pkcs8", format: "pem" });
-  const socket = connectTls({ port, host: "127.0.0.1", rejectUnauthorized: false, cert: own.pem, key, ...options });
+/** A plain node:tls client that has completed its handshake. */
+async function nodeClient(port: number, options: ConnectionOptions): Promise<TLSSocket> {
+  const local = leaf();
+  const key = local.key.export({ type: "pkcs8", format: "pem" });
+  const socket = connectTls({ port, host: "127.0.0.1", rejectUnauthorized: false, cert: local.pem, key, ...options });
   socket.on("error", () => undefined);
   await new Promise<void>((resolve, reject) => socket.once("secureConnect", resolve).once("close", reject));
   return socket;
 }
 
-test.each(versions)("%s: no session is taken up again, so that each client is judged anew", async (maxVersion) => {
+test.each(versions)("%s: sessions are not resumed, so every client is verified", async (maxVersion) => {
   const port = await listen();
   const sessions: Buffer[] = [];
-  const first = await otherClient(port, { maxVersion });
+  const first = await nodeClient(port, { maxVersion });
   first.on("session", (session) => void sessions.push(session));
   first.write("ping");
   await new Promise((resolve) => first.once("data", resolve));
   const session = sessions.at(-1) ?? first.getSession();
   first.destroy();
-  const second = await otherClient(port, { maxVersion, ...(session === undefined ? {} : { session }) });
+  const second = await nodeClient(port, { maxVersion, ...(session === undefined ? {} : { session }) });
   expect(second.isSessionReused()).toBe(false);
   second.destroy();
 });
 
-test("nobody shakes hands a second time to show another certificate", async () => {
-  const socket = await otherClient(await listen(), { maxVersion: "TLSv1.2" });
+test("renegotiation is rejected, so a client cannot switch certificates", async () => {
+  const socket = await nodeClient(await listen(), { maxVersion: "TLSv1.2" });
   const outcome = await new Promise<string>((resolve) => {
     socket.once("close", () => resolve("closed"));
     socket.renegotiate({}, (error) => resolve(error === null ? "done" : "refused"));
@@ -190,36 +197,36 @@ test("nobody shakes hands a second time to show another certificate", async () =
   socket.destroy();
 });
 
-test("a new list of authorities counts for the next client, also for one that was taken before", async () => {
+test("a changed CA file applies to the next connection, also for a previously accepted client", async () => {
   const caFile = write(root.pem);
   const port = await listen({ caFile });
-  const own = leaf();
-  expect(await ping(port, own)).toBe("ping");
-  writeFileSync(caFile, stranger.pem);
-  expect(await ping(port, own)).not.toBe("ping");
+  const local = leaf();
+  expect(await ping(port, local)).toBe("ping");
+  writeFileSync(caFile, otherRoot.pem);
+  expect(await ping(port, local)).not.toBe("ping");
   expect(rejections.at(-1)).toBe("tls: failed to verify certificate: x509: certificate signed by unknown authority");
-  expect(await ping(port, leaf({ issuer: stranger }))).toBe("ping");
+  expect(await ping(port, leaf({ issuer: otherRoot }))).toBe("ping");
 });
 
 test("a stalled certificate volume takes one thread, and both ends keep the previous files until it recovers", async () => {
   const caFile = write(root.pem);
   const [port, otherPort] = [await listen({ caFile }), await listen({ caFile })];
-  const own = { ...pairOf(leaf()), caFile };
-  expect(await ping(port, undefined, own)).toBe("ping");
+  const local = { ...pairOf(leaf()), caFile };
+  expect(await ping(port, undefined, local)).toBe("ping");
   // Opening a named pipe blocks until it has a writer.
   const pipe = join(folder, "pipe");
   execFileSync("mkfifo", [pipe]);
   renameSync(pipe, caFile);
   try {
     for (let round = 0; round < 3; round++) {
-      const pings = [port, otherPort, port, otherPort].map((each) => ping(each, undefined, own));
+      const pings = [port, otherPort, port, otherPort].map((each) => ping(each, undefined, local));
       expect(new Set(await Promise.all(pings))).toEqual(new Set(["ping"]));
     }
     expect((await stat(folder)).isDirectory()).toBe(true);
   } finally {
     const writer = openSync(caFile, "r+");
-    renameSync(write(stranger.pem), caFile);
+    renameSync(write(otherRoot.pem), caFile);
     closeSync(writer);
   }
-  await expect.poll(() => ping(port, leaf({ issuer: stranger })), { timeout: 30_000 }).toBe("ping");
+  await expect.poll(() => ping(port, leaf({ issuer: otherRoot })), { timeout: 30_000 }).toBe("ping");
 });

@@ -1,4 +1,4 @@
-/** Go's verdicts were written down by test/interop/certificates.test.ts, which also compares them anew. */
+/** Go's results were recorded by test/interop/certificates.test.ts, which also checks them against Go again. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { certificateMatrix } from "../../../test/support/certificate-matrix.ts";
@@ -8,34 +8,34 @@ import { runAtOnce } from "../../base/steps.ts";
 import { parseCertificate } from "../../x509/certificate.ts";
 import { Trust } from "./trust.ts";
 
-test("some hundred certificates are taken and refused as by Go, with the same reason", async () => {
+test("the certificate matrix is accepted and rejected as in Go, with the same reasons", async () => {
   const cases = certificateMatrix();
   const verdicts = await Promise.all(cases.map(judgeCase));
   expect(verdictLines(cases, verdicts)).toBe(readFileSync(verdictsFile, "utf8"));
 });
 
-test("a verdict that is kept ends with the first certificate of the chain, and counts for one host and role", () => {
+test("a cached result expires with the earliest certificate of the chain, and applies to one host and role", () => {
   const hourMs = 3_600_000;
   const root = makeCertificate({ name: "root", toDay: 1, extensions: [isAuthority()] });
   const { der } = makeCertificate({ issuer: root, toDay: 30, extensions: [alternativeNames("DNS:a.example")] });
   const trust = new Trust(() => [parseCertificate(root.der)]);
-  const judge = (host: string, nowMs: number) => runAtOnce(trust.judge([der], { name: "server", host }, nowMs));
+  const verifyAt = (host: string, nowMs: number) => runAtOnce(trust.judge([der], { name: "server", host }, nowMs));
   const nowMs = Date.now();
-  const first = judge("a.example", nowMs);
-  expect(judge("a.example", nowMs + hourMs)).toBe(first);
-  expect(() => judge("b.example", nowMs)).toThrow("valid for a.example, not b.example");
-  expect(() => judge("a.example", nowMs + 25 * hourMs)).toThrow("expired");
-  expect(() => judge("a.example", nowMs - 25 * hourMs)).toThrow("not yet valid");
-  expect(judge("a.example", nowMs)).toBe(first);
+  const first = verifyAt("a.example", nowMs);
+  expect(verifyAt("a.example", nowMs + hourMs)).toBe(first);
+  expect(() => verifyAt("b.example", nowMs)).toThrow("valid for a.example, not b.example");
+  expect(() => verifyAt("a.example", nowMs + 25 * hourMs)).toThrow("expired");
+  expect(() => verifyAt("a.example", nowMs - 25 * hourMs)).toThrow("not yet valid");
+  expect(verifyAt("a.example", nowMs)).toBe(first);
 });
 
-test("a chain that keeps a member busy does so in many short steps", () => {
+test("an expensive chain is verified in many short steps", () => {
   const root = makeCertificate({ name: "root", extensions: [isAuthority()] });
   const issuers = Array.from({ length: 60 }, (_, keyNumber) =>
     makeCertificate({ name: "many", keyNumber: 100 + keyNumber, issuer: root, extensions: [isAuthority()] }),
   );
-  const stranger = makeCertificate({ name: "many", extensions: [isAuthority()] });
-  const presented = [makeCertificate({ issuer: stranger }), ...issuers].map(({ der }) => der);
+  const untrustedIssuer = makeCertificate({ name: "many", extensions: [isAuthority()] });
+  const presented = [makeCertificate({ issuer: untrustedIssuer }), ...issuers].map(({ der }) => der);
   const steps = new Trust(() => [parseCertificate(root.der)]).judge(presented, { name: "client" }, Date.now());
   let count = 0;
   expect(() => {

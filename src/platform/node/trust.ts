@@ -16,33 +16,33 @@ import { keyWeakness, type SignedBytes } from "../../x509/signature.ts";
 import { usage, verify } from "../../x509/verify.ts";
 import { RefusedCertificate } from "../tls.ts";
 
-/** Good verdicts that are kept; each holds the certificates, a few KiB. */
-const verdictsMax = 256;
-/** Go's limit, against clients that keep us busy. */
+/** The maximum number of cached successful verifications. Each holds its certificates, a few KiB. */
+const cacheSizeMax = 256;
+/** Go's limit, which bounds the CPU time that a client can consume. */
 const rsaBitsMax = 8192;
-/** Certificates that one end may send; OpenSSL's limit of 100 KiB allows some hundred. */
+/** The maximum length of a presented chain. OpenSSL's limit of 100 KiB allows a few hundred certificates. */
 const certificatesMax = 1000;
 
-/** Certificates that are read in a millisecond or two. */
-const certificatesAtOnce = 16;
+/** Parsing this many takes a millisecond or two. */
+const certificatesPerStep = 16;
 
-/** What the other end is to us. */
+/** The role of the remote end. */
 export interface Role {
   readonly name: "client" | "server";
-  /** Name or IP that the certificate must be for; undefined = whatever. */
+  /** The name or IP address that the certificate must be valid for; undefined for any. */
   readonly host?: string | undefined;
 }
 
-interface Verdict {
+interface VerifiedChain {
   readonly certificates: readonly Certificate[];
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
 }
 
-/** Trusted certificates, and what was found about others with them. */
+/** The trusted roots, with a cache of the chains that were verified against them. */
 export class Trust {
   readonly #roots: () => readonly Certificate[];
-  readonly #verdicts = new Map<string, Verdict>();
+  readonly #cache = new Map<string, VerifiedChain>();
   #pool: CertificatePool | undefined;
 
   /** @param roots - returns the same certificates each time, or none until they are loaded. */
@@ -51,30 +51,34 @@ export class Trust {
   }
 
   /**
-   * @param presented - what the other end sent, its own certificate first; not empty.
-   * @returns the same, parsed.
-   * @throws {RefusedCertificate} with Go's text.
+   * @param presented - the remote end's chain, leaf first; not empty.
+   * @returns the parsed chain.
+   * @throws {RejectedCertificateError} with Go's message.
    */
   *judge(presented: readonly Uint8Array[], role: Role, nowMs: number): Steps<readonly Certificate[]> {
     const key = keyOf(presented, role);
-    const known = this.#verdicts.get(key);
-    if (known !== undefined && known.notBeforeMs <= nowMs && nowMs <= known.notAfterMs) return known.certificates;
+    const cached = this.#cache.get(key);
+    if (cached !== undefined && cached.notBeforeMs <= nowMs && nowMs <= cached.notAfterMs) return cached.certificates;
     const certificates = yield* parseAll(presented, role);
-    const [certificate, ...others] = certificates;
+    const [certificate, ...intermediates] = certificates;
     const roots = this.#pool ?? new CertificatePool(this.#roots());
     if (this.#roots().length > 0) this.#pool = roots;
-    const wanted = role.name === "client" ? usage.client : usage.server;
+    const requiredUsage = role.name === "client" ? usage.client : usage.server;
     const options = {
       roots,
-      intermediates: new CertificatePool(others),
+      intermediates: new CertificatePool(intermediates),
       nowMs,
-      usage: wanted,
+      usage: requiredUsage,
       host: role.host,
       isSigned,
     } as const;
-    const [chain] = yield* refuseWith("tls: failed to verify certificate: ", certificate, verify(certificate, options));
+    const [chain] = yield* rejectOnError(
+      "tls: failed to verify certificate: ",
+      certificate,
+      verify(certificate, options),
+    );
     checkKey(certificate, role);
-    this.#keep(key, {
+    this.#addToCache(key, {
       certificates,
       notBeforeMs: Math.max(...chain.map(({ notBeforeMs }) => notBeforeMs)),
       notAfterMs: Math.min(...chain.map(({ notAfterMs }) => notAfterMs)),
@@ -82,18 +86,18 @@ export class Trust {
     return certificates;
   }
 
-  #keep(key: string, verdict: Verdict): void {
-    this.#verdicts.delete(key);
-    this.#verdicts.set(key, verdict);
-    if (this.#verdicts.size <= verdictsMax) return;
-    const [oldest] = this.#verdicts.keys();
-    this.#verdicts.delete(oldest);
+  #addToCache(key: string, verified: VerifiedChain): void {
+    this.#cache.delete(key);
+    this.#cache.set(key, verified);
+    if (this.#cache.size <= cacheSizeMax) return;
+    const [oldest] = this.#cache.keys();
+    this.#cache.delete(oldest);
   }
 }
 
 /**
- * All certificates that the other end sent, in its order. To be asked for once in a connection's life: Node (20 to 24)
- * takes the issuers out of the session when it gives them.
+ * The chain that the remote end sent, in its order. Call it only once per connection: Node.js 20 to 24 removes the
+ * issuers from the session when it returns them.
  */
 export function presentedCertificates(socket: TLSSocket): Uint8Array[] {
   const presented: Uint8Array[] = [];
@@ -105,7 +109,7 @@ export function presentedCertificates(socket: TLSSocket): Uint8Array[] {
   return presented;
 }
 
-/** For a server that may be anybody: as Go does, its certificates are read, and nothing more. @throws {RefusedCertificate} */
+/** Parses an unverified server's chain and checks only its key, as Go does. @throws {RejectedCertificateError} */
 export function* readWithoutTrust(presented: readonly Uint8Array[], role: Role): Steps<readonly Certificate[]> {
   const certificates = yield* parseAll(presented, role);
   checkKey(certificates[0], role);
@@ -114,7 +118,7 @@ export function* readWithoutTrust(presented: readonly Uint8Array[], role: Role):
 
 function* parseAll(presented: readonly Uint8Array[], role: Role): Steps<Certificate[]> {
   const text = role.name === "client" ? "client certificate" : "certificate from server";
-  const certificates = yield* refuseWith(`tls: failed to parse ${text}: `, undefined, parseInSteps(presented));
+  const certificates = yield* rejectOnError(`tls: failed to parse ${text}: `, undefined, parseInSteps(presented));
   for (const certificate of certificates) {
     if (certificate.publicKey?.kind !== "RSA" || certificate.publicKey.bits <= rsaBitsMax) continue;
     const reason = `sent certificate containing RSA key larger than ${rsaBitsMax} bits`;
@@ -126,13 +130,13 @@ function* parseAll(presented: readonly Uint8Array[], role: Role): Steps<Certific
 function* parseInSteps(presented: readonly Uint8Array[]): Steps<Certificate[]> {
   const certificates: Certificate[] = [];
   for (const bytes of presented) {
-    if (certificates.length % certificatesAtOnce === certificatesAtOnce - 1) yield undefined;
+    if (certificates.length % certificatesPerStep === certificatesPerStep - 1) yield undefined;
     certificates.push(parseCertificate(bytes));
   }
   return certificates;
 }
 
-/** The certificate's own key has signed the handshake; OpenSSL knows more kinds of keys than Go, and takes weaker ones. */
+/** Checks the key that signed the handshake. OpenSSL accepts more key types than Go, and weaker keys. */
 function checkKey(certificate: Certificate, { name }: Role): void {
   const { publicKey } = certificate;
   if (publicKey === undefined || publicKey.kind === "DSA" || publicKey.kind === "X25519") {
@@ -144,7 +148,7 @@ function checkKey(certificate: Certificate, { name }: Role): void {
   }
 }
 
-function* refuseWith<T>(prefix: string, certificate: Certificate | undefined, steps: Steps<T>): Steps<T> {
+function* rejectOnError<T>(prefix: string, certificate: Certificate | undefined, steps: Steps<T>): Steps<T> {
   try {
     return yield* steps;
   } catch (error) {
@@ -160,7 +164,7 @@ function keyOf(presented: readonly Uint8Array[], { name, host = "" }: Role): str
   return `${name} ${host} ${hash.digest("base64")}`;
 }
 
-/** Keys of authorities, which are used again and again. */
+/** Parsed CA keys, which are used repeatedly. */
 const keys = new WeakMap<Uint8Array, KeyObject>();
 
 function isSigned({ bytes, signature, algorithm, publicKey }: SignedBytes): boolean {

@@ -76,7 +76,7 @@ function readUpTo(path: string, bytesMax: number): Buffer | undefined {
 }
 
 /**
- * The text of a file, whatever editor saved it; lines end in `\n`.
+ * Reads a text file in any supported encoding, with line endings normalized to `\n`.
  *
  * @throws {Error} that names the file: `open PATH: no such file or directory`, `PATH: line 3 is not UTF-8 ...`.
  */

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../../test/support/fixture.ts";
 import { renameOverOpenFile } from "./windows-rename.ts";
 
-/** Imitates Windows with every target open. */
+/** Simulates Windows when every existing target is open. */
 function windowsRename(from: PathLike, to: PathLike): Promise<void> {
   return existsSync(to) ? Promise.reject(Object.assign(new Error("EPERM"), { code: "EPERM" })) : rename(from, to);
 }

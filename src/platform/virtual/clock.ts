@@ -1,7 +1,6 @@
 /**
- * The clock of one process on a scheduler, and so its event loop: everything that a process does in virtual time runs
- * through {@link VirtualClock.run}. That is where a process can be stopped for good, paused (as SIGSTOP does), made slow,
- * and where its clocks can run fast or jump.
+ * The clock and event loop of one simulated process. All of its callbacks run through {@link VirtualClock.run}, so a
+ * test can kill the process, pause it (like SIGSTOP), slow it down, or make its clocks drift and jump.
  */
 import type { Timer } from "../clock.ts";
 import { CrashedError } from "./drive.ts";
@@ -12,7 +11,7 @@ const EPOCH_MS = 1_700_000_000_000;
 
 export class VirtualClock implements ProcessClock {
   readonly scheduler: Scheduler;
-  /** Added to the wall clock: set it to let the clock jump. */
+  /** Added to the wall clock. Change it to make the clock jump. */
   wallOffsetMs = 0;
   /** Simulated duration of each event loop iteration. 0 means an infinitely fast process. */
   turnCostMs = 0;
@@ -20,19 +19,22 @@ export class VirtualClock implements ProcessClock {
    * Simulated cost of reading the monotonic clock, so that sliced work, which polls the clock, reaches its deadline.
    */
   lookCostMs = 0;
-  /** An error that a turn did not handle: the end of a real process. Without it, it is thrown out of the scheduler. */
+  /** Receives uncaught errors, which would crash a real process. If unset, the scheduler throws them. */
   onError: ((error: unknown) => void) | undefined;
   readonly #epochMs: number;
   #isStopped = false;
   #isPaused = false;
-  /** Turns that wait, since the process is paused or busy, in order. */
-  readonly #held: (() => void)[] = [];
+  /** Callbacks that are queued while the process is paused or busy, in order. */
+  readonly #queued: (() => void)[] = [];
   #busyUntilMs = 0;
-  /** Accumulated cost of clock reads since the scheduler time {@link #lookedAtMs}. */
-  #lookedMs = 0;
-  #lookedAtMs = 0;
+  /** Accumulated cost of clock reads since the scheduler time {@link #lastReadMs}. */
+  #readCostMs = 0;
+  #lastReadMs = 0;
   #isDraining = false;
-  /** Own milliseconds per virtual one, since {@link #rateSinceMs}, when the monotonic clock showed {@link #monotonicMs}. */
+  /**
+   * Local milliseconds per scheduler millisecond since {@link #rateSinceMs}, when the monotonic clock read {@link
+   * #monotonicMs}.
+   */
   #rate = 1;
   #rateSinceMs = 0;
   #monotonicMs = 0;
@@ -51,33 +53,33 @@ export class VirtualClock implements ProcessClock {
     return this.#isPaused;
   }
 
-  /** How fast it runs; 1.01 gains a second in a hundred. Timers that are set keep their moment. */
+  /** The clock's speed: 1.01 gains one second per hundred. Existing timers keep their deadlines. */
   get rate(): number {
     return this.#rate;
   }
 
   set rate(rate: number) {
-    this.#monotonicMs = this.#unlooked();
+    this.#monotonicMs = this.#monotonicWithoutReadCost();
     this.#rateSinceMs = this.scheduler.nowMs;
     this.#rate = rate;
   }
 
   now(): number {
-    return this.#epochMs + Math.floor(this.#unlooked() + this.wallOffsetMs);
+    return this.#epochMs + Math.floor(this.#monotonicWithoutReadCost() + this.wallOffsetMs);
   }
 
   monotonic(): number {
     const { nowMs } = this.scheduler;
-    if (this.lookCostMs === 0 && this.#lookedAtMs !== nowMs) return this.#unlooked();
-    if (this.#lookedAtMs !== nowMs) this.#lookedMs = 0;
-    this.#lookedAtMs = nowMs;
-    this.#lookedMs += this.lookCostMs;
-    // Nothing else happens in the process before that time: its clock never goes back.
-    this.#busyUntilMs = Math.max(this.#busyUntilMs, nowMs + this.#lookedMs / this.#rate);
-    return this.#unlooked() + this.#lookedMs;
+    if (this.lookCostMs === 0 && this.#lastReadMs !== nowMs) return this.#monotonicWithoutReadCost();
+    if (this.#lastReadMs !== nowMs) this.#readCostMs = 0;
+    this.#lastReadMs = nowMs;
+    this.#readCostMs += this.lookCostMs;
+    // The process is busy until then, so that its clock never goes backward.
+    this.#busyUntilMs = Math.max(this.#busyUntilMs, nowMs + this.#readCostMs / this.#rate);
+    return this.#monotonicWithoutReadCost() + this.#readCostMs;
   }
 
-  #unlooked(): number {
+  #monotonicWithoutReadCost(): number {
     return this.#monotonicMs + (this.scheduler.nowMs - this.#rateSinceMs) * this.#rate;
   }
 
@@ -88,7 +90,7 @@ export class VirtualClock implements ProcessClock {
   setTicker(callback: () => void, periodMs: number): Timer {
     let timer: Timer;
     let isCancelled = false;
-    // As Node's: one that could not run in time runs once when it can, not once for each period that went by.
+    // As in Node.js, a late ticker fires once, not once per missed period.
     const tick = (): void => {
       if (isCancelled) return;
       timer = this.setTimer(tick, periodMs);
@@ -115,10 +117,10 @@ export class VirtualClock implements ProcessClock {
     this.scheduler.after(delayMs, callback);
   }
 
-  /** Nothing set on this clock fires any more: the process is dead. */
+  /** Kills the process: no callback on this clock runs again. */
   stop(): void {
     this.#isStopped = true;
-    this.#held.length = 0;
+    this.#queued.length = 0;
   }
 
   /** Pauses the process. Its callbacks are queued while its clocks keep running. */
@@ -131,38 +133,38 @@ export class VirtualClock implements ProcessClock {
     this.#drainLater();
   }
 
-  /** A turn of the process: now, or when it has time. */
+  /** Runs a callback as one event loop iteration: immediately, or later if the process is paused or busy. */
   run(callback: () => void): void {
     if (this.#isStopped) return;
-    if (this.#isPaused || this.#held.length > 0 || this.scheduler.nowMs < this.#busyUntilMs) {
-      this.#held.push(callback);
+    if (this.#isPaused || this.#queued.length > 0 || this.scheduler.nowMs < this.#busyUntilMs) {
+      this.#queued.push(callback);
       this.#drainLater();
       return;
     }
-    this.#turn(callback);
+    this.#runIteration(callback);
   }
 
-  #turn(callback: () => void): void {
+  #runIteration(callback: () => void): void {
     this.#busyUntilMs = Math.max(this.#busyUntilMs, this.scheduler.nowMs + this.turnCostMs);
     try {
       callback();
     } catch (error) {
-      // A callback in which the power fails ends there, as the process does.
+      // A simulated power failure inside a callback stops the process.
       if (error instanceof CrashedError) this.stop();
       else if (this.onError === undefined) throw error;
       else this.onError(error);
     }
   }
 
-  /** One turn an event, so that the promises that it settles have run before the next. */
+  /** Runs one callback per scheduler event, so that its promise reactions run before the next callback. */
   #drainLater(): void {
-    if (this.#isDraining || this.#isPaused || this.#held.length === 0) return;
+    if (this.#isDraining || this.#isPaused || this.#queued.length === 0) return;
     this.#isDraining = true;
     this.scheduler.at(this.#busyUntilMs, () => {
       this.#isDraining = false;
       if (this.#isPaused || this.#isStopped) return;
-      const next = this.#held.shift();
-      if (next !== undefined) this.#turn(next);
+      const next = this.#queued.shift();
+      if (next !== undefined) this.#runIteration(next);
       this.#drainLater();
     });
   }

@@ -1,8 +1,8 @@
 /**
- * A connection as a Node stream, for code that reads and writes those: Node's HTTP/1.1 server serves it like a socket. What a
- * real connection gives away is its socket; this is the twin of that where there is none.
+ * Wraps a virtual connection in a Node.js stream, which Node's HTTP/1.1 server can serve like a socket. It is the
+ * counterpart of the socket that a real connection's `detach` returns.
  *
- * It waits for nothing but the connection, so virtual time decides when anything happens.
+ * It waits only for the connection, so all timing is in virtual time.
  */
 import { Duplex } from "node:stream";
 import type { Connection } from "../network.ts";
@@ -10,13 +10,13 @@ import type { Connection } from "../network.ts";
 type WriteCallback = (error?: Error | null) => void;
 
 export class ConnectionStream extends Duplex {
-  /** As a socket counts them; what was read before and is pushed back is not among them. */
+  /** Like `Socket.bytesRead`. Excludes bytes that were read earlier and unshifted. */
   bytesRead = 0;
   readonly #connection: Connection;
-  /** Called when the connection takes more. */
+  /** Called when the connection has drained. */
   #afterDrain: WriteCallback | undefined;
 
-  /** Owns the connection from now on; begins paused. */
+  /** Takes ownership of the connection. The stream starts paused. */
   constructor(connection: Connection) {
     super({ allowHalfOpen: true });
     this.#connection = connection;
@@ -24,7 +24,7 @@ export class ConnectionStream extends Duplex {
     connection.setHandlers({
       data: (chunk) => {
         this.bytesRead += chunk.length;
-        // The chunk is borrowed, and what is pushed is kept.
+        // Copy the chunk: it is only borrowed, and the stream retains it.
         if (!this.push(new Uint8Array(chunk))) connection.pause();
       },
       end: () => void this.push(null),

@@ -4,9 +4,9 @@ import { type Connection, type ConnectionHandlers, NetworkError } from "../netwo
 import { ConnectionStream } from "./connection-stream.ts";
 import type { ProcessClock, VirtualInternet } from "./network.ts";
 
-/** As on a real socket: `write` returns false beyond it. */
+/** As on a real socket, `write` returns false above this limit. */
 const WAITING_BYTES_HIGH = 256 << 10;
-/** As the Node binding sets it: when a silent connection is asked whether it lives, and for how long. */
+/** TCP keep-alive as in production: the idle time before the first probe, and the duration of the probes. */
 const KEEP_ALIVE_MS = 30_000;
 const KEEP_ALIVE_PROBES_MS = 10_000;
 
@@ -22,15 +22,15 @@ export class VirtualConnection implements Connection {
   readonly remote: Address;
   readonly host: string;
   peer: VirtualConnection | undefined;
-  /** Bytes written here that the peer has not been given. */
+  /** Bytes written here and not yet delivered to the peer. */
   waitingBytes = 0;
   readonly #internet: VirtualInternet;
   readonly #clock: ProcessClock;
   #handlers: ConnectionHandlers | undefined;
-  /** Arrived and not handed over: the reader paused, or there are no handlers yet. */
+  /** Events that have arrived but wait because the reader is paused or has no handlers yet. */
   #inbox: (() => void)[] = [];
   #corked: Uint8Array[] | undefined;
-  /** When the last piece sent arrives: none overtakes it. */
+  /** The arrival time of the last chunk sent. Later chunks cannot arrive earlier. */
   #lastArrivalMs = 0;
   #isPaused = false;
   #isFull = false;
@@ -106,26 +106,26 @@ export class VirtualConnection implements Connection {
     return new ConnectionStream(this);
   }
 
-  /** Lost on the way: this end hears of it. */
+  /** Closes this end with ECONNRESET. */
   lose(): void {
     this.#clock.run(() => this.#close(new NetworkError("ECONNRESET", "connection reset by peer")));
   }
 
-  /** The process of this end is gone. */
+  /** Called when the process at this end has died. */
   abandon(how: "killed" | "powerFailed"): void {
     if (this.#isClosed) return;
     if (how === "killed") this.#sendReset();
-    else if (this.peer !== undefined) this.peer.#probe(this.host);
+    else if (this.peer !== undefined) this.peer.#startKeepAlive(this.host);
     this.#isClosed = true;
     this.#inbox = [];
     this.#internet.remove(this);
   }
 
-  /** Nothing is heard of the other end any more: keep-alive finds out. */
-  #probe(farHost: string): void {
+  /** Simulates TCP keep-alive detecting that the remote host lost power. */
+  #startKeepAlive(remoteHost: string): void {
     this.#clock.afterInWorld(KEEP_ALIVE_MS, () => {
       if (this.#isClosed) return;
-      if (!this.#internet.isDown(farHost)) return this.lose();
+      if (!this.#internet.isDown(remoteHost)) return this.lose();
       this.#clock.afterInWorld(KEEP_ALIVE_PROBES_MS, () => {
         this.#clock.run(() => this.#close(new NetworkError("ETIMEDOUT", "connection timed out")));
       });
@@ -150,20 +150,20 @@ export class VirtualConnection implements Connection {
   }
 
   /** Runs an action at the peer, after everything sent earlier. */
-  #transmit(happen: (peer: VirtualConnection) => void): void {
+  #transmit(action: (peer: VirtualConnection) => void): void {
     const { peer } = this;
     if (peer === undefined) return;
-    this.#afterTravel(peer, () => this.#internet.pass(this.host, peer.host, () => peer.#arrive(() => happen(peer))));
+    this.#afterLinkDelay(peer, () => this.#internet.pass(this.host, peer.host, () => peer.#arrive(() => action(peer))));
   }
 
-  #arrive(happen: () => void): void {
+  #arrive(action: () => void): void {
     if (this.#isClosed) {
-      // This end no longer knows the connection.
+      // Like TCP, reset a connection that is closed at this end.
       this.#sendReset();
       return;
     }
     this.#clock.run(() => {
-      this.#inbox.push(happen);
+      this.#inbox.push(action);
       this.#drainInbox();
     });
   }
@@ -172,13 +172,13 @@ export class VirtualConnection implements Connection {
   #sendReset(): void {
     const { peer } = this;
     if (peer === undefined) return;
-    this.#afterTravel(peer, () => {
+    this.#afterLinkDelay(peer, () => {
       if (!this.#internet.isOpen(this.host, peer.host) || peer.#isClosed) return;
       peer.#arrive(() => peer.#close(new NetworkError("ECONNRESET", "connection reset by peer")));
     });
   }
 
-  #afterTravel(peer: VirtualConnection, arrive: () => void): void {
+  #afterLinkDelay(peer: VirtualConnection, arrive: () => void): void {
     const nowMs = this.#clock.worldMs();
     const arrivalMs = Math.max(this.#lastArrivalMs, nowMs + this.#internet.travelMs(this.host, peer.host));
     this.#lastArrivalMs = arrivalMs;

@@ -1,4 +1,4 @@
-/** Bytes of a virtual file: pages of 4096 bytes, missing ones are zeros, so a segment of 64 MB costs what is written. */
+/** The contents of a virtual file, in sparse 4096-byte pages. A 64 MB WAL segment takes memory only for what is written. */
 
 export const PAGE_SIZE = 4096;
 
@@ -46,7 +46,7 @@ export class Contents {
     return count;
   }
 
-  /** Pages that exist, with their positions; views. What lies between them are zeros. */
+  /** Views of the allocated pages, with their positions. The gaps between them are zeros. */
   written(): [position: number, page: Uint8Array][] {
     return [...this.#pages].map(([index, page]) => [index * PAGE_SIZE, page]);
   }

@@ -1,4 +1,4 @@
-/** The `Disk` of one process on a {@link VirtualDrive}: takes virtual time, and dies with the process at a crash. */
+/** One process's `Disk` on a {@link VirtualDrive}. Calls take virtual time, and the disk is unusable after a crash. */
 import type { Clock } from "../clock.ts";
 import {
   type DirectoryLock,
@@ -16,12 +16,12 @@ import { writeThenSync } from "../write-then-sync.ts";
 import { PAGE_SIZE } from "./contents.ts";
 import { CrashedError, DirectoryInode, FileInode, type Inode, partsOf, type VirtualDrive } from "./drive.ts";
 
-/** How long the device takes, in virtual milliseconds. May be changed while it runs. */
+/** Device latencies in virtual milliseconds. They may be changed during a run. */
 export interface DiskTimes {
   readMs: number;
   writeMs: number;
   syncMs: number;
-  /** While true no sync ends; they end, in order, after {@link VirtualDisk.resumeSyncs}. */
+  /** While true, no fsync completes. Stalled fsyncs complete in order after {@link VirtualDisk.resumeSyncs}. */
   isSyncStalled: boolean;
 }
 
@@ -32,17 +32,17 @@ export class VirtualDisk implements Disk {
   /** Replaces `times.readMs`, or throws to fail the read. The read then returns the bytes that the file had when it began. */
   readDelay: ((path: string, position: number, length: number) => number) | undefined;
   onBlockingRead: ((path: string) => void) | undefined;
-  readonly #life: number;
+  readonly #generation: number;
   #stalled: (() => void)[] = [];
 
   constructor(drive: VirtualDrive, clock: Clock) {
     this.drive = drive;
     this.clock = clock;
-    this.#life = drive.life;
+    this.#generation = drive.life;
   }
 
   get isDead(): boolean {
-    return this.drive.life !== this.#life;
+    return this.drive.life !== this.#generation;
   }
 
   open(path: string, mode: OpenMode, permissions = 0o600): DiskFile {
@@ -111,10 +111,10 @@ export class VirtualDisk implements Disk {
     for (const name of partsOf(path)) {
       let next = directory.current.get(name);
       if (next === undefined) {
-        const made = new DirectoryInode(permissions);
+        const created = new DirectoryInode(permissions);
         const parent = directory;
-        this.drive.perform("makeDirectory", path, () => parent.change(new Map([[name, made]])));
-        next = made;
+        this.drive.perform("makeDirectory", path, () => parent.change(new Map([[name, created]])));
+        next = created;
       }
       if (next.kind !== "directory") throw failure("ENOTDIR", path);
       directory = next;
@@ -200,18 +200,18 @@ export class VirtualDisk implements Disk {
     directory.commitTo(end);
   }
 
-  /** Ends the stall: the syncs that wait end one after the other. */
+  /** Ends the stall. The waiting fsyncs complete in order. */
   resumeSyncs(): void {
     this.times.isSyncStalled = false;
     for (const resume of this.#stalled.splice(0)) resume();
   }
 
-  /** @throws {CrashedError} when the process this disk belongs to is dead. */
+  /** @throws {CrashedError} if this disk's process is dead. */
   checkAlive(): void {
     if (this.isDead) throw new CrashedError("the process of this disk is dead");
   }
 
-  /** Settles after the device's time; never, when the process dies before. */
+  /** Runs `action` after `delayMs`. Never settles if the process dies first. */
   after<T>(delayMs: number, action: () => T): Promise<T> {
     return new Promise((resolve, reject) => {
       const act = (): void => {
@@ -222,7 +222,7 @@ export class VirtualDisk implements Disk {
           if (!(error instanceof CrashedError)) reject(error);
         }
       };
-      // On a real clock a timer of no delay waits for a millisecond.
+      // On a real clock, a timer with no delay waits for a millisecond.
       if (delayMs === 0) this.clock.nextTurn(act);
       else this.clock.setTimer(act, delayMs);
     });
@@ -288,7 +288,7 @@ class VirtualFile implements DiskFile {
   writeMany(sources: readonly Uint8Array[], position: number): Promise<void> {
     return attempt(() => {
       this.#file();
-      // The bytes are taken when the time is over: the disk owns them until then.
+      // The bytes are read only when the delay ends, which the `DiskFile.write` contract allows.
       return this.#disk.after(this.#disk.times.writeMs, () => {
         let offset = position;
         for (const source of sources) {
@@ -388,7 +388,7 @@ class VirtualFile implements DiskFile {
   }
 }
 
-/** Runs the immediate part of an asynchronous call: a process that dies in it never hears of it, other errors reject. */
+/** Runs the synchronous part of an asynchronous call. After a crash the promise never settles; other errors reject it. */
 function attempt<T>(call: () => Promise<T>): Promise<T> {
   try {
     return call();

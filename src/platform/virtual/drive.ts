@@ -1,15 +1,15 @@
 /**
- * A virtual drive: what is on it now, and what would be left after a power failure.
+ * A virtual drive that tracks both its current state and what would survive a power failure.
  *
  * ```text
- * file:       durable contents  +  changes since (writes, cuts)  =  current contents
- * directory:  durable names     +  changes since (sets of names) =  current names
+ * file:       durable contents  +  pending writes and truncations  =  current contents
+ * directory:  durable entries   +  pending entry changes           =  current entries
  * ```
  *
- * A sync of a file makes the changes durable that were made before it began; a sync of a directory its names. At a
- * crash the seed decides, for every change not synced, what is left of it: of a write any set of its 512-byte sectors, in
- * any order; of cuts and of names a prefix, as a journaling file system keeps their order. That is the contract of
- * `Disk` and no more: a file system may keep more, so code that survives here survives there.
+ * An fsync makes durable the changes to that file or directory that preceded its start. In a crash, the seed decides
+ * which pending changes survive: any subset of a write's 512-byte sectors, and a prefix of the truncations and entry
+ * changes, because a journaling file system keeps their order. This is exactly the contract of `Disk`. A real file
+ * system may keep more, so code that survives here also survives there.
  */
 import { posix } from "node:path";
 import { assert } from "../../base/assert.ts";
@@ -23,7 +23,7 @@ type FileChange =
   | { readonly kind: "write"; readonly position: number; readonly bytes: Uint8Array }
   | { readonly kind: "truncate"; readonly size: number };
 
-/** Names set (or removed) together. */
+/** Directory entries that are set or removed atomically. */
 type NameChange = ReadonlyMap<string, Inode | undefined>;
 
 export class FileInode {
@@ -31,12 +31,12 @@ export class FileInode {
   current = new Contents();
   durable = new Contents();
   pending: FileChange[] = [];
-  /** Changes made durable since the file was made; with `pending.length` it tells which changes a sync covers. */
+  /** The number of changes made durable so far. With `pending.length`, it identifies the changes that an fsync covers. */
   committed = 0;
   permissions: number;
   modifiedMs = 0;
   lock: object | undefined;
-  /** Names it was given. */
+  /** The number of hard links created. */
   links = 1;
 
   constructor(permissions: number) {
@@ -53,7 +53,7 @@ export class FileInode {
     this.pending.push({ kind: "truncate", size });
   }
 
-  /** Makes every change up to number `end` (from the beginning) durable; an overlapping sync may have done so already. */
+  /** Makes the first `end` changes of the file's history durable. An overlapping fsync may already have done so. */
   commitTo(end: number): void {
     const changes = this.pending.splice(0, Math.max(0, end - this.committed));
     this.committed += changes.length;
@@ -65,15 +65,15 @@ export class FileInode {
 
   /** Simulates power failure; the seed decides what is lost. */
   crash(random: SeededRandom): void {
-    const fate = random.below(3); // all lost, all kept, or each sector on its own
-    const cuts = this.pending.filter((change) => change.kind === "truncate").length;
-    let cutsLeft = fate === 0 ? 0 : fate === 1 ? cuts : random.below(cuts + 1);
+    const outcome = random.below(3); // all lost, all kept, or decided per sector
+    const truncations = this.pending.filter((change) => change.kind === "truncate").length;
+    let truncationsLeft = outcome === 0 ? 0 : outcome === 1 ? truncations : random.below(truncations + 1);
     for (const change of this.pending) {
       if (change.kind === "truncate") {
-        if (cutsLeft > 0) this.durable.truncate(change.size);
-        cutsLeft -= 1;
-      } else if (fate === 1) this.durable.write(change.bytes, change.position);
-      else if (fate === 2) this.#writeSectors(change.bytes, change.position, random);
+        if (truncationsLeft > 0) this.durable.truncate(change.size);
+        truncationsLeft -= 1;
+      } else if (outcome === 1) this.durable.write(change.bytes, change.position);
+      else if (outcome === 2) this.#writeSectors(change.bytes, change.position, random);
     }
     this.pending = [];
     this.current = this.durable;
@@ -137,13 +137,13 @@ function apply(target: Map<string, Inode>, names: NameChange): void {
 }
 
 export interface DriveOptions {
-  /** Decides what a crash leaves. */
+  /** Determines what survives a crash. */
   readonly seed: number;
-  /** Bytes that fit; unlimited when left out. */
+  /** The size in bytes; unlimited by default. */
   readonly capacity?: number;
 }
 
-/** What is counted as an operation: everything that changes the drive or makes it durable. */
+/** The operations that modify or fsync the drive, which are counted as crash points. */
 export type Operation =
   | "create"
   | "write"
@@ -154,19 +154,19 @@ export type Operation =
   | "makeDirectory"
   | "syncDirectory";
 
-/** Thrown from a synchronous call at and after the moment of a crash: the process it runs in is dead. */
+/** Thrown by synchronous calls during and after a crash, because their process is dead. */
 export class CrashedError extends Error {
   override readonly name = "CrashedError";
 }
 
 export class VirtualDrive {
-  /** Bytes that fit from now on. */
+  /** The size in bytes. It may be changed during a run. */
   capacity: number;
-  /** Operations begun since the drive was made. */
+  /** The number of operations started so far. */
   operationCount = 0;
-  /** Counts the crashes. A mount from before the last crash is dead. */
+  /** Incremented by each crash or kill. A `VirtualDisk` from an earlier generation is dead. */
   life = 0;
-  /** Called before each operation; throws a {@link DiskError} to let it fail. */
+  /** Called before each operation. Throw a {@link DiskError} to make the operation fail. */
   fault: ((operation: Operation, path: string) => void) | undefined;
   readonly root = new DirectoryInode(0o755);
   readonly #random: SeededRandom;
@@ -178,15 +178,13 @@ export class VirtualDrive {
     this.capacity = capacity;
   }
 
-  /**
-   * Crashes right after the operation number `operation` (from 1) has been handed to the drive, before it completes.
-   */
+  /** Crashes right after operation number `operation` (starting at 1) is issued, before it completes. */
   crashAt(operation: number, onCrash: () => void): void {
     this.#crashAt = operation;
     this.#onCrash = onCrash;
   }
 
-  /** The power fails now. Mounts made before are dead; mount again to look at what is left. */
+  /** Simulates a power failure now. Existing `VirtualDisk`s become unusable; create a new one to see what survived. */
   crash(): void {
     this.life += 1;
     this.#crashAt = Infinity;
@@ -196,7 +194,10 @@ export class VirtualDrive {
     onCrash?.();
   }
 
-  /** The process ends, the machine does not: its mounts are dead, its locks free, and everything written is there. */
+  /**
+   * Simulates a process kill without a power failure: its disks become unusable, its locks are released, and all writes
+   * survive.
+   */
   killProcess(): void {
     this.life += 1;
     this.#crashAt = Infinity;
@@ -205,8 +206,8 @@ export class VirtualDrive {
   }
 
   /**
-   * Carries out the change of one operation. When it is the one to crash at, the change is made (so that the crash may
-   * keep or lose it), the power fails, and this throws.
+   * Applies the change of one operation. At the crash point it applies the change, which the crash may keep or lose,
+   * then crashes and throws.
    */
   perform(operation: Operation, path: string, change: () => void): void {
     this.fault?.(operation, path);
@@ -222,7 +223,7 @@ export class VirtualDrive {
     return allocatedBelow(this.root);
   }
 
-  /** @throws {DiskError} `ENOSPC` when `bytes` more do not fit. */
+  /** @throws {DiskError} `ENOSPC` if `bytes` additional bytes do not fit. */
   reserve(path: string, bytes: number): void {
     if (bytes === 0 || this.capacity === Infinity) return;
     if (this.allocated + bytes > this.capacity) {
@@ -239,7 +240,7 @@ export class VirtualDrive {
     return inode;
   }
 
-  /** The directory that holds the last name of `path`. @throws {DiskError} `ENOENT`. */
+  /** The parent directory and base name of `path`. @throws {DiskError} `ENOENT`. */
   parent(path: string): { directory: DirectoryInode; name: string } {
     const parts = partsOf(path);
     const name = parts.pop();

@@ -1,6 +1,6 @@
 /**
- * The virtual binding of the platform: everything a member touches, under the control of a test and of one seed. The
- * drive outlives the process: after a crash the next process mounts the same drive.
+ * The virtual platform: a member's whole environment, controlled by a test and one seed. The drive outlives the
+ * process, so after a crash the next process uses the same drive.
  */
 import type { FailpointSlots } from "../../base/failpoints.ts";
 import type { Logger } from "../logger.ts";
@@ -21,7 +21,7 @@ export interface VirtualPlatformOptions {
   readonly scheduler: Scheduler;
   readonly drive: VirtualDrive;
   readonly internet: VirtualInternet;
-  /** Name of the machine on the network. */
+  /** The host name on the virtual network. */
   readonly host: string;
   readonly seed: number;
   readonly log: Logger;
@@ -34,7 +34,7 @@ export interface VirtualPlatform extends Platform {
   readonly random: SeededRandom;
 }
 
-/** The platform of one process. When it dies, stop its clock; the drive of a crash is already dead to it. */
+/** Creates the platform of one process. To kill the process, stop its clock; a drive crash already invalidates its disk. */
 export function createVirtualPlatform(options: VirtualPlatformOptions): VirtualPlatform {
   const { scheduler, drive, internet, host, seed, log, failpoints } = options;
   const clock = new VirtualClock(scheduler);

@@ -1,4 +1,4 @@
-/** A disk in memory that takes no time, for members on a real clock. */
+/** An in-memory disk without latency, for members on a real clock. */
 import type { Clock } from "../clock.ts";
 import { VirtualDisk, type VirtualDrive } from "./index.ts";
 

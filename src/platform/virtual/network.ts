@@ -1,17 +1,16 @@
 /**
- * A virtual network: hosts joined by byte streams in memory. Bytes arrive in order, in the pieces they were written in,
- * after the delay of their link. What can go wrong is what can go wrong with TCP:
+ * A virtual network of hosts connected by in-memory byte streams. Bytes arrive in order, in the chunks in which they
+ * were written, after the link's delay. The faults are those of TCP:
  *
  * ```text
- *   cut link         bytes wait, as TCP sends them again, until it is healed; one way or both
- *   lossy, slow link bytes come later: pieces are sent again after 200 ms, 400 ms, ...
- *   reset            both ends hear that the connection is lost
- *   process ends     the other end hears of it
- *   power fails      the other end hears nothing (half-open), until the host is up again and refuses what it gets, or
- *                    TCP's keep-alive notices
+ *   cut link         data is held, as if retransmitted, until the link heals; in one direction or both
+ *   lossy link       data is delayed: lost chunks are retransmitted after 200 ms, 400 ms, ...
+ *   reset            both ends get ECONNRESET
+ *   process killed   the remote end gets ECONNRESET
+ *   power failure    the connection stays half-open until the host restarts and resets it, or keep-alive times out
  * ```
  *
- * TCP neither reorders nor doubles bytes, so this does not either.
+ * Like TCP, it never reorders or duplicates bytes.
  */
 import { isIP } from "node:net";
 import type { Address } from "../address.ts";
@@ -22,29 +21,29 @@ import { VirtualConnection } from "./connection.ts";
 import type { VirtualNames } from "./resolver.ts";
 
 const FIRST_FREE_PORT = 40_000;
-/** First timeout after which TCP sends again; it doubles. */
+/** The initial retransmission timeout, which doubles after each loss. */
 const RETRANSMIT_MS = 200;
 /** Linux's default timeout for a connect that gets no response. */
 const CONNECT_TIMEOUT_MS = 130_000;
 
-/** The clock of a process on the network: it lets what arrives happen in the process, and tells time without it. */
+/** The clock of a process on the network. It also exposes global time, which is independent of the process. */
 export interface ProcessClock extends Clock {
-  /** A turn of the process; nothing happens when it is dead. */
+  /** Runs a callback in the process's event loop, unless the process is dead. */
   run(callback: () => void): void;
-  /** Time of the world, which goes on when the process is paused or dead. */
+  /** Global time, which advances even while the process is paused or dead. */
   worldMs(): number;
-  /** Calls back in the world, whatever becomes of the process. */
+  /** Calls back after a delay in global time, even if the process is paused or dead. */
   afterInWorld(delayMs: number, callback: () => void): void;
 }
 
 /** One direction between two hosts; may be changed at any time. */
 export interface Link {
   isCut: boolean;
-  /** Undefined: that of the network. */
+  /** If undefined, the network's default applies. */
   delayMs: number | undefined;
-  /** Up to this much more, for each piece. */
+  /** The maximum random additional delay of each chunk. */
   jitterMs: number;
-  /** Share of the pieces that are lost, and sent again. */
+  /** The fraction of chunks that are lost and retransmitted. */
   lossRate: number;
 }
 
@@ -52,9 +51,9 @@ export class VirtualInternet {
   /** Default one-way delay of a link, in virtual milliseconds. */
   delayMs = 0.05;
   readonly listeners = new Map<string, VirtualListener>();
-  /** What the DNS of this world knows. */
+  /** The DNS records of this network. */
   readonly names: VirtualNames = { addresses: new Map(), services: new Map() };
-  /** Called for every piece that arrives. */
+  /** Called for every chunk that arrives. */
   onArrival: ((from: string, to: string, bytes: Uint8Array) => void) | undefined;
   readonly #links = new Map<string, Link>();
   readonly #random: SeededRandom;
@@ -63,12 +62,12 @@ export class VirtualInternet {
   #nextPort = FIRST_FREE_PORT;
   #held: { readonly from: string; readonly to: string; readonly deliver: () => void }[] = [];
 
-  /** @param seed - decides jitter and losses. */
+  /** @param seed - determines jitter and loss. */
   constructor(seed = 1) {
     this.#random = new SeededRandom(seed);
   }
 
-  /** The network as the host named `host` sees it; its own addresses are that name, `127.0.0.1` and `localhost`. */
+  /** Attaches `host` to the network. Its own addresses are that name, `127.0.0.1` and `localhost`. */
   join(host: string, clock: ProcessClock): Network {
     if (this.#down.delete(host)) this.#release();
     return new HostNetwork(this, host, clock);
@@ -88,7 +87,7 @@ export class VirtualInternet {
     return link;
   }
 
-  /** Nothing passes between two hosts, in both directions, until {@link heal}. */
+  /** Partitions two hosts in both directions until {@link heal}. */
   cut(a: string, b: string): void {
     this.cutOneWay(a, b);
     this.cutOneWay(b, a);
@@ -104,13 +103,13 @@ export class VirtualInternet {
     this.#release();
   }
 
-  /** All links are as new. */
+  /** Restores every link to its defaults. */
   healAll(): void {
     this.#links.clear();
     this.#release();
   }
 
-  /** All connections of a host are lost, and both ends hear of it. */
+  /** Resets all connections of a host at both ends. */
   reset(host: string): void {
     for (const connection of this.#connections) {
       if (connection.host === host || connection.peer?.host === host) connection.lose();
@@ -118,10 +117,10 @@ export class VirtualInternet {
   }
 
   /**
-   * The process on a host is gone; call it when its clock was stopped.
+   * Detaches a host whose process has died. Call it after stopping the process's clock.
    *
-   * @param how - `killed`: the system closes its connections. `powerFailed`: peers are not notified, and the host does
-   *   not respond until it rejoins.
+   * @param how - `killed`: the kernel closes its connections. `powerFailed`: peers are not notified, and the host does
+   * not respond until it rejoins.
    */
   leave(host: string, how: "killed" | "powerFailed"): void {
     for (const [key, listener] of this.listeners) if (listener.host === host) this.listeners.delete(key);
@@ -139,18 +138,18 @@ export class VirtualInternet {
     else deliver();
   }
 
-  /** Whether something that is not sent again would get through now. */
+  /** Whether a packet that is not retransmitted would be delivered now. */
   isOpen(from: string, to: string): boolean {
     return this.#links.get(`${from} ${to}`)?.isCut !== true && !this.#down.has(to);
   }
 
-  /** How long the next piece travels. */
+  /** Samples the delay of the next chunk, including retransmissions. */
   travelMs(from: string, to: string): number {
     const link = this.#links.get(`${from} ${to}`);
     if (link === undefined) return this.delayMs;
     let delayMs = (link.delayMs ?? this.delayMs) + (link.jitterMs > 0 ? this.#random.float() * link.jitterMs : 0);
-    for (let again = RETRANSMIT_MS; link.lossRate > 0 && this.#random.float() < link.lossRate; again *= 2)
-      delayMs += again;
+    for (let retransmitMs = RETRANSMIT_MS; link.lossRate > 0 && this.#random.float() < link.lossRate; retransmitMs *= 2)
+      delayMs += retransmitMs;
     return delayMs;
   }
 
@@ -190,7 +189,7 @@ class HostNetwork implements Network {
     const port = "path" in address ? 0 : address.port === 0 ? this.#internet.freePort() : address.port;
     const bound: Address = "path" in address ? address : { host: this.#host, port };
     let key = keyOf(this.#host, bound);
-    // The loopback address has ports of its own. Who dials it finds the process by the other one.
+    // The loopback address has its own ports. A dial to loopback reaches the listener on the host's own address.
     if ("host" in address && address.host === this.#host) this.#atOwnAddress.add(key);
     else if (this.#atOwnAddress.has(key) && "host" in address && isLoopback(address.host)) key += " loopback";
     if (listeners.has(key)) return Promise.reject(new NetworkError("EADDRINUSE", `address in use: ${key}`));
@@ -205,10 +204,10 @@ class HostNetwork implements Network {
     const host = "path" in address || isLoopback(address.host) ? from : address.host;
     const timeoutMs = options?.timeoutMs;
     return new Promise((resolve, reject) => {
-      let isOver = false;
+      let isSettled = false;
       const settle = (act: () => void): void => {
-        if (isOver) return;
-        isOver = true;
+        if (isSettled) return;
+        isSettled = true;
         timer.cancel();
         this.#clock.run(act);
       };
@@ -216,31 +215,35 @@ class HostNetwork implements Network {
         () => settle(() => reject(new NetworkError("ETIMEDOUT", "connect timed out"))),
         timeoutMs === undefined || timeoutMs === 0 ? CONNECT_TIMEOUT_MS : timeoutMs,
       );
-      const answer = (act: () => void): void => {
+      const respond = (act: () => void): void => {
         const arrive = (): void => internet.pass(host, from, () => settle(act));
         this.#clock.afterInWorld(internet.travelMs(host, from), arrive);
       };
       const arrive = (): void => {
-        if (isOver) return;
+        if (isSettled) return;
         const listener = internet.listeners.get(keyOf(host, address));
         if (listener === undefined) {
-          answer(() => reject(new NetworkError("ECONNREFUSED", `connection refused: ${keyOf(host, address)}`)));
+          respond(() => reject(new NetworkError("ECONNREFUSED", `connection refused: ${keyOf(host, address)}`)));
           return;
         }
         const local: Address = "path" in address ? address : { host: from, port: internet.freePort() };
-        const near = new VirtualConnection(internet, this.#clock, { host: from, local, remote: listener.address });
-        const far = new VirtualConnection(internet, listener.clock, { host, local: listener.address, remote: local });
-        near.peer = far;
-        far.peer = near;
-        listener.clock.run(() => listener.onConnection(far));
-        answer(() => resolve(near));
+        const client = new VirtualConnection(internet, this.#clock, { host: from, local, remote: listener.address });
+        const server = new VirtualConnection(internet, listener.clock, {
+          host,
+          local: listener.address,
+          remote: local,
+        });
+        client.peer = server;
+        server.peer = client;
+        listener.clock.run(() => listener.onConnection(server));
+        respond(() => resolve(client));
       };
       const travelMs = internet.travelMs(from, host);
       this.#clock.afterInWorld(travelMs, () => internet.pass(from, host, arrive));
     });
   }
 
-  /** Virtual hosts speak plainly: no file is ever used. */
+  /** Virtual hosts have no TLS, so no file is read. */
   checkFiles(): Promise<void> {
     return Promise.resolve();
   }
@@ -273,7 +276,7 @@ class VirtualListener implements Listener {
   }
 }
 
-/** Whether an address is another machine's. */
+/** Whether `address` is an IP address of another machine. */
 function isForeign(address: string, host: string): boolean {
   return isIP(address) !== 0 && address !== host && !isLoopback(address) && !["0.0.0.0", "::"].includes(address);
 }

@@ -7,7 +7,7 @@ export class SeededRandom implements Random {
   #c: number;
   #counter = 1;
 
-  /** @param seed - any integer; its low 53 bits count. */
+  /** @param seed - any integer; its low 53 bits are used. */
   constructor(seed: number) {
     this.#a = seed >>> 0;
     this.#b = Math.floor(seed / 0x1_0000_0000) >>> 0;

@@ -1,4 +1,4 @@
-/** DNS of the virtual world: tables that a test fills. A host that is not in them has no address. */
+/** The DNS of the virtual network: tables that a test fills. Hosts that are not listed do not resolve. */
 import { isIP } from "node:net";
 import { NetworkError } from "../network.ts";
 import type { Resolver, ServiceRecord } from "../resolver.ts";
@@ -17,15 +17,15 @@ export class VirtualResolver implements Resolver {
 
   lookupAddresses(host: string): Promise<readonly string[]> {
     if (isIP(host) !== 0) return Promise.resolve([host]);
-    return found(host, this.#names.addresses.get(host.replace(/\.$/, "")));
+    return recordsOrError(host, this.#names.addresses.get(host.replace(/\.$/, "")));
   }
 
   lookupServices(name: string): Promise<readonly ServiceRecord[]> {
-    return found(name, this.#names.services.get(name));
+    return recordsOrError(name, this.#names.services.get(name));
   }
 }
 
-function found<T>(name: string, answer: readonly T[] | undefined): Promise<readonly T[]> {
-  if (answer !== undefined && answer.length > 0) return Promise.resolve(answer);
+function recordsOrError<T>(name: string, records: readonly T[] | undefined): Promise<readonly T[]> {
+  if (records !== undefined && records.length > 0) return Promise.resolve(records);
   return Promise.reject(new NetworkError("ENOTFOUND", `lookup ${name}: no such host`));
 }

@@ -1,11 +1,11 @@
 /**
- * Virtual time: a queue of events, run one by one in the order of their time, and of their making when the time is the
- * same. Time jumps from event to event; nothing waits for real.
+ * Virtual time: a queue of events that run one at a time, ordered by time and then by creation. Time jumps from event
+ * to event, so nothing waits in real time.
  *
- * Determinism. Promises resolve on real microtasks, which the queue does not see. After each event the scheduler waits
- * for one real macrotask, so that every promise reaction the event set off (and those they set off) has run before the
- * next event is chosen. What runs is thus a function of the events alone, as long as the code under test waits for
- * nothing real: no Node timers, files or sockets, which the layer check forbids above the platform.
+ * Determinism: promises resolve in real microtasks, which the queue does not see. After each event the scheduler waits
+ * for one real macrotask, so that all resulting promise reactions have run before the next event. A run therefore
+ * depends only on the events, provided that the code under test uses no real timers, files or sockets, which the layer
+ * check forbids above the platform.
  */
 import type { Timer } from "../clock.ts";
 
@@ -16,11 +16,11 @@ interface Event {
   callback: (() => void) | undefined;
 }
 
-/** A run that goes on for longer is stuck. */
+/** A run with more events is considered stuck. */
 const EVENTS_MAX = 5_000_000;
 
 export class Scheduler {
-  /** Virtual milliseconds since the scheduler was made. */
+  /** Virtual milliseconds since the scheduler was created. */
   nowMs = 0;
   /** Events run so far. */
   eventCount = 0;
@@ -44,9 +44,9 @@ export class Scheduler {
   }
 
   /**
-   * Runs events until `promise` settles, and gives its result.
+   * Runs events until `promise` settles, and returns its result.
    *
-   * @throws {Error} when no event is left and it has not settled: a deadlock.
+   * @throws {Error} on a deadlock: no event is left and the promise has not settled.
    */
   async run<T>(promise: Promise<T>): Promise<T> {
     let isSettled = false;
@@ -56,18 +56,18 @@ export class Scheduler {
     return promise;
   }
 
-  /** Runs events until `isDone` holds. It is asked after every event. @throws {Error} when no event is left. */
+  /** Runs events until `isDone`, which is checked after every event, returns true. @throws {Error} if no event is left. */
   async runUntil(isDone: () => boolean): Promise<void> {
     const eventLimit = this.eventCount + EVENTS_MAX;
     await settlePromises();
     while (!isDone()) {
       if (this.eventCount >= eventLimit) throw new Error(`still not done after ${EVENTS_MAX} events`);
-      if (!this.#step()) throw new Error(`nothing is left to happen at ${this.nowMs} ms, and it is not done`);
+      if (!this.#step()) throw new Error(`deadlock: no events are left at ${this.nowMs} ms`);
       await settlePromises();
     }
   }
 
-  /** Lets `durationMs` of virtual time pass. */
+  /** Advances virtual time by `durationMs`. */
   async runFor(durationMs: number): Promise<void> {
     let isOver = false;
     this.after(durationMs, () => (isOver = true));

@@ -28,7 +28,7 @@ function contentsOf(disk: VirtualDisk, path: string): string {
   return new TextDecoder().decode(bytes);
 }
 
-test("events run in the order of time, promises settle in between, and a wait without end is told", async () => {
+test("events run in time order, promises settle between them, and a deadlock is reported", async () => {
   const scheduler = new Scheduler();
   const clock = new VirtualClock(scheduler);
   const seen: string[] = [];
@@ -46,12 +46,12 @@ test("events run in the order of time, promises settle in between, and a wait wi
   ticker.cancel();
   await scheduler.runFor(10);
   expect(seen).toEqual(["tick", "a", "from promise 15", "tick", "b 20"]);
-  await expect(scheduler.run(new Promise(() => undefined))).rejects.toThrow("nothing is left to happen");
+  await expect(scheduler.run(new Promise(() => undefined))).rejects.toThrow("no events are left");
 });
 
-test("what was synced survives every crash, and what was not may be lost", async () => {
+test("fsynced data survives every crash, and other data may be lost", async () => {
   let lost = 0;
-  let kept = 0;
+  let survived = 0;
   for (let seed = 1; seed <= 60; seed++) {
     const { scheduler, drive, disk } = setUp(seed);
     disk.makeDirectory("/d");
@@ -68,13 +68,13 @@ test("what was synced survives every crash, and what was not may be lost", async
     const found = contentsOf(after, "/d/f");
     expect(["synced", "UNnced"]).toContain(found);
     if (found === "synced" && !after.exists("/d/nameless")) lost += 1;
-    if (found !== "synced" && after.exists("/d/nameless")) kept += 1;
+    if (found !== "synced" && after.exists("/d/nameless")) survived += 1;
   }
   expect(lost).toBeGreaterThan(0);
-  expect(kept).toBeGreaterThan(0);
+  expect(survived).toBeGreaterThan(0);
 });
 
-test("a large write can be torn at sectors, and a sync covers only what was written before it began", async () => {
+test("a large write can be torn at sector boundaries, and an fsync covers only earlier writes", async () => {
   let torn = 0;
   for (let seed = 1; seed <= 40; seed++) {
     const { scheduler, drive, disk } = setUp(seed);
@@ -97,7 +97,7 @@ test("a large write can be torn at sectors, and a sync covers only what was writ
   expect(torn).toBeGreaterThan(0);
 });
 
-test("any file operations read back like a plain array, before a crash and after a sync and a crash", () => {
+test("after an fsync and a crash, random writes and truncations match an array model", () => {
   const operation = fc.oneof(
     fc.record({ write: fc.uint8Array({ maxLength: 6000 }), at: fc.nat(20_000) }),
     fc.record({ truncate: fc.nat(20_000) }),
@@ -133,7 +133,7 @@ test("any file operations read back like a plain array, before a crash and after
   );
 });
 
-test("a full drive says ENOSPC and keeps what it has; a fault can be put in", async () => {
+test("a full drive fails with ENOSPC but allows overwrites, and faults can be injected", async () => {
   const { scheduler, drive, disk } = setUp();
   const file = disk.open("/f", "createNew");
   drive.capacity = 8192;
@@ -147,7 +147,7 @@ test("a full drive says ENOSPC and keeps what it has; a fault can be put in", as
   await expect(scheduler.run(file.datasync())).rejects.toThrow("EIO");
 });
 
-test("syncs take the time that was set, and a stall holds them until it ends", async () => {
+test("an fsync takes the configured time, and a stall blocks it until resumed", async () => {
   const { scheduler, disk } = setUp();
   const file = disk.open("/f", "createNew");
   disk.times.syncMs = 120;
@@ -162,21 +162,21 @@ test("syncs take the time that was set, and a stall holds them until it ends", a
   await scheduler.run(synced);
 });
 
-test("the power fails at exactly the operation asked for; the dead process hears nothing more", async () => {
+test("power fails at exactly the given operation, and the dead process gets no more callbacks", async () => {
   const { scheduler, drive, disk } = setUp();
-  const heard: string[] = [];
+  const events: string[] = [];
   let crashed = false;
   drive.crashAt(3, () => (crashed = true));
   const file = disk.open("/f", "createNew"); // 1
-  void file.write(text("x"), 0).then(() => heard.push("written")); // 2
+  void file.write(text("x"), 0).then(() => events.push("written")); // 2
   await scheduler.runFor(1);
   void file.datasync().then(
-    () => heard.push("synced"),
-    () => heard.push("failed"),
+    () => events.push("synced"),
+    () => events.push("failed"),
   ); // 3
   await scheduler.runFor(10);
   expect(crashed).toBe(true);
-  expect(heard).toEqual(["written"]);
+  expect(events).toEqual(["written"]);
   expect(drive.operationCount).toBe(3);
 });
 
@@ -194,19 +194,19 @@ test("a lock is held by one open file until it closes or the power fails", async
   expect(await new VirtualDisk(drive, new VirtualClock(scheduler)).open("/d", "read").tryLock()).toBe(true);
 });
 
-test("connections carry bytes in order with a delay, through a cut link after it heals, and close on both sides", async () => {
+test("connections deliver bytes in order, resume after a partition heals, and close on both sides", async () => {
   const scheduler = new Scheduler();
   const internet = new VirtualInternet();
-  const make = (host: string): ReturnType<typeof createVirtualPlatform> =>
+  const createHost = (host: string): ReturnType<typeof createVirtualPlatform> =>
     createVirtualPlatform({ scheduler, drive: new VirtualDrive({ seed: 1 }), internet, host, seed: 1, log });
-  const a = make("a");
-  const b = make("b");
-  const handlers = (own: Partial<ConnectionHandlers>): ConnectionHandlers => ({
+  const a = createHost("a");
+  const b = createHost("b");
+  const handlers = (overrides: Partial<ConnectionHandlers>): ConnectionHandlers => ({
     data() {},
     end() {},
     drained() {},
     closed() {},
-    ...own,
+    ...overrides,
   });
   const closed: string[] = [];
   const listener = await b.network.listen({ host: "", port: 0 }, (connection) => {
@@ -250,13 +250,13 @@ test("connections carry bytes in order with a delay, through a cut link after it
   expect(closed.sort()).toEqual(["a", "b"]);
 });
 
-test("what is sent into the dark comes when the link is whole, and a host whose power failed says so only when it is back", async () => {
+test("data sent over a cut link arrives after it heals, and a host that lost power resets the connection only after restarting", async () => {
   const scheduler = new Scheduler();
   const internet = new VirtualInternet();
-  const make = (host: string): ReturnType<typeof createVirtualPlatform> =>
+  const createHost = (host: string): ReturnType<typeof createVirtualPlatform> =>
     createVirtualPlatform({ scheduler, drive: new VirtualDrive({ seed: 1 }), internet, host, seed: 1, log });
-  const a = make("a");
-  const b = make("b");
+  const a = createHost("a");
+  const b = createHost("b");
   const received: string[] = [];
   await b.network.listen({ host: "", port: 7 }, (connection) =>
     connection.setHandlers({
@@ -267,8 +267,8 @@ test("what is sent into the dark comes when the link is whole, and a host whose 
     }),
   );
   const connection = await scheduler.run(a.network.connect({ host: "b", port: 7 }));
-  let loss: string | undefined;
-  connection.setHandlers({ data() {}, end() {}, drained() {}, closed: (error) => (loss = error?.code) });
+  let errorCode: string | undefined;
+  connection.setHandlers({ data() {}, end() {}, drained() {}, closed: (error) => (errorCode = error?.code) });
   internet.cutOneWay("a", "b");
   connection.write(text("one"));
   await scheduler.runFor(1_000);
@@ -281,35 +281,35 @@ test("what is sent into the dark comes when the link is whole, and a host whose 
   internet.leave("b", "powerFailed");
   connection.write(text("two"));
   await scheduler.runFor(10_000);
-  expect(loss).toBe(undefined);
-  make("b");
+  expect(errorCode).toBe(undefined);
+  createHost("b");
   await scheduler.runFor(1);
-  expect(loss).toBe("ECONNRESET");
+  expect(errorCode).toBe("ECONNRESET");
   await expect(scheduler.run(a.network.connect({ host: "b", port: 7 }))).rejects.toMatchObject({
     code: "ECONNREFUSED",
   });
 });
 
-test("a connection on which nobody says anything outlives the other host by the time of TCP's keep-alive", async () => {
+test("an idle connection to a host that lost power closes when TCP keep-alive times out", async () => {
   const scheduler = new Scheduler();
   const internet = new VirtualInternet();
-  const make = (host: string): ReturnType<typeof createVirtualPlatform> =>
+  const createHost = (host: string): ReturnType<typeof createVirtualPlatform> =>
     createVirtualPlatform({ scheduler, drive: new VirtualDrive({ seed: 1 }), internet, host, seed: 1, log });
-  const a = make("a");
-  const b = make("b");
+  const a = createHost("a");
+  const b = createHost("b");
   await b.network.listen({ host: "", port: 7 }, () => undefined);
   const connection = await scheduler.run(a.network.connect({ host: "b", port: 7 }));
-  let loss: string | undefined;
-  connection.setHandlers({ data() {}, end() {}, drained() {}, closed: (error) => (loss = error?.code) });
+  let errorCode: string | undefined;
+  connection.setHandlers({ data() {}, end() {}, drained() {}, closed: (error) => (errorCode = error?.code) });
   b.clock.stop();
   internet.leave("b", "powerFailed");
   await scheduler.runFor(39_000);
-  expect(loss).toBe(undefined);
+  expect(errorCode).toBe(undefined);
   await scheduler.runFor(2_000);
-  expect(loss).toBe("ETIMEDOUT");
+  expect(errorCode).toBe("ETIMEDOUT");
 });
 
-test("a paused process does nothing, and then everything in order; a slow one takes its time", async () => {
+test("a paused process runs its callbacks in order after resuming, and a slow process delays them", async () => {
   const scheduler = new Scheduler();
   const clock = new VirtualClock(scheduler);
   const seen: string[] = [];
@@ -325,7 +325,7 @@ test("a paused process does nothing, and then everything in order; a slow one ta
   clock.turnCostMs = 10;
   const times: number[] = [];
   const startMs = clock.monotonic();
-  for (let turn = 0; turn < 3; turn++) clock.nextTurn(() => times.push(clock.monotonic() - startMs));
+  for (let iteration = 0; iteration < 3; iteration++) clock.nextTurn(() => times.push(clock.monotonic() - startMs));
   await scheduler.runFor(100);
   expect(times).toEqual([0, 10, 20]);
   clock.turnCostMs = 0;
@@ -338,7 +338,7 @@ test("a paused process does nothing, and then everything in order; a slow one ta
   expect(laterMs - before).toBe(2);
 });
 
-test("a clock that runs fast, and one that jumps: only the wall clock jumps", async () => {
+test("the clock rate affects timers and monotonic time, and a jump affects only the wall clock", async () => {
   const scheduler = new Scheduler();
   const clock = new VirtualClock(scheduler);
   await scheduler.runFor(1_000);
@@ -354,7 +354,7 @@ test("a clock that runs fast, and one that jumps: only the wall clock jumps", as
   expect(clock.monotonic()).toBe(3_000);
 });
 
-test("a process that is killed leaves what it wrote, synced or not, and frees its locks", async () => {
+test("a killed process keeps all its writes, fsynced or not, and releases its locks", async () => {
   const { drive, disk, scheduler } = setUp();
   const file = disk.open("/f", "createNew");
   file.writeSync(text("written"), 0);
