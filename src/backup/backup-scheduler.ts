@@ -1,4 +1,4 @@
-/** Takes a backup whenever the schedule says so, one at a time, and keeps count. A failed one never harms the member. */
+/** Takes scheduled backups, one at a time, and keeps their counters. A failed backup does not affect the member. */
 import { asError } from "../base/errors.ts";
 import { InvariantError } from "../base/assert.ts";
 import type { ScheduledBackupCounters } from "../server/contract/backup-counters.ts";
@@ -16,8 +16,8 @@ import { listSnapshots, uploadSnapshot } from "./repository/snapshots.ts";
 import type { ObjectStore } from "./store/object-store.ts";
 import { type BackupJob, scratchDirOf, takeBackup, type TakenBackup } from "./take-backup.ts";
 
-/** The wall clock may be set: the time that is left is computed anew this often. */
-const lookAgainMs = 60_000;
+/** The wall clock may jump, so the remaining time is recomputed at this interval. */
+const clockRecheckMs = 60_000;
 
 export class BackupScheduler implements ScheduledBackupCounters {
   readonly #settings: BackupSettings;
@@ -51,14 +51,14 @@ export class BackupScheduler implements ScheduledBackupCounters {
   }
 
   start(): void {
-    void this.#recall();
+    void this.#loadLastBackup();
     const { directory, recipientSources } = this.#settings;
-    this.#plan();
+    this.#scheduleNext();
     const next = this.nextAt === 0 ? "never" : new Date(this.nextAt).toISOString();
     this.#log.info("backups are scheduled", { directory, encrypted: recipientSources.length > 0, next });
   }
 
-  /** Ends one that is under way; what it has written is removed. */
+  /** Aborts a backup in progress and removes its partial files. */
   async stop(): Promise<void> {
     this.#timer?.cancel();
     this.#stopping.abort(new Error("the member is shutting down"));
@@ -66,8 +66,8 @@ export class BackupScheduler implements ScheduledBackupCounters {
     this.#bucket?.close();
   }
 
-  /** After a restart the newest backup is still the newest, and alerts on its age must not fire. */
-  async #recall(): Promise<void> {
+  /** Initializes the counters from the newest backup, so that alerts on its age do not fire after a restart. */
+  async #loadLastBackup(): Promise<void> {
     const { platform, clusterId } = this.#member;
     try {
       const all: Backup[] =
@@ -85,23 +85,23 @@ export class BackupScheduler implements ScheduledBackupCounters {
     }
   }
 
-  /** Sets the timer for the next time that is due. */
-  #plan(): void {
+  /** Sets the timer for the next scheduled time. */
+  #scheduleNext(): void {
     const { clock } = this.#member.platform;
     this.nextAt = this.#settings.schedule.next(clock.now()) ?? 0;
-    if (this.nextAt !== 0) this.#await();
+    if (this.nextAt !== 0) this.#armTimer();
   }
 
-  #await(): void {
+  #armTimer(): void {
     const { clock } = this.#member.platform;
-    const leftMs = this.nextAt - clock.now();
+    const remainingMs = this.nextAt - clock.now();
     this.#timer = clock.setTimer(
       () => {
-        if (clock.now() < this.nextAt) return this.#await();
+        if (clock.now() < this.nextAt) return this.#armTimer();
         this.#begin();
-        this.#plan();
+        this.#scheduleNext();
       },
-      Math.min(Math.max(leftMs, 0), lookAgainMs),
+      Math.min(Math.max(remainingMs, 0), clockRecheckMs),
     );
   }
 
@@ -111,7 +111,7 @@ export class BackupScheduler implements ScheduledBackupCounters {
       this.#log.warn("skipping a scheduled backup; the previous one is still in progress");
       return;
     }
-    this.#running = this.#take().finally(() => (this.#running = undefined));
+    this.#running = this.#runBackup().finally(() => (this.#running = undefined));
   }
 
   async #save(job: BackupJob): Promise<TakenBackup> {
@@ -127,8 +127,8 @@ export class BackupScheduler implements ScheduledBackupCounters {
     }
   }
 
-  /** Rejects for bugs of ours alone, which end the process. */
-  async #take(): Promise<void> {
+  /** Rejects only with an `InvariantError`, which ends the process. */
+  async #runBackup(): Promise<void> {
     const { clock } = this.#member.platform;
     const { directory, retention, recipientSources } = this.#settings;
     const startedMs = clock.monotonic();

@@ -13,7 +13,7 @@ export interface BackupSettings {
   readonly directory: string;
   readonly bucket?: S3Location | undefined;
   readonly retention: Retention;
-  /** Recipients of age (`age1...`), and paths of files that hold some. Empty: not encrypted. */
+  /** age recipients (`age1...`) and paths of recipient files. Empty disables encryption. */
   readonly recipientSources: readonly string[];
 }
 
@@ -23,7 +23,7 @@ export interface ContinuousSettings extends Pick<BackupSettings, "retention" | "
   readonly baseIntervalMs: number;
 }
 
-/** The flags as they were given; the settings of a member have them all. */
+/** The raw flag values; a subset of the member's settings. */
 export interface BackupFlags {
   readonly "data-dir": string;
   readonly "quorate-backup-schedule": string;
@@ -52,12 +52,12 @@ export function backupSettings(values: BackupFlags): BackupSettings | undefined 
   if (expression === "") {
     const dependent =
       values["quorate-backup-url"] === "" ? (["dir", "retention", "age-recipients"] as const) : (["dir"] as const);
-    const lonely = dependent.find((name) => values[`quorate-backup-${name}`].length > 0);
-    if (lonely === undefined) return undefined;
+    const ineffective = dependent.find((name) => values[`quorate-backup-${name}`].length > 0);
+    if (ineffective === undefined) return undefined;
     const alternative =
-      lonely === "dir" ? "; continuous backup uses --quorate-backup-url" : ", or set --quorate-backup-url";
+      ineffective === "dir" ? "; continuous backup uses --quorate-backup-url" : ", or set --quorate-backup-url";
     throw new Error(
-      `--quorate-backup-${lonely} has no effect without --quorate-backup-schedule: set both or neither${alternative}`,
+      `--quorate-backup-${ineffective} has no effect without --quorate-backup-schedule: set both or neither${alternative}`,
     );
   }
   const flag = values["quorate-backup-dir"] === "" ? "url" : "dir";
@@ -67,7 +67,7 @@ export function backupSettings(values: BackupFlags): BackupSettings | undefined 
     );
   const location = locationOf(values, flag);
   return {
-    schedule: named("schedule", () => parseSchedule(expression)),
+    schedule: parseFlag("schedule", () => parseSchedule(expression)),
     directory: formatLocation(location),
     bucket: location.kind === "s3" ? location : undefined,
     ...sharedSettings(values),
@@ -80,16 +80,16 @@ export function continuousSettings(values: BackupFlags): ContinuousSettings | un
   const baseIntervalMs = values["quorate-backup-base-interval"];
   const location = values["quorate-backup-url"] === "" ? undefined : locationOf(values, "url");
   if (location?.kind !== "s3" && !/^s3:/i.test(values["quorate-backup-dir"])) {
-    const lonely = (["endpoint", "region", "ca-file", "addressing"] as const).find(
+    const ineffective = (["endpoint", "region", "ca-file", "addressing"] as const).find(
       (name) => values[`quorate-backup-s3-${name}`] !== (name === "addressing" ? "auto" : ""),
     );
-    if (lonely !== undefined)
-      throw new Error(`--quorate-backup-s3-${lonely} has no effect without an s3:// repository`);
+    if (ineffective !== undefined)
+      throw new Error(`--quorate-backup-s3-${ineffective} has no effect without an s3:// repository`);
   }
   if (location === undefined) {
     if (intervalMs === defaultIntervalMs && baseIntervalMs === defaultBaseIntervalMs) return undefined;
-    const lonely = intervalMs === defaultIntervalMs ? "base-interval" : "interval";
-    throw new Error(`--quorate-backup-${lonely} has no effect without --quorate-backup-url`);
+    const ineffective = intervalMs === defaultIntervalMs ? "base-interval" : "interval";
+    throw new Error(`--quorate-backup-${ineffective} has no effect without --quorate-backup-url`);
   }
   if (intervalMs < intervalMsMin) throw new Error("--quorate-backup-interval must be at least 10ms");
   if (baseIntervalMs < baseIntervalMsMin) throw new Error("--quorate-backup-base-interval must be at least 1s");
@@ -98,13 +98,13 @@ export function continuousSettings(values: BackupFlags): ContinuousSettings | un
 
 function sharedSettings(values: BackupFlags): Pick<BackupSettings, "retention" | "recipientSources"> {
   return {
-    retention: named("retention", () => parseRetention(values["quorate-backup-retention"])),
+    retention: parseFlag("retention", () => parseRetention(values["quorate-backup-retention"])),
     recipientSources: values["quorate-backup-age-recipients"],
   };
 }
 
 function locationOf(values: BackupFlags, flag: "dir" | "url"): RepositoryLocation {
-  const location = named(flag, () =>
+  const location = parseFlag(flag, () =>
     parseLocation(values[`quorate-backup-${flag}`], {
       endpoint: values["quorate-backup-s3-endpoint"],
       region: values["quorate-backup-s3-region"],
@@ -117,7 +117,7 @@ function locationOf(values: BackupFlags, flag: "dir" | "url"): RepositoryLocatio
   return location;
 }
 
-/** @throws {Error} also for a time that never comes: nobody would miss the backups until they are needed. */
+/** @throws {Error} also for a schedule that never fires, which would go unnoticed until a backup is needed. */
 function parseSchedule(expression: string): CronSchedule {
   const schedule = parseCron(expression);
   if (schedule.next(0) === undefined) throw new Error(`${JSON.stringify(expression)} never matches a date`);
@@ -125,11 +125,11 @@ function parseSchedule(expression: string): CronSchedule {
 }
 
 function isInside(path: string, folder: string): boolean {
-  const way = relative(resolve(folder), resolve(path));
-  return way === "" || !/^\.\.(\/|$)/.test(way);
+  const relativePath = relative(resolve(folder), resolve(path));
+  return relativePath === "" || !/^\.\.(\/|$)/.test(relativePath);
 }
 
-/** `14`, `30d` or both (`14,30d`): a number of backups, an age. Empty keeps all. @throws {Error} */
+/** Parses a number of backups (`14`), a maximum age (`30d`) or both (`14,30d`). Empty keeps all backups. @throws {Error} */
 export function parseRetention(text: string): Retention {
   let count = 0;
   let ageMs = 0;
@@ -145,9 +145,9 @@ export function parseRetention(text: string): Retention {
 }
 
 /**
- * All recipients, those in files included.
+ * Expands recipient files and returns all recipients.
  *
- * @throws {Error} when a file cannot be read or names nobody: nothing is to be written in the clear then.
+ * @throws {Error} if a file is unreadable or empty, so that the backup is not written unencrypted.
  */
 export function resolveRecipients(sources: readonly string[], readFile: (path: string) => string): string[] {
   return sources.flatMap((source) => {
@@ -158,7 +158,7 @@ export function resolveRecipients(sources: readonly string[], readFile: (path: s
   });
 }
 
-function named<Value>(flag: string, parse: () => Value): Value {
+function parseFlag<Value>(flag: string, parse: () => Value): Value {
   try {
     return parse();
   } catch (cause) {

@@ -1,6 +1,6 @@
 /**
- * The heavy part of a backup (restoring a copy, hashing it, encrypting) in a process of its own, `quorate backup ...` at low
- * priority: the member's loop and memory have no share in it, and a crash there is a failed backup and nothing more.
+ * Runs the expensive steps of a backup (restoring a copy, hashing, encrypting) in a low-priority `quorate backup ...`
+ * child process. They use neither the member's event loop nor its memory, and a crash only fails the backup.
  */
 import { execFile } from "node:child_process";
 import { constants, setPriority } from "node:os";
@@ -8,20 +8,20 @@ import { commandOf, type ProgramCommand } from "../platform/node/own-program.ts"
 import type { FileDigest } from "./encrypt.ts";
 import { formatLocation, type RepositoryLocation } from "./store/location.ts";
 
-/** What `quorate backup verify -w json` prints. */
+/** The output of `quorate backup verify -w json`. */
 export interface VerifyOutput {
   readonly hash: number;
   readonly hashRevision: number;
   /** -1 when nothing was ever compacted. */
   readonly compactRevision: number;
-  /** Whether the hash is the one noted beside the file; undefined when nothing is. */
+  /** Whether the hash matches the backup's `.json` metadata file; undefined without that file. */
   readonly asNoted?: boolean;
 }
 
 export interface BackupTool {
-  /** Restores the snapshot in `path` below `scratch`, and hashes what came out. */
+  /** Restores the snapshot at `path` into `scratch` and hashes the result. */
   verify(path: string, scratch: string, signal: AbortSignal): Promise<VerifyOutput>;
-  /** Seals `source` into the new file `target`. */
+  /** Encrypts `source` into the new file `target`. */
   encrypt(
     files: { source: string; target: string },
     recipients: readonly string[],
@@ -32,10 +32,10 @@ export interface BackupTool {
 /** Replays the changes between a timeline's two newest bases, and records the outcome in the repository. */
 export type TimelineVerifier = (timeline: string, scratch: string, signal: AbortSignal) => Promise<void>;
 
-/** It prints one line; more is not read. */
+/** Limit on the child's output, which is a single line. */
 const outputBytesMax = 1 << 20;
 
-/** @param program - how `quorate` is started. */
+/** @param program - the command that starts `quorate`. */
 export function createBackupTool(program: ProgramCommand = commandOf("quorate")): BackupTool {
   return {
     verify: (path, scratch, signal) => run(program, ["verify", path, `--scratch-dir=${scratch}`], signal),
@@ -77,16 +77,16 @@ function run<Output>(
       if (error === null) resolve(JSON.parse(stdout) as Output);
       else reject(new Error(/^Error: (.*)$/m.exec(stderr)?.[1] ?? error.message, { cause: error }));
     });
-    yieldTo(child.pid);
+    lowerPriority(child.pid);
   });
 }
 
 /** At the lowest priority a busy machine would starve the child, and a timeline is not restorable before its first base. */
-function yieldTo(pid: number | undefined): void {
+function lowerPriority(pid: number | undefined): void {
   if (pid === undefined) return;
   try {
     setPriority(pid, constants.priority.PRIORITY_BELOW_NORMAL);
   } catch {
-    // It has ended already, or this system does not let us: then it runs as we do.
+    // The child has already exited, or the system denies the change and the child keeps the member's priority.
   }
 }

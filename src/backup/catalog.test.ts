@@ -35,7 +35,7 @@ async function addBackup(clusterId: string, hour: number, isVerified = true): Pr
   return name;
 }
 
-test("backups are listed oldest first, with what is known of them; other files are not", async () => {
+test("backups are listed oldest first with their metadata, and other files are ignored", async () => {
   const second = await addBackup("ab", 2);
   const first = await addBackup("ab", 1);
   writeFileSync(join(directory, "etcd-snapshot.db"), "somebody's");
@@ -48,7 +48,7 @@ test("backups are listed oldest first, with what is known of them; other files a
   expect(listBackups(disk, join(directory, "missing"))).toEqual([]);
 });
 
-test("the oldest of a cluster go; those of another cluster and files of others stay", async () => {
+test("retention removes a cluster's oldest backups, and keeps other clusters' backups and unrelated files", async () => {
   for (const hour of [1, 2, 3, 4]) await addBackup("ab", hour);
   const other = await addBackup("cd", 1);
   writeFileSync(join(directory, "notes.txt"), "");
@@ -63,25 +63,25 @@ test("the oldest of a cluster go; those of another cluster and files of others s
   expect(readdirSync(directory).filter((name) => name.endsWith(".json"))).toHaveLength(3);
 });
 
-test("an old backup that cannot be removed is told, and is no failure", async () => {
+test("a failure to remove an old backup is logged, not thrown", async () => {
   for (const hour of [1, 2, 3]) await addBackup("ab", hour);
-  const stubborn = "etcd-ab-20261125T010000Z-r101.db";
-  rmSync(join(directory, stubborn));
-  mkdirSync(join(directory, stubborn));
+  const unremovable = "etcd-ab-20261125T010000Z-r101.db";
+  rmSync(join(directory, unremovable));
+  mkdirSync(join(directory, unremovable));
   lines.length = 0;
   const removed = await removeOld(platform, directory, "ab", { count: 1, ageMs: 0 }, now);
   expect(removed).toEqual(["etcd-ab-20261125T020000Z-r102.db.age"]);
-  expect(lines.join()).toMatch(new RegExp(`failed to remove a file.*${stubborn}`));
+  expect(lines.join()).toMatch(new RegExp(`failed to remove a file.*${unremovable}`));
 });
 
-test("a backup that was never verified does not push a verified one out", async () => {
+test("unverified backups do not count toward the retention limit", async () => {
   const good = await addBackup("ab", 1);
   for (const hour of [2, 3, 4]) await addBackup("ab", hour, false);
   expect(await removeOld(platform, directory, "ab", { count: 1, ageMs: 0 }, now)).toEqual([]);
   expect(readdirSync(directory)).toContain(good);
 });
 
-test("what is too old goes, but never the newest that was verified", async () => {
+test("backups past the age limit are removed, except the newest verified backup", async () => {
   for (const hour of [1, 2, 3]) await addBackup("ab", hour);
   await addBackup("ab", 4, false);
   const nineHours = { count: 0, ageMs: 9.5 * 3_600_000 };
@@ -94,7 +94,7 @@ test("what is too old goes, but never the newest that was verified", async () =>
   expect(listBackups(disk, directory).map(({ facts }) => facts?.revision)).toEqual([103, undefined]);
 });
 
-test("what killed backups left a day ago is removed; what is younger, or a backup, is not", async () => {
+test("temporary files older than a day are removed, while newer ones and backups are kept", async () => {
   const name = await addBackup("ab", 1);
   for (const left of [".saving-1.part", ".saving-ab.part.scratch", ".verifying-7.drill", name]) {
     const path = join(directory, left);

@@ -1,10 +1,10 @@
 /**
- * A directory of backups, as files with everything in their names, and beside each what is known about it:
+ * A directory of backups. Each backup is a snapshot file and a metadata file:
  *
  *     etcd-<cluster id>-<time>-r<revision>.db[.age]          the snapshot, encrypted or not
- *     etcd-<cluster id>-<time>-r<revision>.db[.age].json     {@link BackupFacts}
+ *     etcd-<cluster id>-<time>-r<revision>.db[.age].json     {@link BackupMetadata}
  *
- * Names of one cluster sort by time. Files with other names are never touched.
+ * The names of one cluster sort by time. Files with other names are never touched.
  */
 import { join } from "node:path";
 import type { Disk } from "../platform/disk.ts";
@@ -17,10 +17,10 @@ export interface BackupFacts {
   /** RFC 3339, UTC. */
   readonly createdAt: string;
   readonly revision: number;
-  /** HashKV at that revision, which the member and the restored copy both gave. */
+  /** HashKV at that revision, on which the member and the restored copy agreed. */
   readonly hash: number;
   readonly compactRevision: number;
-  /** Bytes of the file. */
+  /** File size in bytes. */
   readonly size: number;
   readonly sha256: string;
   /** Empty when the file is not encrypted. */
@@ -33,12 +33,12 @@ export interface BackupFacts {
 export interface Backup {
   readonly name: string;
   readonly clusterId: string;
-  /** Undefined when the file beside it is missing or unreadable. */
+  /** Undefined when the metadata file is missing or unreadable. */
   readonly facts: BackupFacts | undefined;
 }
 
 const namePattern = /^etcd-([0-9a-f]{1,16})-(\d{8}T\d{6}Z)-r(\d+)\.db(\.age)?$/;
-const factsBytesMax = 64 * 1024;
+const metadataBytesMax = 64 * 1024;
 
 /** @param createdAt - RFC 3339, UTC. */
 export function backupName(clusterId: string, createdAt: string, revision: number, isEncrypted: boolean): string {
@@ -66,7 +66,7 @@ export function listBackups(disk: Disk, directory: string): Backup[] {
   return backups;
 }
 
-/** Complete, or not there. */
+/** Writes the metadata file atomically. */
 export async function writeFacts(disk: Disk, path: string, facts: BackupFacts): Promise<void> {
   const part = `${path}.part`;
   const file = await disk.openAsync(part, "create", 0o600);
@@ -80,20 +80,20 @@ export async function writeFacts(disk: Disk, path: string, facts: BackupFacts): 
   await disk.renameAsync(part, path);
 }
 
-/** Which backups stay. Both limits hold at once; what breaks one of them goes. */
+/** Which backups to keep. A backup that exceeds either limit is removed. */
 export interface Retention {
-  /** Verified backups that stay; 0 = all. */
+  /** Number of verified backups to keep; 0 keeps all. */
   readonly count: number;
-  /** Age in milliseconds beyond which a backup goes; 0 = never. */
+  /** Maximum age in milliseconds; 0 means no limit. */
   readonly ageMs: number;
 }
 
 /**
- * Removes the backups of a cluster that `retention` gives up. Only such as have been verified count as kept, and the newest
- * of those stays however old it is.
+ * Removes a cluster's backups that exceed `retention`. Only verified backups count toward the limit, and the newest
+ * verified backup is kept regardless of its age.
  *
  * @param now - milliseconds since 1970.
- * @returns the names removed; one that the system does not let us remove is logged, and stays.
+ * @returns the removed names. A backup that cannot be removed is logged and skipped.
  */
 export async function removeOld(
   { disk, log }: Pick<Platform, "disk" | "log">,
@@ -104,7 +104,8 @@ export async function removeOld(
 ): Promise<string[]> {
   const names = (await disk.listAsync(directory)).filter((name) => namePattern.exec(name)?.[1] === clusterId);
   const backups: { name: string; isVerified: boolean }[] = [];
-  for (const name of names) backups.push({ name, isVerified: await hasFacts(disk, join(directory, `${name}.json`)) });
+  for (const name of names)
+    backups.push({ name, isVerified: await hasMetadata(disk, join(directory, `${name}.json`)) });
   const removed: string[] = [];
   for (const name of expiredBackups(backups, clusterId, retention, now)) {
     const path = join(directory, name);
@@ -115,7 +116,7 @@ export async function removeOld(
   return removed;
 }
 
-/** The names that {@link removeOld} removes. @param backups - of one cluster, sorted. */
+/** The names that {@link removeExpired} removes. @param backups - of one cluster, sorted. */
 export function expiredBackups(
   backups: readonly { readonly name: string; readonly isVerified: boolean }[],
   clusterId: string,
@@ -131,12 +132,12 @@ export function expiredBackups(
     .filter((name) => name < newest && (name < oldestByCount || name < oldestByAge));
 }
 
-/** Nothing takes that long. */
-const remainsAgeMs = 24 * 3_600_000;
+/** Longer than any backup or verification takes. */
+const staleAgeMs = 24 * 3_600_000;
 
 /**
- * Removes what a backup or a drill that was killed has left in the directory more than a day ago: it may be a copy of every
- * secret in the clear. Younger ones may be somebody's work, on another machine perhaps.
+ * Removes the temporary files that a killed backup or verification left more than a day ago: they may hold an
+ * unencrypted copy of the data. Newer ones may still be in use, possibly by another machine.
  */
 export async function removeRemains(
   { disk, log }: Pick<Platform, "disk" | "log">,
@@ -147,38 +148,38 @@ export async function removeRemains(
     if (!/^\.(saving|verifying)-/.test(name)) continue;
     const path = join(directory, name);
     const modifiedMs = (await disk.statAsync(path))?.modifiedMs ?? now;
-    if (now - modifiedMs > remainsAgeMs) await tryRemoveAsync(disk, path, log, { recursive: true });
+    if (now - modifiedMs > staleAgeMs) await tryRemoveAsync(disk, path, log, { recursive: true });
   }
 }
 
-/** Undefined when there is no such file, or it is not ours. */
+/** Undefined if the metadata file is missing or invalid. */
 export function readFacts(disk: Disk, path: string): BackupFacts | undefined {
   if (!disk.exists(path)) return undefined;
   const file = disk.open(path, "read");
   try {
-    const bytes = new Uint8Array(Math.min(file.size(), factsBytesMax));
+    const bytes = new Uint8Array(Math.min(file.size(), metadataBytesMax));
     file.readSync(bytes, 0);
-    return parseFacts(bytes);
+    return parseMetadata(bytes);
   } finally {
     file.close();
   }
 }
 
-/** Whether {@link readFacts} would find any, without blocking a serving member. */
-async function hasFacts(disk: Disk, path: string): Promise<boolean> {
+/** Whether {@link readMetadata} would succeed. Asynchronous, so it does not block a serving member. */
+async function hasMetadata(disk: Disk, path: string): Promise<boolean> {
   const status = await disk.statAsync(path);
   if (status === undefined) return false;
   const file = await disk.openAsync(path, "read");
   try {
-    const bytes = new Uint8Array(Math.min(status.size, factsBytesMax));
+    const bytes = new Uint8Array(Math.min(status.size, metadataBytesMax));
     await file.read(bytes, 0);
-    return parseFacts(bytes) !== undefined;
+    return parseMetadata(bytes) !== undefined;
   } finally {
     await file.closeAsync();
   }
 }
 
-function parseFacts(bytes: Uint8Array): BackupFacts | undefined {
+function parseMetadata(bytes: Uint8Array): BackupFacts | undefined {
   try {
     const facts: unknown = JSON.parse(Buffer.from(bytes).toString("utf8"));
     return isFacts(facts) ? facts : undefined;

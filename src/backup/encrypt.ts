@@ -12,7 +12,7 @@ export interface FileDigest {
   readonly sha256: string;
 }
 
-/** @throws {Error} naming the recipient that is none. */
+/** @throws {Error} that names the invalid recipient. */
 export function createEncrypter(recipients: readonly string[]): Encrypter {
   const encrypter = new Encrypter();
   for (const recipient of recipients) {
@@ -27,7 +27,7 @@ export function createEncrypter(recipients: readonly string[]): Encrypter {
   return encrypter;
 }
 
-/** Writes `target` new and synced. @returns what is in it. */
+/** Creates and fsyncs `target`. @returns its size and SHA-256. */
 export async function encryptFile(
   disk: Disk,
   encrypter: Encrypter,
@@ -38,10 +38,10 @@ export async function encryptFile(
 }
 
 /**
- * The way back. Writes `target` new and synced.
+ * The inverse of {@link encryptFile}. Creates and fsyncs `target`.
  *
- * @param identities - `AGE-SECRET-KEY-...`, of which one must fit.
- * @throws {Error} when none does, or the file was changed.
+ * @param identities - `AGE-SECRET-KEY-...` keys, one of which must match.
+ * @throws {Error} if no identity matches or the file was modified.
  */
 export async function decryptFile(
   disk: Disk,
@@ -50,7 +50,7 @@ export async function decryptFile(
   target: string,
 ): Promise<FileDigest> {
   const decrypter = createDecrypter(identities);
-  return transformFile(disk, source, target, (sealed) => decrypter.decrypt(sealed));
+  return transformFile(disk, source, target, (ciphertext) => decrypter.decrypt(ciphertext));
 }
 
 /** @throws {Error} that does not repeat the identity, which is a secret. */
@@ -66,7 +66,7 @@ export function createDecrypter(identities: readonly string[]): Decrypter {
   return decrypter;
 }
 
-/** Whether an error says that an identity is missing, invalid or not the right one. */
+/** Whether an error message reports a missing, invalid or non-matching identity. */
 export function isIdentityProblem(message: string): boolean {
   return /--identity-file|not an age identity|no identity matched/.test(message);
 }
@@ -90,17 +90,17 @@ export async function encryptBytes(
   return Buffer.concat(chunks);
 }
 
-export function decryptBytes(identities: readonly string[], sealed: Uint8Array): Promise<Uint8Array> {
-  return createDecrypter(identities).decrypt(sealed);
+export function decryptBytes(identities: readonly string[], ciphertext: Uint8Array): Promise<Uint8Array> {
+  return createDecrypter(identities).decrypt(ciphertext);
 }
 
 export async function* decryptChunks(
   identities: readonly string[],
-  sealed: AsyncGenerator<Uint8Array>,
+  ciphertext: AsyncGenerator<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
   const input = new ReadableStream<Uint8Array>({
     async pull(controller) {
-      const next = await sealed.next();
+      const next = await ciphertext.next();
       if (next.done === true) controller.close();
       else controller.enqueue(next.value);
     },
@@ -108,7 +108,7 @@ export async function* decryptChunks(
   try {
     yield* await createDecrypter(identities).decrypt(input);
   } finally {
-    await sealed.return(undefined);
+    await ciphertext.return(undefined);
   }
 }
 
@@ -155,7 +155,7 @@ async function writeAll(to: DiskFile, reader: ReadableStreamDefaultReader<Uint8A
   return { size, sha256: hash.digest("hex") };
 }
 
-/** As {@link encryptFile}, of a file that stays as it is. */
+/** Computes the size and SHA-256 of a file. */
 export async function digestFile(disk: Disk, path: string): Promise<FileDigest> {
   const file = disk.open(path, "read");
   const hash = createHash("sha256");

@@ -1,4 +1,4 @@
-/** Where backups cannot be written to is noticed before the member starts. */
+/** An unusable backup directory is detected before the member starts. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -14,7 +14,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-const prepared = (directory: string) =>
+const prepare = (directory: string) =>
   prepareBackups(
     {
       continuousBackup: undefined,
@@ -28,13 +28,13 @@ const prepared = (directory: string) =>
     createNodePlatform({ log: mute }),
   );
 
-test.each(["file", "file/below", "file/below/deep"])("%s is refused, with what is wrong", async (name) => {
+test.each(["file", "file/below", "file/below/deep"])("%s is rejected with the reason", async (name) => {
   const directory = join(folder, name);
-  await expect(prepared(directory)).rejects.toThrow(
+  await expect(prepare(directory)).rejects.toThrow(
     `--quorate-backup-dir=${directory}: ${join(folder, "file")} is not a directory`,
   );
 });
 
-test.each([".", "missing", "missing/below"])("%s is taken", async (name) => {
-  expect(await prepared(join(folder, name))).toBeTypeOf("function");
+test.each([".", "missing", "missing/below"])("%s is accepted", async (name) => {
+  expect(await prepare(join(folder, name))).toBeTypeOf("function");
 });

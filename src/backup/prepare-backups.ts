@@ -1,4 +1,4 @@
-/** Checks the backup settings before the member starts, so that a mistake is reported at once. */
+/** Validates the backup settings before the member starts, so that a mistake is reported immediately. */
 import { existsSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { promisify } from "node:util";
@@ -26,7 +26,7 @@ interface AllBackupSettings {
  * Sends no request to a store: an unreachable store must not keep a member from starting.
  *
  * @param host - replaces the store and the child processes of continuous backup.
- * @returns what starts the backups once the member is ready; undefined when none are configured.
+ * @returns a function that starts the backups once the member is ready; undefined when none are configured.
  * @throws {Error} for an invalid recipient, an unreadable file, or a directory that is a file.
  */
 export async function prepareBackups(
@@ -50,7 +50,7 @@ async function prepareSchedule(
     import("./backup-tool.ts"),
     import("./store/open-store.ts"),
   ]);
-  if (settings.bucket === undefined) refuseFile("dir", settings.directory);
+  if (settings.bucket === undefined) rejectNonDirectory("dir", settings.directory);
   await checkRecipients(settings.recipientSources);
   const store = settings.bucket && (await openStore(platform, settings.bucket));
   return (member) => {
@@ -63,10 +63,10 @@ async function prepareSchedule(
 async function prepareContinuous(
   settings: ContinuousSettings,
   platform: Platform,
-  given: BackupHost | undefined,
+  hostOverride: BackupHost | undefined,
 ): Promise<(member: Member) => ContinuousBackup> {
   const { ContinuousBackup: Backup } = await import("./continuous/continuous-backup.ts");
-  const host = given ?? (await createHost(settings, platform));
+  const host = hostOverride ?? (await createHost(settings, platform));
   return (member) => {
     const backup = new Backup(settings, member, host);
     backup.start();
@@ -79,7 +79,7 @@ async function createHost({ location, recipientSources }: ContinuousSettings, pl
     import("./backup-tool.ts"),
     import("./store/open-store.ts"),
   ]);
-  if (location.kind === "directory") refuseFile("url", location.path);
+  if (location.kind === "directory") rejectNonDirectory("url", location.path);
   await checkRecipients(recipientSources);
   return {
     store: await openStore(platform, location),
@@ -97,7 +97,7 @@ async function checkRecipients(sources: readonly string[]): Promise<void> {
 }
 
 /** A missing directory is created when it is needed: its file system may be mounted later. */
-function refuseFile(flag: "dir" | "url", directory: string): void {
+function rejectNonDirectory(flag: "dir" | "url", directory: string): void {
   let path = directory;
   while (!existsSync(path) && dirname(path) !== path) path = dirname(path);
   if (!existsSync(path) || statSync(path).isDirectory()) return;

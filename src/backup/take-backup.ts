@@ -1,13 +1,12 @@
 /**
- * One backup of this member, step by step. A file gets its name only when all of it went well:
+ * Takes one backup of this member. The file gets its final name only after every step has succeeded:
  *
- *     pinned image ──► *.part, synced as it grows ──► restored by another process ──► HashKV of the copy = ours at
- *          └──► HashKV at its revision, in slices ──────────────────────────────────► the image's revision
- *                                                                                             │
- *     remove the oldest  ◄── name it, write what is known beside it  ◄── encrypt, remove the plain part
+ *     1. Copy a pinned image of the database to `*.part`, and concurrently compute the member's HashKV at its revision.
+ *     2. Restore the copy in a child process, and compare the two hashes.
+ *     3. Encrypt the file, rename it, write its metadata, and apply the retention.
  *
- * The member's loop reads, hashes and writes in small pieces with rests, and the device is never given more than
- * {@link unsyncedBytesMax} to sync at once, so that the log's syncs do not wait for the backup's.
+ * The event loop reads, hashes and writes in small chunks with pauses. The file is fsynced every {@link
+ * unsyncedBytesMax} bytes, so that WAL fsyncs do not wait long for it.
  */
 import { createHash } from "node:crypto";
 import { join } from "node:path";
@@ -28,16 +27,16 @@ export interface BackupJob {
   readonly member: Member;
   readonly tool: BackupTool;
   readonly directory: string;
-  /** Of age; none = not encrypted. */
+  /** age recipients; empty disables encryption. */
   readonly recipients: readonly string[];
   readonly retention: Retention;
-  /** Ends it early. */
+  /** Aborts the backup. */
   readonly signal: AbortSignal;
-  /** The copy was restored and compared. */
+  /** Called once the restored copy has passed the comparison. */
   readonly onVerified?: () => void;
 }
 
-/** Where in the Raft log a snapshot stands, read from the snapshot itself. */
+/** The Raft log position of a snapshot, read from the snapshot itself. */
 interface ImagePosition {
   readonly index: number;
   /** Every entry in the snapshot was applied by this time. */
@@ -50,36 +49,37 @@ export interface TakenBackup extends ImagePosition {
   readonly removed: readonly string[];
 }
 
-/** About a millisecond to hash; as long again the loop is left to others. */
+/** Takes about a millisecond to hash, followed by an equally long pause. */
 const chunkBytes = 512 * 1024;
 const hashRowsPerStep = 1000;
 const unsyncedBytesMax = 8 << 20;
-/** Left free for the member itself, whose log is perhaps on the same device. */
+/** Left free for the member, whose WAL may be on the same device. */
 const reserveBytes = 128 << 20;
-/** A compaction in the middle makes the hashes incomparable: then all is done again. */
+/** A concurrent compaction makes the hashes incomparable, and the backup is retried. */
 const attemptsMax = 3;
 
-/** @throws {Error} when there is no verified backup; nothing but the backups from before is left then. */
+/** @throws {Error} if no verified backup was produced. Only earlier backups remain in the directory then. */
 export async function takeBackup(job: BackupJob): Promise<TakenBackup> {
   const { member, directory, recipients, tool, signal } = job;
   const { disk, clock, log } = member.platform;
   await disk.makeDirectoryAsync(directory);
-  // Of this member alone, which takes one at a time: what lies there is left from one that was killed.
+  // The name is unique to this member, which takes one backup at a time, so existing files are left over from a killed
+  // backup.
   const part = join(directory, `.saving-${formatId(member.memberId)}.part`);
-  const sealed = `${part}.age`;
+  const encrypted = `${part}.age`;
   const scratch = `${part}.scratch`;
-  const remains = [part, sealed, scratch];
-  for (const path of remains) await disk.removeAsync(path, { recursive: true });
+  const tempFiles = [part, encrypted, scratch];
+  for (const path of tempFiles) await disk.removeAsync(path, { recursive: true });
   await removeRemains(member.platform, directory, clock.now());
   try {
     const { hash, digest: plain, position } = await writeVerified(job, part, scratch);
     job.onVerified?.();
     const digest =
-      recipients.length === 0 ? plain : await tool.encrypt({ source: part, target: sealed }, recipients, signal);
+      recipients.length === 0 ? plain : await tool.encrypt({ source: part, target: encrypted }, recipients, signal);
     const now = clock.now();
     const verifiedAt = formatTimestamp(now);
     const clusterId = formatId(member.clusterId);
-    const name = await freeName(job, hash.revision, now);
+    const name = await unusedName(job, hash.revision, now);
     const facts: BackupFacts = {
       clusterId,
       createdAt: verifiedAt,
@@ -91,7 +91,7 @@ export async function takeBackup(job: BackupJob): Promise<TakenBackup> {
       verifiedAt,
       endpoint: member.config.advertiseClientUrls[0] ?? member.config.name,
     };
-    await disk.renameAsync(recipients.length === 0 ? part : sealed, join(directory, name));
+    await disk.renameAsync(recipients.length === 0 ? part : encrypted, join(directory, name));
     await writeFacts(disk, join(directory, `${name}.json`), facts);
     await disk.syncDirectory(directory);
     return {
@@ -101,7 +101,7 @@ export async function takeBackup(job: BackupJob): Promise<TakenBackup> {
       removed: await removeOld(member.platform, directory, clusterId, job.retention, now),
     };
   } finally {
-    for (const path of remains) await tryRemoveAsync(disk, path, log, { recursive: true });
+    for (const path of tempFiles) await tryRemoveAsync(disk, path, log, { recursive: true });
   }
 }
 
@@ -110,8 +110,12 @@ export function scratchDirOf({ config }: Member, purpose: "base" | "scheduled"):
   return join(config.dataDir, "member", `backup-${purpose}.tmp`);
 }
 
-/** Members that share a directory may be done in the same second: the later one is named after the next. */
-async function freeName({ member, directory, recipients }: BackupJob, revision: number, now: number): Promise<string> {
+/** Members that share a directory may finish in the same second; the later backup is then named after the next second. */
+async function unusedName(
+  { member, directory, recipients }: BackupJob,
+  revision: number,
+  now: number,
+): Promise<string> {
   for (let at = now; ; at += 1000) {
     const createdAt = new Date(at).toISOString();
     const name = backupName(formatId(member.clusterId), createdAt, revision, recipients.length > 0);
@@ -147,13 +151,15 @@ async function writeVerified(
       );
     }
     if (attempt === attemptsMax) {
-      throw new Error(`the member was compacted during each of ${attemptsMax} attempts; nothing could be compared`);
+      throw new Error(
+        `the member was compacted during each of ${attemptsMax} attempts; the hashes could not be compared`,
+      );
     }
     log.withCaller("backup/take-backup.ts").warn("the store was compacted during the backup; retrying", { attempt });
   }
 }
 
-/** Finds corruption in pages that the member has not cached. Without a majority against it, the backup is kept. */
+/** Detects corruption in pages that the member has not cached. The backup is kept unless a majority has a different hash. */
 async function compareWithPeers({ integrity }: Member, hash: KeyValueHash): Promise<void> {
   const outcome = await integrity.compare(hash);
   if (outcome !== "undisputed") await integrity.check();
@@ -163,7 +169,10 @@ async function compareWithPeers({ integrity }: Member, hash: KeyValueHash): Prom
     );
 }
 
-/** Writes the image and its SHA-256, as `snapshot save` would. @returns our hash of it; undefined: compacted meanwhile. */
+/**
+ * Writes the image and its SHA-256, like `snapshot save`. The returned `hash` is the member's HashKV, or undefined
+ * after a concurrent compaction.
+ */
 async function writePart(
   job: BackupJob,
   part: string,
@@ -174,34 +183,34 @@ async function writePart(
   const failing = new AbortController();
   const signal = AbortSignal.any([job.signal, failing.signal]);
   const { compactRevision } = member.store;
-  // What a file tells of its revision is the same maximum.
+  // The revision of a snapshot file is computed as the same maximum.
   const hashing = slicerOf(member.platform.clock)
     .run("backup", image.lastRow())
     .then((last) => hashMember(member, Math.max(last?.main ?? 0, compactRevision, 1), signal));
   // It may fail before it is awaited below.
   hashing.catch(() => undefined);
   try {
-    await expectRoom(job, image.size);
+    await checkFreeSpace(job, image.size);
     const [digest, hash] = await Promise.all([copyImage({ ...job, signal }, image, part), hashing]);
     return { hash, digest, position };
   } catch (error) {
     failing.abort(error);
     throw error;
   } finally {
-    // Both hold on to the database, which may be closed next.
+    // The hash job and the image pin the database, which the caller may close next.
     await Promise.allSettled([hashing]);
     image.close();
   }
 }
 
-/** Full disks hurt the member itself, so one that would become full is not begun with. */
-async function expectRoom({ member, directory }: BackupJob, size: number): Promise<void> {
+/** A full disk would harm the member, so a backup that would fill the disk is not started. */
+async function checkFreeSpace({ member, directory }: BackupJob, size: number): Promise<void> {
   const free = (await member.platform.disk.volume(directory))?.freeBytes ?? Infinity;
-  // The part, and beside it either the restored copy or the encrypted file.
-  const wanted = 2 * size + reserveBytes;
-  if (free >= wanted) return;
+  // The partial file, plus either the restored copy or the encrypted file.
+  const required = 2 * size + reserveBytes;
+  if (free >= required) return;
   throw new Error(
-    `no space for a backup in ${directory}: ${free} bytes are free, ${wanted} are required (twice the ` +
+    `no space for a backup in ${directory}: ${free} bytes are free, ${required} are required (twice the ` +
       `database's ${size}, and ${reserveBytes} for the member)`,
   );
 }
@@ -211,7 +220,7 @@ async function copyImage({ member, signal }: BackupJob, image: SnapshotImage, pa
   const inner = createHash("sha256");
   const outer = createHash("sha256");
   const buffer = new Uint8Array(chunkBytes);
-  // There already when this is another attempt.
+  // The file already exists on a retry.
   const file = await disk.openAsync(part, "create", 0o600);
   try {
     await file.truncateAsync(0);
@@ -231,7 +240,7 @@ async function copyImage({ member, signal }: BackupJob, image: SnapshotImage, pa
         await file.datasync();
         synced = position;
       }
-      await rest(member, clock.monotonic() - startedMs);
+      await pause(member, clock.monotonic() - startedMs);
     }
     const end = inner.digest();
     outer.update(end);
@@ -250,25 +259,26 @@ export async function hashMember(
   signal: AbortSignal,
 ): Promise<KeyValueHash | undefined> {
   const { store, platform } = member;
-  // Asked for a revision at which it was compacted the store gives the hash of before; asked for the present, it computes.
-  const asked = revision === store.currentRevision ? 0 : revision;
-  if (asked !== 0 && asked < store.compactRevision) return undefined;
+  // For the compaction revision the store returns the hash from before the compaction. Revision 0 makes it compute the
+  // current hash.
+  const requested = revision === store.currentRevision ? 0 : revision;
+  if (requested !== 0 && requested < store.compactRevision) return undefined;
   // The copy is read from the file, so a hash of the file would match even when the file is corrupt.
-  const job = store.hashKv(asked, "cache");
+  const job = store.hashKv(requested, "cache");
   try {
     for (;;) {
       signal.throwIfAborted();
       const startedMs = platform.clock.monotonic();
       if (await slicerOf(platform.clock).run("backup", job.advance(hashRowsPerStep))) return job.result;
-      await rest(member, platform.clock.monotonic() - startedMs);
+      await pause(member, platform.clock.monotonic() - startedMs);
     }
   } finally {
     job.close();
   }
 }
 
-/** As long as the work took, the loop is for others. */
-function rest({ platform: { clock } }: Member, workedMs: number): Promise<void> {
+/** Pauses for as long as the work took, leaving the event loop to other tasks. */
+function pause({ platform: { clock } }: Member, workedMs: number): Promise<void> {
   return new Promise((resolve) => {
     clock.setTimer(resolve, Math.ceil(workedMs));
   });

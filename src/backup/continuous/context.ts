@@ -1,4 +1,4 @@
-/** What the parts of continuous backup share. */
+/** The dependencies shared by the components of continuous backup. */
 import type { Logger } from "../../platform/logger.ts";
 import type { Member } from "../../server/contract/member.ts";
 import type { ContinuousSettings } from "../backup-settings.ts";
@@ -10,7 +10,7 @@ export interface BackupHost {
   readonly store: ObjectStore;
   readonly tool: BackupTool;
   readonly compress: (bytes: Uint8Array) => Promise<Uint8Array>;
-  /** The age recipients as of now. @throws {Error} if their file is unreadable. */
+  /** The current age recipients. @throws {Error} if their file is unreadable. */
   readonly recipients: () => readonly string[];
   readonly verifyNewest: TimelineVerifier;
 }

@@ -25,15 +25,18 @@ import { SegmentWriter } from "./segment-writer.ts";
 import { TimelineFinder, type TimelineHead } from "./timeline-finder.ts";
 
 const tickMs = 100;
-/** How often a member looks for newer timelines, bases and verifications; more often while a timeline is new or has no base. */
+/**
+ * How often a member polls for newer timelines, bases and verifications; more often while a timeline is new or has no
+ * base.
+ */
 const surveyMs = { usual: 30_000, unsettled: 2_000, withoutTimeline: 500 };
 /** For this long after a member enters a timeline, another member may still be starting one. */
 const newTimelineMs = 30_000;
-/** How often the uploader looks for another uploader. */
+/** How often the uploader checks for another uploader. */
 const rivalCheckMs = 10_000;
 /** A standby takes over if a timeline has had no base for this long. */
 const baselessMsMax = 600_000;
-/** Uploaded before the interval ends, while they are still in memory. */
+/** A backlog of this size is uploaded before the interval ends, while its entries are still in memory. */
 const backlogEntriesMax = 4_000;
 const retryMsMax = 5_000;
 const repeatedErrorMs = 60_000;
@@ -123,7 +126,7 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     this.#tick();
   }
 
-  /** Uploads what is left, for a few seconds at most. */
+  /** Uploads the remaining changes, waiting a few seconds at most. */
   async stop(): Promise<void> {
     this.#ticker?.cancel();
     if (!(await this.#within(flushMsMax, this.#flush())))

@@ -1,4 +1,4 @@
-/** Computes a HashKV now and then for the next segment, so that verification can check the changes after the newest base. */
+/** Periodically computes a HashKV for the next segment, so that verification can check the changes after the newest base. */
 import type { KeyValueHash } from "../../mvcc/hash.ts";
 import { hashMember } from "../take-backup.ts";
 import type { BackupContext } from "./context.ts";

@@ -1,5 +1,5 @@
 /**
- * The keys of a timeline's objects. They sort by Raft index, and hold what is needed to plan a restore without decrypting.
+ * The keys of a timeline's objects. They sort by Raft index, and hold enough to plan a restore without decrypting.
  *
  *     timelines/<timeline>/timeline.json
  *     timelines/<timeline>/verification.json

@@ -61,7 +61,7 @@ async function lineageOf({ store, timelines, current, nowMs, signal }: Pruning):
   return lineage;
 }
 
-/** Bases go first, so that an interruption leaves no base without its segments. */
+/** Deletes the bases first, so that an interruption leaves no base without its segments. */
 async function removeBefore({ store, signal }: Pruning, timeline: string, index: number): Promise<number> {
   const keys: string[] = [];
   for await (const { key } of store.list(basesFolder(timeline), { signal })) {

@@ -15,7 +15,7 @@ export async function listSnapshots(store: ObjectStore, signal?: AbortSignal): P
   return backups;
 }
 
-/** The record beside a snapshot or base; undefined if it is missing or invalid. */
+/** The metadata of a snapshot or base; undefined if it is missing or invalid. */
 export async function getFacts(
   store: ObjectStore,
   key: string,

@@ -56,13 +56,13 @@ export async function listTimelines(store: ObjectStore, only?: string): Promise<
   for (const id of ids) {
     const timeline = await readTimeline(store, id);
     if (timeline !== undefined) timelines.push(timeline);
-    // Retention deletes the manifest last, and leaves objects of others in place.
+    // Retention deletes the manifest last, and leaves unrelated objects in place.
     else if ((await listBases(store, id)).length > 0) throw new Error(`${store.url}/${manifestKey(id)} is missing`);
   }
   return timelines;
 }
 
-/** Like {@link listTimelines}, without those that a member abandoned before the first segment. */
+/** Like {@link listTimelines}, but omits timelines that a member abandoned before the first segment. */
 export async function listStartedTimelines(store: ObjectStore, only?: string): Promise<Timeline[]> {
   const started: Timeline[] = [];
   for (const timeline of await listTimelines(store, only)) {

@@ -75,7 +75,7 @@ class S3Store implements ObjectStore {
   readonly url: string;
   readonly #client: S3Client;
   readonly #options: S3StoreOptions;
-  /** SHA-256 of request bodies, computed in slices. The SDK would hash each body in one piece to sign it. */
+  /** SHA-256 of request bodies, computed in slices. The SDK would hash each body in one blocking call to sign it. */
   readonly #payloadHashes = new WeakMap<object, string>();
 
   constructor(client: S3Client, options: S3StoreOptions) {
@@ -97,13 +97,13 @@ class S3Store implements ObjectStore {
     try {
       if (body.size > partBytesMin) return await this.#putInParts(key, body, signal);
       const payload = await this.#payload(await body.read(0, body.size));
-      await this.#client.send(new PutObjectCommand({ ...this.#object(key), ...payload }), until(signal));
+      await this.#client.send(new PutObjectCommand({ ...this.#object(key), ...payload }), abortOptions(signal));
     } catch (error) {
       throw await this.#failure("write", key, error);
     }
   }
 
-  /** Resumes a download that was cut off. */
+  /** Resumes an interrupted download. */
   async *get(key: string, signal?: AbortSignal): AsyncIterable<Uint8Array> {
     let position = 0;
     for (let attempt = 1; ; attempt++) {
@@ -112,7 +112,7 @@ class S3Store implements ObjectStore {
         const range = position === 0 ? {} : { Range: `bytes=${position}-` };
         const response = await this.#client.send(
           new GetObjectCommand({ ...this.#object(key), ...range }),
-          until(signal),
+          abortOptions(signal),
         );
         hasResponse = true;
         const start = position;
@@ -161,7 +161,7 @@ class S3Store implements ObjectStore {
 
   async remove(key: string, signal?: AbortSignal): Promise<void> {
     try {
-      await this.#client.send(new DeleteObjectCommand(this.#object(key)), until(signal));
+      await this.#client.send(new DeleteObjectCommand(this.#object(key)), abortOptions(signal));
     } catch (error) {
       if ((error as Error).name !== "NoSuchKey") throw await this.#failure("delete", key, error);
     }
@@ -189,7 +189,7 @@ class S3Store implements ObjectStore {
 
   async #putInParts(key: string, body: ObjectBody, signal: AbortSignal | undefined): Promise<void> {
     const client = this.#client;
-    const { UploadId } = await client.send(new CreateMultipartUploadCommand(this.#object(key)), until(signal));
+    const { UploadId } = await client.send(new CreateMultipartUploadCommand(this.#object(key)), abortOptions(signal));
     const upload = { ...this.#object(key), UploadId };
     const partBytes = Math.max(partBytesMin, Math.ceil(body.size / partsMax));
     try {
@@ -197,14 +197,20 @@ class S3Store implements ObjectStore {
       for (let position = 0; position < body.size; position += partBytes) {
         const PartNumber = Parts.length + 1;
         const payload = await this.#payload(await body.read(position, Math.min(partBytes, body.size - position)));
-        const { ETag } = await client.send(new UploadPartCommand({ ...upload, ...payload, PartNumber }), until(signal));
+        const { ETag } = await client.send(
+          new UploadPartCommand({ ...upload, ...payload, PartNumber }),
+          abortOptions(signal),
+        );
         Parts.push({ ETag, PartNumber });
       }
-      await client.send(new CompleteMultipartUploadCommand({ ...upload, MultipartUpload: { Parts } }), until(signal));
+      await client.send(
+        new CompleteMultipartUploadCommand({ ...upload, MultipartUpload: { Parts } }),
+        abortOptions(signal),
+      );
     } catch (error) {
       // The first error is the one to report. Parts that remain are left to the bucket's lifecycle rule.
       const abort = new AbortMultipartUploadCommand(upload);
-      await client.send(abort, until(AbortSignal.timeout(connectTimeoutMs))).catch(() => undefined);
+      await client.send(abort, abortOptions(AbortSignal.timeout(connectTimeoutMs))).catch(() => undefined);
       throw error;
     }
   }
@@ -218,7 +224,7 @@ class S3Store implements ObjectStore {
     let ContinuationToken: string | undefined;
     do {
       const command = new ListObjectsV2Command({ ...input, Bucket, Prefix, MaxKeys: pageKeysMax, ContinuationToken });
-      const page = await this.#client.send(command, until(signal)).catch(async (error: unknown) => {
+      const page = await this.#client.send(command, abortOptions(signal)).catch(async (error: unknown) => {
         throw await this.#failure("list", folder, error);
       });
       yield page;
@@ -247,6 +253,6 @@ class S3Store implements ObjectStore {
   }
 }
 
-function until(signal: AbortSignal | undefined): { abortSignal?: AbortSignal } {
+function abortOptions(signal: AbortSignal | undefined): { abortSignal?: AbortSignal } {
   return signal === undefined ? {} : { abortSignal: signal };
 }

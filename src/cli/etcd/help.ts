@@ -1,4 +1,4 @@
-/** `etcd --help`: a usage block and every flag, from the table. */
+/** `etcd --help`: the usage block, and every flag from the flag table. */
 import { formatDuration } from "../../base/duration.ts";
 import { gates } from "../../embed/settings/feature-gates.ts";
 import { flagNames, flags, sections, type Flag, type FlagName } from "../../embed/settings/flags.ts";

@@ -1,4 +1,4 @@
-/** `etcd`: from the command line to a running member, and its end. */
+/** Entry point of `etcd`: parses the command line, runs the member and handles its exit. */
 import { existsSync } from "node:fs";
 import { setVerify } from "../../base/assert.ts";
 import { asError } from "../../base/errors.ts";
@@ -64,8 +64,8 @@ async function main(args: readonly string[]): Promise<void> {
     process.exit(exitCodes.failed);
   };
   let running: RunningMember | undefined;
-  const leave = (): void => {
-    const end = (): void => {
+  const onRemoved = (): void => {
+    const exit = (): void => {
       log.fatal("the member has been permanently removed from the cluster", {
         "data-dir": settings.values["data-dir"],
         advice:
@@ -74,12 +74,12 @@ async function main(args: readonly string[]): Promise<void> {
       });
       process.exit(exitCodes.failed);
     };
-    // Before it was ready nobody waits for anything: what it has written is safe.
-    if (running === undefined) end();
-    else void running.stop().then(end);
+    // A member that is not ready has no pending requests, and its writes are durable, so it can exit immediately.
+    if (running === undefined) exit();
+    else void running.stop().then(exit);
   };
-  // From the first moment, since supervisors may signal as soon as they read that it is ready. A member that still
-  // starts, or waits for the lock of its directory, has acknowledged nothing and may just go.
+  // Installed before the start, since a supervisor may send a signal as soon as it sees the member ready. A member that
+  // is still starting, or waiting for the data directory lock, has acknowledged nothing and can exit immediately.
   let isStopping = false;
   stopOnSignals(log, async () => {
     isStopping = true;
@@ -91,22 +91,30 @@ async function main(args: readonly string[]): Promise<void> {
     if (failpoints !== undefined && address !== "") await serveFailpoints(failpoints, address, platform);
     manager.starting();
     const onStarted = (): void => manager.waiting(log);
-    const options = { settings, platform, stalls, onDiscovery: onStarted, onStarted, onFatal: fail, onRemoved: leave };
+    const options = {
+      settings,
+      platform,
+      stalls,
+      onDiscovery: onStarted,
+      onStarted,
+      onFatal: fail,
+      onRemoved: onRemoved,
+    };
     const start = async (): Promise<void> => {
-      running = await runMember({ ...options, onOutvoted: startAgain });
+      running = await runMember({ ...options, onOutvoted: restartForRepair });
       manager.ready(log);
     };
-    /** A supervisor would do the same, but not every process has one. */
+    /** Restarts in-process, because not every member runs under a supervisor. */
     const restart = async (): Promise<void> => {
       try {
         await running?.stop();
         await start();
       } catch (error) {
-        // A signal takes away what it needs.
-        if (!isStopping) endUnstarted(error);
+        // A concurrent shutdown closes resources that the start needs, so its error is expected.
+        if (!isStopping) exitOnStartError(error);
       }
     };
-    const startAgain = (difference: Error): void => {
+    const restartForRepair = (difference: Error): void => {
       if (isStopping) return;
       const message = "the data of this member differs from that of its peers: restarting to download their data";
       log.error(message, { error: difference });
@@ -114,10 +122,10 @@ async function main(args: readonly string[]): Promise<void> {
     };
     await start();
   } catch (error) {
-    endUnstarted(error);
+    exitOnStartError(error);
   }
 
-  function endUnstarted(error: unknown): void {
+  function exitOnStartError(error: unknown): void {
     reportFailedStart(log, settings, asError(error));
     process.exit(exitCodes.failed);
   }
@@ -150,7 +158,7 @@ function reportFailedStart(log: Logger, { values }: Settings, error: Error): voi
   log.warn("do not reuse discovery token; generate a new one to bootstrap a cluster");
 }
 
-/** Settings, or the end of the process: help and version, mistakes in the flags (2) and in their values (1). */
+/** Returns the settings, or exits: after help or version (0), on a usage error (2), or on an invalid value (1). */
 function readSettings(args: readonly string[]): Settings {
   const log = createStderrLogger("info").withCaller("embed/settings/settings.ts");
   try {
@@ -186,7 +194,7 @@ function readFailpoints(log: Logger): Failpoints | undefined {
   }
 }
 
-/** Prints what is wrong where etcd prints it. @returns the exit code. */
+/** Prints the error to the same stream as upstream etcd. @returns the exit code. */
 function reportBadSettings(log: Logger, error: unknown): number {
   if (error instanceof UsageError) {
     writeStandard(2, `${error.message}\n${usage}\n`);
@@ -232,7 +240,7 @@ function openLog({ values }: Settings): Logger {
   }
 }
 
-/** `etcd gateway ...` and `etcd grpc-proxy ...` are programs of their own. */
+/** `etcd gateway ...` and `etcd grpc-proxy ...` are separate programs. */
 async function run(args: readonly string[]): Promise<void> {
   serviceManager();
   if (args[0] !== "gateway" && args[0] !== "grpc-proxy") {

@@ -1,35 +1,35 @@
-/** How the process ends: signals stop the member gracefully, faults of our own stop the process at once. */
+/** Process exit: signals stop the member gracefully, and uncaught errors stop the process immediately. */
 import { isatty } from "node:tty";
 import { asError } from "../../base/errors.ts";
 import { DiskError } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
 
-/** What supervisors see. */
+/** The exit codes that supervisors see. */
 export const exitCodes = { stopped: 0, failed: 1, usage: 2, panicked: 2 } as const;
 
 const signals = { SIGTERM: "terminated", SIGINT: "interrupt", SIGHUP: "hangup" } as const;
 
 /**
- * Some wishes come twice: `timeout` and process managers signal a program and its whole group, which Ctrl-C has reached
- * already. A signal that comes later than this is a new wish.
+ * One stop request may arrive twice: `timeout` and process managers signal both a program and its process group, which
+ * Ctrl-C has already reached. A signal later than this counts as a second request.
  */
-const echoMs = 2000;
+const duplicateSignalMs = 2000;
 
 /**
- * Calls `stop` once on the first signal that asks for it and exits with 0 when it is done. Another one, {@link echoMs}
- * later, exits at once.
+ * Calls `stop` on the first termination signal and exits with 0 when it finishes. A further signal more than {@link
+ * duplicateSignalMs} later exits immediately.
  *
- * A hangup counts where a terminal is there to hang up. `nohup` takes all of them away, and Node.js undoes what else it does:
- * a program that was started with it must live on.
+ * SIGHUP counts only if a standard stream is a terminal. `nohup` redirects those streams, but Node.js resets the
+ * ignored SIGHUP, and a process started with `nohup` must keep running.
  */
 export function stopOnSignals(log: Logger, stop: () => Promise<void>): void {
   let stoppingSince: number | undefined;
   const hasTerminal = [0, 1, 2].some((descriptor) => isatty(descriptor));
   for (const [signal, text] of Object.entries(signals)) {
     process.on(signal, () => {
-      if (signal === "SIGHUP" && !hasTerminal) return ignored(log, text);
+      if (signal === "SIGHUP" && !hasTerminal) return logIgnored(log, text);
       if (stoppingSince !== undefined) {
-        if (performance.now() - stoppingSince > echoMs) process.exit(exitCodes.failed);
+        if (performance.now() - stoppingSince > duplicateSignalMs) process.exit(exitCodes.failed);
         return;
       }
       stoppingSince = performance.now();
@@ -43,15 +43,15 @@ export function stopOnSignals(log: Logger, stop: () => Promise<void>): void {
       );
     });
   }
-  process.on("SIGUSR1", () => ignored(log, "user defined signal 1"));
-  process.on("SIGUSR2", () => ignored(log, "user defined signal 2"));
+  process.on("SIGUSR1", () => logIgnored(log, "user defined signal 1"));
+  process.on("SIGUSR2", () => logIgnored(log, "user defined signal 2"));
 }
 
-function ignored(log: Logger, signal: string): void {
+function logIgnored(log: Logger, signal: string): void {
   log.info("received signal; ignoring it", { signal });
 }
 
-/** A bug of ours must not go on with half-changed state: log it and end, as a Go panic does. */
+/** Logs an uncaught error and exits, like a Go panic: the process must not continue with half-updated state. */
 export function exitOnBugs(log: Logger): void {
   const end = (error: unknown): void => {
     const { message, stack } = asError(error);

@@ -21,6 +21,6 @@ test.each([
   expect(adviceOnStart(reason)).toContain(advice);
 });
 
-test("a reason that says it all has no advice", () => {
+test("a self-explanatory error has no advice", () => {
   expect(adviceOnStart("open /etc/etcd/server.crt: no such file or directory")).toBeUndefined();
 });

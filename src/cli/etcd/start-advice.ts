@@ -1,6 +1,6 @@
 /**
- * What an operator can do when a member does not start. The reasons are in etcd's words, which say what is wrong and leave
- * the rest to the reader; those of our own name the way out themselves.
+ * Advice for the operator when a member does not start. Upstream's error texts name the problem but not the remedy;
+ * quorate's own errors already include the remedy.
  */
 
 const advices: readonly (readonly [reason: RegExp, advice: string])[] = [
@@ -53,7 +53,7 @@ const advices: readonly (readonly [reason: RegExp, advice: string])[] = [
   ],
 ];
 
-/** @param reason - why the member does not start. @returns undefined when the reason says it all. */
+/** @param reason - the start error's message. @returns undefined if it needs no advice. */
 export function adviceOnStart(reason: string): string | undefined {
   return advices.find(([pattern]) => pattern.test(reason))?.[1];
 }

@@ -1,5 +1,5 @@
 /**
- * `etcd gateway start`. Mistakes are told where etcd tells them: some on stdout, without a log line.
+ * `etcd gateway start`. Errors go to the same streams as upstream's: some to stdout, without a log line.
  *
  * @see etcd server/etcdmain/gateway.go
  */
@@ -25,7 +25,7 @@ import { serviceManager } from "../service-manager/notify.ts";
 import { listenAddress, listenFailure } from "./host-port.ts";
 import { commandLine, failedWith, proxyPlatform } from "./start.ts";
 
-/** For the process itself. Each client takes two of the others: its connection and the one to a member. */
+/** File descriptors reserved for the process. Each client uses two more: its connection and the connection to a member. */
 const reservedFiles = 50;
 
 const flags: readonly FlagSpec[] = [
@@ -67,9 +67,9 @@ async function startGateway({ flags: given, processArguments, terminal }: Invoca
   log.info("Running: ", { args: commandLine(processArguments) });
   const { remotes, check } = await membersOf(given, platform, terminal);
   const listenText = given.text("listen-addr");
-  await refuseItself(listenText, remotes, platform.resolver, terminal);
-  if (remotes.length === 0) throw told(terminal, "no endpoints found");
-  const gateway = await listening(
+  await rejectSelfEndpoint(listenText, remotes, platform.resolver, terminal);
+  if (remotes.length === 0) throw failOnStdout(terminal, "no endpoints found");
+  const gateway = await startListening(
     listenText,
     (listen) => {
       return new TcpGateway({
@@ -78,7 +78,7 @@ async function startGateway({ flags: given, processArguments, terminal }: Invoca
         remotes,
         retryDelayMs: given.duration("retry-delay"),
         check,
-        places: places(platform),
+        places: connectionLimiter(platform),
       });
     },
     terminal,
@@ -91,7 +91,7 @@ async function startGateway({ flags: given, processArguments, terminal }: Invoca
   return new Promise<never>(() => undefined);
 }
 
-async function listening(
+async function startListening(
   text: string,
   create: (listen: Address) => TcpGateway,
   terminal: Terminal,
@@ -131,62 +131,66 @@ async function membersOf(given: FlagSet, platform: Platform, terminal: Terminal)
   const endpoints = wholeEndpoints(given.list("endpoints")).filter((endpoint) => endpoint !== "");
   const remotes = endpoints.map((endpoint) => {
     const text = hostPortOf(endpoint);
-    if (!isHostPort(text)) throw told(terminal, `error parsing endpoint ${quote(text)}`, "");
+    if (!isHostPort(text)) throw failOnStdout(terminal, `error parsing endpoint ${quote(text)}`, "");
     const { host, port } = splitHostPort(text);
     return { host, port: Number.parseInt(port, 10) || 0 };
   });
   return { remotes };
 }
 
-/** Only bytes are handed on: the scheme does not matter, nor do user and password. */
+/** The gateway only forwards bytes, so the scheme, user and password are ignored. */
 function hostPortOf(endpoint: string): string {
   try {
     const { host } = Url.parse(endpoint);
     if (host !== "") return host;
   } catch {
-    // A host and port without a scheme, or signs that no URL may have.
+    // A host and port without a scheme, or characters that are invalid in a URL.
   }
   return parseEndpoint(endpoint).authority;
 }
 
-/** A gateway that hands its connections to itself would do so until it has no files left (CVE-2020-15114). */
-async function refuseItself(
+/** A gateway that forwards to itself would loop until it runs out of file descriptors (CVE-2020-15114). */
+async function rejectSelfEndpoint(
   listenText: string,
   remotes: readonly RemoteAddress[],
   resolver: Resolver,
   terminal: Terminal,
 ): Promise<void> {
-  if (!isHostPort(listenText)) throw told(terminal, `failed to validate listen address: ${listenText}`);
+  if (!isHostPort(listenText)) throw failOnStdout(terminal, `failed to validate listen address: ${listenText}`);
   const listen = splitHostPort(listenText);
   const lookup = async (host: string, what: string): Promise<readonly string[]> => {
     try {
       if (host === "") throw new Error("no such host");
       return await resolver.lookupAddresses(host);
     } catch {
-      throw told(terminal, `failed to resolve ${what} host: ${host}`);
+      throw failOnStdout(terminal, `failed to resolve ${what} host: ${host}`);
     }
   };
-  const own = await lookup(listen.host, "listen");
+  const listenAddresses = await lookup(listen.host, "listen");
   for (const { host, port } of remotes) {
     const addresses = await lookup(host, "endpoint");
-    const same = String(port) === listen.port ? addresses.find((address) => own.includes(address)) : undefined;
+    const same =
+      String(port) === listen.port ? addresses.find((address) => listenAddresses.includes(address)) : undefined;
     if (same === undefined) continue;
-    const way = `${host}:${port}->${same}:${port}`;
-    throw told(terminal, `SRV or endpoint (${way}) should not resolve to the gateway listen addr (${listenText})`);
+    const route = `${host}:${port}->${same}:${port}`;
+    throw failOnStdout(
+      terminal,
+      `SRV or endpoint (${route}) should not resolve to the gateway listen addr (${listenText})`,
+    );
   }
 }
 
-function places({ clock, disk, log }: Platform): ConnectionLimiter {
+function connectionLimiter({ clock, disk, log }: Platform): ConnectionLimiter {
   const limit = openFileLimit(disk);
   const files = limit > 0 ? limit : Number.MAX_SAFE_INTEGER;
   const max = Math.max(1, Math.floor((files - reservedFiles) / 2));
   return new ConnectionLimiter(max, clock, () => {
-    log.warn("too many connections of clients; closing further ones", { "connections-limit": max });
+    log.warn("too many client connections; closing new connections", { "connections-limit": max });
   });
 }
 
-/** Ends the command with status 1 after `text` on stdout. */
-function told(terminal: Terminal, text: string, end = "\n"): CommandFailure {
+/** Prints `text` to stdout and returns a failure with exit code 1. */
+function failOnStdout(terminal: Terminal, text: string, end = "\n"): CommandFailure {
   terminal.output.write(text + end);
   return new CommandFailure(ExitCode.Error, undefined);
 }

@@ -1,4 +1,4 @@
-/** Flags of `etcd grpc-proxy start`, in the words of etcd's help. */
+/** Flags of `etcd grpc-proxy start`, with upstream's help texts. */
 import type { FlagSpec } from "../../shared/flags.ts";
 
 function text(name: string, usage: string, initial = ""): FlagSpec {

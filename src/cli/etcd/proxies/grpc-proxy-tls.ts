@@ -1,4 +1,4 @@
-/** TLS of `etcd grpc-proxy`, towards members (`--cert`, ...) and towards clients (`--cert-file`, ...). */
+/** TLS settings of `etcd grpc-proxy`, toward members (`--cert`, ...) and toward clients (`--cert-file`, ...). */
 import { join } from "node:path";
 import type { ClientSecurity } from "../../../client/channel.ts";
 import { readKeyPair } from "../../../platform/node/certificate-files.ts";
@@ -11,7 +11,7 @@ import { requirePair, tlsPolicy } from "../../../embed/settings/tls-settings.ts"
 
 const versions = ["", "TLS1.2", "TLS1.3"];
 
-/** The rules for versions and suites that need no files. @throws {Error} with etcd's text. */
+/** Validates the TLS flags without reading any file. @throws {Error} with etcd's text. */
 export function checkTlsFlags(given: FlagSet): void {
   if (given.bool("auto-tls") && given.integer("self-signed-cert-validity") === 0n) {
     throw new Error("selfSignedCertValidity is invalid,it should be greater than 0");
@@ -33,7 +33,7 @@ export function checkTlsFlags(given: FlagSet): void {
   }
 }
 
-/** How the proxy serves; undefined: in plain text. @throws {Error} with etcd's text. By rejection. */
+/** The listener's TLS settings; undefined for plain text. Rejects with etcd's error text. */
 export async function listenTls(given: FlagSet, platform: Platform): Promise<ServerTls | undefined> {
   const { log } = platform;
   let [certFile, keyFile] = [given.text("cert-file"), given.text("key-file")];
@@ -68,14 +68,14 @@ export async function listenTls(given: FlagSet, platform: Platform): Promise<Ser
   };
 }
 
-/** How the proxy connects to its own listener for its health check. */
-export function ownSecurity({ certFile, keyFile, caFile }: ServerTls, isSelfMade: boolean): ClientSecurity {
-  return { certFile, keyFile, caFile, verifiesServer: !isSelfMade };
+/** The TLS settings with which the proxy connects to its own listener for its health check. */
+export function ownSecurity({ certFile, keyFile, caFile }: ServerTls, isSelfSigned: boolean): ClientSecurity {
+  return { certFile, keyFile, caFile, verifiesServer: !isSelfSigned };
 }
 
 /**
- * How the proxy reaches members; undefined when no flag asks for TLS. A certificate with a common name is refused: under
- * `--client-cert-auth` all clients of the proxy would act as the user of that name.
+ * The TLS settings for connections to members; undefined if no flag enables TLS. A certificate with a common name is
+ * rejected: under `--client-cert-auth` all clients of the proxy would act as that user.
  *
  * @throws {Error} with etcd's text.
  */
@@ -97,7 +97,7 @@ export function memberSecurity(given: FlagSet, { log }: Platform): ClientSecurit
   return { certFile: orNone(certFile), keyFile: orNone(keyFile), caFile: orNone(caFile), verifiesServer };
 }
 
-/** The same for the members' HTTP endpoints. */
+/** The TLS settings for the members' HTTP endpoints. */
 export function pageTls(security: ClientSecurity, { log }: Platform): Omit<ClientTls, "serverName"> {
   return { ...security, verifiesServer: security.verifiesServer ?? true, alpn: ["http/1.1"], log };
 }

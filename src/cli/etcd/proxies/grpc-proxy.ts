@@ -38,16 +38,16 @@ import { checkTlsFlags, listenTls, memberSecurity, ownSecurity, pageTls } from "
 import { listenAddress } from "./host-port.ts";
 import { failedWith, proxyMemoryLimit, proxyPlatform } from "./start.ts";
 
-/** Until an endpoint has said something. */
+/** How long to wait for an endpoint's first response. */
 const dialTimeoutMs = 5000;
-/** gRPC's own limit, which Go's proxy leaves as it is. */
+/** gRPC's default limit, which upstream's proxy does not change. */
 const maxReceiveBytes = 4 << 20;
-/** For the process itself and its connections to members. */
+/** File descriptors reserved for the process and its connections to members. */
 const reservedFiles = 100;
-/** How long running calls may take to end on a graceful stop. */
+/** How long in-flight calls may take to finish during a graceful shutdown. */
 const drainTimeoutMs = 5000;
-const ownReadTimeoutMs = 1000;
-const ownWatchTimeoutMs = 3000;
+const checkReadTimeoutMs = 1000;
+const checkWatchTimeoutMs = 3000;
 
 export const grpcProxyCommand: Command = {
   name: "grpc-proxy",
@@ -86,8 +86,8 @@ function checkFlags(given: FlagSet): void {
 async function serve(given: FlagSet, platform: Platform): Promise<void> {
   const { log } = platform;
   const tls = await listenTls(given, platform);
-  const doors = new Servers(given, platform, tls);
-  await doors.bind();
+  const servers = new Servers(given, platform, tls);
+  await servers.bind();
   const security = memberSecurity(given, platform);
   const channel = await channelOptions(given, platform, security);
   if (security !== undefined) await platform.network.checkFiles({ ...security, log });
@@ -115,8 +115,8 @@ async function serve(given: FlagSet, platform: Platform): Promise<void> {
     ...(given.bool("experimental-enable-grpc-logging") ? { onHandled: callLog(platform) } : {}),
   });
   proxy.register(grpc);
-  const own = new OwnDoor(given, platform, tls);
-  const page = security === undefined ? undefined : pageTls(security, platform);
+  const selfCheck = new SelfCheck(given, platform, tls);
+  const memberHttpTls = security === undefined ? undefined : pageTls(security, platform);
   const pages = proxyHandlers({
     proxy,
     platform,
@@ -125,18 +125,18 @@ async function serve(given: FlagSet, platform: Platform): Promise<void> {
     memberMetrics: () => {
       const { endpoints } = proxy;
       const endpoint = endpoints[Math.floor(platform.random.float() * endpoints.length)];
-      return httpGet(endpoint, "/metrics", platform, page);
+      return httpGet(endpoint, "/metrics", platform, memberHttpTls);
     },
-    ownProblem: () => own.problem(),
+    ownProblem: () => selfCheck.problem(),
   });
-  const http = new HttpServer({ clock: platform.clock, pages, prefixes: await pprofPages(given, platform) });
-  doors.serve(grpc, http, new HttpServer({ clock: platform.clock, pages }));
+  const http = new HttpServer({ clock: platform.clock, pages, prefixes: await pprofHandlers(given, platform) });
+  servers.serve(grpc, http, new HttpServer({ clock: platform.clock, pages }));
   log.info("started gRPC proxy", { address: given.text("listen-addr") });
   stopOnSignals(log, async () => {
     serviceManager().stopping();
-    await doors.close();
+    await servers.close();
     http.close();
-    own.close();
+    selfCheck.close();
     const timer = platform.clock.setTimer(() => grpc.close(), drainTimeoutMs);
     await grpc.drain();
     timer.cancel();
@@ -146,7 +146,7 @@ async function serve(given: FlagSet, platform: Platform): Promise<void> {
   serviceManager().ready(log);
 }
 
-/** @throws {Error} by rejection, when DNS has no records. */
+/** Rejects if DNS discovery finds no records. */
 async function channelOptions(
   given: FlagSet,
   platform: Platform,
@@ -179,20 +179,20 @@ async function channelOptions(
   };
 }
 
-async function pprofPages(given: FlagSet, { clock, log }: Platform): Promise<(readonly [string, Handler])[]> {
+async function pprofHandlers(given: FlagSet, { clock, log }: Platform): Promise<(readonly [string, Handler])[]> {
   if (!given.bool("enable-pprof")) return [];
   log.info("gRPC proxy enabled pprof", { path: pprofPrefix.slice(0, -1) });
   return [[pprofPrefix, await pprofHandler(clock)]];
 }
 
-/** `--experimental-enable-grpc-logging`: every call, but not what is in it, which may be secret. */
+/** `--experimental-enable-grpc-logging`: logs every call, but not its payload, which may be secret. */
 function callLog({ log }: Platform): HandledListener {
   return ({ method }, code, tookMs) => {
     log.info("finished gRPC call", { "grpc.method": method.path, "grpc.code": codeName(code), "grpc.time_ms": tookMs });
   };
 }
 
-/** The ports that the proxy serves. */
+/** The proxy's client and metrics listeners. */
 class Servers {
   readonly #given: FlagSet;
   readonly #log: Platform["log"];
@@ -211,7 +211,7 @@ class Servers {
     this.#metrics = new Listeners(platform, probes);
   }
 
-  /** @throws {Error} with Go's text, by rejection. */
+  /** Rejects with upstream's error text. */
   async bind(): Promise<void> {
     const address = this.#given.text("listen-addr");
     listenAddress(address);
@@ -242,21 +242,21 @@ class Servers {
   }
 }
 
-/** The proxy as its clients see it, by the address that they are told. */
-class OwnDoor {
+/** Checks the proxy's health as a client would, through its advertised address. */
+class SelfCheck {
   readonly #client: Client | undefined;
 
   constructor(given: FlagSet, { network, clock, random, log }: Platform, tls: ServerTls | undefined) {
     const advertised = given.text("advertise-client-url");
     if (advertised === "") return;
-    const isSelfMade = given.text("cert-file") === "";
+    const isSelfSigned = given.text("cert-file") === "";
     this.#client = new Client({
       network,
       clock,
       random,
       log: log.withCaller("client/tools/client.ts"),
       endpoints: [advertised],
-      security: tls === undefined ? undefined : ownSecurity(tls, isSelfMade),
+      security: tls === undefined ? undefined : ownSecurity(tls, isSelfSigned),
       dialTimeoutMs,
       keepaliveTimeMs: 0,
       keepaliveTimeoutMs: 0,
@@ -265,12 +265,12 @@ class OwnDoor {
     });
   }
 
-  /** What is wrong; undefined: nothing, as far as a read and a watch show. */
+  /** Runs a read and a watch. @returns the failure, or undefined if both succeed. */
   async problem(): Promise<string | undefined> {
     const client = this.#client;
     if (client === undefined) return "no connection to proxy";
     try {
-      await client.call(methods.range, { key: Buffer.from("a") }, { timeoutMs: ownReadTimeoutMs });
+      await client.call(methods.range, { key: Buffer.from("a") }, { timeoutMs: checkReadTimeoutMs });
     } catch (error) {
       const text = messageOf(error);
       if (text !== "etcdserver: permission denied") return `GET ERROR:${text}`;
@@ -280,7 +280,7 @@ class OwnDoor {
 
   async #watchProblem(client: Client): Promise<string | undefined> {
     try {
-      const stream = await client.open(methods.watch, { timeoutMs: ownWatchTimeoutMs });
+      const stream = await client.open(methods.watch, { timeoutMs: checkWatchTimeoutMs });
       await stream.send({ createRequest: WatchCreateRequest.create({ key: Buffer.from("a") }) });
       const { done } = await stream[Symbol.asyncIterator]().next();
       stream.cancel();

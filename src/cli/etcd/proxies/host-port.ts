@@ -1,10 +1,10 @@
-/** How the ports of the proxies' `--listen-addr` are opened. */
+/** Parses the proxies' `--listen-addr` and formats listen errors. */
 import { HostPortError, parsePort, splitHostPort } from "../../../base/host-port.ts";
 import type { Address } from "../../../platform/address.ts";
 import { NetworkError } from "../../../platform/network.ts";
 import { listenErrorText } from "../../../embed/listeners/listeners.ts";
 
-/** What to listen at. @throws {NetworkError} with Go's text for what is no address. */
+/** @throws {NetworkError} with Go's text for an invalid address. */
 export function listenAddress(text: string): Address {
   try {
     const { host, port } = splitHostPort(text);
@@ -15,7 +15,7 @@ export function listenAddress(text: string): Address {
   }
 }
 
-/** Go's text for a port that cannot be had. */
+/** Go's error text for a failed listen. */
 export function listenFailure(address: Address, error: unknown): string {
   return error instanceof NetworkError && error.code === "EINVAL" ? error.message : listenErrorText(address, error);
 }

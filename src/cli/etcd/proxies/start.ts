@@ -1,4 +1,4 @@
-/** What both proxies do around their work: log, platform, signals, and how they fail. */
+/** Startup code shared by both proxies: logging, platform, memory limit and error output. */
 import { redactArguments } from "../../../base/redact.ts";
 import type { Platform } from "../../../platform/platform.ts";
 import { createNodePlatform, createStderrLogger } from "../../../platform/node/index.ts";
@@ -28,12 +28,12 @@ export function proxyMemoryLimit(): MemoryLimit {
   return chooseMemoryLimit("", process.env["GOMEMLIMIT"], cgroupMemoryLimit());
 }
 
-/** The command line as the log shows it. */
+/** The command line for the log, with secrets redacted. */
 export function commandLine(args: readonly string[]): string[] {
   return ["etcd", ...redactArguments(args)];
 }
 
-/** Ends the command with status 1 after `text`, bare, on stderr. */
+/** Prints `text` to stderr without a prefix and returns a failure with exit code 1. */
 export function failedWith(terminal: Terminal, text: string): CommandFailure {
   terminal.error.write(`${text}\n`);
   return new CommandFailure(ExitCode.Error, undefined);

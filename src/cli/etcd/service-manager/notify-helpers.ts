@@ -1,16 +1,19 @@
 /**
- * Programs that can open a Unix socket for datagrams, which Node cannot: interpreters that distributions have for their
- * own needs (Debian's perl, Red Hat's python), and systemd's own tool.
+ * Helper programs that can open a Unix datagram socket, which Node.js cannot: the interpreters that distributions
+ * install by default (Debian's perl, Red Hat's python), and `systemd-notify`.
  */
 import { spawn } from "node:child_process";
 
 interface Interpreter {
   readonly path: string;
-  /** What the script follows. */
+  /** The flag that precedes an inline script. */
   readonly flag: string;
-  /** Opens the socket and becomes the program that its arguments name, with `QUORATE_NOTIFY_SOCKET` set. */
+  /** Script that opens the socket, sets `QUORATE_NOTIFY_SOCKET`, and execs the program in its arguments. */
   readonly opener: string;
-  /** Sends its argument, says so, and stays until its input ends: the manager looks up who sent it. */
+  /**
+   * Script that sends its argument, confirms on stdout, and stays alive until stdin closes, because systemd looks up
+   * the sender.
+   */
   readonly sender: string;
 }
 
@@ -56,17 +59,17 @@ export const interpreters: readonly Interpreter[] = [
   { path: "/usr/bin/python", ...python },
 ];
 
-/** How long a sender stays. The manager may be busy with a whole machine that boots. */
-const stayMs = 10_000;
+/** How long a sender stays alive. systemd may be slow to look it up while the machine boots. */
+const senderLifetimeMs = 10_000;
 
-/** Rejects when no helper could send it. */
+/** Rejects if no helper could send the message. */
 export async function sendByHelper(message: string): Promise<void> {
   const byInterpreter = interpreters.map(
     ({ path, flag, sender }) =>
       () =>
         runSender(path, [flag, sender, message]),
   );
-  // Root's messages may carry this process's credentials, which systemd's tool sees to; others' need a sender that stays.
+  // As root, `systemd-notify` can send with this process's credentials. Other users need a sender that stays alive.
   const tool = (): Promise<boolean> => runTool(message);
   const isRoot = process.getuid?.() === 0;
   for (const send of isRoot ? [tool, ...byInterpreter] : [...byInterpreter, tool]) {
@@ -86,12 +89,12 @@ function runTool(message: string): Promise<boolean> {
 function runSender(path: string, args: readonly string[]): Promise<boolean> {
   const child = spawn(path, args, { stdio: ["pipe", "pipe", "ignore"] });
   child.unref();
-  child.stdin.on("error", () => undefined); // it has gone by itself
+  child.stdin.on("error", () => undefined); // the child has already exited
   return new Promise((resolve) => {
     child.once("error", () => resolve(false));
     child.once("exit", () => resolve(false));
     child.stdout.once("data", () => {
-      setTimeout(() => child.stdin.end(), stayMs).unref();
+      setTimeout(() => child.stdin.end(), senderLifetimeMs).unref();
       resolve(true);
     });
   });

@@ -1,15 +1,14 @@
 /**
- * The way to the service manager that started this process with `NOTIFY_SOCKET` (systemd, `Type=notify`).
+ * The socket to the service manager that started this process with `NOTIFY_SOCKET` (systemd, `Type=notify`).
  *
- * The socket takes datagrams, which Node cannot send to a Unix socket, and the manager asks the kernel who sent each:
- * unless the unit says `NotifyAccess=all`, only the service's own process counts, and before systemd 246 a sender that
- * has gone by the time it is looked up does not count at all. So the process is replaced once, in its first moment, by an
- * interpreter that every distribution has; that one opens the socket and is replaced by this program again, which finds
- * the socket open and writes to it itself:
+ * It is a Unix datagram socket, which Node.js cannot open, and systemd checks the sender of each datagram: without
+ * `NotifyAccess=all` it accepts only the service's main process, and before version 246 it ignores a sender that has
+ * already exited. So at startup the process execs an interpreter that every distribution has. The interpreter opens the
+ * socket and execs this program again, which inherits the descriptor and writes to it directly:
  *
  *     node ─execve─► perl, opens the socket ─exec─► node      one process, one pid
  *
- * Where Node cannot do that (before 22.15), helpers send the messages.
+ * Node.js before 22.15 has no `execve`; helper processes send the messages instead.
  */
 import { write } from "node:fs";
 import { existsSync } from "node:fs";
@@ -17,13 +16,13 @@ import { isSea } from "node:sea";
 import { asError } from "../../../base/errors.ts";
 import { interpreters, sendByHelper } from "./notify-helpers.ts";
 
-/** `pid:descriptor`, as the interpreter leaves it; the descriptor is -1 when it had no luck. */
+/** `pid:descriptor`, set by the interpreter; the descriptor is -1 if it could not open the socket. */
 const inheritedVariable = "QUORATE_NOTIFY_SOCKET";
-/** The manager reads slowly at the start of a machine; what it does not take is tried again so often. */
+/** systemd reads slowly during boot; a write that fails with EAGAIN is retried at this interval. */
 const retryMs = 100;
 const triesMax = 50;
 
-/** Known to Node from 22.15 on, and not to its types yet. */
+/** Available from Node.js 22.15, but missing from its type definitions. */
 type Execve = (file: string, args: readonly string[], env: NodeJS.ProcessEnv) => never;
 
 export interface NotifySocket {
@@ -42,28 +41,28 @@ export function openNotifySocket(): NotifySocket | undefined {
   Reflect.deleteProperty(env, inheritedVariable);
   if ((env["NOTIFY_SOCKET"] ?? "") === "") return undefined;
   const [pid, descriptor] = (inherited ?? "").split(":").map(Number);
-  if (pid !== process.pid) startAnew();
-  else if (descriptor >= 0) return { send: (message) => sendBy(descriptor, Buffer.from(message)) };
+  if (pid !== process.pid) reexec();
+  else if (descriptor >= 0) return { send: (message) => writeDatagram(descriptor, Buffer.from(message)) };
   return { send: sendByHelper };
 }
 
-/** Returns when that is not possible. */
-function startAnew(): void {
+/** Re-executes the process through an interpreter. Returns only if that is not possible. */
+function reexec(): void {
   const { execve } = process as unknown as { execve?: Execve };
   const interpreter = interpreters.find(({ path }) => existsSync(path));
   const script = isSea() ? [] : [...process.execArgv, process.argv[1]];
   const args = [process.execPath, ...script, ...process.argv.slice(2)];
-  // Bytes that are no UTF-8 would not survive.
+  // Arguments that are not valid UTF-8 would be corrupted.
   if (execve === undefined || interpreter === undefined || args.some((arg) => arg.includes("\ufffd"))) return;
   const { path, flag, opener } = interpreter;
   try {
     execve.call(process, path, [path, flag, opener, ...args], process.env);
   } catch {
-    // Forbidden here; helpers may be allowed.
+    // `execve` is not permitted; helper processes may still work.
   }
 }
 
-async function sendBy(descriptor: number, message: Uint8Array): Promise<void> {
+async function writeDatagram(descriptor: number, message: Uint8Array): Promise<void> {
   for (let left = triesMax; ; left--) {
     const error = await new Promise<NodeJS.ErrnoException | null>((resolve) => write(descriptor, message, resolve));
     if (error === null) return;

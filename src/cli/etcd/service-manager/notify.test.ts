@@ -2,15 +2,18 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { Logger } from "../../../platform/logger.ts";
 import { ServiceManager } from "./notify.ts";
 
-const said: string[] = [];
-const log = { info: (text: string) => said.push(text), error: (text: string) => said.push(text) } as unknown as Logger;
+const logged: string[] = [];
+const log = {
+  info: (text: string) => logged.push(text),
+  error: (text: string) => logged.push(text),
+} as unknown as Logger;
 const sent: string[] = [];
 
 function manager(fails = false): ServiceManager {
   return new ServiceManager({
     send(message) {
       sent.push(...message.split("\n"));
-      return fails ? Promise.reject(new Error("nobody listens")) : Promise.resolve();
+      return fails ? Promise.reject(new Error("connection refused")) : Promise.resolve();
     },
   });
 }
@@ -18,15 +21,15 @@ function manager(fails = false): ServiceManager {
 beforeEach(() => vi.useFakeTimers());
 afterEach(() => {
   vi.useRealTimers();
-  said.length = 0;
+  logged.length = 0;
   sent.length = 0;
 });
 
-test("a member that serves soon says so once", async () => {
-  const one = manager();
-  one.starting();
-  one.waiting(log);
-  one.ready(log);
+test("a member that starts quickly sends READY once", async () => {
+  const service = manager();
+  service.starting();
+  service.waiting(log);
+  service.ready(log);
   await vi.advanceTimersByTimeAsync(60_000);
   expect(sent).toEqual([
     "EXTEND_TIMEOUT_USEC=300000000",
@@ -34,25 +37,25 @@ test("a member that serves soon says so once", async () => {
     "READY=1",
     "STATUS=Ready to serve client requests",
   ]);
-  expect(said).toEqual(["notifying init daemon", "successfully notified init daemon"]);
+  expect(logged).toEqual(["notifying init daemon", "successfully notified init daemon"]);
 });
 
-test("a long start asks for time again and again", async () => {
+test("a slow start extends the timeout repeatedly", async () => {
   manager().starting();
   await vi.advanceTimersByTimeAsync(60_000);
   expect(sent.filter((line) => line === "EXTEND_TIMEOUT_USEC=300000000")).toHaveLength(7);
 });
 
-test("the first of three is ready for the service manager after five seconds, and serves later", async () => {
-  const one = manager();
-  one.starting();
-  one.waiting(log);
+test("a member that waits for peers sends READY after five seconds, and updates its status once it serves", async () => {
+  const service = manager();
+  service.starting();
+  service.waiting(log);
   await vi.advanceTimersByTimeAsync(4_900);
   expect(sent).not.toContain("READY=1");
   await vi.advanceTimersByTimeAsync(200);
   expect(sent.slice(-2)).toEqual(["READY=1", "STATUS=Waiting for other members: no leader yet"]);
   await vi.advanceTimersByTimeAsync(60_000);
-  one.ready(log);
+  service.ready(log);
   await vi.advanceTimersByTimeAsync(0);
   expect(sent.slice(-2)).toEqual([
     "STATUS=Waiting for other members: no leader yet",
@@ -60,13 +63,13 @@ test("the first of three is ready for the service manager after five seconds, an
   ]);
 });
 
-test("a message that does not arrive is in the log, and nothing else happens", async () => {
+test("a failed notification is only logged", async () => {
   manager(true).ready(log);
   await vi.advanceTimersByTimeAsync(0);
-  expect(said).toEqual(["notifying init daemon", "failed to notify systemd for readiness"]);
+  expect(logged).toEqual(["notifying init daemon", "failed to notify systemd for readiness"]);
 });
 
-test("without a service manager the log is etcd's all the same", () => {
+test("without a service manager, upstream's log lines are still written", () => {
   new ServiceManager(undefined).ready(log);
-  expect(said).toEqual(["notifying init daemon", "successfully notified init daemon"]);
+  expect(logged).toEqual(["notifying init daemon", "successfully notified init daemon"]);
 });

@@ -1,35 +1,35 @@
 /**
- * What the service manager hears of a program (`Type=notify`):
+ * The states reported to the service manager (`Type=notify`):
  *
- *     starting ──► ready: it serves clients
- *         └──────► ready: it runs, and waits for other members (after five seconds)
+ *     starting ──► ready: serving clients
+ *         └──────► ready: waiting for other members (after five seconds)
  *     stopping
  *
- * The first of three members must not be killed because the two others are started after it, nor keep the command that
- * starts it from going on to them.
+ * The first of three members must not time out because the other two start later, nor block the command that goes on to
+ * start them.
  */
 import { asError } from "../../../base/errors.ts";
 import type { Logger } from "../../../platform/logger.ts";
 import { openNotifySocket, type NotifySocket } from "./notify-socket.ts";
 
-/** A start that goes on asks for more time so often ... */
+/** The interval at which a starting member extends the start timeout. */
 const extendEveryMs = 10_000;
-/** ... and for so much from then on: reading a large database may keep this process from asking again for a while. */
+/** The length of each extension. Reading a large database may delay the next one. */
 const extendByMs = 300_000;
-/** Who waits for others so long has done its own part. */
-const waitsMs = 5_000;
+/** A member that has waited this long for its peers reports READY. */
+const peerWaitMs = 5_000;
 
-let ofProcess: ServiceManager | undefined;
+let instance: ServiceManager | undefined;
 
-/** The one of this process. To be called first of all: see {@link openNotifySocket}. */
+/** The process's singleton. Call it before anything else: see {@link openNotifySocket}. */
 export function serviceManager(): ServiceManager {
-  return (ofProcess ??= new ServiceManager(openNotifySocket()));
+  return (instance ??= new ServiceManager(openNotifySocket()));
 }
 
 export class ServiceManager {
   readonly #socket: NotifySocket | undefined;
   readonly #timers = new Set<NodeJS.Timeout>();
-  /** Messages leave one after the other. */
+  /** Messages are sent sequentially. */
   #last: Promise<void> = Promise.resolve();
   #isReady = false;
 
@@ -37,32 +37,32 @@ export class ServiceManager {
     this.#socket = socket;
   }
 
-  /** Asks for time until {@link ready}. */
+  /** Extends the start timeout until {@link ready}. */
   starting(): void {
     if (this.#socket === undefined) return;
     const extend = (): void =>
-      this.#tell(`EXTEND_TIMEOUT_USEC=${extendByMs * 1000}\nSTATUS=Starting: reading the data directory`);
+      this.#notify(`EXTEND_TIMEOUT_USEC=${extendByMs * 1000}\nSTATUS=Starting: reading the data directory`);
     extend();
     this.#timers.add(setInterval(extend, extendEveryMs).unref());
   }
 
-  /** The rest is up to other members. */
+  /** The member has started and is waiting for its peers. */
   waiting(log: Logger): void {
     if (this.#socket === undefined || this.#isReady) return;
     const ready = (): void => this.#ready("STATUS=Waiting for other members: no leader yet", log);
-    this.#timers.add(setTimeout(ready, waitsMs).unref());
+    this.#timers.add(setTimeout(ready, peerWaitMs).unref());
   }
 
-  /** Clients are served. Etcd's lines are in the log whether anybody listens or not. */
+  /** The member serves clients. Upstream's log lines are written even without a service manager. */
   ready(log: Logger): void {
     const status = "STATUS=Ready to serve client requests";
-    if (this.#isReady) this.#tell(status);
+    if (this.#isReady) this.#notify(status);
     else this.#ready(status, log);
   }
 
   stopping(): void {
     this.#clearTimers();
-    this.#tell("STOPPING=1\nSTATUS=Stopping");
+    this.#notify("STOPPING=1\nSTATUS=Stopping");
   }
 
   #ready(status: string, log: Logger): void {
@@ -70,13 +70,13 @@ export class ServiceManager {
     this.#isReady = true;
     this.#clearTimers();
     log.info("notifying init daemon");
-    this.#tell(`READY=1\n${status}`, (error) => {
+    this.#notify(`READY=1\n${status}`, (error) => {
       if (error === undefined) log.info("successfully notified init daemon");
       else log.error("failed to notify systemd for readiness", { error });
     });
   }
 
-  #tell(message: string, onSent: (error?: Error) => void = () => undefined): void {
+  #notify(message: string, onSent: (error?: Error) => void = () => undefined): void {
     const socket = this.#socket;
     if (socket === undefined) return onSent();
     this.#last = this.#last.then(async () => {

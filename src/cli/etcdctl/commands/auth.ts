@@ -26,7 +26,7 @@ async function enable(invocation: Invocation): Promise<void> {
   invocation.terminal.output.write("Authentication Enabled\n");
 }
 
-/** Gives the user root the role root where that is all that is missing. */
+/** Creates the root role and grants it to the root user if only that is missing. */
 async function enableWithRoot(client: Client, timeoutMs: number): Promise<void> {
   try {
     await client.call(methods.authEnable, {}, { timeoutMs });

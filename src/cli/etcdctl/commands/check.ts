@@ -1,4 +1,4 @@
-/** `etcdctl check`: whether a cluster takes a load of writes in time, and what memory a number of keys needs. */
+/** `etcdctl check`: measures write performance under load, and the memory used by a number of keys. */
 import { messageOf } from "../../../base/errors.ts";
 import { prefixEnd } from "../../../base/bytes.ts";
 import type { Client } from "../../../client/tools/client.ts";
@@ -42,7 +42,7 @@ const scale = {
 } as const;
 
 const performanceSeconds = 60;
-/** A cluster passes when it is not worse. */
+/** The thresholds for PASS. */
 const throughputShareMin = 0.9;
 const slowestSecondsMax = 0.5;
 const deviationSecondsMax = 0.1;
@@ -101,12 +101,12 @@ function sizeOf({ flags }: Invocation): Size {
   return sizes[text];
 }
 
-/** @throws {CommandFailure} when somebody's keys are there. */
+/** @throws {CommandFailure} if the prefix already has keys. */
 async function openClients(invocation: Invocation, count: number, command: string): Promise<[Context, Client[]]> {
   const context = await openContext(invocation);
   const clients = await Promise.all(Array.from({ length: count }, () => context.connect()));
   const prefix = invocation.flags.text("prefix");
-  const { kvs } = await request(clients[0].call(methods.range, { ...below(prefix), limit: 1n }));
+  const { kvs } = await request(clients[0].call(methods.range, { ...prefixRange(prefix), limit: 1n }));
   if (kvs.length > 0) {
     const text = `prefix ${quote(prefix)} has keys. Delete with ${command.replace("%s", prefix)} first`;
     throw new CommandFailure(ExitCode.InvalidInput, text);
@@ -114,7 +114,7 @@ async function openClients(invocation: Invocation, count: number, command: strin
   return [context, clients];
 }
 
-function below(prefix: string): { key: Uint8Array; rangeEnd: Uint8Array } {
+function prefixRange(prefix: string): { key: Uint8Array; rangeEnd: Uint8Array } {
   const key = Buffer.from(prefix, "utf8");
   return { key, rangeEnd: prefixEnd(key) };
 }
@@ -141,7 +141,7 @@ async function checkPerformance(invocation: Invocation): Promise<void> {
   bar.finish();
   const print = (line: string): void => terminal.output.write(`${line}\n`);
   try {
-    const { header } = await clients[0].call(methods.deleteRange, below(prefix), { timeoutMs: maintenanceMs });
+    const { header } = await clients[0].call(methods.deleteRange, prefixRange(prefix), { timeoutMs: maintenanceMs });
     if (flags.bool("auto-compact")) await compact(clients[0], header?.revision ?? 0n, terminal);
   } catch (error) {
     print(`FAIL: Cleanup failed during key deletion: ERROR(${messageOf(error)})`);
@@ -169,7 +169,7 @@ function printVerdict(stats: LoadStats, perSecond: number, print: (line: string)
   return verdicts.every(Boolean);
 }
 
-/** @returns whether there were none. */
+/** @returns true if there were no errors. */
 function printErrors({ errors }: LoadStats, print: (line: string) => void): boolean {
   if (errors.size === 0) return true;
   print("FAIL: too many errors");
@@ -204,14 +204,14 @@ async function checkScale(invocation: Invocation): Promise<void> {
   ticker.cancel();
   bar.finish();
   const after = await residentBytes(context, "after", terminal);
-  const { header } = await request(clients[0].call(methods.deleteRange, below(prefix)));
+  const { header } = await request(clients[0].call(methods.deleteRange, prefixRange(prefix)));
   if (flags.bool("auto-compact")) await compact(clients[0], header?.revision ?? 0n, terminal);
   if (flags.bool("auto-defrag")) await defragment(context, terminal);
   if (!printErrors(stats, print)) throw new CommandFailure(ExitCode.Error, undefined);
   print(`PASS: Approximate system memory used : ${((after - before) / (1024 * 1024)).toFixed(2)} MB.`);
 }
 
-/** From the member's metrics. @throws {CommandFailure} when they cannot be read. */
+/** Reads the resident memory from the member's metrics. @throws {CommandFailure} if they cannot be read. */
 async function residentBytes(
   { endpoints: [endpoint], security }: Context,
   when: "before" | "after",

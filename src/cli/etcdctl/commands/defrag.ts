@@ -1,4 +1,4 @@
-/** `etcdctl defrag`: one endpoint after the other, as each stands still meanwhile. */
+/** `etcdctl defrag`: one endpoint at a time, because a member may block while it defragments. */
 import { messageOf } from "../../../base/errors.ts";
 import { formatDuration } from "../../../base/duration.ts";
 import { methods } from "../../../client/methods.ts";

@@ -10,7 +10,7 @@ import type { Terminal } from "../../shared/terminal.ts";
 import { openContext, request } from "../connect.ts";
 import { checkRangeFlags, keyRange } from "./key-range.ts";
 
-/** How long a range deletion without `--range` waits for a second thought. */
+/** How long a range deletion without `--range` waits, so that the user can cancel it. */
 const warningMs = 2000;
 
 export const delCommand: Command = {
@@ -36,7 +36,7 @@ export const delCommand: Command = {
   },
 };
 
-/** Warns and waits before a range deletion that was not asked for by flag. @throws {CommandFailure} */
+/** Warns and waits before a range deletion without `--range`. @throws {CommandFailure} */
 export async function deleteRequest(
   flags: FlagSet,
   args: readonly string[],

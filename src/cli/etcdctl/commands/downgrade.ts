@@ -41,7 +41,7 @@ async function downgrade(
   const version = kind === "downgradeCancel" ? "" : targetVersion(invocation.args);
   const { connect, printer, timeoutMs } = await openContext(invocation);
   const client = await connect();
-  // For people alone: what scripts read is etcd's to the letter.
+  // Only on a terminal: the output that scripts read must match upstream exactly.
   if (kind !== "downgradeCancel" && isatty(2)) invocation.terminal.error.write(backupHint);
   printer.print(kind, { response: await request(client.call(methods.downgrade, { action, version }, { timeoutMs })) });
 }

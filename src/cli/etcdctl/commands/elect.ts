@@ -1,4 +1,4 @@
-/** `etcdctl elect`: takes part in an election, or watches one with `--listen`. */
+/** `etcdctl elect`: campaigns in an election, or observes it with `--listen`. */
 import { Election, Session, sessionTtlSeconds } from "../../../client/tools/concurrency.ts";
 import { methods } from "../../../client/methods.ts";
 import { bytesOf } from "../../shared/argument-bytes.ts";
@@ -31,7 +31,7 @@ export const electCommand: Command = {
         printer.print("get", { response });
         terminal.flush();
       }, stop);
-      await observation.catch(() => undefined); // why it ended is told below
+      await observation.catch(() => undefined); // a lost observer is reported below
       if (!stop.aborted) throw new CommandFailure(ExitCode.Error, "elect: observer lost");
       return;
     }

@@ -1,4 +1,4 @@
-/** `etcdctl endpoint`: each endpoint is asked by itself. */
+/** `etcdctl endpoint`: queries each endpoint separately. */
 import { messageOf } from "../../../base/errors.ts";
 import { formatDuration } from "../../../base/duration.ts";
 import type { Client } from "../../../client/tools/client.ts";
@@ -61,28 +61,28 @@ The items in the lists are endpoint, ID, version, db size, is leader, is learner
 async function health(invocation: Invocation): Promise<void> {
   const context = await openContext(invocation);
   const pending = context.endpoints.map((endpoint) => healthOf(endpoint, context));
-  // In the order of their answers, as etcdctl lists them.
+  // In order of response, as upstream lists them.
   const response: EndpointHealth[] = [];
-  await Promise.all(pending.map(async (one) => response.push(await one)));
-  await suitEndpoint(response.find(({ healthy }) => healthy)?.endpoint, context);
+  await Promise.all(pending.map(async (result) => response.push(await result)));
+  await matchEndpointStyle(response.find(({ healthy }) => healthy)?.endpoint, context);
   context.printer.print("endpointHealth", { response });
   if (response.some(({ error }) => error !== "")) throw new CommandFailure(ExitCode.Error, "unhealthy cluster");
 }
 
-/** Tables look as the cluster's own etcdctl draws them. */
-async function suitEndpoint(endpoint: string | undefined, context: Context): Promise<void> {
+/** Selects the table style of the etcdctl release that matches the cluster's version. */
+async function matchEndpointStyle(endpoint: string | undefined, context: Context): Promise<void> {
   if (endpoint === undefined || context.printer.format !== "table") return;
   try {
     const client = await context.connect([endpoint]);
     await suitCluster(client, context);
     client.close();
   } catch (error) {
-    // The answers are there, whatever has become of the endpoint since.
+    // The responses are still printed if the endpoint has become unreachable since.
     if (!(error instanceof CommandFailure)) throw error;
   }
 }
 
-/** Healthy = a linearizable read works and there is no alarm. */
+/** An endpoint is healthy if a linearizable read succeeds and no alarm is active. */
 async function healthOf(endpoint: string, { connect, timeoutMs }: Context): Promise<EndpointHealth> {
   let client: Client;
   try {
@@ -96,9 +96,9 @@ async function healthOf(endpoint: string, { connect, timeoutMs }: Context): Prom
   try {
     await client.call(methods.range, { key: Buffer.from("health") }, { timeoutMs });
   } catch (error) {
-    // Being refused the key takes a working cluster too.
-    const isRefused = error instanceof ClientError && error.description === reasons.permissionDenied.message;
-    if (!isRefused) return { endpoint, healthy: false, took: took(), error: messageOf(error) };
+    // "Permission denied" also proves that the cluster works.
+    const isDenied = error instanceof ClientError && error.description === reasons.permissionDenied.message;
+    if (!isDenied) return { endpoint, healthy: false, took: took(), error: messageOf(error) };
   }
   const duration = took();
   const error = await alarmText(client, Math.max(0, timeoutMs - (clock.monotonic() - start)));
@@ -154,7 +154,7 @@ async function hashKv(invocation: Invocation): Promise<void> {
       invocation.terminal.error.write(`Failed to get the hash of endpoint ${endpoint} (${failure})\n`);
     }
   }
-  await suitEndpoint(response[0]?.endpoint, context);
+  await matchEndpointStyle(response[0]?.endpoint, context);
   printer.print("endpointHash", { response });
   if (failure !== undefined) throw new CommandFailure(ExitCode.Error, failure);
 }

@@ -112,7 +112,8 @@ export function getRequest(flags: FlagSet, args: readonly string[]): RangeReques
     ...range,
     limit: flags.integer("limit"),
     revision: positive(flags.integer("rev")),
-    // Keys come in ascending order anyway; asking for it would make the server sort, and then cut.
+    // Keys are returned in ascending order anyway; an explicit order would make the server sort before it applies the
+    // limit.
     sortOrder: sortTarget === SortTarget.KEY && sortOrder === SortOrder.ASCEND ? SortOrder.NONE : sortOrder,
     sortTarget,
     serializable,

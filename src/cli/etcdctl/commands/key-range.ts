@@ -4,12 +4,12 @@ import { bytesOf } from "../../shared/argument-bytes.ts";
 import { badArguments } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
 
-/** `[0]`: as a key the lowest one, as an end "to the end of the key space". */
+/** `[0]`: the lowest key or, as a range end, the end of the key space. */
 const zeroByte = Uint8Array.of(0);
 
 export interface KeyRange {
   readonly key: Uint8Array;
-  /** Empty: the key alone. */
+  /** Empty for a single key. */
   readonly rangeEnd: Uint8Array;
 }
 
@@ -20,7 +20,7 @@ export function checkRangeFlags(flags: FlagSet): void {
   }
 }
 
-/** @throws {CommandFailure} for an end given together with a flag that says where the range ends. */
+/** @throws {CommandFailure} if a range end is given together with `--prefix` or `--from-key`. */
 export function keyRange(flags: FlagSet, args: readonly string[]): KeyRange {
   const isPrefix = flags.bool("prefix");
   const isOpen = flags.bool("from-key");

@@ -102,7 +102,7 @@ async function keepAlive(invocation: Invocation): Promise<void> {
           printer.print("leaseKeepAlive", { response });
           terminal.flush();
         } catch (error) {
-          reject(error); // no such format
+          reject(error); // the output format is not supported
         }
       },
       ended: resolve,

@@ -38,7 +38,7 @@ export const lockCommand: Command = {
   },
 };
 
-/** As Go's client: a time that is none leaves the session's own. */
+/** As in upstream's client, a TTL of zero or less keeps the session's default. */
 function timeToLive({ flags, terminal }: Invocation): number {
   const seconds = Number(flags.integer("ttl"));
   if (seconds > 0) return seconds;
@@ -47,7 +47,7 @@ function timeToLive({ flags, terminal }: Invocation): number {
   return sessionTtlSeconds;
 }
 
-/** The exit code for a command that a signal ended: Go has -1, of which the system keeps a byte. */
+/** The exit code when a signal kills the command: Go reports -1, which the system truncates to a byte. */
 const endedBySignal = 255;
 
 /** @throws {CommandFailure} with the command's own exit code when it fails. */

@@ -77,7 +77,7 @@ export const makeMirrorCommand: Command = {
       throw badArguments("`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one");
     }
     const prefix = flags.text("prefix");
-    // With --rev Go's etcdctl drops the prefix, and so writes over other keys of the destination.
+    // With --rev, upstream etcdctl drops the prefix and so overwrites other keys of the destination.
     const keepsPrefix = given === "" && !flags.bool("no-dest-prefix");
     let keys = 0;
     source.channel.clock.setTicker(() => {

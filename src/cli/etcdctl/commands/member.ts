@@ -81,7 +81,7 @@ async function add(invocation: Invocation): Promise<void> {
   const response = await request(client.call(methods.memberAdd, fields, { timeoutMs }));
   printer.print("memberAdd", { response });
   if (printer.format !== "simple") return;
-  // What the new member's environment must hold.
+  // Print the environment variables for the new member.
   const cluster = response.members.flatMap((member) => {
     const memberName = member.ID === response.member?.ID ? name : member.name;
     return member.peerURLs.map((url) => `${memberName}=${url}`);
@@ -130,7 +130,10 @@ async function promote(invocation: Invocation): Promise<void> {
   printer.print("memberPromote", { response, memberId });
 }
 
-/** The client's own check: Go members end at an update with other URLs, and again at each start. @throws {CommandFailure} */
+/**
+ * Validated in the client, because an invalid URL crashes upstream members when they apply the update and at every
+ * restart. @throws {CommandFailure}
+ */
 function checkPeerUrls(urls: readonly string[]): void {
   try {
     checkUrls(urls);

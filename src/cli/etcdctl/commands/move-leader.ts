@@ -1,4 +1,4 @@
-/** `etcdctl move-leader`: the request must reach the leader, so its endpoint is looked for first. */
+/** `etcdctl move-leader`: finds the leader's endpoint first, because only the leader accepts the request. */
 import { messageOf } from "../../../base/errors.ts";
 import type { Client } from "../../../client/tools/client.ts";
 import { methods } from "../../../client/methods.ts";
@@ -16,7 +16,7 @@ export const moveLeaderCommand: Command = {
     if (args.length !== 1) throw badArguments("move-leader command needs 1 argument");
     const to = targetOf(args[0]);
     const context = await openContext(invocation);
-    await context.connect(); // a failing log-in is reported before anything else
+    await context.connect(); // an authentication failure is reported first
     const { client, leaderId } = await findLeader(context);
     const { timeoutMs } = context;
     const response = await request(client.call(methods.moveLeader, { targetID: to }, { timeoutMs }));

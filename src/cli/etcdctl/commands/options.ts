@@ -1,4 +1,4 @@
-/** `etcdctl options`: the flags that every command takes, which etcdctl 3.7 shows nowhere else. */
+/** `etcdctl options`: lists the global flags, which etcdctl 3.7 shows nowhere else. */
 import type { Command } from "../../shared/command.ts";
 import { plainFlags } from "../../shared/usage.ts";
 import { globalFlags } from "../global-flags.ts";

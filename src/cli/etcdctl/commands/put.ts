@@ -53,7 +53,7 @@ will store the content of the file to <key>.
   },
 };
 
-/** @param readInput - gives the value that is not among the arguments. @throws {CommandFailure} */
+/** @param readInput - reads the value from stdin if it is not an argument. @throws {CommandFailure} */
 export function putRequest(flags: FlagSet, args: readonly string[], readInput: () => Uint8Array): PutRequest {
   const needsValue = "put command needs 1 argument and input from stdin or 2 arguments";
   if (args.length === 0) throw badArguments(needsValue);

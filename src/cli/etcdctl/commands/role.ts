@@ -109,7 +109,7 @@ async function revokePermission(invocation: Invocation): Promise<void> {
   printer.print("roleRevokePermission", { response, role, key: keys[0], rangeEnd: range.rangeEnd });
 }
 
-/** `[0]`: the lowest key, and as an end "to the end of the key space". */
+/** `[0]`: the lowest key or, as a range end, the end of the key space. */
 const zeroByte = Uint8Array.of(0);
 const noBytes = new Uint8Array(0);
 

@@ -1,6 +1,6 @@
 /**
- * `etcdctl snapshot save`: the database of one member in a file that appears under its name only when complete. `restore` and
- * `status` are etcdutl's since 3.6; Kubernetes' documentation and scripts call them here, as with 3.5.
+ * `etcdctl snapshot save` downloads one member's database to a file that appears only when complete. `restore` and
+ * `status` moved to etcdutl in 3.6, but Kubernetes' documentation and scripts still call them here, as in 3.5.
  */
 import { messageOf } from "../../../base/errors.ts";
 import { formatDuration } from "../../../base/duration.ts";
@@ -46,15 +46,15 @@ export const snapshotCommand: Command = {
       example,
       run: save,
     },
-    former(restoreCommand),
-    former(statusCommand),
+    deprecated(restoreCommand),
+    deprecated(statusCommand),
   ],
 };
 
-function former(command: Command): Command {
+function deprecated(command: Command): Command {
   return {
     ...command,
-    // 3.5's had no map to give a size to.
+    // etcdctl 3.5 had no memory map size flag, so the default here is 0.
     flags:
       command.flags?.map((flag) =>
         flag.type === "unsigned" && flag.name === "initial-memory-map-size" ? { ...flag, initial: 0n } : flag,
@@ -77,9 +77,9 @@ async function save(invocation: Invocation): Promise<void> {
   }
   const [endpoint] = endpoints;
   const log = new ToolLogger(terminal.error, { caller: "etcdctl/commands/snapshot.ts" });
-  // Loaded here: every other command starts faster without it.
+  // Imported lazily, so that the other commands start faster.
   const { NodeDisk } = await import("../../../platform/node/disk.ts");
-  // A whole database takes as long as it takes: only a time limit that was asked for counts.
+  // A large database can take long, so only an explicit `--command-timeout` applies.
   const options = flags.changed("command-timeout") ? { timeoutMs } : {};
   try {
     checkNameOfFile(path);
@@ -103,11 +103,11 @@ async function save(invocation: Invocation): Promise<void> {
     terminal.output.write(`Snapshot saved at ${path}\n`);
     if (version !== "") terminal.output.write(`Server version ${version}\n`);
   } catch (error) {
-    throw failure(messageOf(error)); // every failure of this command has one exit code
+    throw failure(messageOf(error)); // every failure of this command has the same exit code
   }
 }
 
-/** A bar on a terminal; elsewhere nothing. */
+/** Shows a progress bar on a terminal, and nothing otherwise. */
 function progressOf(sink: Sink): (progress: Progress) => void {
   let bar: ProgressBar | undefined;
   return ({ done, total }) => {

@@ -1,4 +1,4 @@
-/** `etcdctl txn`: three paragraphs from standard input, one transaction. */
+/** `etcdctl txn`: reads a transaction from standard input as three paragraphs. */
 import { methods } from "../../../client/methods.ts";
 import type { Compare, RequestOp } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { flagsOf, findCommand, type Command, type Invocation } from "../../shared/command.ts";
@@ -54,7 +54,7 @@ Refer to https://github.com/etcd-io/etcd/blob/main/etcdctl/README.md#txn-options
     if (args.length > 0) throw badArguments("txn command does not accept argument");
     const { connect, printer } = await openContext(invocation);
     const client = await connect();
-    const lines = begun(terminal.lines());
+    const lines = requireNonEmpty(terminal.lines());
     const prompt = (text: string): void => {
       if (!flags.bool("interactive")) return;
       terminal.output.write(`${text}\n`);
@@ -71,8 +71,8 @@ Refer to https://github.com/etcd-io/etcd/blob/main/etcdctl/README.md#txn-options
   },
 };
 
-/** Input without a single line needs no explanation. @throws {CommandFailure} at its end, in etcdctl's words. */
-async function* begun(lines: AsyncIterable<InputLine>): AsyncIterableIterator<InputLine> {
+/** Passes the lines through. @throws {CommandFailure} with upstream's bare "EOF" if there are none. */
+async function* requireNonEmpty(lines: AsyncIterable<InputLine>): AsyncIterableIterator<InputLine> {
   let isEmpty = true;
   for await (const line of lines) {
     isEmpty = false;
@@ -83,11 +83,11 @@ async function* begun(lines: AsyncIterable<InputLine>): AsyncIterableIterator<In
 
 const endedEarly = "EOF: the input ends before the empty line that closes each of the three parts";
 
-/** Trimmed lines up to an empty one. @throws {CommandFailure} when the input ends before it. */
+/** Yields trimmed lines up to the next empty line. @throws {CommandFailure} if the input ends first. */
 async function* paragraph(lines: AsyncIterator<InputLine>): AsyncIterableIterator<string> {
   for (;;) {
     const next = await lines.next();
-    // Half a transaction must not run: the input may have been cut off.
+    // The input may have been truncated, and a partial transaction must not run.
     if (next.done === true || !next.value.complete) throw new CommandFailure(ExitCode.InvalidInput, endedEarly);
     const line = next.value.text.trim();
     if (line === "") return;
@@ -101,7 +101,7 @@ async function operations(lines: AsyncIterator<InputLine>, invocation: Invocatio
   return list;
 }
 
-/** The commands of a line, flags and all; the name of the group is empty. */
+/** The commands that a request line accepts, with their flags. The root has no name. */
 const lineCommands: Command = { name: "", summary: "", commands: [putCommand, getCommand, delCommand] };
 
 async function parseOperation(line: string, { terminal }: Invocation): Promise<RequestOp> {

@@ -74,7 +74,7 @@ async function add(invocation: Invocation): Promise<void> {
   printer.print("userAdd", { response, user: name });
 }
 
-/** Name and password from the flag, from `name:password`, or asked for. */
+/** Takes the password from the flag, from `name:password`, or from a prompt. */
 async function newUser({ args: [argument], flags, terminal }: Invocation): Promise<{ name: string; password: string }> {
   if (flags.bool("no-password")) return { name: argument, password: "" };
   const given = flags.text("new-user-password");
@@ -149,10 +149,10 @@ async function revokeRole(invocation: Invocation): Promise<void> {
   printer.print("userRevokeRole", { response, user, role });
 }
 
-/** From the terminal, typed twice; or, not interactive, the first word of standard input. */
+/** Prompts twice on the terminal or, if not interactive, reads the first word of standard input. */
 async function readPassword(user: string, isInteractive: boolean, terminal: Terminal): Promise<string> {
   if (!isInteractive) {
-    return /\S+/.exec(readPasswordLine())?.[0] ?? ""; // up to the line's end only: a terminal's input has no other
+    return /\S+/.exec(readPasswordLine())?.[0] ?? ""; // reads only one line, because a terminal sends no EOF
   }
   const password = await askPassword(`Password of ${user}: `, terminal);
   if (password === "") throw badArguments("empty password");
