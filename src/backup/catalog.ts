@@ -33,7 +33,7 @@ export interface BackupFacts {
 export interface Backup {
   readonly name: string;
   readonly clusterId: string;
-  /** Undefined when the metadata file is missing or unreadable. */
+  /** Undefined when the metadata file is missing or unreadable. The property name appears in `backup list -w json`. */
   readonly facts: BackupFacts | undefined;
 }
 

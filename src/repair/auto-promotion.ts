@@ -8,23 +8,23 @@ import { formatId } from "../membership/member.ts";
 import type { Member } from "../server/contract/member.ts";
 import { caughtUpMs } from "./learner-progress.ts";
 
-const lookMs = 1_000;
-/** After a refusal; the leader has the last word. */
-const refusedMs = 30_000;
+const pollMs = 1_000;
+/** The retry delay after the leader has rejected the promotion. */
+const retryMs = 30_000;
 
 export function promoteWhenReady(member: Member): void {
   const log = member.platform.log.withCaller("repair/auto-promotion.ts");
   const local = { "local-member-id": formatId(member.memberId) };
   const { clock } = member.platform;
   let sinceMs: number | undefined;
-  const look = async (): Promise<void> => {
+  const poll = async (): Promise<void> => {
     if (!isLearner(member)) return;
     const startedMs = clock.monotonic();
-    const isWithLeader = await hasAll(member);
+    const isCaughtUp = await reachesReadIndex(member);
     const now = clock.monotonic();
-    if (!isWithLeader || !member.integrity.isVerified || now - startedMs > lookMs) sinceMs = undefined;
+    if (!isCaughtUp || !member.integrity.isVerified || now - startedMs > pollMs) sinceMs = undefined;
     else sinceMs ??= startedMs;
-    if (sinceMs === undefined || now - sinceMs < caughtUpMs) return member.lifecycle.after(lookMs, () => void look());
+    if (sinceMs === undefined || now - sinceMs < caughtUpMs) return member.lifecycle.after(pollMs, () => void poll());
     try {
       await member.changes.promote(member.memberId, undefined);
       log.info("promoted this learner to a voting member", local);
@@ -33,8 +33,8 @@ export function promoteWhenReady(member: Member): void {
       const advice =
         `run \`etcdctl member promote ${formatId(member.memberId)}\`; with authentication enabled this requires ` +
         "root, unless the leader also has --quorate-auto-promote";
-      log.warn("the leader does not promote this learner", { ...local, error: messageOf(error), advice });
-      member.lifecycle.after(refusedMs, () => void look());
+      log.warn("failed to promote this learner", { ...local, error: messageOf(error), advice });
+      member.lifecycle.after(retryMs, () => void poll());
     }
   };
   if (!isLearner(member)) return;
@@ -42,14 +42,14 @@ export function promoteWhenReady(member: Member): void {
     ...local,
     for: `${caughtUpMs / 1_000}s`,
   });
-  void look();
+  void poll();
 }
 
 function isLearner({ membership, memberId }: Member): boolean {
   return membership.member(memberId)?.isLearner === true;
 }
 
-/** Whether everything is applied here that was committed when it was asked. */
-function hasAll(member: Member): Promise<boolean> {
+/** Runs a ReadIndex: true once this member has applied everything that was committed at the time of the call. */
+function reachesReadIndex(member: Member): Promise<boolean> {
   return new Promise((resolve) => member.readIndex((error) => resolve(error === undefined)));
 }

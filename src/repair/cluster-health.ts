@@ -1,4 +1,4 @@
-/** Who the members are and how they do, asked with ordinary requests at their client ports. */
+/** Queries a cluster's membership and the health of each member through the client API. */
 import { quorumSize } from "../base/quorum.ts";
 import type { Client } from "../client/tools/client.ts";
 import { methods } from "../client/methods.ts";
@@ -6,22 +6,22 @@ import type { Clock } from "../platform/clock.ts";
 import type { Member, StatusResponse } from "../wire/gen/etcdserverpb/rpc.ts";
 import type { ClusterHealth, MemberHealth } from "./replacement.ts";
 
-/** What asking takes. */
+/** How to reach a cluster. */
 export interface ClusterAccess {
   readonly clock: Clock;
-  /** Where the members are looked for first. */
+  /** The initial endpoints. */
   readonly endpoints: readonly string[];
   /**
-   * The client is closed by who asked for it. @throws {Error} by rejection, when none of the endpoints will do.
+   * Opens a client, which the caller closes. Rejects if no endpoint is usable.
    *
-   * @param voter - for a learner, which gives out no tokens: the one of a client of voters is shown to it.
+   * @param voter - a client of the voters whose token is reused, because a learner cannot issue tokens.
    */
   readonly connect: (endpoints: readonly string[], voter?: Pick<Client, "token">) => Promise<Client>;
-  /** For each request. */
+  /** The timeout of each request. */
   readonly timeoutMs: number;
   /**
-   * Peer URLs of a member that checks its cluster before it serves. It counts as down, since it would only wait for
-   * itself.
+   * The caller's own peer URLs, if it is a member that is not serving yet. That member counts as down, because a
+   * request to it would block.
    */
   readonly ownPeerUrls?: readonly string[];
 }
@@ -37,16 +37,19 @@ export interface ClusterReport extends ClusterHealth {
 }
 
 /** An election takes a second; a member without a leader after this many polls is isolated. */
-const looksMax = 5;
-const betweenLooksMs = 500;
+const pollsMax = 5;
+const pollMs = 500;
 
-/** @throws {Error} by rejection, when no member tells who belongs to the cluster. */
+/**
+ * Polls until every responding member agrees on the leader, or {@link pollsMax} times. Rejects if no member returns the
+ * member list.
+ */
 export async function lookAtCluster(access: ClusterAccess): Promise<ClusterReport> {
-  for (let look = 1; ; look++) {
-    const report = await lookOnce(access);
+  for (let poll = 1; ; poll++) {
+    const report = await pollOnce(access);
     const isSettled = report.members.every(({ isUp, status }) => isUp === (status !== undefined));
-    if (isSettled || look === looksMax) return report;
-    await pause(access.clock, betweenLooksMs);
+    if (isSettled || poll === pollsMax) return report;
+    await pause(access.clock, pollMs);
   }
 }
 
@@ -54,7 +57,7 @@ export function pause(clock: Clock, ms: number): Promise<void> {
   return new Promise((resolve) => void clock.setTimer(resolve, ms));
 }
 
-/** Lets a client of some members do something, and closes it. */
+/** Runs `action` with a client of `endpoints`, then closes the client. */
 export async function withMembers<T>(
   { connect }: ClusterAccess,
   endpoints: readonly string[],
@@ -69,12 +72,12 @@ export async function withMembers<T>(
   }
 }
 
-async function lookOnce(access: ClusterAccess): Promise<ClusterReport> {
+async function pollOnce(access: ClusterAccess): Promise<ClusterReport> {
   const { members, token } = await listMembers(access);
   const statuses = await Promise.all(members.map((member) => statusOf(access, member, { token })));
   const newest = statuses
     .filter((status) => status !== undefined && status.leader !== 0n)
-    .reduce((one, other) => ((other?.raftTerm ?? 0n) > (one?.raftTerm ?? 0n) ? other : one), undefined);
+    .reduce((best, other) => ((other?.raftTerm ?? 0n) > (best?.raftTerm ?? 0n) ? other : best), undefined);
   // Terms are not comparable with the term of a member that has bootstrapped a second cluster.
   const votes = statuses.filter((_, position) => !members[position].isLearner).map((status) => status?.leader ?? 0n);
   const hasQuorum = (id: bigint): boolean => votes.filter((vote) => vote === id).length >= quorumSize(votes.length);
@@ -90,7 +93,7 @@ async function lookOnce(access: ClusterAccess): Promise<ClusterReport> {
   };
 }
 
-/** As a majority knows them; without one as any member does. */
+/** Tries a linearizable MemberList first, and falls back to a serializable one if there is no quorum. */
 function listMembers(
   access: ClusterAccess,
 ): Promise<{ readonly members: readonly Member[]; readonly token: string | undefined }> {
@@ -112,13 +115,13 @@ async function statusOf(
 ): Promise<StatusResponse | undefined> {
   const { timeoutMs, ownPeerUrls = [] } = access;
   if (peerURLs.some((url) => ownPeerUrls.includes(url))) return undefined;
-  const ask = (client: Client): Promise<StatusResponse> => client.call(methods.status, {}, { timeoutMs });
+  const getStatus = (client: Client): Promise<StatusResponse> => client.call(methods.status, {}, { timeoutMs });
   for (const url of clientURLs) {
     try {
-      const status = await withMembers(access, [url], ask, isLearner ? voter : undefined);
+      const status = await withMembers(access, [url], getStatus, isLearner ? voter : undefined);
       if (status.header?.memberId === ID) return status;
     } catch {
-      // It is down, or has another way to it.
+      // Unreachable at this URL; try the next one.
     }
   }
   return undefined;

@@ -26,15 +26,15 @@ export class CopyVote {
    */
   add(copy: DatabaseCopy, origin: string | undefined): void {
     this.#origins.set(copy, origin);
-    const own = new Map<DatabaseCopy, readonly RowAddress[]>();
-    for (const [other, theirs] of this.#disputes) {
+    const disputes = new Map<DatabaseCopy, readonly RowAddress[]>();
+    for (const [other, otherDisputes] of this.#disputes) {
       const rows: RowAddress[] = [];
       for (const row of diffDatabases(copy, other)) if (rows.push(row) === disputedRowsMax) break;
       if (rows.length === 0) continue;
-      own.set(other, rows);
-      theirs.set(copy, rows);
+      disputes.set(other, rows);
+      otherDisputes.set(copy, rows);
     }
-    this.#disputes.set(copy, own);
+    this.#disputes.set(copy, disputes);
   }
 
   /** True also for an undisputed copy. @param witness - has one more vote. */

@@ -8,19 +8,19 @@ function member(id: bigint, name: string, peer: string, client?: string): Cluste
 
 const own = member(4n, "", "https://10.0.0.4:2380");
 
-test("client URLs are like those of the others", () => {
+test("a new member's client URLs are derived from its peers' URLs", () => {
   const other = member(1n, "m1", "https://10.0.0.1:2380", "https://10.0.0.1:2379");
   expect(clientUrlsLike(own, [other, own])).toEqual(["https://10.0.0.4:2379"]);
-  // Several members on one machine have ports of their own.
+  // Members on one machine use different ports.
   const here = member(4n, "", "http://127.0.0.1:22380");
-  const beside = member(1n, "m1", "http://127.0.0.1:12380", "http://127.0.0.1:12379");
-  expect(clientUrlsLike(here, [beside])).toEqual(["http://127.0.0.1:22379"]);
-  expect(clientUrlsLike({ ...here, peerUrls: ["http://127.0.0.1:12380"] }, [beside])).toEqual([]);
+  const neighbor = member(1n, "m1", "http://127.0.0.1:12380", "http://127.0.0.1:12379");
+  expect(clientUrlsLike(here, [neighbor])).toEqual(["http://127.0.0.1:22379"]);
+  expect(clientUrlsLike({ ...here, peerUrls: ["http://127.0.0.1:12380"] }, [neighbor])).toEqual([]);
   expect(clientUrlsLike(own, [member(1n, "", "https://10.0.0.1:2380")])).toEqual([]);
   expect(clientUrlsLike(member(5n, "", "https://[fd00::5]:2380"), [other])).toEqual(["https://[fd00::5]:2379"]);
 });
 
-test("members whose names say nothing are called by their ids", () => {
+test("members with an empty or duplicate name are listed by their ID", () => {
   const members = [
     member(0xan, "default", "http://a:2380"),
     member(0xbn, "default", "http://b:2380"),
@@ -33,7 +33,7 @@ test("members whose names say nothing are called by their ids", () => {
   );
 });
 
-test("a member listens at its address, or everywhere when that is a name or another machine's", () => {
+test("a member listens on its address, or on all addresses if that is a host name or not local", () => {
   const here = (url: string): boolean => !url.includes("192.0.2.1");
   expect(listenUrlFor("https://10.0.0.4:2380", here)).toBe("https://10.0.0.4:2380");
   expect(listenUrlFor("https://m4.example.com:2380", here)).toBe("https://0.0.0.0:2380");

@@ -7,30 +7,30 @@ import { type ClusterMember, formatId } from "../membership/member.ts";
 
 export interface Newcomer {
   readonly name: string;
-  /** It has run before, and this ID is in its WAL. */
+  /** The ID in its WAL, if it has run before. */
   readonly id: bigint | undefined;
   /** A WAL exists, though it may be corrupt and lack its metadata. */
   readonly hasRun: boolean;
   /** `--initial-advertise-peer-urls`; empty: not given. */
   readonly peerUrls: readonly string[];
-  /** Whether a URL leads to this machine. */
+  /** Whether a URL resolves to this machine. */
   readonly isHere: (url: string) => boolean;
 }
 
-/** @throws {Error} with the reason, and what to do. */
-export function placeOf(newcomer: Newcomer, members: readonly ClusterMember[]): ClusterMember {
-  const { name, id, hasRun, peerUrls, isHere } = newcomer;
+/** Finds the joining member in the cluster's member list. @throws {Error} with the reason and the remedy. */
+export function placeOf(joining: Newcomer, members: readonly ClusterMember[]): ClusterMember {
+  const { name, id, hasRun, peerUrls, isHere: isLocal } = joining;
   if (id !== undefined) {
     const own = members.find((member) => member.id === id);
     if (own !== undefined) return own;
     throw new Error(`the data directory belongs to member ${formatId(id)}, which has been removed from the cluster`);
   }
-  const namesakes = members.filter((member) => member.name === name);
-  if (hasRun && namesakes.length === 1) return namesakes[0];
-  const waiting = members.filter((member) => member.name === "");
-  const isMeant = (member: ClusterMember): boolean =>
-    peerUrls.length > 0 ? member.peerUrls.some((url) => peerUrls.includes(url)) : member.peerUrls.some(isHere);
-  const found = waiting.filter(isMeant);
+  const sameName = members.filter((member) => member.name === name);
+  if (hasRun && sameName.length === 1) return sameName[0];
+  const unstarted = members.filter((member) => member.name === "");
+  const matches = (member: ClusterMember): boolean =>
+    peerUrls.length > 0 ? member.peerUrls.some((url) => peerUrls.includes(url)) : member.peerUrls.some(isLocal);
+  const found = unstarted.filter(matches);
   if (found.length === 1) return found[0];
   if (found.length > 1) {
     throw new Error(
@@ -38,7 +38,7 @@ export function placeOf(newcomer: Newcomer, members: readonly ClusterMember[]): 
         listOf(found),
     );
   }
-  const earlier = members.find((member) => member.name === name || (peerUrls.length > 0 && isMeant(member)));
+  const earlier = members.find((member) => member.name === name || (peerUrls.length > 0 && matches(member)));
   if (earlier !== undefined) {
     const url = earlier.peerUrls.join(",");
     throw new Error(
@@ -46,7 +46,7 @@ export function placeOf(newcomer: Newcomer, members: readonly ClusterMember[]): 
         `if the data is lost, run \`quorate member replace ${earlier.name} --with ${name}=${url}\` first`,
     );
   }
-  if (waiting.length === 0) {
+  if (unstarted.length === 0) {
     throw new Error(
       `the cluster expects no new member: run \`quorate member add ${name}=PEER_URL\`, or \`quorate member replace\`, first`,
     );
@@ -56,12 +56,12 @@ export function placeOf(newcomer: Newcomer, members: readonly ClusterMember[]): 
       ? `the cluster expects no new member at ${peerUrls.join(",")}`
       : "the new member is not expected on this machine";
   throw new Error(
-    `${reason}, but at ${listOf(waiting)}; if that address reaches this machine, set ` +
+    `${reason}, but at ${listOf(unstarted)}; if that address reaches this machine, set ` +
       "--initial-advertise-peer-urls and --listen-peer-urls",
   );
 }
 
-/** `--initial-cluster` of a member. Others are called by their ids where their names say nothing. */
+/** The `--initial-cluster` of a joining member. Peers with an empty or duplicate name are listed by their ID. */
 export function initialClusterOf(own: ClusterMember, name: string, members: readonly ClusterMember[]): string {
   const names = new Map<string, number>([[name, 1]]);
   for (const member of members) if (member !== own) names.set(member.name, (names.get(member.name) ?? 0) + 1);
@@ -73,8 +73,8 @@ export function initialClusterOf(own: ClusterMember, name: string, members: read
 }
 
 /**
- * Client URLs as the others have them: their scheme, the same distance between the ports, and the host that they know this
- * member by. Empty when they tell none, or another member has that URL.
+ * Derives client URLs from a peer's: the same scheme and the same offset from the peer port, on this member's peer
+ * host. Empty if no peer advertises a client URL, or another member already has the result.
  */
 export function clientUrlsLike(own: ClusterMember, members: readonly ClusterMember[]): string[] {
   const { scheme, hostname, port } = Url.parse(own.peerUrls[0]);
@@ -90,11 +90,11 @@ export function clientUrlsLike(own: ClusterMember, members: readonly ClusterMemb
   return [];
 }
 
-/** Where to listen so that `url` leads here: at its address if this machine has it, else at all. */
-export function listenUrlFor(url: string, isHere: (url: string) => boolean): string {
+/** The listen URL for an advertised URL: its address if that is local, otherwise the wildcard address. */
+export function listenUrlFor(url: string, isLocal: (url: string) => boolean): string {
   const { scheme, hostname, port } = Url.parse(url);
   const isAddress = /^[\d.]+$|:/.test(hostname) || hostname === "localhost";
-  if (scheme.startsWith("unix") || (isAddress && isHere(url))) return url;
+  if (scheme.startsWith("unix") || (isAddress && isLocal(url))) return url;
   return `${scheme}://${withPort(hostname.includes(":") ? "::" : "0.0.0.0", port)}`;
 }
 

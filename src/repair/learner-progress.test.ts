@@ -4,7 +4,7 @@ import { LearnerProgress, caughtUpMs } from "./learner-progress.ts";
 test("a learner is caught up if it always has what the leader had at the previous poll", () => {
   const learner = new LearnerProgress();
   let leader = 1_000;
-  // A busy cluster: the learner is never at the end.
+  // A busy cluster: the learner never reaches the leader's current index.
   for (let now = 0; now < caughtUpMs; now += 1_000, leader += 500) {
     expect(learner.sees({ applied: leader - 200, leader }, now)).toBe(false);
   }

@@ -4,9 +4,9 @@
 export const caughtUpMs = 10_000;
 
 export interface Indexes {
-  /** What the learner has applied. */
+  /** The learner's applied index. */
   readonly applied: number;
-  /** The end of the leader's log. */
+  /** The leader's last index. */
   readonly leader: number;
 }
 
@@ -16,14 +16,16 @@ export class LearnerProgress {
   #lag: number | undefined;
 
   /**
-   * @param indexes - undefined when one of the two did not respond. @returns whether it has been caught up for long
-   *   enough.
+   * Records one poll.
+   *
+   * @param indexes - undefined if the learner or the leader did not respond.
+   * @returns whether the learner has been caught up for {@link caughtUpMs}.
    */
   sees(indexes: Indexes | undefined, nowMs: number): boolean {
     const { applied = -1, leader } = indexes ?? {};
-    const wanted = this.#leaderBefore ?? leader ?? 0;
-    this.#lag = leader === undefined ? undefined : Math.max(0, wanted - applied);
-    if (applied >= wanted) this.#sinceMs ??= nowMs;
+    const target = this.#leaderBefore ?? leader ?? 0;
+    this.#lag = leader === undefined ? undefined : Math.max(0, target - applied);
+    if (applied >= target) this.#sinceMs ??= nowMs;
     else this.#sinceMs = undefined;
     this.#leaderBefore = leader ?? this.#leaderBefore;
     return this.#sinceMs !== undefined && nowMs - this.#sinceMs >= caughtUpMs;

@@ -5,9 +5,9 @@
 import type { Clock } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
 
-const oncePerMs = 24 * 3_600_000;
+const repairIntervalMs = 24 * 3_600_000;
 
-/** The name that `name` gets now. */
+/** The quarantine name of `name`, with the current time. */
 export function brokenName(name: string, clock: Clock): string {
   return `${name}.${new Date(clock.now()).toISOString().replace(/[-:]|\.\d+/g, "")}.broken`;
 }
@@ -19,6 +19,6 @@ export function quarantinedToday(disk: Disk, directory: string, name: string, cl
     const [, date, time] = entry.startsWith(`${name}.`) ? (/\.(\d{8})T(\d{6})Z\.broken$/.exec(entry) ?? []) : [];
     if (date === undefined) return false;
     const at = Date.parse(`${date.replace(/(....)(..)(..)/, "$1-$2-$3")}T${time.replace(/(..)(..)(..)/, "$1:$2:$3")}Z`);
-    return clock.now() - at < oncePerMs;
+    return clock.now() - at < repairIntervalMs;
   });
 }

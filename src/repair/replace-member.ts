@@ -1,6 +1,6 @@
 /**
- * Does what {@link nextStep} says, one step after the other, and looks at the cluster anew before each. It may end at any
- * moment: whoever calls it again goes on.
+ * Executes the steps from {@link nextStep}, and inspects the cluster again before each. It can be interrupted at any
+ * point: another call resumes the replacement.
  */
 import { messageOf } from "../base/errors.ts";
 import { ClientError } from "../client/client-error.ts";
@@ -23,71 +23,71 @@ import { findCorruptVoters } from "./source-check.ts";
 export interface ReplacementJob {
   readonly access: ClusterAccess;
   readonly wish: Replacement;
-  /** Gets a line for people. */
+  /** Prints a progress line for the operator. */
   readonly say: (line: string) => void;
-  /** Only say what would be done. */
+  /** Only print the plan. */
   readonly isTrial?: boolean;
-  /** The caller starts the new member: the job is done when the cluster awaits it. */
+  /** The caller starts the new member, so the job ends once the learner has been added. */
   readonly isStartedByCaller?: boolean;
   /** Members that the caller has found corrupt. Default: the voters are compared before the first change. */
   readonly corruptIds?: readonly bigint[];
-  /** How long the new member may take to be started, and to catch up; undefined: for ever. */
+  /** How long the new member may take to start, and to catch up; undefined means no limit. */
   readonly patienceMs?: number | undefined;
 }
 
-/** The replacement cannot go on; what is done so far stays, and harms nothing. */
+/** The replacement cannot continue. The completed steps remain in effect, and are safe. */
 export class ReplacementError extends Error {
   override readonly name = "ReplacementError";
 }
 
-/** A member went away while it was asked for a change: only a look at the cluster tells whether that was done. */
+/** A member became unavailable during a membership change, which may or may not have been applied. */
 class UnknownOutcome extends Error {
   override readonly name = "UnknownOutcome";
 }
 
-/** In a row: of changes whose outcome is unknown, and of looks at which the cluster is not fit for the next step. */
-const setbacksMax = 10;
-/** Members refuse changes until they have been connected to each other for five seconds. */
-const refusedMsMax = 20_000;
-const lookMs = 1_000;
-/** Between two lines about something that takes long. */
+/** Limit on consecutive unknown outcomes, and on consecutive polls at which the next step is unsafe. */
+const retriesMax = 10;
+/** Members reject membership changes until they have been connected to each other for five seconds. */
+const unhealthyMsMax = 20_000;
+const pollMs = 1_000;
+/** The interval between progress lines. */
 const progressMs = 10_000;
 
-/** @throws {ReplacementError} by rejection, with the reason. */
+/** Rejects with a {@link ReplacementError} that gives the reason. */
 export async function replaceMember(job: ReplacementJob): Promise<void> {
-  const { say } = job;
-  let { wish } = job;
+  const { say: print } = job;
+  let { wish: replacement } = job;
   let access = job.access;
   let isAnnounced = false;
-  let setbacks = 0;
+  let retries = 0;
   let { corruptIds } = job;
   for (;;) {
-    const cluster = await (isAnnounced ? lookPatiently(access) : look(access));
-    // The member that was asked first may be the one that goes.
+    const cluster = await (isAnnounced ? inspectWithRetry(access) : inspect(access));
+    // The initial endpoint may belong to the member that is being removed.
     access = { ...access, endpoints: endpointsOf(job.access, cluster) };
     if (!isAnnounced) {
       // Decided once, so that the new learner is never removed because it misses a request.
-      wish = { ...wish, lostLearnerId: findLostLearner(cluster, wish)?.id };
-      if (!announce(cluster, { ...job, wish })) return;
+      replacement = { ...replacement, lostLearnerId: findLostLearner(cluster, replacement)?.id };
+      if (!announce(cluster, { ...job, wish: replacement })) return;
     }
     isAnnounced = true;
     corruptIds ??= await checkSources(cluster, { ...job, access });
-    const step = transferFromCorrupt(cluster, corruptIds) ?? nextStep(cluster, wish, true);
+    const step = transferFromCorrupt(cluster, corruptIds) ?? nextStep(cluster, replacement, true);
     if (step.kind === "refused") {
-      // What was fit at the beginning may have missed one look.
-      if (++setbacks > setbacksMax) throw new ReplacementError(step.reason);
-      await pause(access.clock, lookMs);
+      // The plan was feasible at the start, so a member may just have missed one poll.
+      if (++retries > retriesMax) throw new ReplacementError(step.reason);
+      await pause(access.clock, pollMs);
       continue;
     }
     if (step.kind === "start" && job.isStartedByCaller === true) return;
-    if (step.kind === "done") return say(`Done: ${wish.name} is a voting member.`);
+    if (step.kind === "done") return print(`Done: ${replacement.name} is a voting member.`);
     try {
       await perform(step, cluster, { ...job, access });
-      setbacks = 0;
+      retries = 0;
     } catch (error) {
       if (!(error instanceof UnknownOutcome)) throw error;
-      if (++setbacks > setbacksMax) throw new ReplacementError(error.message, { cause: error });
-      await pause(access.clock, lookMs);
+      if (++retries > retriesMax) throw new ReplacementError(error.message, { cause: error });
+      await pause(access.clock, pollMs);
     }
   }
 }
@@ -100,12 +100,15 @@ function findLostLearner({ members }: ClusterReport, { old, peerUrls }: Replacem
 }
 
 /** A new member copies the leader's database. @returns the members that must not be its source. */
-async function checkSources({ members }: ClusterReport, { access, say }: ReplacementJob): Promise<readonly bigint[]> {
+async function checkSources(
+  { members }: ClusterReport,
+  { access, say: print }: ReplacementJob,
+): Promise<readonly bigint[]> {
   try {
     const corruptIds = await findCorruptVoters(access);
     for (const member of members) {
       if (corruptIds.includes(member.id))
-        say(`Warning: the data of ${nameOf(member)} differs from the majority's; it will not be copied.`);
+        print(`Warning: the data of ${nameOf(member)} differs from the majority's; it will not be copied.`);
     }
     return corruptIds;
   } catch (cause) {
@@ -119,7 +122,7 @@ function transferFromCorrupt({ members, leaderId }: ClusterReport, corruptIds: r
   return from === undefined || to === undefined ? undefined : { kind: "moveLeader", from, to };
 }
 
-async function look(access: ClusterAccess): Promise<ClusterReport> {
+async function inspect(access: ClusterAccess): Promise<ClusterReport> {
   try {
     return await lookAtCluster(access);
   } catch (cause) {
@@ -127,15 +130,15 @@ async function look(access: ClusterAccess): Promise<ClusterReport> {
   }
 }
 
-/** The network between this machine and the cluster may fail for a moment. */
-async function lookPatiently(access: ClusterAccess): Promise<ClusterReport> {
+/** Retries, because the network between this machine and the cluster may fail briefly. */
+async function inspectWithRetry(access: ClusterAccess): Promise<ClusterReport> {
   for (let tries = 1; ; tries++) {
     try {
-      return await look(access);
+      return await inspect(access);
     } catch (error) {
-      if (tries > setbacksMax) throw error;
+      if (tries > retriesMax) throw error;
     }
-    await pause(access.clock, lookMs);
+    await pause(access.clock, pollMs);
   }
 }
 
@@ -144,16 +147,19 @@ function endpointsOf({ endpoints }: ClusterAccess, { members }: ClusterReport): 
   return known.length === 0 ? endpoints : known;
 }
 
-/** Says the whole plan. @returns whether there is something to do. @throws {ReplacementError} when a step will be refused. */
-function announce(cluster: ClusterReport, { wish, say, isTrial }: ReplacementJob): boolean {
-  const plan = planOf(cluster, wish);
+/** Prints the plan. @returns whether to execute it. @throws {ReplacementError} if any step would be rejected. */
+function announce(
+  cluster: ClusterReport,
+  { wish: replacement, say: print, isTrial: isDryRun }: ReplacementJob,
+): boolean {
+  const plan = planOf(cluster, replacement);
   if ("refused" in plan) throw new ReplacementError(plan.refused);
   if (plan.length === 0) {
-    say(`Nothing to do: ${wish.name} is a voting member.`);
+    print(`Nothing to do: ${replacement.name} is a voting member.`);
     return false;
   }
-  for (const [position, step] of plan.entries()) say(`${position + 1}. ${describe(step, wish)}`);
-  return isTrial !== true;
+  for (const [position, step] of plan.entries()) print(`${position + 1}. ${describe(step, replacement)}`);
+  return isDryRun !== true;
 }
 
 function describe(step: Step, { name, peerUrls }: Replacement): string {
@@ -180,7 +186,7 @@ function perform(step: Step, cluster: ClusterReport, job: ReplacementJob): Promi
     case "add":
       return add(job);
     case "start":
-      return untilStarted(step.member, cluster, job);
+      return waitUntilStarted(step.member, cluster, job);
     case "promote":
       return promote(step.member, job);
     case "moveLeader":
@@ -193,11 +199,11 @@ async function remove(
   cluster: ClusterReport,
   job: ReplacementJob,
 ): Promise<void> {
-  if (successor !== undefined && !(await keepsUp(successor, job))) return;
-  // It would not live to answer.
+  if (successor !== undefined && !(await waitUntilCaughtUp(successor, job))) return;
+  // Send the request to another member: the removed member would stop before it responds.
   const others = { ...cluster, members: cluster.members.filter(({ id }) => id !== member.id) };
   const access = { ...job.access, endpoints: endpointsOf(job.access, others) };
-  await change({ ...job, access }, (client, timeoutMs) =>
+  await sendChange({ ...job, access }, (client, timeoutMs) =>
     client.call(methods.memberRemove, { ID: member.id }, { timeoutMs }),
   );
   job.say(`Removed ${nameOf(member)} (${formatId(member.id)}). Its data directory can no longer be used.`);
@@ -206,50 +212,52 @@ async function remove(
 async function add(job: ReplacementJob): Promise<void> {
   const { name, peerUrls } = job.wish;
   const fields = { peerURLs: [...peerUrls], isLearner: true };
-  const { member } = await change(job, (client, timeoutMs) => client.call(methods.memberAdd, fields, { timeoutMs }));
+  const { member } = await sendChange(job, (client, timeoutMs) =>
+    client.call(methods.memberAdd, fields, { timeoutMs }),
+  );
   job.say(`Added ${name} (${formatId(member?.ID ?? 0n)}) as a learner.`);
 }
 
-async function untilStarted({ id }: MemberHealth, cluster: ClusterReport, job: ReplacementJob): Promise<void> {
-  const { access, wish, say } = job;
+async function waitUntilStarted({ id }: MemberHealth, cluster: ClusterReport, job: ReplacementJob): Promise<void> {
+  const { access, wish: replacement, say: print } = job;
   const others = cluster.members.filter((member) => member.isUp && member.id !== id);
   const peerUrls = others.flatMap((member) => member.peerUrls.slice(0, 1));
   const files = peerUrls.some((url) => url.startsWith("https:")) ? " and the same certificate flags as its peers" : "";
-  say(`Start it now on its machine, with an empty data directory${files}:`);
-  say(`  etcd --join ${peerUrls.join(",")} --name ${wish.name}`);
-  const wait = waiting(job);
+  print(`Start it now on its machine, with an empty data directory${files}:`);
+  print(`  etcd --join ${peerUrls.join(",")} --name ${replacement.name}`);
+  const reportProgress = progressReporter(job);
   for (;;) {
-    const member = (await lookPatiently(access)).members.find((found) => found.id === id);
+    const member = (await inspectWithRetry(access)).members.find((found) => found.id === id);
     if (member === undefined) return;
-    if (member.isUp) return say(`${wish.name} has started.`);
-    wait(
+    if (member.isUp) return print(`${replacement.name} has started.`);
+    reportProgress(
       member.name === ""
-        ? `${wish.name} has not been started yet`
-        : `${wish.name} does not respond at ${member.clientUrls.join(",") || "any client URL"}`,
+        ? `${replacement.name} has not been started yet`
+        : `${replacement.name} does not respond at ${member.clientUrls.join(",") || "any client URL"}`,
     );
-    await pause(access.clock, lookMs);
+    await pause(access.clock, pollMs);
   }
 }
 
 async function promote(member: MemberHealth, job: ReplacementJob): Promise<void> {
-  if (await keepsUp(member, job, () => isPromoted(member.id, job))) job.say(`Promoted ${job.wish.name}.`);
+  if (await waitUntilCaughtUp(member, job, () => tryPromote(member.id, job))) job.say(`Promoted ${job.wish.name}.`);
 }
 
 /**
- * Waits until a learner has kept up for long enough, and `isDone`.
+ * Waits until a learner has been caught up for long enough and `isDone` returns true.
  *
- * @returns false when it is a learner no more: somebody else may have promoted or removed it.
+ * @returns false if it is not a learner anymore: another client may have promoted or removed it.
  */
-async function keepsUp(
+async function waitUntilCaughtUp(
   { id }: MemberHealth,
   job: ReplacementJob,
   isDone: () => Promise<boolean> = () => Promise.resolve(true),
 ): Promise<boolean> {
-  const { access, wish } = job;
-  const wait = waiting(job);
-  const keepingUp = new LearnerProgress();
+  const { access, wish: replacement } = job;
+  const reportProgress = progressReporter(job);
+  const progress = new LearnerProgress();
   for (;;) {
-    const { members, leaderId } = await lookPatiently(access);
+    const { members, leaderId } = await inspectWithRetry(access);
     const learner = members.find((member) => member.id === id);
     if (learner?.isLearner !== true) return false;
     const indexes = indexesOf(
@@ -257,9 +265,11 @@ async function keepsUp(
       members.find((member) => member.id === leaderId),
     );
     const now = access.clock.monotonic();
-    if (keepingUp.sees(indexes, now) && (await isDone())) return true;
-    wait(indexes === undefined ? `${wish.name} does not respond` : `${wish.name} ${keepingUp.describe(now)}`);
-    await pause(access.clock, lookMs);
+    if (progress.sees(indexes, now) && (await isDone())) return true;
+    reportProgress(
+      indexes === undefined ? `${replacement.name} does not respond` : `${replacement.name} ${progress.describe(now)}`,
+    );
+    await pause(access.clock, pollMs);
   }
 }
 
@@ -268,10 +278,10 @@ function indexesOf(learner: MemberReport, leader: MemberReport | undefined) {
   return { applied: Number(learner.status.raftAppliedIndex), leader: Number(leader.status.raftIndex) };
 }
 
-/** The leader has the last word on whether it is ready. */
-async function isPromoted(id: bigint, job: ReplacementJob): Promise<boolean> {
+/** Requests the promotion. False if the leader does not consider the learner ready. */
+async function tryPromote(id: bigint, job: ReplacementJob): Promise<boolean> {
   try {
-    await change(job, (client, timeoutMs) => client.call(methods.memberPromote, { ID: id }, { timeoutMs }));
+    await sendChange(job, (client, timeoutMs) => client.call(methods.memberPromote, { ID: id }, { timeoutMs }));
     return true;
   } catch (error) {
     if (isReason(error, reasons.learnerNotReady.message)) return false;
@@ -283,15 +293,15 @@ async function moveLeader(
   from: MemberHealth,
   to: MemberHealth,
   { members }: ClusterReport,
-  { access, say }: ReplacementJob,
+  { access, say: print }: ReplacementJob,
 ): Promise<void> {
   const urls = members.find(({ id }) => id === from.id)?.clientUrls ?? [];
   try {
     const { timeoutMs } = access;
     await withMembers(access, urls, (client) => client.call(methods.moveLeader, { targetID: to.id }, { timeoutMs }));
-    say(`${nameOf(to)} leads.`);
+    print(`${nameOf(to)} is now the leader.`);
   } catch (error) {
-    // Another one leads already: the next look shows it.
+    // Leadership has already moved, as the next poll will show.
     if (isReason(error, reasons.notLeader.message)) return;
     if (isUnavailable(error)) throw new UnknownOutcome(messageOf(error), { cause: error });
     throw new ReplacementError(messageOf(error), { cause: error });
@@ -299,16 +309,16 @@ async function moveLeader(
 }
 
 /**
- * Asks again while members say that they have not been connected for long enough.
+ * Sends a membership change, and retries while the members have not been connected for long enough.
  *
- * @throws {ReplacementError} the cluster refuses. @throws {UnknownOutcome}
+ * @throws {ReplacementError} if the cluster rejects it. @throws {UnknownOutcome}
  */
-async function change<T>(
+async function sendChange<T>(
   { access }: ReplacementJob,
   action: (client: Client, timeoutMs: number) => Promise<T>,
 ): Promise<T> {
   const { clock, endpoints, timeoutMs } = access;
-  const deadlineMs = clock.monotonic() + refusedMsMax;
+  const deadlineMs = clock.monotonic() + unhealthyMsMax;
   for (;;) {
     try {
       return await withMembers(access, endpoints, (client) => action(client, timeoutMs));
@@ -317,7 +327,7 @@ async function change<T>(
       if (!isEarly && isUnavailable(cause)) throw new UnknownOutcome(messageOf(cause), { cause });
       if (!isEarly || clock.monotonic() >= deadlineMs) throw new ReplacementError(messageOf(cause), { cause });
     }
-    await pause(clock, lookMs);
+    await pause(clock, pollMs);
   }
 }
 
@@ -330,15 +340,22 @@ function isReason(error: unknown, message: string): boolean {
   return error instanceof ClientError && error.description === message;
 }
 
-/** Says what is waited for, now and then. @throws {ReplacementError} when patience ends. */
-function waiting({ access: { clock }, say, patienceMs = Infinity }: ReplacementJob): (state: string) => void {
+/**
+ * Returns a function that periodically prints the state being waited for, and throws a {@link ReplacementError} after
+ * the timeout.
+ */
+function progressReporter({
+  access: { clock },
+  say: print,
+  patienceMs: waitTimeoutMs = Infinity,
+}: ReplacementJob): (state: string) => void {
   const startMs = clock.monotonic();
-  let saidMs = startMs;
+  let printedMs = startMs;
   return (state) => {
     const now = clock.monotonic();
-    if (now - startMs >= patienceMs) throw new ReplacementError(`${state}; run the same command again to resume`);
-    if (now - saidMs < progressMs) return;
-    saidMs = now;
-    say(`  ${state}`);
+    if (now - startMs >= waitTimeoutMs) throw new ReplacementError(`${state}; run the same command again to resume`);
+    if (now - printedMs < progressMs) return;
+    printedMs = now;
+    print(`  ${state}`);
   };
 }

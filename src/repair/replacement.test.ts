@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { afterStep, type ClusterHealth, type MemberHealth, planOf, type Step } from "./replacement.ts";
 
-const wish = { old: "m1", name: "new", peerUrls: ["http://new:2380"] };
+const replacement = { old: "m1", name: "new", peerUrls: ["http://new:2380"] };
 
-/** Members m1, m2, ... of which m1 leads, or is dead. */
+/** Members m1, m2, and so on. m1 is the leader if it is up. */
 function clusterOf(size: number, isOldUp: boolean): ClusterHealth {
   const members = Array.from({ length: size }, (_, at): MemberHealth => {
     const name = `m${at + 1}`;
@@ -13,7 +13,7 @@ function clusterOf(size: number, isOldUp: boolean): ClusterHealth {
 }
 
 function stepsFrom(cluster: ClusterHealth): readonly Step[] {
-  const plan = planOf(cluster, wish);
+  const plan = planOf(cluster, replacement);
   if ("refused" in plan) throw new Error(plan.refused);
   return plan;
 }
@@ -23,17 +23,17 @@ const cases = [1, 2, 3, 4, 5, 6].flatMap((size) =>
 );
 
 test.each(cases)(
-  "of $size, old one up: $isOldUp: whoever is interrupted, after whichever step, repeats the same command",
-  (the) => {
-    const { size, isOldUp } = the;
+  "$size members, old member up: $isOldUp: a replacement interrupted after any step resumes with the same command",
+  (testCase) => {
+    const { size, isOldUp } = testCase;
     let cluster = clusterOf(size, isOldUp);
     const others = cluster.members.slice(1).map(({ name }) => name);
     for (const step of stepsFrom(cluster)) {
       const voters = cluster.members.filter(({ isLearner }) => !isLearner);
       const spare = voters.filter(({ isUp }) => isUp).length - (Math.floor(voters.length / 2) + 1);
       expect(spare).toBeGreaterThanOrEqual(0);
-      cluster = afterStep(cluster, step, wish);
-      const end = stepsFrom(cluster).reduce((state, next) => afterStep(state, next, wish), cluster);
+      cluster = afterStep(cluster, step, replacement);
+      const end = stepsFrom(cluster).reduce((state, next) => afterStep(state, next, replacement), cluster);
       expect(end.members.map(({ name }) => name).sort()).toEqual([...others, "new"].sort());
       expect(end.members.every(({ isLearner, isUp }) => !isLearner && isUp)).toBe(true);
     }

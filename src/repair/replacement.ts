@@ -1,30 +1,30 @@
 /**
- * How one member takes the place of another: which step comes next for the members as they are now. Nothing is remembered
- * between two steps, so whoever was interrupted asks again and goes on.
+ * Computes the next step of a member replacement from the current state of the cluster. No state is kept between steps,
+ * so an interrupted replacement resumes by asking for the next step again.
  *
- *     a dead member     remove it ─► add a learner ─► it is started ─► promote it
- *     one that lives    add a learner ─► it is started ─► promote it ─► hand leadership over ─► remove the old one
- *     one of an even    add a learner ─► it is started ─► hand leadership over ─► remove the old one ─► promote it
+ *     old member down        remove it ─► add a learner ─► start it ─► promote it
+ *     old member up          add a learner ─► start it ─► promote it ─► transfer leadership ─► remove the old member
+ *     even number of voters  add a learner ─► start it ─► transfer leadership ─► remove the old member ─► promote it
  *
- * What shows that a replacement is under way when the old member, or the place of the new one, is not what the wish says?
- * The count of voters. A cluster has an odd number of them, and each order above passes through an even one. Where the number
- * is even to begin with, the old member goes when the learner is there. That costs nothing: one voter less than an even number
- * survives as many failures.
+ * When the old member is already gone, or the new one already votes, the number of voters shows whether a replacement
+ * is in progress: a cluster normally has an odd number, and the sequences above pass through an even one. If the number
+ * is even at the start, the old member is removed before the promotion. That costs nothing, because 2n - 1 voters
+ * tolerate as many failures as 2n.
  *
- * A learner does not count for the quorum. The checks are those that members make themselves with `--strict-reconfig-check`,
- * with the names of those that are missing.
+ * A learner does not count toward the quorum. The checks match those of `--strict-reconfig-check`, but their errors
+ * name the members that are down.
  */
 import { quorumSize } from "../base/quorum.ts";
 import { formatId } from "../membership/member.ts";
 
-/** A member, and how it is now. */
+/** A member and its current health. */
 export interface MemberHealth {
   readonly id: bigint;
   /** Empty until its first start. */
   readonly name: string;
   readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
-  /** It answers, and follows the cluster's leader or leads. */
+  /** It responds, and is the leader or follows it. */
   readonly isUp: boolean;
 }
 
@@ -34,7 +34,7 @@ export interface ClusterHealth {
 }
 
 export interface Replacement {
-  /** Name or id (hex) of the member that goes; undefined: none does. */
+  /** Name or hexadecimal ID of the member to remove; undefined to only add a member. */
   readonly old: string | undefined;
   readonly name: string;
   readonly peerUrls: readonly string[];
@@ -43,56 +43,59 @@ export interface Replacement {
 }
 
 export type Step =
-  /** `successor`: a learner that has to keep up before. */
+  /** `successor`: a learner that must catch up first. */
   | { readonly kind: "remove"; readonly member: MemberHealth; readonly successor?: MemberHealth }
   | { readonly kind: "add" }
-  /** Somebody has to start it, on its machine. */
+  /** The operator must start the member on its machine. */
   | { readonly kind: "start"; readonly member: MemberHealth }
-  /** When it has kept up for a while. */
+  /** Performed once the learner has stayed caught up. */
   | { readonly kind: "promote"; readonly member: MemberHealth }
   | { readonly kind: "moveLeader"; readonly from: MemberHealth; readonly to: MemberHealth };
 
-/** Nothing is left to do, or nothing may be done. */
+/** The next step, or the end of the replacement: complete or rejected. */
 export type Outcome = Step | { readonly kind: "done" } | { readonly kind: "refused"; readonly reason: string };
 
-/** The id of a member that is not there yet, in a plan. */
+/** The placeholder ID in a plan for the member that has not been added yet. */
 const futureId = 0n;
-/** No order needs more. */
+/** No sequence has more steps. */
 const stepsMax = 8;
 
-/** @param isUnderWay - the caller has begun with it, so that a new member that votes already is no mistake. */
-export function nextStep(cluster: ClusterHealth, wish: Replacement, isUnderWay = false): Outcome {
-  const roles = rolesOf(cluster, wish, isUnderWay);
+/** @param isInProgress - the caller has already begun the replacement, so a new member that is a voter is expected. */
+export function nextStep(cluster: ClusterHealth, replacement: Replacement, isInProgress = false): Outcome {
+  const roles = rolesOf(cluster, replacement, isInProgress);
   if ("kind" in roles) return roles;
-  const { old, fresh } = roles;
-  const quorumLost = withoutQuorum(cluster, fresh);
+  const { old, fresh: incoming } = roles;
+  const quorumLost = withoutQuorum(cluster, incoming);
   if (quorumLost !== undefined) return quorumLost;
-  if (old !== undefined && !old.isUp && (fresh !== undefined || !mayAddFirst(cluster, wish))) {
+  if (old !== undefined && !old.isUp && (incoming !== undefined || !mayAddFirst(cluster, replacement))) {
     return { kind: "remove", member: old };
   }
-  if (fresh === undefined) return addition(cluster);
-  if (!fresh.isUp) return { kind: "start", member: fresh };
-  if (old !== undefined && (!fresh.isLearner || votersOf(cluster.members).length % 2 === 0)) {
-    return removalOfLiving(cluster, old, fresh);
+  if (incoming === undefined) return addition(cluster);
+  if (!incoming.isUp) return { kind: "start", member: incoming };
+  if (old !== undefined && (!incoming.isLearner || votersOf(cluster.members).length % 2 === 0)) {
+    return removeLiveMember(cluster, old, incoming);
   }
-  return fresh.isLearner ? { kind: "promote", member: fresh } : { kind: "done" };
+  return incoming.isLearner ? { kind: "promote", member: incoming } : { kind: "done" };
 }
 
-/** All steps, if everything goes as it should. @returns the refusal that waits at any of them instead. */
-export function planOf(cluster: ClusterHealth, wish: Replacement): readonly Step[] | { readonly refused: string } {
+/** Simulates all steps, assuming that each succeeds. @returns the steps, or the reason why one would be rejected. */
+export function planOf(
+  cluster: ClusterHealth,
+  replacement: Replacement,
+): readonly Step[] | { readonly refused: string } {
   const steps: Step[] = [];
   let next = cluster;
   while (steps.length < stepsMax) {
-    const step = nextStep(next, wish);
+    const step = nextStep(next, replacement);
     if (step.kind === "done") return steps;
     if (step.kind === "refused") return { refused: step.reason };
     steps.push(step);
-    next = afterStep(next, step, wish);
+    next = afterStep(next, step, replacement);
   }
-  throw new Error("a replacement does not end");
+  throw new Error("the replacement plan does not terminate");
 }
 
-/** The cluster as it is when a step has gone well. */
+/** The state of the cluster after a step has succeeded. */
 export function afterStep(cluster: ClusterHealth, step: Step, { name, peerUrls }: Replacement): ClusterHealth {
   const { members, leaderId } = cluster;
   const changed = (id: bigint, change: Partial<MemberHealth>): ClusterHealth => ({
@@ -113,7 +116,7 @@ export function afterStep(cluster: ClusterHealth, step: Step, { name, peerUrls }
   }
 }
 
-/** A member as people know it. */
+/** A member's display name. */
 export function nameOf({ name, id, peerUrls }: MemberHealth): string {
   if (name !== "") return name;
   return id === futureId ? `the member at ${peerUrls.join(",")}` : `${formatId(id)} (${peerUrls.join(",")})`;
@@ -124,62 +127,64 @@ interface Roles {
   readonly fresh: MemberHealth | undefined;
 }
 
-/** Who goes and who comes, among the members that are there. */
-function rolesOf({ members }: ClusterHealth, wish: Replacement, isUnderWay: boolean): Roles | Outcome {
-  const refuse = (reason: string): Outcome => ({ kind: "refused", reason });
-  const named = members.filter((member) => wish.old !== undefined && isCalled(member, wish.old));
+/** Identifies the old and the new member in the current member list. */
+function rolesOf({ members }: ClusterHealth, replacement: Replacement, isInProgress: boolean): Roles | Outcome {
+  const reject = (reason: string): Outcome => ({ kind: "refused", reason });
+  const named = members.filter((member) => replacement.old !== undefined && isCalled(member, replacement.old));
   if (named.length > 1) {
     const ids = named.map(({ id }) => formatId(id)).join(" and ");
-    return refuse(`${named.length} members are named ${wish.old}: select one by its id, ${ids}`);
+    return reject(`${named.length} members are named ${replacement.old}: select one by its id, ${ids}`);
   }
   const old = named.at(0);
-  const occupant = members.find(({ peerUrls }) => peerUrls.some((url) => wish.peerUrls.includes(url)));
-  const isReplacing = isUnderWay || votersOf(members).length % 2 === 0;
-  if (occupant !== undefined && occupant === old) return sameAddress(old, wish);
+  const occupant = members.find(({ peerUrls }) => peerUrls.some((url) => replacement.peerUrls.includes(url)));
+  const isReplacing = isInProgress || votersOf(members).length % 2 === 0;
+  if (occupant !== undefined && occupant === old) return sameAddress(old, replacement);
   if (occupant !== undefined) {
-    if (occupant.name !== "" && occupant.name !== wish.name) {
-      return refuse(
-        `${wish.peerUrls.join(",")} is the address of ${nameOf(occupant)}: give ${wish.name} a different one`,
+    if (occupant.name !== "" && occupant.name !== replacement.name) {
+      return reject(
+        `${replacement.peerUrls.join(",")} is the address of ${nameOf(occupant)}: give ${replacement.name} a different one`,
       );
     }
     if (old !== undefined && old.isUp && !occupant.isLearner && !isReplacing) {
-      return refuse(
-        `${wish.name} is already a member, so it cannot replace ${nameOf(old)}; to shrink the cluster, run ` +
+      return reject(
+        `${replacement.name} is already a member, so it cannot replace ${nameOf(old)}; to shrink the cluster, run ` +
           `\`etcdctl member remove ${formatId(old.id)}\``,
       );
     }
     return { old, fresh: occupant };
   }
-  const namesake = members.find((member) => member !== old && member.name === wish.name);
-  if (namesake !== undefined) {
-    return refuse(`a member at ${namesake.peerUrls.join(",")} is already named ${wish.name}: choose another name`);
-  }
-  if (old?.isLearner === true) {
-    return refuse(
-      `${nameOf(old)} is a learner and needs no replacement: run \`etcdctl member remove ` +
-        `${formatId(old.id)}\`, then \`quorate member add ${wish.name}=${wish.peerUrls.join(",")}\``,
+  const sameName = members.find((member) => member !== old && member.name === replacement.name);
+  if (sameName !== undefined) {
+    return reject(
+      `a member at ${sameName.peerUrls.join(",")} is already named ${replacement.name}: choose another name`,
     );
   }
-  // Who wants a member of the same name back needs no proof that it was there.
-  const wasMember = isReplacing || wish.lostLearnerId !== undefined;
-  if (wish.old !== undefined && old === undefined && !wasMember && wish.old !== wish.name) {
-    return refuse(
-      `no member is named ${wish.old}; the members are ${listOf(members)}. If it has already been removed, run ` +
-        `\`quorate member add ${wish.name}=${wish.peerUrls.join(",")}\``,
+  if (old?.isLearner === true) {
+    return reject(
+      `${nameOf(old)} is a learner and needs no replacement: run \`etcdctl member remove ` +
+        `${formatId(old.id)}\`, then \`quorate member add ${replacement.name}=${replacement.peerUrls.join(",")}\``,
+    );
+  }
+  // Re-adding a member under the same name does not require the old member to be listed.
+  const wasMember = isReplacing || replacement.lostLearnerId !== undefined;
+  if (replacement.old !== undefined && old === undefined && !wasMember && replacement.old !== replacement.name) {
+    return reject(
+      `no member is named ${replacement.old}; the members are ${listOf(members)}. If it has already been removed, run ` +
+        `\`quorate member add ${replacement.name}=${replacement.peerUrls.join(",")}\``,
     );
   }
   return { old, fresh: undefined };
 }
 
-/** A machine was set up anew, under the name and address that it had. */
-function sameAddress(old: MemberHealth, wish: Replacement): Roles | Outcome {
-  const isNamedById = old.name !== wish.old && old.name !== "";
-  const isLost = old.id === wish.lostLearnerId && !old.isUp;
+/** Handles a reinstalled machine that keeps its name and address. */
+function sameAddress(old: MemberHealth, replacement: Replacement): Roles | Outcome {
+  const isNamedById = old.name !== replacement.old && old.name !== "";
+  const isLost = old.id === replacement.lostLearnerId && !old.isUp;
   // The name does not distinguish the new member from the old member: a learner is the new member, unless it is lost.
   if (old.isLearner && !isNamedById && !isLost) return { old: undefined, fresh: old };
   if (!old.isUp) return { old, fresh: undefined };
-  if (old.name === wish.name && !isNamedById) return { kind: "done" };
-  const reason = `${nameOf(old)} responds at ${old.peerUrls.join(",")}: stop it first, or give ${wish.name} a different address`;
+  if (old.name === replacement.name && !isNamedById) return { kind: "done" };
+  const reason = `${nameOf(old)} responds at ${old.peerUrls.join(",")}: stop it first, or give ${replacement.name} a different address`;
   return { kind: "refused", reason };
 }
 
@@ -187,13 +192,13 @@ export function isCalled({ name, id }: MemberHealth, text: string): boolean {
   return name === text || formatId(id) === text.toLowerCase().replace(/^(0x)?0*/, "");
 }
 
-/** Without a majority nothing can be changed; but a member that was added too early may complete it. */
-function withoutQuorum({ members }: ClusterHealth, fresh: MemberHealth | undefined): Outcome | undefined {
+/** Without a quorum no change is possible, but starting a voter that was added too early may restore it. */
+function withoutQuorum({ members }: ClusterHealth, incoming: MemberHealth | undefined): Outcome | undefined {
   const voters = votersOf(members);
   const up = voters.filter(({ isUp }) => isUp).length;
   if (up >= quorumSize(voters.length)) return undefined;
-  if (fresh?.isLearner === false && !fresh.isUp && up + 1 >= quorumSize(voters.length)) {
-    return { kind: "start", member: fresh };
+  if (incoming?.isLearner === false && !incoming.isUp && up + 1 >= quorumSize(voters.length)) {
+    return { kind: "start", member: incoming };
   }
   const reason =
     `the cluster has no quorum: ${missing(members)}, and ${quorumSize(voters.length)} of ${voters.length} are ` +
@@ -202,7 +207,7 @@ function withoutQuorum({ members }: ClusterHealth, fresh: MemberHealth | undefin
   return { kind: "refused", reason };
 }
 
-/** Members refuse an addition when one more that is down would cost the quorum. */
+/** Members reject an addition if the cluster would have no quorum while the new member is down. */
 function mayAddFirst({ members }: ClusterHealth, { peerUrls }: Replacement): boolean {
   const voters = votersOf(members);
   const up = voters.filter(({ isUp }) => isUp).length;
@@ -222,21 +227,21 @@ function addition({ members }: ClusterHealth): Outcome {
   const voters = votersOf(members);
   const up = voters.filter(({ isUp }) => isUp).length;
   if (voters.length === 1 || up >= quorumSize(voters.length + 1)) return { kind: "add" };
-  const reason = `adding a member could cause quorum loss, as ${missing(members)}: replace or start that one first`;
+  const reason = `adding a member could cause quorum loss, as ${missing(members)}: replace or start that member first`;
   return { kind: "refused", reason };
 }
 
-function removalOfLiving({ members, leaderId }: ClusterHealth, old: MemberHealth, fresh: MemberHealth): Outcome {
+function removeLiveMember({ members, leaderId }: ClusterHealth, old: MemberHealth, incoming: MemberHealth): Outcome {
   const voters = votersOf(members);
   const up = voters.filter(({ isUp }) => isUp).length;
   if (up - 1 < quorumSize(voters.length - 1)) {
-    const reason = `without ${nameOf(old)} there would be no quorum, as ${missing(members)}: start that one first`;
+    const reason = `without ${nameOf(old)} there would be no quorum, as ${missing(members)}: start that member first`;
     return { kind: "refused", reason };
   }
-  if (leaderId !== old.id) return { kind: "remove", member: old, ...(fresh.isLearner && { successor: fresh }) };
-  // There is one, or the majority would be lost.
-  const heir = fresh.isLearner ? voters.find((voter) => voter.isUp && voter !== old) : fresh;
-  return { kind: "moveLeader", from: old, to: heir ?? fresh };
+  if (leaderId !== old.id) return { kind: "remove", member: old, ...(incoming.isLearner && { successor: incoming }) };
+  // Another live voter exists, or the quorum check above would have failed.
+  const transferee = incoming.isLearner ? voters.find((voter) => voter.isUp && voter !== old) : incoming;
+  return { kind: "moveLeader", from: old, to: transferee ?? incoming };
 }
 
 function votersOf(members: readonly MemberHealth[]): readonly MemberHealth[] {

@@ -42,7 +42,7 @@ export interface SelfRepair {
 }
 
 export interface Repaired {
-  /** What to start with now. */
+  /** The configuration to start with after the repair. */
   readonly config: MemberConfig;
   readonly what: "database" | "membership";
 }
@@ -60,10 +60,10 @@ class SecondClusterError extends Error {
   }
 }
 
-/** @returns undefined when the error is no reason for a repair, or there can be none; the log says why. */
+/** @returns undefined if the error is not repairable, or the repair failed; the reason is logged. */
 export async function repairSelf(given: SelfRepair, error: unknown): Promise<Repaired | undefined> {
   const { config, platform, log } = given;
-  const what = damageIn(error, config);
+  const what = corruptPart(error, config);
   if (what === undefined) return undefined;
   const stored = storedPeerUrls(platform.disk, join(config.dataDir, "member", "snap"), walDirOf(config));
   const isPeer = (url: string): boolean => !config.initialAdvertisePeerUrls.includes(url);
@@ -71,11 +71,11 @@ export async function repairSelf(given: SelfRepair, error: unknown): Promise<Rep
   if (repair.peerUrls.length === 0) return undefined;
   log.error(`the ${what} of this member cannot be used`, { error });
   try {
-    await refuseSecondCluster(repair);
-    return what === "log" ? await rejoin(repair) : await replaceDatabase(repair);
+    await checkNoSecondCluster(repair);
+    return what === "WAL" ? await rejoin(repair) : await replaceDatabase(repair);
   } catch (cause) {
-    const again = `${config.name}=${config.initialAdvertisePeerUrls.join(",")}`;
-    const advice = `run \`quorate member replace ${config.name} --with ${again}\`, and start it with an empty directory and --join`;
+    const sameMember = `${config.name}=${config.initialAdvertisePeerUrls.join(",")}`;
+    const advice = `run \`quorate member replace ${config.name} --with ${sameMember}\`, and start it with an empty directory and --join`;
     log.error("this member cannot repair itself", {
       error: messageOf(cause),
       ...(!(cause instanceof DisagreementError || cause instanceof SecondClusterError) && { advice }),
@@ -84,20 +84,20 @@ export async function repairSelf(given: SelfRepair, error: unknown): Promise<Rep
   }
 }
 
-function damageIn(error: unknown, config: MemberConfig): "database" | "log" | undefined {
+function corruptPart(error: unknown, config: MemberConfig): "database" | "WAL" | undefined {
   if (error instanceof LostDatabaseError) return "database";
   if (error instanceof DifferentDataError) return error.isOutvoted ? "database" : undefined;
-  // The database holds what the log has lost.
-  if (error instanceof MismatchedDataError) return "log";
+  // The WAL has lost entries that the database has applied.
+  if (error instanceof MismatchedDataError) return "WAL";
   if (!(error instanceof CorruptionError)) return undefined;
-  return [error.path, dirname(error.path)].includes(walDirOf(config)) ? "log" : "database";
+  return [error.path, dirname(error.path)].includes(walDirOf(config)) ? "WAL" : "database";
 }
 
 /**
  * Peers that list this initial member as never started have formed their cluster without it. Its files may then be the
- * only copy of another history, however damaged they are.
+ * only copy of another history, even if they are corrupt.
  */
-function refuseSecondCluster(repair: SelfRepair): Promise<void> {
+function checkNoSecondCluster(repair: SelfRepair): Promise<void> {
   return withPeerClient(repair, async (client) => {
     const lists = await Promise.all(
       repair.peerUrls.map((url) => client.members(url, requestMs).catch(() => undefined)),
@@ -109,7 +109,7 @@ function refuseSecondCluster(repair: SelfRepair): Promise<void> {
 }
 
 /** The peers may know this member from a start on another directory. The intact WAL then shows the difference. */
-function refuseOtherLog(repair: SelfRepair, own: LogHistory, source: MemberReport): Promise<void> {
+function checkSameHistory(repair: SelfRepair, own: LogHistory, source: MemberReport): Promise<void> {
   return withPeerClient(repair, async (client) => {
     const history = await Promise.any(source.peerUrls.map((url) => client.history(url, own.committed, requestMs)));
     if (own.compare(history?.entries ?? []) !== "different") return;
@@ -125,13 +125,13 @@ async function replaceDatabase(repair: SelfRepair): Promise<Repaired> {
   const { config, platform, log } = repair;
   const { disk, clock } = platform;
   const directory = join(config.dataDir, "member", "snap");
-  refuseSecond(repair, directory, "db");
+  checkRepairInterval(repair, directory, "db");
   const self = storedIdentity(disk, config.dataDir, config.walDir);
   if (self === undefined) throw new Error("its WAL does not contain its member ID");
-  const access = accessTo(repair, await askOthers(repair, self));
+  const access = accessTo(repair, await fetchMembers(repair, self));
   const aside = join(directory, brokenName("db", clock));
   return withVerifiedCopy(repair, access, async ({ source, path, corrupt }) => {
-    const checkLog = (own: LogHistory): Promise<void> => refuseOtherLog(repair, own, source);
+    const checkLog = (own: LogHistory): Promise<void> => checkSameHistory(repair, own, source);
     const { index } = await adoptDatabase({ config, platform, log, received: path, aside, checkLog });
     log.warn("replaced the database with a verified copy; the old file is quarantined and may be removed", {
       endpoint: source.clientUrls[0],
@@ -176,7 +176,10 @@ async function withVerifiedCopy<T>(
   }
 }
 
-/** Leaves out peers whose database is an unverified copy of another. A request for a future revision shows that without a scan. */
+/**
+ * Omits peers whose database is an unverified copy of another. A HashKV request for a future revision detects that
+ * without a scan.
+ */
 function independentSources(repair: SelfRepair, peers: readonly MemberReport[]): Promise<MemberReport[]> {
   return withPeerClient(repair, async (client) => {
     const errorsOf = ({ peerUrls, status }: MemberReport): Promise<unknown[]> =>
@@ -217,34 +220,40 @@ async function rejoin(repair: SelfRepair): Promise<Repaired> {
   if (!hasWal(disk, config.dataDir, config.walDir)) {
     throw new Error(`there is no WAL in ${walDirOf(config)}: check --wal-dir, and whether its volume is mounted`);
   }
-  refuseSecond(repair, config.dataDir, "member");
+  checkRepairInterval(repair, config.dataDir, "member");
   const moves = [[join(config.dataDir, "member"), join(config.dataDir, brokenName("member", clock))]];
   if (config.walDir !== undefined) moves.unshift([config.walDir, brokenName(config.walDir, clock)]);
-  // A mount point cannot be renamed. Better to know before the cluster is told.
+  // A mount point cannot be renamed, so test the renames before changing the membership.
   for (const [path, aside] of moves) {
     disk.rename(path, aside);
     disk.rename(aside, path);
   }
-  const wish = { old: config.name, name: config.name, peerUrls: config.initialAdvertisePeerUrls };
-  const cluster = await askOthers(repair, storedIdentity(disk, config.dataDir, config.walDir));
+  const replacement = { old: config.name, name: config.name, peerUrls: config.initialAdvertisePeerUrls };
+  const cluster = await fetchMembers(repair, storedIdentity(disk, config.dataDir, config.walDir));
   const access = accessTo(repair, cluster);
   const corruptIds = await findCorruptPeers(repair, access);
-  await replaceMember({ access, wish, corruptIds, say: (line) => log.warn(line), isStartedByCaller: true });
+  await replaceMember({
+    access,
+    wish: replacement,
+    corruptIds,
+    say: (line) => log.warn(line),
+    isStartedByCaller: true,
+  });
   for (const [path, aside] of moves) disk.rename(path, aside);
   await disk.syncDirectory(config.dataDir);
   const aside = moves.map(([, path]) => path);
   log.warn("this member rejoins its cluster as a learner; its old data is quarantined and may be removed", {
     "set-aside": aside,
   });
-  const { members } = await askOthers(repair, cluster);
-  const own = members.find(({ peerUrls }) => peerUrls.some((url) => wish.peerUrls.includes(url)));
+  const { members } = await fetchMembers(repair, cluster);
+  const own = members.find(({ peerUrls }) => peerUrls.some((url) => replacement.peerUrls.includes(url)));
   if (own === undefined) throw new Error("the cluster has not added it yet");
   const initialCluster = parseUrlsMap(initialClusterOf(own, config.name, members));
   const joining = { ...config, discovery: undefined, initialClusterState: "existing", initialCluster } as const;
   return { config: { ...joining, corruptPeerIds: corruptIds }, what: "membership" };
 }
 
-function refuseSecond({ platform: { disk, clock } }: SelfRepair, directory: string, name: string): void {
+function checkRepairInterval({ platform: { disk, clock } }: SelfRepair, directory: string, name: string): void {
   const earlier = quarantinedToday(disk, directory, name, clock);
   if (earlier === undefined) return;
   throw new Error(
@@ -269,7 +278,7 @@ function isOwn(config: MemberConfig, { peerUrls }: Pick<ClusterMember, "peerUrls
  *
  * @param self - undefined when the WAL no longer holds the cluster ID. The cluster must then list this member's peer URL.
  */
-function askOthers(repair: SelfRepair, self: { readonly clusterId: bigint } | undefined): Promise<ClusterMembers> {
+function fetchMembers(repair: SelfRepair, self: { readonly clusterId: bigint } | undefined): Promise<ClusterMembers> {
   return withPeerClient(repair, async (client) => {
     const reasons: string[] = [];
     for (const url of repair.peerUrls) {

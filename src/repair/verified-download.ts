@@ -60,7 +60,7 @@ export class VerifiedDownload {
   /**
    * @param sources - in order of preference.
    * @param isOnlyPeer - the cluster has no second peer that could ever confirm the copy.
-   * @throws {Error} by rejection, when no copy is confirmed.
+   * @throws {Error} if no copy is confirmed.
    */
   async select(sources: readonly MemberReport[], isOnlyPeer: boolean): Promise<VerifiedCopy> {
     try {
@@ -131,8 +131,8 @@ export class VerifiedDownload {
     await download(this.#parts, source, path);
     const db = BoltDb.open(disk, path, { readOnly: true });
     try {
-      const faults = checkDatabase(db);
-      if (faults.length > 0) throw new Error(faults[0]);
+      const errors = checkDatabase(db);
+      if (errors.length > 0) throw new Error(errors[0]);
     } finally {
       db.close();
     }

@@ -1,4 +1,7 @@
-/** Rebuilds a database from a WAL that still starts at index 1. WAL records have checksums, and owe nothing to any database file. */
+/**
+ * Rebuilds a database from a WAL that still starts at index 1. WAL records are checksummed and independent of any
+ * database file.
+ */
 import type { Platform } from "../platform/platform.ts";
 import { rollForward } from "../server/apply/roll-forward.ts";
 import { Backend } from "../storage/backend/backend.ts";

@@ -4,7 +4,7 @@ import { parseComparison } from "./comparison.ts";
 import { splitWords } from "./shell-words.ts";
 import { splitWatchArguments } from "./watch-arguments.ts";
 
-test("a comparison is read with Go's quoting and any blanks", () => {
+test("a comparison is parsed with Go's quoting and arbitrary whitespace", () => {
   const compare = parseComparison('mod( "k\\x20y")   !=  "12" and the rest');
   expect(Buffer.from(compare.key).toString()).toBe("k y");
   expect(compare.target).toBe(Compare_CompareTarget.MOD);
@@ -26,17 +26,17 @@ test.each([
   ['bogus("k") = "1"', 'malformed comparison: bogus("k") = "1" (unknown target bogus)'],
   ['mod("k") > "abc"', 'invalid txn compare request: mod("k") > "abc"'],
   ["mod k", "malformed comparison: mod k"],
-])("%s is refused with etcdctl's words", (line, message) => {
+])("%s is rejected with upstream's message", (line, message) => {
   expect(() => parseComparison(line)).toThrow(expect.objectContaining({ message, exitCode: 3 }));
 });
 
-test("a line is split at blanks outside of quotes", () => {
+test("a line is split at whitespace outside quotes", () => {
   expect(splitWords(`put "sp ace" 'new\\nline' x"y`)).toEqual(["put", "sp ace", "new\\nline", 'x"y']);
 });
 
 const noEnvironment = { key: "", rangeEnd: "" };
 
-test("behind the separator of watch stands the command", () => {
+test("the arguments after watch's separator are the command", () => {
   const words = {
     raw: ["a", "--rev=1", "b", "--", "echo", "hi"],
     parsed: ["a", "b", "echo", "hi"],

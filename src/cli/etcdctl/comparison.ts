@@ -51,7 +51,7 @@ export function parseComparison(line: string): Compare {
   if (property === undefined) throw malformed(line, ` (unknown target ${target})`);
   const result = Object.hasOwn(results, operator ?? "") ? results[operator ?? ""] : undefined;
   const compared = property === "value" ? value : numberOf(line, value, property === "lease" ? 16 : 10);
-  // Go's client panics on this and exits with 2; we say what is wrong with the same code.
+  // Upstream panics here, with exit code 2. Keep that code, but report the problem.
   if (result === undefined) throw unsupported(line, `unknown operator ${operator}`);
   return {
     ...Compare.create(),
@@ -70,18 +70,21 @@ interface Parts {
   readonly value?: Uint8Array;
 }
 
-/** What stands behind the parenthesis, as far as it can be read: `"key") op "value"`; the rest of the line is ignored. */
+/**
+ * Parses as much as possible of `"key") op "value"`, the text after the opening parenthesis. The rest of the line is
+ * ignored.
+ */
 function scan(text: string): Parts {
   const start = skipBlanks(text, 0);
   const key = unquotePrefix(text.slice(start));
   if (key === undefined) return {};
-  const behindKey = start + key.length;
-  const gap = /^\)[ \t]+/.exec(text.slice(behindKey))?.[0];
+  const afterKey = start + key.length;
+  const gap = /^\)[ \t]+/.exec(text.slice(afterKey))?.[0];
   if (gap === undefined) return { key: key.value };
-  const operator = /^\S+/.exec(text.slice(behindKey + gap.length))?.[0];
+  const operator = /^\S+/.exec(text.slice(afterKey + gap.length))?.[0];
   if (operator === undefined) return { key: key.value };
-  const behindOperator = behindKey + gap.length + operator.length;
-  const value = unquotePrefix(text.slice(skipBlanks(text, behindOperator)));
+  const afterOperator = afterKey + gap.length + operator.length;
+  const value = unquotePrefix(text.slice(skipBlanks(text, afterOperator)));
   return value === undefined ? { key: key.value, operator } : { key: key.value, operator, value: value.value };
 }
 
@@ -91,7 +94,7 @@ function skipBlanks(text: string, from: number): number {
   return index;
 }
 
-/** Leases are written as everywhere in etcdctl, in hexadecimal. */
+/** Lease IDs are hexadecimal, as everywhere in etcdctl. */
 function numberOf(line: string, value: Uint8Array, base: 10 | 16): bigint {
   try {
     return parseInt64(Buffer.from(value).toString("utf8"), base);

@@ -1,4 +1,4 @@
-/** From flags to a client: environment, endpoints, TLS and user options, output format. */
+/** Builds a client and a printer from the flags and the environment: endpoints, TLS, credentials and output format. */
 import { messageOf } from "../../base/errors.ts";
 import { redactVariable } from "../../base/redact.ts";
 import type { ClientSecurity } from "../../client/channel.ts";
@@ -19,7 +19,7 @@ import { ToolLogger } from "../shared/tool-logger.ts";
 import { applyEnvironment, variableOf } from "./global-flags.ts";
 import { createPrinter, type Printer } from "./printer.ts";
 
-/** What a command that talks to a cluster works with. */
+/** The settings and the client factory of a command that connects to a cluster. */
 export interface Context {
   readonly printer: Printer;
   /** `--endpoints`, or the client URLs of all members with `--cluster`. */
@@ -29,10 +29,10 @@ export interface Context {
   /** `--command-timeout`. */
   readonly timeoutMs: number;
   /**
-   * A client of the endpoints, or of one of them. Closed when the command ends.
+   * Opens a client for `endpoints` (default: all of them). The client is closed when the command ends.
    *
-   * @param logger - what its log lines call it; `endpoint health` has a name of its own. False: it logs nothing.
-   * @param other - whose token it shows, and asks for none of its own.
+   * @param logger - the logger name in its log lines, which `endpoint health` overrides. False disables logging.
+   * @param other - a client whose token is reused instead of authenticating again.
    * @throws {CommandFailure}
    */
   readonly connect: (
@@ -42,10 +42,10 @@ export interface Context {
   ) => Promise<Client>;
 }
 
-/** Varies pauses only: loading the system's generator would take longer than the rest of the start. */
-const pauseRandom = { float: () => Math.random() };
+/** Used only for backoff jitter. Loading the system's generator would take longer than the rest of the startup. */
+const jitterRandom = { float: () => Math.random() };
 
-/** Client connections keep the process alive: the entry point closes those of a command that is done. */
+/** Open connections keep the process alive, so the entry point closes them when the command finishes. */
 const openClients = new Set<Client>();
 
 export function closeClients(): void {
@@ -55,9 +55,9 @@ export function closeClients(): void {
 
 export interface ContextOptions {
   readonly isWatch?: boolean;
-  /** The command goes on, however long no member serves it. Others look for one for the time of `--command-timeout`. */
+  /** Retry indefinitely while no member is available. Otherwise the client retries for `--command-timeout`. */
   readonly isPatient?: boolean;
-  /** The command itself says who does not answer: the client logs nothing. */
+  /** Disables the client's log, for a command that reports unreachable members itself. */
   readonly isQuiet?: boolean;
 }
 
@@ -73,10 +73,13 @@ export async function openContext(invocation: Invocation, options: ContextOption
   const printer = createPrinter(terminal, { format: flags.text("write-out"), hex: flags.bool("hex") });
   const timeoutMs = flags.duration("command-timeout");
   const patienceMs = options.isPatient === true || timeoutMs <= 0 ? undefined : timeoutMs;
-  const connect: Context["connect"] = (wanted = endpoints, logger, other) => {
-    const log = clientLog(options.isQuiet === true || logger === false ? nowhere : terminal.error, logger || undefined);
-    const who = other === undefined ? { credentials, token } : { token: other.token };
-    return openClient(invocation, { endpoints: wanted, security, ...who, patienceMs, log });
+  const connect: Context["connect"] = (targets = endpoints, logger, other) => {
+    const log = clientLog(
+      options.isQuiet === true || logger === false ? nullSink : terminal.error,
+      logger || undefined,
+    );
+    const auth = other === undefined ? { credentials, token } : { token: other.token };
+    return openClient(invocation, { endpoints: targets, security, ...auth, patienceMs, log });
   };
   return {
     printer,
@@ -87,7 +90,7 @@ export async function openContext(invocation: Invocation, options: ContextOption
   };
 }
 
-/** `--discovery-srv` finds them; without it, or when it finds none to be trusted, they are `--endpoints`. */
+/** The endpoints from `--discovery-srv`, or `--endpoints` if discovery is off or finds no acceptable endpoint. */
 async function endpointsOf({ flags, terminal }: Invocation): Promise<readonly string[]> {
   const domain = flags.text("discovery-srv");
   const discovered = domain === "" ? [] : await discover(domain, flags.text("discovery-srv-name"));
@@ -107,7 +110,10 @@ async function discover(domain: string, serviceName: string): Promise<readonly s
   }
 }
 
-/** A patient client of another cluster, by the `--dest-` flags. @throws {CommandFailure} as {@link openContext}. */
+/**
+ * Connects to a mirror's destination with the `--dest-` flags; the client retries indefinitely. @throws
+ * {CommandFailure} like {@link openContext}.
+ */
 export async function connectDestination(invocation: Invocation, endpoint: string): Promise<Client> {
   const security = await securityOf(invocation, "dest-");
   return openClient(invocation, {
@@ -127,7 +133,7 @@ async function openClient(
       ...options,
       network: new NodeNetwork(),
       clock: new NodeClock(),
-      random: pauseRandom,
+      random: jitterRandom,
       dialTimeoutMs: flags.duration("dial-timeout"),
       keepaliveTimeMs: flags.duration("keepalive-time"),
       keepaliveTimeoutMs: flags.duration("keepalive-timeout"),
@@ -147,7 +153,10 @@ async function openClient(
   }
 }
 
-/** Lets answers look as the cluster's own etcdctl prints them. Without an answer they keep the form of 3.6. */
+/**
+ * Selects the output style of the etcdctl release that matches the cluster. Keeps the 3.6 style if the Status request
+ * fails.
+ */
 export async function suitCluster(client: Client, { printer, timeoutMs }: Pick<Context, "printer" | "timeoutMs">) {
   try {
     const { storageVersion } = await client.call(methods.status, {}, { timeoutMs });
@@ -157,7 +166,7 @@ export async function suitCluster(client: Client, { printer, timeoutMs }: Pick<C
   }
 }
 
-/** Runs a request; what it throws becomes exit code 1, or another one. */
+/** Awaits a request and converts its error to a {@link CommandFailure} with `exitCode`. */
 export async function request<Value>(
   call: Promise<Value>,
   exitCode: number = ExitCode.Error,
@@ -171,7 +180,7 @@ export async function request<Value>(
   }
 }
 
-/** `--debug`: the effective flags on stderr, which people send to others; passwords are not among them. */
+/** `--debug`: prints the effective flags to stderr. Passwords are redacted, because users share this output. */
 function printFlags({ flags, inheritedFlags, terminal }: Invocation): void {
   const names = inheritedFlags.map((spec) => spec.name).sort();
   for (const name of names) {
@@ -182,12 +191,12 @@ function printFlags({ flags, inheritedFlags, terminal }: Invocation): void {
   }
 }
 
-/** The flags of the source have plain names, those of a mirror's destination a prefix. */
+/** Empty for the main cluster's flags; `dest-` for a mirror's destination. */
 type FlagPrefix = "" | "dest-";
 
 /**
- * What the TLS flags ask for; undefined when they ask for nothing, and endpoints alone decide. Files are read here, also
- * where no endpoint makes use of them.
+ * The TLS settings from the flags; undefined if no TLS flag is set, in which case the endpoints' schemes decide. The
+ * files are validated even if no endpoint uses TLS.
  */
 async function securityOf(
   { flags, terminal }: Invocation,
@@ -204,13 +213,13 @@ async function securityOf(
   }
   const skipsVerification = prefix === "" && flags.bool("insecure-skip-tls-verify");
   const serverName = prefix === "" ? serverNameOf(flags) : undefined;
-  const isAsked =
+  const isEnabled =
     cert !== "" ||
     cacert !== "" ||
     serverName !== undefined ||
     skipsVerification ||
     !flags.bool(`${prefix}insecure-transport`);
-  if (!isAsked) return undefined;
+  if (!isEnabled) return undefined;
   const files = { certFile: cert || undefined, keyFile: key || undefined, caFile: cacert || undefined };
   try {
     await new NodeNetwork().checkFiles({ ...files, log: clientLog(terminal.error) });
@@ -220,19 +229,19 @@ async function securityOf(
   return { ...files, serverName, verifiesServer: !skipsVerification };
 }
 
-/** Endpoints that DNS named are who they should be when they can prove to be of the domain. */
+/** Endpoints found through DNS must present a certificate for the discovery domain. */
 function serverNameOf(flags: FlagSet): string | undefined {
   const domain = flags.text("discovery-srv");
   return domain === "" || flags.bool("insecure-discovery") ? undefined : domain;
 }
 
-const nowhere: Sink = { write: () => undefined };
+const nullSink: Sink = { write: () => undefined };
 
 function clientLog(sink: Sink, logger = "etcd-client"): ToolLogger {
   return new ToolLogger(sink, { logger, caller: "client/tools/client.ts" });
 }
 
-/** A user without a password is none: the request goes without a token, and the server says what it thinks of that. */
+/** A user without a password is ignored: requests carry no token, and the server decides whether to accept them. */
 async function credentialsOf({ flags, terminal }: Invocation, prefix: FlagPrefix): Promise<Credentials | undefined> {
   const text = flags.text(`${prefix}user`);
   if (text === "") return undefined;

@@ -99,7 +99,7 @@ export const globalFlags: readonly FlagSpec[] = [
 
 const prefix = "ETCDCTL_";
 
-/** Variables that are not flags: those of `watch`, and the API version, which etcdctl up to 3.5 took. */
+/** Variables without a flag: the key range of `watch`, and the API version that etcdctl read up to 3.5. */
 const watchVariables = ["ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"];
 const apiVariable = "ETCDCTL_API";
 
@@ -153,7 +153,7 @@ export function applyEnvironment(
   }
 }
 
-/** `ETCDCTL_API=3` says what is the case anyway; scripts written for older versions set it, so no word about it. */
+/** `ETCDCTL_API=3` has no effect, but scripts for older versions set it, so it causes no warning. */
 function isCurrentApi(variable: string, value: string | undefined): boolean {
   return variable === apiVariable && value === "3";
 }

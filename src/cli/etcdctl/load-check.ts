@@ -1,5 +1,7 @@
 /**
- * Puts by many clients at a limited rate, measured: the engine of `etcdctl check`. Source: etcdctl/ctlv3/command/check.go.
+ * The load generator of `etcdctl check`: rate-limited puts from many clients, with latency statistics.
+ *
+ * @see etcd etcdctl/ctlv3/command/check.go
  */
 import { messageOf } from "../../base/errors.ts";
 import type { Client } from "../../client/tools/client.ts";
@@ -10,29 +12,29 @@ export interface LoadStats {
   readonly requests: number;
   readonly perSecond: number;
   readonly slowestSeconds: number;
-  /** Of the successful requests' times. */
+  /** Standard deviation of the successful requests' latency. */
   readonly deviationSeconds: number;
-  /** Error text → how often. */
+  /** The count of each error message. */
   readonly errors: ReadonlyMap<string, number>;
 }
 
 export interface Load {
-  /** One request at a time each. */
+  /** Each client has one request in flight. */
   readonly clients: readonly Client[];
   readonly prefix: string;
-  /** Behind the prefix. */
+  /** Bytes after the prefix. */
   readonly keySize: number;
   readonly valueSize: number;
-  /** Most requests; undefined = until the time is over. */
+  /** Undefined: run until `durationMs` has passed. */
   readonly requestsMax?: number;
-  /** Undefined = as fast as it goes. */
+  /** Undefined: no rate limit. */
   readonly perSecond?: number;
   readonly durationMs?: number;
   readonly signal: AbortSignal;
   readonly onDone?: () => void;
 }
 
-/** Runs to the end of the time or of the requests, whichever is given, or until the signal. */
+/** Runs until `durationMs` or `requestsMax` is reached, or `signal` is aborted. */
 export async function runLoad(clock: Clock, load: Load): Promise<LoadStats> {
   const start = clock.monotonic();
   const end = load.durationMs === undefined ? Infinity : start + load.durationMs;
@@ -79,7 +81,7 @@ function summarize(seconds: readonly number[], errors: ReadonlyMap<string, numbe
   };
 }
 
-/** Ten random bytes in front, zeros behind. */
+/** The prefix, ten random bytes, and zero padding. */
 function randomKey({ prefix, keySize }: Load): Uint8Array {
   const key = Buffer.alloc(prefix.length + keySize);
   key.write(prefix, "latin1");

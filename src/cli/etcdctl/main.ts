@@ -1,4 +1,4 @@
-/** `etcdctl`: the command line of an etcd cluster. */
+/** Entry point of `etcdctl`. */
 import { runProgram } from "../shared/run-program.ts";
 import { closeClients } from "./connect.ts";
 import { program } from "./program.ts";

@@ -1,7 +1,8 @@
 /**
- * Copies the keys below a prefix to another cluster, then every change of them, a revision a transaction. What is deleted
- * at the source before the copy began is not deleted at the destination; leases are not copied.
- * Source: etcdctl/ctlv3/command/make_mirror_command.go, client/v3/mirror/syncer.go.
+ * Copies the keys under a prefix to another cluster, then replicates their changes, one transaction per revision. Keys
+ * deleted at the source before the copy began are not deleted at the destination, and leases are not copied.
+ *
+ * @see etcd etcdctl/ctlv3/command/make_mirror_command.go, client/v3/mirror/syncer.go
  */
 import { prefixEnd } from "../../base/bytes.ts";
 import type { Client, Fields } from "../../client/tools/client.ts";
@@ -22,26 +23,29 @@ export interface MirrorOptions {
   readonly source: Client;
   readonly destination: Client;
   readonly prefix: Uint8Array;
-  /** Takes the prefix's place in the copied keys. */
+  /** Replaces `prefix` in the copied keys. */
   readonly destinationPrefix: Uint8Array;
-  /** Follow from here on, without a copy of what is there; 0 or 1 = copy first. */
+  /** Watch from this revision without an initial copy; 0 or 1 copies the existing keys first. */
   readonly revision: bigint;
-  /** Most operations of one transaction; 0 = all of a revision. */
+  /** Maximum operations per transaction; 0 puts a whole revision in one transaction. */
   readonly operationsMax: number;
-  /** A key was copied, changed or deleted; called before the destination has confirmed a change. */
+  /** Called for each copied, changed or deleted key; for a change, before the destination has acknowledged it. */
   readonly onKey: () => void;
 }
 
-/** Keys read at once. */
+/** Keys per range request. */
 const pageKeys = 1000;
-/** Keys written at once: they are independent of each other. */
+/** Concurrent puts during the initial copy, where order does not matter. */
 const writesMax = 64;
-/** Responses of the watch that may wait for the destination. Beyond, the watch ends and begins again behind them. */
-const waitingMax = 1000;
+/**
+ * Maximum queued watch responses. When the queue is full, the watch is cancelled and resumed after the last queued
+ * revision.
+ */
+const queuedMax = 1000;
 
 const zero = Uint8Array.of(0);
 
-/** Ends only with an error. @throws {ClientError} */
+/** Runs until an error occurs. @throws {ClientError} */
 export async function mirror(options: MirrorOptions): Promise<never> {
   const from = options.revision > 1n ? options.revision : (await copyAll(options)) + 1n;
   return follow(options, from);
@@ -89,20 +93,23 @@ async function follow(options: MirrorOptions, from: bigint): Promise<never> {
   }
 }
 
-/** Responses of a watch, in order; ends when too many of them wait. @throws {ClientError} when the server ends the watch. */
+/**
+ * Yields a watch's responses in order, and ends after the queue has overflowed. @throws {ClientError} if the server
+ * cancels the watch.
+ */
 async function* responses(
   watches: Watches,
   request: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array; readonly startRevision: bigint },
 ): AsyncGenerator<WatchResponse> {
-  const waiting: WatchResponse[] = [];
+  const queue: WatchResponse[] = [];
   let state: "open" | "full" | "ended" = "open";
   let failure: ClientError | undefined;
   let wake: () => void = () => undefined;
   const watch: Watch = watches.watch(request, {
     response(response) {
       if (state !== "open" || response.events.length === 0) return;
-      waiting.push(response);
-      if (waiting.length >= waitingMax) state = "full";
+      queue.push(response);
+      if (queue.length >= queuedMax) state = "full";
       wake();
     },
     closed(error) {
@@ -112,7 +119,7 @@ async function* responses(
     },
   });
   for (;;) {
-    const response = waiting.shift();
+    const response = queue.shift();
     if (response !== undefined) yield response;
     else if (state === "open") await new Promise<void>((resolve) => (wake = resolve));
     else break;
@@ -121,7 +128,7 @@ async function* responses(
   watch.cancel();
 }
 
-/** A watch that begins below the compacted revision is cancelled; Go's mirror names the reason in the server's words. */
+/** A watch that starts at a compacted revision is cancelled. Upstream's mirror reports that with the server's error text. */
 function compactedOr(failure: ClientError): ClientError {
   const { code, message } = reasons.compacted;
   return failure.message.includes("required revision has been compacted")

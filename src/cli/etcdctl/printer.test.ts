@@ -19,7 +19,7 @@ const range = { header, kvs: [pair], more: true, count: 3n };
 function printed<Kind extends ResponseKind>(
   format: string,
   kind: Kind,
-  answer: Responses[Kind],
+  result: Responses[Kind],
   hex = false,
   storageVersion = "",
 ): string {
@@ -37,11 +37,11 @@ function printed<Kind extends ResponseKind>(
   };
   const printer = createPrinter(terminal, { format, hex });
   printer.suit(storageVersion);
-  printer.print(kind, answer);
+  printer.print(kind, result);
   return Buffer.concat(parts).toString("latin1");
 }
 
-test.each(["simple", "fields", "json", "protobuf"])("%s output of a long list is written in small pieces", (format) => {
+test.each(["simple", "fields", "json", "protobuf"])("%s output of a long list is written in small chunks", (format) => {
   const kvs = Array.from({ length: 500 }, () => ({ ...pair, value: Buffer.alloc(2000, "v") }));
   const sizes: number[] = [];
   const sink = { write: (part: string | Uint8Array) => sizes.push(part.length) };
@@ -52,12 +52,12 @@ test.each(["simple", "fields", "json", "protobuf"])("%s output of a long list is
   expect(Math.max(...sizes)).toBeLessThan(32_000);
 });
 
-test("a range in the simple form is key and value lines, the bytes as they are or in hexadecimal", () => {
+test("the simple format prints a range as key and value lines, raw or in hexadecimal", () => {
   expect(printed("simple", "get", { response: range })).toBe("k\n\nv\xff\n");
   expect(printed("simple", "get", { response: range }, true)).toBe("\\x6b\\x0a\n\\x76\\xff\n");
 });
 
-test("a range in JSON has the names of Go's client", () => {
+test("the JSON format uses upstream's field names", () => {
   expect(printed("json", "get", { response: range })).toBe(
     '{"header":{"cluster_id":11,"member_id":18446744073709551615,"revision":7,"raft_term":2},' +
       '"kvs":[{"key":"awo=","create_revision":5,"mod_revision":7,"version":2,"value":"dv8=","lease":2008502088188849646}],' +
@@ -65,7 +65,7 @@ test("a range in JSON has the names of Go's client", () => {
   );
 });
 
-test("a range in the fields form quotes its bytes, and prints ids in hexadecimal when asked to", () => {
+test("the fields format quotes bytes, and prints IDs in hexadecimal with --hex", () => {
   expect(printed("fields", "get", { response: range }, true).split("\n")).toEqual([
     '"ClusterID" : b',
     '"MemberID" : ffffffffffffffff',
@@ -83,23 +83,23 @@ test("a range in the fields form quotes its bytes, and prints ids in hexadecimal
   ]);
 });
 
-test("answers of a cluster of 3.7 have its form", () => {
+test("responses from a 3.7 cluster are printed in the 3.7 style", () => {
   const response = { ...WatchResponse.create(), canceled: true, cancelReason: "etcdserver: permission denied" };
   const ending = '"CompactRevision":0,"Canceled":true,"Created":false';
   expect(printed("json", "watch", { response })).toContain(`${ending}}`);
-  const inNewForm = printed("json", "watch", { response }, false, "3.7.0");
-  expect(inNewForm).toContain(`${ending},"CancelReason":"etcdserver: permission denied"}`);
+  const inNewStyle = printed("json", "watch", { response }, false, "3.7.0");
+  expect(inNewStyle).toContain(`${ending},"CancelReason":"etcdserver: permission denied"}`);
   const health = { response: [{ endpoint: "a", healthy: true, took: "1ms", error: "" }] };
   expect(printed("table", "endpointHealth", health, false, "3.6.0")).toMatch(/^\+-/);
   expect(printed("table", "endpointHealth", health, false, "3.7.0")).toMatch(/^\u00e2/);
 });
 
-test("a range in protobuf is the message", () => {
+test("the protobuf format prints the encoded response", () => {
   const bytes = Buffer.from(printed("protobuf", "get", { response: range }), "latin1");
   expect(RangeResponse.decode(bytes).kvs[0]?.modRevision).toBe(7n);
 });
 
-test("the operations of a transaction stand in Go's one-of", () => {
+test("JSON wraps a transaction's operations in Go's oneof field", () => {
   const response = {
     ...TxnResponse.create(),
     succeeded: true,
@@ -111,7 +111,7 @@ test("the operations of a transaction stand in Go's one-of", () => {
   expect(printed("simple", "txn", { response })).toBe("SUCCESS\n\nOK\n");
 });
 
-test("a form that does not exist is refused with exit code 4", () => {
+test("an unsupported format is rejected with exit code 4", () => {
   expect(() => printed("table", "get", { response: range })).toThrow(
     expect.objectContaining({ message: "table not supported as output format", exitCode: 4 }),
   );

@@ -1,4 +1,4 @@
-/** Prints answers in the format of `--write-out`. */
+/** Prints responses in the format of `--write-out`. */
 import { CommandFailure, ExitCode } from "../shared/failure.ts";
 import { renderTable } from "../shared/text-table.ts";
 import { hasNewForms } from "../shared/version.ts";
@@ -14,10 +14,10 @@ import { simpleForms } from "./printers/simple.ts";
 const formats = ["simple", "fields", "json", "protobuf", "table"] as const;
 export type OutputFormat = (typeof formats)[number];
 
-/** The text form of one kind of answer. */
-type Form<Kind extends ResponseKind> = (answer: Responses[Kind], out: PrinterOutput) => void;
+/** Prints one kind of response as text. */
+type Form<Kind extends ResponseKind> = (result: Responses[Kind], out: PrinterOutput) => void;
 
-const tableForms: { readonly [Kind in ResponseKind]?: (answer: Responses[Kind]) => Rows } = {
+const tableForms: { readonly [Kind in ResponseKind]?: (result: Responses[Kind]) => Rows } = {
   memberList: ({ response }) => memberRows(response),
   endpointHealth: ({ response }) => healthRows(response),
   endpointStatus: ({ response }) => statusRows(response),
@@ -27,54 +27,54 @@ const tableForms: { readonly [Kind in ResponseKind]?: (answer: Responses[Kind]) 
 export class Printer {
   readonly format: OutputFormat;
   readonly #out: PrinterOutput;
-  /** Answers look as those of etcdctl 3.7. */
-  #isNewForm = false;
+  /** Whether to print in the style of etcdctl 3.7. */
+  #usesV37Style = false;
 
   constructor(format: OutputFormat, out: PrinterOutput) {
     this.format = format;
     this.#out = out;
   }
 
-  /** Takes the form that etcdctl of this version has. @param storageVersion - of the cluster; empty when unknown. */
+  /** Selects the style of the matching etcdctl release. @param storageVersion - the cluster's; empty if unknown. */
   suit(storageVersion: string): void {
-    this.#isNewForm = hasNewForms(storageVersion);
+    this.#usesV37Style = hasNewForms(storageVersion);
   }
 
-  /** The simple form prints pairs without their keys from now on. */
+  /** Makes the simple format omit keys. */
   printValuesOnly(): void {
     this.#out.valuesOnly = true;
   }
 
-  /** @throws {CommandFailure} when the format has no form for this kind of answer. */
-  print<Kind extends ResponseKind>(kind: Kind, answer: Responses[Kind]): void {
-    if (!this.#tryPrint(kind, answer)) {
+  /** @throws {CommandFailure} if the format does not support this kind of response. */
+  print<Kind extends ResponseKind>(kind: Kind, result: Responses[Kind]): void {
+    if (!this.#tryPrint(kind, result)) {
       throw new CommandFailure(ExitCode.BadFeature, `${this.format} not supported as output format`);
     }
   }
 
-  #tryPrint<Kind extends ResponseKind>(kind: Kind, answer: Responses[Kind]): boolean {
+  #tryPrint<Kind extends ResponseKind>(kind: Kind, result: Responses[Kind]): boolean {
     switch (this.format) {
       case "simple": {
         const form: Form<Kind> = simpleForms[kind];
-        form(answer, this.#out);
+        form(result, this.#out);
         return true;
       }
       case "fields": {
         const forms: { readonly [Each in ResponseKind]?: Form<Each> } = fieldForms;
         const form: Form<Kind> | undefined = forms[kind];
-        form?.(answer, this.#out);
+        form?.(result, this.#out);
         return form !== undefined;
       }
       case "json":
-        printJson(kind, answer, this.#out, this.#isNewForm);
+        printJson(kind, result, this.#out, this.#usesV37Style);
         return true;
       case "protobuf":
-        return printProtobuf(kind, answer, this.#out);
+        return printProtobuf(kind, result, this.#out);
       default: {
         const rowsOf = tableForms[kind];
         if (rowsOf === undefined) return false;
-        const { header, rows } = rowsOf(answer);
-        this.#out.text(renderTable(header, rows, { isLined: this.#isNewForm }));
+        const { header, rows } = rowsOf(result);
+        this.#out.text(renderTable(header, rows, { isLined: this.#usesV37Style }));
         return true;
       }
     }

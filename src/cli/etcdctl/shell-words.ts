@@ -1,4 +1,4 @@
-/** Splits a line of `txn` or of an interactive `watch` into words: `"..."` with Go's escapes, `'...'` as it is. */
+/** Splits a line of `txn` or of an interactive `watch` into words: `"..."` with Go's escapes, `'...'` verbatim. */
 import { isOpeningQuote, oddCharacterHint } from "../../base/odd-characters.ts";
 import { textOf } from "../shared/argument-bytes.ts";
 import { CommandFailure, ExitCode } from "../shared/failure.ts";
@@ -7,8 +7,8 @@ import { unquotePrefix } from "../shared/go-quote.ts";
 const word = /"(?:[^"\\]|\\.)*"|'[^']*'|[^'"\s]\S*[^'"\s]?/g;
 
 /**
- * @throws {CommandFailure} for a double-quoted word with an escape that Go does not know, and for one in the quotes that
- * editors make of plain ones: they would become part of a key or value.
+ * @throws {CommandFailure} for an invalid escape in a double-quoted word, and for typographic quotes, which would
+ * otherwise become part of a key or value.
  */
 export function splitWords(line: string): string[] {
   return (line.match(word) ?? []).map((text) => {

@@ -1,14 +1,14 @@
-/** Go's words for a program that could not be run or did not end well. */
+/** Go's error texts for a child process that could not start or exited unsuccessfully. */
 import { constants } from "node:os";
 
-/** @param program - as given; one with a slash is not looked for in PATH. */
+/** @param program - as given. A name with a slash is not looked up in PATH. */
 export function startFailure(program: string): string {
   if (program.includes("/")) return `fork/exec ${program}: no such file or directory`;
   return `exec: ${JSON.stringify(program)}: executable file not found in $PATH`;
 }
 
 /** Go names the usual signals, and gives the number of others. */
-const signalWords: Partial<Record<NodeJS.Signals, string>> = {
+const signalNames: Partial<Record<NodeJS.Signals, string>> = {
   SIGHUP: "hangup",
   SIGINT: "interrupt",
   SIGQUIT: "quit",
@@ -28,5 +28,5 @@ const signalWords: Partial<Record<NodeJS.Signals, string>> = {
 
 export function endFailure(code: number | null, signal: NodeJS.Signals | null): string {
   if (signal === null) return `exit status ${code}`;
-  return `signal: ${signalWords[signal] ?? `signal ${constants.signals[signal]}`}`;
+  return `signal: ${signalNames[signal] ?? `signal ${constants.signals[signal]}`}`;
 }

@@ -1,4 +1,4 @@
-/** Commands that hold something until they are told to stop. */
+/** Support for commands that run until they receive a signal. */
 const signals = ["SIGINT", "SIGTERM"] as const;
 
 /** Aborted by the first SIGINT or SIGTERM, which then does not end the process. */

@@ -1,6 +1,6 @@
 /**
- * Which of watch's arguments are keys and which are the command behind `--`. The key may also come from the
- * environment; then it must not be given as an argument too.
+ * Splits the arguments of `watch` into keys and the command after `--`. The key may come from the environment instead,
+ * but not from both.
  */
 import { badArguments } from "../shared/failure.ts";
 
@@ -12,15 +12,15 @@ export interface WatchEnvironment {
 }
 
 export interface WatchArguments {
-  /** Key and perhaps the end of a range. */
+  /** The key and an optional range end. */
   readonly keys: readonly string[];
   /** Program and arguments to run per event; empty when none. */
   readonly command: readonly string[];
 }
 
 /**
- * @param words.raw - everything behind the word `watch`, flags included.
- * @param words.parsed - what is left of it without flags and without the first `--`.
+ * @param words.raw - everything after the word `watch`, including flags.
+ * @param words.parsed - the same without flags and without the first `--`.
  * @throws {CommandFailure}
  */
 export function splitWatchArguments(

@@ -7,18 +7,18 @@ import { hasNewForms } from "../shared/version.ts";
 import type { FileHash } from "../../offline/inspect/hash-kv.ts";
 import type { SnapshotStatus } from "../../offline/inspect/snapshot-status.ts";
 
-/** One answer in every form. */
-interface Page {
+/** One result, with the data for every output format. */
+interface Report {
   readonly header: readonly string[];
   readonly row: readonly string[];
-  /** Name → value of the form `fields`. */
+  /** Names and values for the `fields` format. */
   readonly fields: readonly (readonly [string, string | number])[];
   readonly json: object;
-  /** Of the file. */
+  /** The file's storage version, which selects the table style. */
   readonly storageVersion: string;
 }
 
-export function statusPage(status: SnapshotStatus): Page {
+export function statusPage(status: SnapshotStatus): Report {
   const { hash, revision, totalKey, totalSize, version } = status;
   return {
     header: ["hash", "revision", "total keys", "total size", "version"],
@@ -35,7 +35,7 @@ export function statusPage(status: SnapshotStatus): Page {
   };
 }
 
-export function hashPage({ hash, hashRevision, compactRevision }: FileHash, version: string): Page {
+export function hashPage({ hash, hashRevision, compactRevision }: FileHash, version: string): Report {
   return {
     header: ["hash", "hash revision", "compact revision"],
     row: [String(hash), String(hashRevision), String(compactRevision)],
@@ -49,7 +49,7 @@ export function hashPage({ hash, hashRevision, compactRevision }: FileHash, vers
   };
 }
 
-type Printer = (page: Page) => string;
+type Printer = (report: Report) => string;
 
 const printers: Readonly<Record<string, Printer>> = {
   simple: ({ row }) => `${row.join(", ")}\n`,
@@ -62,7 +62,7 @@ const printers: Readonly<Record<string, Printer>> = {
 };
 
 /** @throws {CommandFailure} for a format that does not exist. */
-export function createPrinter(format: string, terminal: Terminal): (page: Page) => void {
+export function createPrinter(format: string, terminal: Terminal): (report: Report) => void {
   if (!Object.hasOwn(printers, format)) throw new CommandFailure(ExitCode.BadFeature, "unsupported output format");
-  return (page) => terminal.output.write(printers[format](page));
+  return (report) => terminal.output.write(printers[format](report));
 }

@@ -5,7 +5,7 @@ import { CommandFailure, ExitCode } from "../shared/failure.ts";
 import type { Terminal } from "../shared/terminal.ts";
 import { ToolLogger } from "../shared/tool-logger.ts";
 
-/** Opens for reading, hands the database to `read`, and closes. @throws {CommandFailure} with the reason. */
+/** Opens a database read-only, calls `read` and closes it. @throws {CommandFailure} */
 export function readDatabase<Value>(path: string, terminal: Terminal, read: (db: BoltDb) => Value): Value {
   const disk = new NodeDisk(new ToolLogger(terminal.error, { caller: "etcdutl/database.ts" }));
   try {

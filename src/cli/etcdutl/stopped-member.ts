@@ -1,4 +1,4 @@
-/** The database of a member that does not run, opened for changing. */
+/** Opens the database of a stopped member for writing. */
 import { join } from "node:path";
 import { failpointsOff } from "../../base/failpoints.ts";
 import { Backend } from "../../storage/backend/backend.ts";
@@ -11,7 +11,7 @@ import type { Disk } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Terminal } from "../shared/terminal.ts";
 
-/** A running member keeps its database locked; the person is told after so long. */
+/** A running member holds the lock. After this delay, a message explains the wait. */
 const lockHintMs = 1_000;
 /** The tools read each page about once. */
 const pageCacheBytes = 4 << 20;
@@ -27,18 +27,18 @@ export interface StoppedMember {
 }
 
 export interface OpenOptions {
-  /** What to do with a running member; printed when it seems to run. */
+  /** Advice that is printed while the lock is held by another process. */
   readonly hint?: string;
   /** Default: in the data directory. */
   readonly walDir?: string | undefined;
-  /** `--timeout`; 0 waits for ever. */
+  /** `--timeout`; 0 waits indefinitely. */
   readonly lockTimeoutMs: number;
 }
 
 /**
- * Waits while the member runs.
+ * Waits for the data directory lock.
  *
- * @throws {Error} when there is no database, or the member does not end in time. @throws {CorruptionError}
+ * @throws {Error} if there is no database, or the lock is not released in time. @throws {CorruptionError}
  */
 export async function openStoppedMember(
   dataDir: string,

@@ -2,14 +2,14 @@ import { type AddressInfo, createServer } from "node:net";
 import { expect, test } from "vitest";
 import { firstTaken, freeShift } from "./free-ports.ts";
 
-test("a port where something listens is named, and the set moves up as a whole", async () => {
+test("a port in use is reported, and the whole set of ports is shifted", async () => {
   const server = createServer();
   const port = await new Promise<number>((resolve) => {
     server.listen(0, "127.0.0.1", () => resolve((server.address() as AddressInfo).port));
   });
   try {
     expect(await firstTaken([port])).toBe(port);
-    // Above 55,535 no place is left to move to within the range of ports.
+    // Above 55,535 a shifted port would exceed the port range.
     if (port < 55_536) expect(await freeShift([port])).toBeGreaterThan(0);
   } finally {
     await new Promise((resolve) => server.close(resolve));

@@ -1,10 +1,10 @@
-/** Ports of this machine that nobody listens on, for members that are tried out. */
+/** Finds free local ports for test members. */
 import { createServer } from "node:net";
 
-/** Etcd's own ports first, then the same ones further up: they are easy to recognize. */
+/** etcd's default ports first, then offsets that keep them recognizable. */
 const shifts = [0, 10_000, 20_000, 30_000, 40_000, 50_000];
 
-/** Whether a server may listen there now. */
+/** Whether a server can currently listen on the port. */
 export function isFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();
@@ -13,15 +13,15 @@ export function isFree(port: number): Promise<boolean> {
   });
 }
 
-/** The first port of the list that is taken. */
+/** The first port in the list that is in use. */
 export async function firstTaken(ports: readonly number[]): Promise<number | undefined> {
   for (const port of ports) if (!(await isFree(port))) return port;
   return undefined;
 }
 
 /**
- * How far a set of ports has to be moved up so that all of them are free.
- * @throws {Error} naming a port that is taken when there is no such place.
+ * The smallest offset at which all `ports` are free.
+ * @throws {Error} that names a port in use if there is no such offset.
  */
 export async function freeShift(ports: readonly number[]): Promise<number> {
   for (const shift of shifts) {

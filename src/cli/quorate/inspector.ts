@@ -20,7 +20,7 @@ export function openInspector(context: Context): Inspector {
     timeoutMs,
     clock: new NodeClock(),
     async logIn() {
-      // Without a password there is no other token to get.
+      // Without a password, logging in again cannot produce a new token.
       if (login?.hasCredentials !== false) login = await connect(endpoints, false);
       login.close();
       return login.token;

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { memberFlags, parseLocalCluster, planMembers } from "./local-cluster.ts";
 
-test("three members are the default; other counts that make no cluster are refused", () => {
+test("the default is three members, and invalid counts and flags are rejected", () => {
   expect(parseLocalCluster([])).toEqual({ members: 3 });
   expect(parseLocalCluster(["--members", "5", "--base-port=100", "--data-dir=x"])).toEqual({
     members: 5,
@@ -13,7 +13,7 @@ test("three members are the default; other counts that make no cluster are refus
   expect(() => parseLocalCluster(["--member=3"])).toThrow("--member");
 });
 
-test("every member is told of all, and no port is used twice", () => {
+test("every member gets the full initial cluster, and no port is used twice", () => {
   const members = planMembers(5, 2379, "/data");
   const ports = members.flatMap(({ endpoint, peerUrl }) => [endpoint, peerUrl]);
   expect(new Set(ports).size).toBe(10);

@@ -1,8 +1,8 @@
 /**
- * `quorate local-cluster`: a cluster on this machine for trying things out. Each member is a process of its own, the same
- * program with the same flags as anywhere else.
+ * `quorate local-cluster`: a test cluster on this machine. Each member is a separate `etcd` process with ordinary
+ * flags.
  *
- *     member i of n    client port = base + 10 (i - 1)    peer port = one more    data in <folder>/m<i>
+ *     member i of n    client port = base + 10 (i - 1)    peer port = client port + 1    data in <folder>/m<i>
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync } from "node:fs";
@@ -20,17 +20,17 @@ import { program as quorateProgram } from "./program.ts";
 
 const portStep = 10;
 const defaultBasePort = 2379;
-/** Leaves room for the members behind the first. */
+/** Keeps the other members' ports within the valid range. */
 const basePortMax = 65_000;
-/** How long all members may take until they serve. */
+/** How long to wait until all members are healthy. */
 const readyTimeoutMs = 60_000;
 const readyPollMs = 100;
-/** For the answer of one member; another program may have its port. */
+/** The timeout of one health check; another program may hold the port and not respond. */
 const healthTimeoutMs = 2_000;
 
 export interface Options {
   readonly members: number;
-  /** Undefined: the first place from {@link defaultBasePort} on where all members find theirs free. */
+  /** Undefined: {@link defaultBasePort}, shifted until all members' ports are free. */
   readonly basePort?: number;
   readonly dataDir?: string;
   readonly console?: { readonly allowsWrites: boolean };
@@ -56,7 +56,7 @@ Usage:
   --console     also serve the web console, and print its URL; with --allow-writes it can change keys
 `;
 
-/** @throws {Error} naming the argument that is wrong. */
+/** @throws {Error} that names the invalid argument. */
 export function parseLocalCluster(args: readonly string[]): Options {
   const { values } = parseArgs({
     args: [...args],
@@ -85,7 +85,7 @@ export function parseLocalCluster(args: readonly string[]): Options {
   };
 }
 
-/** Flags of a member of the cluster. */
+/** The `etcd` flags of one member. */
 export function memberFlags(member: LocalMember, all: readonly LocalMember[]): string[] {
   return [
     `--name=${member.name}`,
@@ -115,26 +115,26 @@ export function planMembers(count: number, basePort: number, folder: string): Lo
 }
 
 /** @throws {Error} naming a port that is in use. */
-async function findBasePort(count: number, wanted: number | undefined): Promise<number> {
-  const first = wanted ?? defaultBasePort;
+async function findBasePort(count: number, requested: number | undefined): Promise<number> {
+  const first = requested ?? defaultBasePort;
   const ports = Array.from({ length: count }, (_, index) => first + portStep * index).flatMap((port) => [
     port,
     port + 1,
   ]);
-  if (wanted === undefined) return first + (await freeShift(ports));
+  if (requested === undefined) return first + (await freeShift(ports));
   const taken = await firstTaken(ports);
   if (taken === undefined) return first;
   throw new Error(`port ${taken} is in use; choose another with --base-port, or omit it to use free ports`);
 }
 
 /**
- * Resolves when the cluster is up, or could not come up; the process lives as long as its members.
- * @throws {Error} before anything is started, when it has no place.
+ * Resolves when the cluster is up or has failed to start. The process keeps running as long as its members do.
+ * @throws {Error} before any member is started, if the ports are in use.
  */
 export async function runLocalCluster(options: Options): Promise<void> {
-  const { members: count, basePort: wanted, dataDir } = options;
-  const basePort = await findBasePort(count, wanted);
-  // The members live on when nobody reads what is printed here, and so does this program, which stops them.
+  const { members: count, basePort: requested, dataDir } = options;
+  const basePort = await findBasePort(count, requested);
+  // Ignore a closed stdout or stderr: this process must stay alive to stop the members.
   for (const stream of [process.stdout, process.stderr]) stream.on("error", () => undefined);
   const folder = dataDir ?? mkdtempSync(join(tmpdir(), "quorate-local-"));
   const members = planMembers(count, basePort, folder);
@@ -143,7 +143,7 @@ export async function runLocalCluster(options: Options): Promise<void> {
   const stop = async (): Promise<void> => {
     if (isStopping) return;
     isStopping = true;
-    await Promise.all([...running.values()].map((child) => stopped(child)));
+    await Promise.all([...running.values()].map((child) => stopChild(child)));
     if (dataDir === undefined) rmSync(folder, { recursive: true, force: true });
   };
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => void stop());
@@ -152,10 +152,10 @@ export async function runLocalCluster(options: Options): Promise<void> {
     running.set(member, child);
     child.once("exit", (code) => {
       if (isStopping) return;
-      process.stderr.write(`quorate: ${member.name} has ended with code ${code}; its log is ${member.logPath}\n`);
+      process.stderr.write(`quorate: ${member.name} exited with code ${code}; its log is ${member.logPath}\n`);
     });
   }
-  if (!(await areReady(members, running, () => isStopping))) {
+  if (!(await waitUntilReady(members, running, () => isStopping))) {
     if (isStopping) return;
     process.stderr.write(`quorate: the cluster did not start; the server logs are in ${folder}\n`);
     for (const child of running.values()) child.kill("SIGTERM");
@@ -189,7 +189,7 @@ function start(member: LocalMember, all: readonly LocalMember[]): ChildProcess {
   const program = commandOf("etcd");
   const log = openSync(member.logPath, "a", 0o600);
   try {
-    // In a group of its own: Ctrl-C in the terminal reaches this program alone, which then stops them in order.
+    // A separate process group: Ctrl-C reaches only this process, which then stops the members gracefully.
     return spawn(program.file, [...program.args, ...memberFlags(member, all)], {
       stdio: ["ignore", log, log],
       // On Windows a detached member would outlive the closed console.
@@ -200,7 +200,7 @@ function start(member: LocalMember, all: readonly LocalMember[]): ChildProcess {
   }
 }
 
-function stopped(child: ChildProcess): Promise<void> {
+function stopChild(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return Promise.resolve();
   return new Promise((resolve) => {
     child.once("exit", () => resolve());
@@ -208,8 +208,8 @@ function stopped(child: ChildProcess): Promise<void> {
   });
 }
 
-/** False when a member ended, time ran out, or the cluster is being stopped. */
-async function areReady(
+/** Polls until all members are healthy. False if a member exits, the timeout expires, or the cluster is being stopped. */
+async function waitUntilReady(
   members: readonly LocalMember[],
   running: ReadonlyMap<LocalMember, ChildProcess>,
   isStopping: () => boolean,
@@ -218,8 +218,8 @@ async function areReady(
   const deadlineMs = clock.monotonic() + readyTimeoutMs;
   while (clock.monotonic() < deadlineMs) {
     if (isStopping() || [...running.values()].some((child) => child.exitCode !== null)) return false;
-    const answers = await Promise.all(members.map(isHealthy));
-    if (answers.every(Boolean)) return true;
+    const results = await Promise.all(members.map(isHealthy));
+    if (results.every(Boolean)) return true;
     await new Promise<void>((resolve) => void clock.setTimer(resolve, readyPollMs));
   }
   return false;
@@ -229,7 +229,7 @@ async function isHealthy({ endpoint }: LocalMember): Promise<boolean> {
   try {
     return (await httpGet(endpoint, "/health", { timeoutMs: healthTimeoutMs })).head.status === 200;
   } catch {
-    // It does not listen yet, or somebody else does who does not answer.
+    // The member is not listening yet, or another program holds the port.
     return false;
   }
 }

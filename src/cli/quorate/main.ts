@@ -1,4 +1,4 @@
-/** `quorate`: the command of our own, beside those that carry etcd's names. */
+/** Entry point of `quorate`, which provides the commands that etcd's tools lack. */
 import { messageOf } from "../../base/errors.ts";
 import { quorateVersion, versionText } from "../../embed/version.ts";
 import { limitToolMemory } from "../../platform/node/heap.ts";
@@ -46,7 +46,7 @@ async function main(word: string, rest: readonly string[]): Promise<void> {
     await localCluster(rest);
   } else if (program.root.commands?.some(({ name }) => name === word) || (word.startsWith("-") && rest.length > 0)) {
     limitToolMemory();
-    // Flags may stand before the command, as with etcdctl.
+    // Flags may precede the command, as with etcdctl.
     await runProgram(program, closeClients);
   } else if (rest.length === 0 && ["--version", "-version", "version"].includes(word)) {
     writeStandard(1, `quorate Version: ${quorateVersion}\n${versionText("etcd")}\n`);

@@ -6,5 +6,5 @@ import type { FlagSet } from "../shared/flags.ts";
 export function wantsJson(flags: FlagSet): boolean {
   const format = flags.text("write-out");
   if (format === "simple" || format === "json") return format === "json";
-  throw new CommandFailure(ExitCode.BadFeature, `${format} not supported as output format; there are simple and json`);
+  throw new CommandFailure(ExitCode.BadFeature, `${format} not supported as output format; use simple or json`);
 }

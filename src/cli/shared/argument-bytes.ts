@@ -1,14 +1,14 @@
 /**
- * Arguments are bytes on Linux and may hold keys that are not UTF-8, but Node decodes them and puts U+FFFD in the
- * place of what it cannot read. Where that happened, the original bytes are read from the system; each byte that is
- * not UTF-8 then stands in the string as the lone surrogate U+DC00 + byte, and {@link bytesOf} turns it back.
+ * On Linux, arguments are bytes and may hold keys that are not UTF-8, but Node.js decodes them and replaces invalid
+ * bytes with U+FFFD. In that case the original bytes are read from /proc. Each invalid byte is then represented as the
+ * lone surrogate U+DC00 + byte, which {@link bytesOf} converts back.
  */
 import { readFileSync } from "node:fs";
 import { sequenceLength } from "../../base/quote.ts";
 
 const escapeBase = 0xdc00;
 
-/** The arguments behind the script's name. */
+/** The arguments after the script name. */
 export function processArguments(): string[] {
   const decoded = process.argv.slice(2);
   if (!decoded.some((argument) => argument.includes("\ufffd"))) return decoded;
@@ -21,14 +21,14 @@ export function processArguments(): string[] {
       parts.push(textOf(raw.subarray(start, stop)));
       start = stop + 1;
     }
-    // Node's own flags stand in front; ours are the last ones.
+    // Node.js's own flags come first; the program's arguments are last.
     return parts.length >= decoded.length ? parts.slice(parts.length - decoded.length) : decoded;
   } catch {
-    return decoded; // no /proc here: U+FFFD is the best there is
+    return decoded; // without /proc, the original bytes are lost
   }
 }
 
-/** Text of bytes that keeps every byte; the counterpart of {@link bytesOf}. */
+/** Decodes bytes losslessly; the inverse of {@link bytesOf}. */
 export function textOf(bytes: Uint8Array): string {
   let text = "";
   for (let index = 0; index < bytes.length;) {
@@ -42,7 +42,7 @@ export function textOf(bytes: Uint8Array): string {
   return text;
 }
 
-/** The bytes that an argument stands for. */
+/** The original bytes of an argument. */
 export function bytesOf(text: string): Uint8Array {
   if (!/\p{Surrogate}/u.test(text)) return Buffer.from(text, "utf8");
   const parts: Uint8Array[] = [];

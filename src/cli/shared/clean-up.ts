@@ -1,14 +1,14 @@
-/** Files that must not outlive the work on them, also when a signal ends the process. */
+/** Removes temporary files even if a signal terminates the process. */
 import { endBySignal } from "./first-process.ts";
 import { hangupIsIgnored } from "./hangup.ts";
 
-/** Runs `work` and then, or when a signal ends the process before, `cleanUp`. */
+/** Runs `work`, then `cleanUp`. `cleanUp` also runs if a signal terminates the process first. */
 export async function cleaningUp<Value>(cleanUp: () => void, work: () => Promise<Value>): Promise<Value> {
   const signals = ["SIGINT", "SIGTERM", ...(hangupIsIgnored() ? [] : ["SIGHUP"])];
   const interrupted = (signal: NodeJS.Signals): void => {
     stopListening();
     cleanUp();
-    // Nobody listens any more, so it ends the process as it would have.
+    // With the listeners removed, the signal has its default effect.
     endBySignal(signal);
   };
   const stopListening = (): void => {

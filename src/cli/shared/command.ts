@@ -1,6 +1,6 @@
 /**
- * A tree of commands and how a command line finds its way in it: Go's cobra as etcd's tools use it. Commands are found
- * by any unambiguous prefix of their name, and flags may stand before or behind it.
+ * The command tree and command lookup, modelled on Go's cobra as etcd's tools use it. Any unambiguous prefix selects a
+ * command, and flags may come before or after its name.
  */
 import type { FlagSet, FlagSpec } from "./flags.ts";
 import type { Terminal } from "./terminal.ts";
@@ -18,20 +18,20 @@ export interface Command {
   /** Flags of this command and all below it. */
   readonly sharedFlags?: readonly FlagSpec[];
   readonly commands?: readonly Command[];
-  /** A former command: found by its whole name, and not shown. */
+  /** A deprecated command: matched only by its full name, and omitted from the help. */
   readonly isHidden?: boolean;
-  /** Without it the usage line ends in `[flags]`. */
+  /** Omits `[flags]` from the usage line. */
   readonly bareUsageLine?: boolean;
-  /** Checks the positional arguments. @returns an error text, or undefined when they are right. */
+  /** Validates the positional arguments. @returns an error text, or undefined if they are valid. */
   readonly checkArguments?: (args: readonly string[], path: string) => string | undefined;
   /** Flags that must be given. */
   readonly requiredFlags?: readonly string[];
-  /** For an unknown or invalid flag, if 1 has another meaning for this command. */
+  /** The exit code for an unknown or invalid flag, if 1 has another meaning for this command. */
   readonly usageExitCode?: number;
   readonly run?: (invocation: Invocation) => Promise<void> | void;
 }
 
-/** What a command gets to work with. */
+/** The input of a command's `run`. */
 export interface Invocation {
   readonly flags: FlagSet;
   /** Positional arguments. */
@@ -39,7 +39,7 @@ export interface Invocation {
   /** The arguments of the whole process, without the program's name. */
   readonly processArguments: readonly string[];
   readonly terminal: Terminal;
-  /** Shared flags of the commands above, which the environment may set too. */
+  /** The shared flags of the parent commands, which environment variables can also set. */
   readonly inheritedFlags: readonly FlagSpec[];
 }
 
@@ -49,16 +49,16 @@ export interface Program {
   readonly version: string;
   readonly apiVersion: string;
   /**
-   * `sections`: etcdctl's help, on stdout also after an error. `plain`: cobra's own, and errors are said twice.
-   * `summarized`: the same, with the command's summary above the help that was asked for.
+   * `sections`: etcdctl's help layout, on stdout even after an error. `plain`: cobra's default, which prints errors
+   * twice. `summarized`: like `plain`, with the command's summary above the help.
    */
   readonly style: "sections" | "plain" | "summarized";
 }
 
-/** A command with the commands above it, from the root down to itself. */
+/** A command and its ancestors, starting at the root. */
 export type CommandPath = readonly [Command, ...Command[]];
 
-/** Walks down as far as the words of `args` name commands; `rest` is `args` without those words. */
+/** Descends the tree as far as `args` names subcommands; `rest` is `args` without those names. */
 export function findCommand(root: Command, args: readonly string[]): { path: CommandPath; rest: readonly string[] } {
   let path: CommandPath = [root];
   let rest = args;
@@ -79,13 +79,13 @@ function childNamed(command: Command, word: string): Command | undefined {
   return matches.length === 1 ? matches[0] : undefined;
 }
 
-/** The commands below that are shown, in order of name. */
+/** The visible subcommands, sorted by name. */
 export function shownCommands(command: Command): Command[] {
   const shown = (command.commands ?? []).filter((child) => child.isHidden !== true);
   return shown.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** The flags of a command itself that its help shows. */
+/** The command's own visible flags. */
 export function shownFlags(command: Command): FlagSpec[] {
   return [...(command.sharedFlags ?? []), ...(command.flags ?? [])].filter(({ isHidden }) => isHidden !== true);
 }
@@ -128,7 +128,7 @@ function removeFirst(args: readonly string[], word: string, path: CommandPath): 
   return [...args];
 }
 
-/** True for `--name` and `-n` whose value is the next argument. An unknown flag is taken for one that needs a value. */
+/** True for `--name` and `-n` whose value is the next argument. An unknown flag is assumed to take a value. */
 function takesNextArgument(argument: string, path: CommandPath): boolean {
   if (!argument.startsWith("-") || argument.includes("=")) return false;
   if (!argument.startsWith("--") && argument.length !== 2) return false;

@@ -1,5 +1,5 @@
 /**
- * The log lines that etcdutl prints on stderr, tab separated, with the fields as JSON that has blanks in it:
+ * etcdutl's log format on stderr: tab-separated columns, with the fields as JSON that contains spaces:
  *
  *     2026-11-25T01:42:34Z	info	etcdutl/restore.ts	restoring snapshot	{"path": "snapshot.db"}
  *
@@ -40,7 +40,7 @@ export class ConsoleLogger extends LeveledLogger {
   }
 }
 
-/** JSON with a blank behind each colon and comma. */
+/** JSON with a space after each colon and comma. */
 function spacedJson(value: unknown): string {
   if (value instanceof Error) return JSON.stringify(value.message);
   if (typeof value === "bigint") return String(value);

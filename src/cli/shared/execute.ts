@@ -1,6 +1,6 @@
 /**
- * Runs the command of a command line. Errors and usage go where cobra sends them: `Error: ...` on stderr, the usage on
- * stdout or stderr by the program's style.
+ * Parses a command line and runs its command. The output follows cobra: `Error: ...` on stderr, and the usage on stdout
+ * or stderr depending on the program's style.
  */
 import { oddCharacterHint } from "../../base/odd-characters.ts";
 import { findCommand, flagsOf, pathName, withoutFlags, type Command, type Program } from "./command.ts";
@@ -13,7 +13,7 @@ import { helpText, plainUsage } from "./usage.ts";
  * Finds and runs the command of `args`.
  *
  * @returns the exit code.
- * @throws whatever the command throws; a {@link CommandFailure} when it fails for a reason that it explains.
+ * @throws whatever the command throws; a {@link CommandFailure} for an expected failure.
  */
 export async function execute(program: Program, args: readonly string[], terminal: Terminal): Promise<number> {
   const { path, rest } = findCommand(program.root, args);
@@ -62,7 +62,7 @@ export async function execute(program: Program, args: readonly string[], termina
     else if (program.style === "summarized") terminal.error.write(`${plainUsage(path)}\n${message}`);
     else {
       showUsage();
-      // cobra prints the usage once more on stderr, where etcdctl's is empty.
+      // cobra also prints the usage to stderr, where etcdctl's template yields only a newline.
       terminal.error.write("\n");
     }
     return command.usageExitCode ?? ExitCode.Error;
@@ -75,7 +75,7 @@ function missingFlags(command: Command, flags: FlagSet): string | undefined {
   return `required flag(s) ${missing.map((name) => `"${name}"`).join(", ")} not set`;
 }
 
-/** Names at an edit distance of at most 2, or that `word` starts. */
+/** Suggests the commands within an edit distance of 2, and those that start with `word`. */
 function suggestionText(command: Command, word: string): string {
   const names = (command.commands ?? [])
     .map((child) => child.name)

@@ -1,24 +1,24 @@
 /**
- * The first process of a container (pid 1) hears nothing of a signal that it does not listen for: the system leaves out
- * what would end any other process. Ctrl-C and `docker stop` must end it all the same, and at once.
+ * The kernel does not deliver a signal to a container's PID 1 unless it has a handler. Ctrl-C and `docker stop` must
+ * still terminate the process immediately.
  */
 import { constants } from "node:os";
 
-const ending = ["SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM"] as const;
-/** What a shell shows for a process that a signal ended. */
+const terminationSignals = ["SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM"] as const;
+/** A shell reports death by a signal as this plus the signal number. */
 const signalStatus = 128;
 
-/** To be called early: from then on signals end this process where it is the first, unless somebody else listens for them. */
+/** Call at startup. As PID 1, the process then exits on termination signals that have no other listener. */
 export function endFirstProcessOnSignals(): void {
   if (process.pid !== 1) return;
-  for (const signal of ending) {
+  for (const signal of terminationSignals) {
     process.on(signal, () => {
       if (process.listenerCount(signal) === 1) endBySignal(signal);
     });
   }
 }
 
-/** Ends this process as the signal would. Nobody may listen for it any more. */
+/** Terminates this process as the signal's default action would. The caller must have removed its listeners. */
 export function endBySignal(signal: NodeJS.Signals): void {
   // Windows cannot send SIGHUP, and emulates the other signals with exit code 1.
   if (process.pid === 1 || process.platform === "win32") process.exit(signalStatus + constants.signals[signal]);

@@ -15,7 +15,7 @@ function parse(...args: string[]): FlagSet {
   return flags;
 }
 
-test("a flag is read in every form that pflag knows, anywhere among the arguments", () => {
+test("a flag is parsed in every form that pflag accepts, anywhere among the arguments", () => {
   for (const args of [
     ["-wjson"],
     ["-w", "json"],
@@ -30,11 +30,11 @@ test("a flag is read in every form that pflag knows, anywhere among the argument
   }
 });
 
-test("behind -- everything is an argument, and a lone - is one anywhere", () => {
+test("everything after -- is an argument, and so is a lone -", () => {
   expect(parse("-", "--prefix", "--", "--rev", "-x").arguments).toEqual(["-", "--rev", "-x"]);
 });
 
-test("the last value of a flag counts; lists grow, and the first value given replaces the default", () => {
+test("the last value of a flag wins; list flags accumulate and replace their default", () => {
   expect(parse("--rev=1", "--rev=0x10").integer("rev")).toBe(16n);
   expect(parse("--endpoints=b:1,c:1", "--endpoints=d:1").list("endpoints")).toEqual(["b:1", "c:1", "d:1"]);
   expect(parse("--endpoints=").list("endpoints")).toEqual([]);
@@ -52,6 +52,6 @@ test.each([
   ],
   [["--timeout=bad"], 'invalid argument "bad" for "--timeout" flag: time: invalid duration "bad"'],
   [["--=x"], "bad flag syntax: --=x"],
-])("%j is refused as pflag refuses it", (args, message) => {
+])("%j is rejected with pflag's message", (args, message) => {
   expect(() => parse(...args)).toThrow(message);
 });

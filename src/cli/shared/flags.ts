@@ -1,7 +1,7 @@
 /**
  * Command-line flags with the forms and the error texts of Go's pflag, which scripts see on stderr:
  * `--name=value`, `--name value`, `-n value`, `-nvalue`, `-n=value`, grouped shorthands, booleans without value,
- * `--` ends the flags. Flags may stand anywhere among the arguments.
+ * `--` ends the flags. Flags may appear anywhere among the arguments.
  */
 import { formatDuration, parseDuration } from "../../base/duration.ts";
 import { faultOfText } from "../../base/odd-characters.ts";
@@ -16,11 +16,11 @@ interface FlagBase<Type extends string, Value extends FlagValue> {
   readonly type: Type;
   readonly initial: Value;
   readonly usage: string;
-  /** Name of the type in help where it is not the usual one. */
+  /** Overrides the type name in the help. */
   readonly kindName?: string;
-  /** What shells offer as its value. */
+  /** The values offered by shell completion. */
   readonly choices?: readonly string[];
-  /** Not in the help of a command that prints etcd's. */
+  /** Omitted from the help, which must match upstream's. */
   readonly isHidden?: boolean;
 }
 
@@ -33,12 +33,12 @@ export type FlagSpec =
   | FlagBase<"duration", number>
   | FlagBase<"list", readonly string[]>;
 
-/** A flag that is not known, lacks its value, or has a bad one; the message is pflag's. */
+/** An unknown flag, or a missing or invalid value. The message is pflag's. */
 export class FlagError extends Error {
   override readonly name = "FlagError";
 }
 
-/** `--help` or `-h` was met where it is not a declared flag. */
+/** `--help` or `-h` was given, but is not a declared flag. */
 export class HelpRequested extends Error {
   override readonly name = "HelpRequested";
 }
@@ -54,12 +54,12 @@ export class FlagSet {
     for (const spec of specs) this.#specs.set(spec.name, spec);
   }
 
-  /** Positional arguments, those behind `--` included. */
+  /** Positional arguments, including those after `--`. */
   get arguments(): readonly string[] {
     return this.#arguments;
   }
 
-  /** Declared flags in order of name. */
+  /** The declared flags, sorted by name. */
   specs(): FlagSpec[] {
     return [...this.#specs.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   }
@@ -78,7 +78,7 @@ export class FlagSet {
     return typeof value === "string" ? value : String(value);
   }
 
-  /** Of either kind of integer. */
+  /** The value of an `integer` or `unsigned` flag. */
   integer(name: string): bigint {
     const value = this.#value(name);
     return typeof value === "bigint" ? value : 0n;
@@ -100,7 +100,7 @@ export class FlagSet {
     return formatValue(this.#value(name));
   }
 
-  /** Sets a flag from text. Lists append to what the command line gave before. @throws {FlagError} */
+  /** Sets a flag from text. A list flag appends to its earlier values. @throws {FlagError} */
   set(name: string, text: string): void {
     const spec = this.#specs.get(name);
     if (spec === undefined) throw new FlagError(`no such flag -${name}`);
@@ -183,12 +183,12 @@ export class FlagSet {
   }
 }
 
-/** Flags whose text may be anything: secrets, and parts of keys. */
+/** Flags that accept arbitrary text: credentials and key prefixes. */
 const isFreeText = /^(user|password)$|prefix/;
 
 function parseValue(spec: FlagSpec, text: string): FlagValue {
-  const fault = isFreeText.test(spec.name) ? undefined : faultOfText(text);
-  if (fault !== undefined) throw new Error(fault);
+  const problem = isFreeText.test(spec.name) ? undefined : faultOfText(text);
+  if (problem !== undefined) throw new Error(problem);
   switch (spec.type) {
     case "bool":
       return parseBool(text);
@@ -205,7 +205,7 @@ function parseValue(spec: FlagSpec, text: string): FlagValue {
   }
 }
 
-/** Values separated by commas; one that holds a comma stands in double quotes, as in CSV. */
+/** Parses comma-separated values. A value that contains a comma is double-quoted, as in CSV. */
 function parseList(text: string): string[] {
   if (text === "") return [];
   const values: string[] = [];

@@ -1,28 +1,28 @@
 /**
- * JSON as Go's encoding/json writes the structs of etcd's client: 64-bit numbers as numbers (JavaScript's own
- * serializer cannot), bytes as base64, members in the order of their declaration, zero values left out where the
- * declaration says so, and `<`, `>`, `&` escaped.
+ * Writes JSON as Go's encoding/json does for the structs of etcd's client: 64-bit integers as numbers (which
+ * `JSON.stringify` cannot do), bytes as base64, fields in declaration order, zero values omitted where the struct says
+ * `omitempty`, and `<`, `>`, `&` escaped.
  *
- * A {@link Shape} lists the members of a message: our property, Go's name, and how the value is written.
+ * A {@link Shape} lists the fields of a message: the TypeScript property, the JSON name, and how the value is written.
  */
 import { asBuffer } from "../../base/bytes.ts";
 
-/** How one member is written. `keepZero` marks members that Go prints even when empty. */
+/** How one field is written. `keepZero` marks fields without `omitempty`. */
 interface Property {
   readonly property: string;
   readonly name: string;
   readonly keepZero?: boolean;
   /** Shape of a message, or of each message of a list; absent for plain values. */
   readonly shape?: Shape;
-  /** The members of the message stand among those of its owner (Go's embedded struct). */
+  /** The nested message's fields are written into the parent object, like a Go embedded struct. */
   readonly inline?: boolean;
-  /** What an empty list prints as; Go distinguishes absent and empty. */
+  /** The output for an empty list; Go distinguishes nil and empty slices. */
   readonly emptyList?: "null" | "[]";
 }
 
 export type Shape = readonly Property[];
 
-/** Escapes of Go's HTML-safe strings besides JSON's own. */
+/** The characters that Go additionally escapes for HTML safety. */
 const goEscapes: Readonly<Record<string, string>> = {
   "<": "\\u003c",
   ">": "\\u003e",
@@ -34,9 +34,10 @@ const goEscapes: Readonly<Record<string, string>> = {
 type Write = (text: string) => void;
 
 /**
- * Writes piece by piece: the whole text may be longer than a string can be.
+ * Writes in chunks, because the whole text may exceed the maximum string length.
  *
- * @param value - a message that has the properties of `shape`, or a list of them. An empty list is `null`, as Go's nil slice.
+ * @param value - a message that has the properties of `shape`, or a list of them. An empty list is `null`, like a nil
+ * slice.
  */
 export function writeGoJson(value: object, shape: Shape, write: Write): void {
   writeValue(value, { shape, emptyList: "null" }, write);
@@ -47,15 +48,15 @@ export function goJsonString(text: string): string {
 }
 
 /** @returns whether the enclosing object is still empty. */
-function writeMembers(message: object, shape: Shape, isFirst: boolean, write: Write): boolean {
+function writeFields(message: object, shape: Shape, isFirst: boolean, write: Write): boolean {
   let isEmpty = isFirst;
-  for (const member of shape) {
-    const value: unknown = Reflect.get(message, member.property);
-    if (member.inline === true) {
-      if (isObject(value)) isEmpty = writeMembers(value, member.shape ?? [], isEmpty, write);
-    } else if (member.keepZero === true || !isZero(value)) {
-      write(`${isEmpty ? "" : ","}"${member.name}":`);
-      writeValue(value, member, write);
+  for (const field of shape) {
+    const value: unknown = Reflect.get(message, field.property);
+    if (field.inline === true) {
+      if (isObject(value)) isEmpty = writeFields(value, field.shape ?? [], isEmpty, write);
+    } else if (field.keepZero === true || !isZero(value)) {
+      write(`${isEmpty ? "" : ","}"${field.name}":`);
+      writeValue(value, field, write);
       isEmpty = false;
     }
   }
@@ -74,7 +75,7 @@ function writeValue(value: unknown, form: Pick<Property, "shape" | "emptyList">,
     write(separator === "," ? "]" : (form.emptyList ?? "[]"));
   } else if (isObject(value)) {
     write("{");
-    writeMembers(value, form.shape ?? [], true, write);
+    writeFields(value, form.shape ?? [], true, write);
     write("}");
   } else write(scalarText(value));
 }

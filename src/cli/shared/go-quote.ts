@@ -1,4 +1,4 @@
-/** Reads Go's quoted text, as it stands in transaction lines and double-quoted arguments. */
+/** Parses Go string literals, as used in transaction lines and double-quoted arguments. */
 
 const escapes: Readonly<Record<string, number>> = {
   a: 7,
@@ -15,7 +15,7 @@ const escapes: Readonly<Record<string, number>> = {
 /**
  * Reads a Go double-quoted or backquoted literal at the start of `text`.
  *
- * @returns the bytes it stands for and the count of characters read; undefined when there is no complete literal.
+ * @returns its bytes and the number of characters consumed; undefined when there is no complete literal.
  */
 export function unquotePrefix(text: string): { value: Uint8Array; length: number } | undefined {
   if (text.startsWith("`")) {
@@ -43,7 +43,7 @@ export function unquotePrefix(text: string): { value: Uint8Array; length: number
   return undefined;
 }
 
-/** A byte that is not UTF-8 stands in texts as U+DC00 + byte (argument-bytes.ts). */
+/** A byte that is not valid UTF-8 is represented as U+DC00 + byte (argument-bytes.ts). */
 function bytesOfRune(rune: string): Uint8Array {
   const code = rune.codePointAt(0) ?? 0;
   return code >= 0xdc80 && code <= 0xdcff ? Uint8Array.of(code - 0xdc00) : Buffer.from(rune, "utf8");

@@ -3,8 +3,8 @@ import { findCommand, type Command, type CommandPath, type Program } from "./com
 import { helpText } from "./usage.ts";
 
 /**
- * @param name - of the program.
- * @param program - asked when the command runs, as the command is part of the program's tree.
+ * @param name - the program's name.
+ * @param program - a getter, because this command is itself part of the program's tree.
  */
 export function createHelpCommand(name: string, program: () => Program): Command {
   return {
@@ -21,7 +21,7 @@ Simply type ${name} help [path to command] for full details.`,
         terminal.error.write(`Unknown help topic [${rest.map((word) => `\`${word}\``).join(" ")}]\n`);
       }
       const shown: CommandPath = isUnknown ? [root] : path;
-      // cobra adds the flag when a command is run or asked about, which has not happened to the root then.
+      // cobra adds `--help` to a command only when it is run or looked up, which has not happened to the root here.
       terminal.output.write(helpText(program(), shown, { showsHelpFlag: !isUnknown }));
     },
   };

@@ -2,13 +2,13 @@ import { expect, test } from "vitest";
 import { bytesOf } from "./argument-bytes.ts";
 import { inputLines } from "./input-lines.ts";
 
-/** @param pieceBytes - size of the pieces in which the bytes arrive. */
-async function linesOf(bytes: Buffer, pieceBytes: number): Promise<(readonly [string, boolean])[]> {
+/** @param chunkBytes - the size of the chunks in which the bytes arrive. */
+async function linesOf(bytes: Buffer, chunkBytes: number): Promise<(readonly [string, boolean])[]> {
   const lines: (readonly [string, boolean])[] = [];
-  const pieces = async function* (): AsyncIterable<Uint8Array> {
-    for (let start = 0; start < bytes.length; start += pieceBytes) yield bytes.subarray(start, start + pieceBytes);
+  const chunks = async function* (): AsyncIterable<Uint8Array> {
+    for (let start = 0; start < bytes.length; start += chunkBytes) yield bytes.subarray(start, start + chunkBytes);
   };
-  for await (const { text, complete } of inputLines(pieces())) lines.push([text, complete]);
+  for await (const { text, complete } of inputLines(chunks())) lines.push([text, complete]);
   return lines;
 }
 
@@ -21,32 +21,32 @@ const expected = [
 
 test.each<[string, Buffer]>([
   ["UTF-8", Buffer.from(text)],
-  ["UTF-8 with a mark", Buffer.from(`\ufeff${text}`)],
-  ["UTF-16 LE with a mark", Buffer.from(`\ufeff${text}`, "utf16le")],
-  ["UTF-16 LE without", Buffer.from(text, "utf16le")],
-  ["UTF-16 BE with a mark", Buffer.from(`\ufeff${text}`, "utf16le").swap16()],
-  ["the line ends of old Macs", Buffer.from(text.replaceAll("\n", "\r"))],
-])("lines in %s are the same, in whatever pieces they arrive", async (_, bytes) => {
-  for (const pieceBytes of [1, 2, 3, 5, bytes.length]) expect(await linesOf(bytes, pieceBytes)).toEqual(expected);
+  ["UTF-8 with a BOM", Buffer.from(`\ufeff${text}`)],
+  ["UTF-16 LE with a BOM", Buffer.from(`\ufeff${text}`, "utf16le")],
+  ["UTF-16 LE without a BOM", Buffer.from(text, "utf16le")],
+  ["UTF-16 BE with a BOM", Buffer.from(`\ufeff${text}`, "utf16le").swap16()],
+  ["text with CR line endings", Buffer.from(text.replaceAll("\n", "\r"))],
+])("%s yields the same lines for any chunk size", async (_, bytes) => {
+  for (const chunkBytes of [1, 2, 3, 5, bytes.length]) expect(await linesOf(bytes, chunkBytes)).toEqual(expected);
 });
 
-test("a short line does not wait for more to tell its encoding", async () => {
-  let isAsked = false;
+test("a short line is yielded without waiting for more input to detect the encoding", async () => {
+  let hasReadMore = false;
   const typed = async function* (): AsyncIterable<Uint8Array> {
     yield Buffer.from("\n");
-    isAsked = true;
+    hasReadMore = true;
     yield Buffer.from("x\n");
   };
   const lines = inputLines(typed());
   expect((await lines.next()).value).toEqual({ text: "", complete: true });
-  expect(isAsked).toBe(false);
+  expect(hasReadMore).toBe(false);
 });
 
-test("bytes that are no text stay what they are", async () => {
+test("invalid UTF-8 bytes are preserved", async () => {
   const [[line]] = await linesOf(Buffer.from([0x6b, 0xff, 0xfe, 0x0a]), 2);
   expect([...bytesOf(line)]).toEqual([0x6b, 0xff, 0xfe]);
 });
 
-test("an input without a line has none", async () => {
+test("empty input yields no lines", async () => {
   expect(await linesOf(Buffer.alloc(0), 1)).toEqual([]);
 });

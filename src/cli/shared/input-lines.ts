@@ -1,21 +1,20 @@
 /**
- * Lines of standard input, as they come: typed, or out of a file that any editor saved. The text may be UTF-8 or UTF-16,
- * with or without a byte-order mark. Keys and values may hold bytes that are no text: in UTF-8 input they stay what they
- * are (argument-bytes.ts).
+ * Reads standard input line by line, from a terminal or a file. The text may be UTF-8 or UTF-16, with or without a
+ * byte-order mark. Keys and values may be binary, so invalid bytes in UTF-8 input are preserved (argument-bytes.ts).
  */
 import { detectEncoding } from "../../base/user-text.ts";
 import { textOf } from "./argument-bytes.ts";
 
-/** A line without its newline; `complete` is false for a last line that the input ended without one. */
+/** A line without its newline; `complete` is false for a last line that has no newline. */
 export interface InputLine {
   readonly text: string;
   readonly complete: boolean;
 }
 
-/** Longest line of input kept; a longer one ends the process rather than eat all memory. */
+/** A longer line is an error, which bounds memory. */
 const lineBytesMax = 64 * 1024 * 1024;
 
-/** Bytes that tell the encoding. */
+/** The bytes needed to detect the encoding. */
 const markBytesMax = 3;
 
 const newline = 0x0a;
@@ -58,7 +57,7 @@ function createReader(start: Uint8Array): LineReader {
 
 class ByteLines implements LineReader {
   #skip: number;
-  /** Pieces of the line that is not complete yet. */
+  /** The chunks of the current, incomplete line. */
   #pending: Uint8Array[] = [];
   #pendingBytes = 0;
   #hasNewline = false;
@@ -72,27 +71,27 @@ class ByteLines implements LineReader {
     this.#skip = 0;
     for (let end = rest.indexOf(newline); end >= 0; end = rest.indexOf(newline)) {
       this.#hasNewline = true;
-      this.#keep(rest.subarray(0, end));
+      this.#append(rest.subarray(0, end));
       yield { text: this.#take(), complete: true };
       rest = rest.subarray(end + 1);
     }
-    this.#keep(rest);
+    this.#append(rest);
   }
 
   *end(): Iterable<InputLine> {
     if (this.#pendingBytes === 0) return;
     const text = this.#take();
-    // A whole input without a newline, but with returns: the line ends of old Macs.
+    // Input with carriage returns but no newline at all has classic Mac OS line endings.
     const lines = this.#hasNewline ? [text] : text.split("\r");
     const last = lines.pop() ?? "";
     for (const line of lines) yield { text: line, complete: true };
     if (last !== "") yield { text: last, complete: false };
   }
 
-  #keep(piece: Uint8Array): void {
-    if (piece.length === 0) return;
-    this.#pending.push(piece);
-    this.#pendingBytes += piece.length;
+  #append(chunk: Uint8Array): void {
+    if (chunk.length === 0) return;
+    this.#pending.push(chunk);
+    this.#pendingBytes += chunk.length;
     if (this.#pendingBytes > lineBytesMax) throw new Error(`input line is longer than ${lineBytesMax} bytes`);
   }
 

@@ -1,6 +1,6 @@
 /**
- * A file that gets the name that a user gave when it is complete, and is not there before: it is written as `NAME.part`.
- * A file of that name is replaced then. Anything else under the name is left alone, and refused before any work is done.
+ * Writes a user-named file atomically: as `NAME.part`, which is renamed when complete. An existing regular file is
+ * replaced. Anything else at that path is rejected before any work is done.
  */
 import { lstatSync, type Stats, statSync, unlinkSync } from "node:fs";
 import { dirname } from "node:path";
@@ -10,24 +10,23 @@ import { cleaningUp } from "./clean-up.ts";
 import { describeFailure, describingFailure } from "../../platform/file-error.ts";
 
 /**
- * Call it before any work is done for the file.
+ * Call before starting the work that produces the file.
  *
- * @throws {Error} when something else than a file has that name, also by a link: a device, a pipe or a directory would be
- * replaced, or could not be.
+ * @throws {Error} if the path, after following symlinks, is a device, pipe, socket or directory.
  */
 export function checkNameOfFile(path: string): void {
-  if (path === "") throw new Error("the name of the file is empty");
+  if (path === "") throw new Error("the file name is empty");
   const status = statusOf(path, statSync);
   if (status !== undefined && !status.isFile()) {
-    throw new Error(`${path} is ${kindOf(status)}, not a file; it stays as it is`);
+    throw new Error(`${path} is ${kindOf(status)}, not a file; it was left unchanged`);
   }
 }
 
 /**
- * Has `write` fill a new file and gives it its name, durably. Nothing is left of it when that fails.
+ * Calls `write` on a new temporary file, then fsyncs and renames it. A failure removes the temporary file.
  *
- * @param path - a link of that name is replaced, and not followed: it may be the name of an older file.
- * @throws {Error} from `write`, or with the system's reason; what was called `path` before is still there.
+ * @param path - a symlink at this path is replaced, not followed, because it may point to an older file.
+ * @throws {Error} from `write` or the file system; the previous file at `path` is left intact.
  */
 export async function writeNewFile<Value>(
   disk: Disk,
@@ -36,23 +35,23 @@ export async function writeNewFile<Value>(
 ): Promise<Value> {
   const part = `${path}.part`;
   const file = createPart(disk, part);
-  const own = statusOf(part)?.ino;
-  // Another process that saves under the same name has begun anew, and will finish.
-  const isOurs = (): boolean => statusOf(part)?.ino === own;
+  const inode = statusOf(part)?.ino;
+  // Another process that saves to the same path may have replaced the temporary file, which is then its to finish.
+  const isOwnFile = (): boolean => statusOf(part)?.ino === inode;
   const cleanUp = (): void => {
     file.close();
-    if (isOurs()) unlinkSync(part);
+    if (isOwnFile()) unlinkSync(part);
   };
   return cleaningUp(cleanUp, async () => {
-    const value = await written(file, write);
-    if (!isOurs()) throw new Error(`${part} was replaced by another process`);
+    const value = await writeAndSync(file, write);
+    if (!isOwnFile()) throw new Error(`${part} was replaced by another process`);
     describingFailure("rename", part, () => disk.rename(part, path));
     await disk.syncDirectory(dirname(path));
     return value;
   });
 }
 
-async function written<Value>(file: DiskFile, write: (file: DiskFile) => Promise<Value>): Promise<Value> {
+async function writeAndSync<Value>(file: DiskFile, write: (file: DiskFile) => Promise<Value>): Promise<Value> {
   try {
     const value = await write(file);
     await file.sync();
@@ -62,19 +61,19 @@ async function written<Value>(file: DiskFile, write: (file: DiskFile) => Promise
   }
 }
 
-/** Also by a link to nothing. */
+/** True even for a dangling symlink. */
 export function isNameTaken(path: string): boolean {
   return statusOf(path) !== undefined;
 }
 
-/** A process that was killed may have left its part behind. @throws {Error} when something else has that name. */
+/** Replaces a temporary file that a killed process left over. @throws {Error} if the path is not a file or symlink. */
 function createPart(disk: Disk, part: string): DiskFile {
-  const left = statusOf(part);
-  if (left !== undefined && !left.isFile() && !left.isSymbolicLink()) {
-    throw new Error(`${part} is ${kindOf(left)}, not a file; it stays as it is`);
+  const existing = statusOf(part);
+  if (existing !== undefined && !existing.isFile() && !existing.isSymbolicLink()) {
+    throw new Error(`${part} is ${kindOf(existing)}, not a file; it was left unchanged`);
   }
   try {
-    if (left !== undefined) disk.remove(part);
+    if (existing !== undefined) disk.remove(part);
     return disk.open(part, "createNew", 0o600);
   } catch (error) {
     const reason = messageOf(describeFailure("open", part, error));
@@ -82,10 +81,10 @@ function createPart(disk: Disk, part: string): DiskFile {
   }
 }
 
-/** Undefined also when the system does not let us look: it will not let us write there either, and says why. */
-function statusOf(path: string, look: (path: string) => Stats = lstatSync): Stats | undefined {
+/** Undefined on any error, including a denied permission: the write then fails too, and reports the reason. */
+function statusOf(path: string, stat: (path: string) => Stats = lstatSync): Stats | undefined {
   try {
-    return look(path);
+    return stat(path);
   } catch {
     return undefined;
   }

@@ -1,4 +1,4 @@
-/** Asks for a password: the prompt goes to stdout, the answer is a line of stdin, not shown while it is typed. */
+/** Prompts for a password on stdout and reads it from stdin without echo. */
 import { readSync } from "node:fs";
 import { isatty } from "node:tty";
 import { decodeUserText, detectEncoding } from "../../base/user-text.ts";
@@ -9,26 +9,26 @@ import type { Terminal } from "./terminal.ts";
 const passwordBytesMax = 4096;
 
 /**
- * Node cannot switch off a terminal's echo, and handles no signal while it waits for a line; a shell does both. The
- * prompt comes when the echo is off, and the trap gives it back when Ctrl-C ends the two of us. 3 is our stdout.
+ * Node.js cannot disable a terminal's echo, and handles no signal during a blocking read, so a shell does both. It
+ * prints the prompt once echo is off, and its trap restores echo on Ctrl-C. Descriptor 3 is this process's stdout.
  */
-const hiddenLine = `trap 'stty echo; exit 130' INT TERM HUP
+const readHiddenScript = `trap 'stty echo; exit 130' INT TERM HUP
 stty -echo; printf %s "$0" >&3; IFS= read -r line; stty echo; printf %s "$line"`;
 
 /** @returns the line; empty when the input has ended. */
 export async function askPassword(prompt: string, terminal: Terminal): Promise<string> {
   terminal.flush();
   const line = isatty(0)
-    ? ((await hiddenAnswer(prompt)) ?? (await readWithoutEcho(prompt, terminal)))
-    : shownAnswer(prompt, terminal);
+    ? ((await readThroughShell(prompt)) ?? (await readWithoutEcho(prompt, terminal)))
+    : readFromPipe(prompt, terminal);
   terminal.output.write("\n");
   return line;
 }
 
 /**
- * The next line of standard input; nothing behind it is read. Empty when the input has ended.
+ * Reads the next line of standard input, and nothing after it. Empty at EOF.
  *
- * @throws {TextEncodingError} for a file in a legacy code page: a password must not be garbled in silence.
+ * @throws {TextEncodingError} for input in a legacy code page, so that a password is not silently garbled.
  */
 export function readPasswordLine(): string {
   const bytes: number[] = [];
@@ -46,17 +46,17 @@ export function readPasswordLine(): string {
   return decodeUserText(Uint8Array.from(bytes));
 }
 
-function shownAnswer(prompt: string, terminal: Terminal): string {
+function readFromPipe(prompt: string, terminal: Terminal): string {
   terminal.output.write(prompt);
   terminal.flush();
   return readPasswordLine();
 }
 
 /** @returns undefined where there is no POSIX shell. */
-async function hiddenAnswer(prompt: string): Promise<string | undefined> {
+async function readThroughShell(prompt: string): Promise<string | undefined> {
   if (process.platform === "win32") return undefined;
   const { spawnSync } = await import("node:child_process");
-  const shell = spawnSync("sh", ["-c", hiddenLine, prompt], {
+  const shell = spawnSync("sh", ["-c", readHiddenScript, prompt], {
     stdio: ["inherit", "pipe", "ignore", 1],
     encoding: "utf8",
   });

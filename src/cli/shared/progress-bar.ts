@@ -1,4 +1,4 @@
-/** A bar that moves on standard error while something long runs, when that is a terminal. */
+/** A progress bar on standard error, shown only on a terminal. */
 import { isatty } from "node:tty";
 import type { Sink } from "./terminal.ts";
 
@@ -16,7 +16,7 @@ export class ProgressBar {
     this.#isShown = isShown;
   }
 
-  /** Draws only what looks different from what stands there. */
+  /** Redraws only if the line has changed. */
   show(done: number): void {
     const share = this.#total === 0 ? 1 : Math.min(1, done / this.#total);
     const filled = Math.round(share * width);

@@ -1,4 +1,4 @@
-/** Runs a program in this process: its arguments in, output and exit code out. */
+/** Runs a command-line program in this process, from its arguments to its exit code. */
 import { processArguments } from "./argument-bytes.ts";
 import type { Program } from "./command.ts";
 import { complete } from "./completion-command.ts";
@@ -11,7 +11,7 @@ import { showAsProgram } from "../../platform/node/program-name.ts";
 import { outliveStraySignals } from "./stray-signals.ts";
 import { processTerminal, type Terminal } from "./terminal.ts";
 
-/** Does not return before the process is about to end. @param cleanUp - called whatever the outcome. */
+/** Exits the process when the command has finished. @param cleanUp - called after success and failure. */
 export async function runProgram(program: Program, cleanUp: () => void): Promise<void> {
   restoreHangupDisposition();
   outliveStraySignals();
@@ -22,11 +22,11 @@ export async function runProgram(program: Program, cleanUp: () => void): Promise
   const exitCode = await runCommandLine(program, args, terminal);
   terminal.flush();
   cleanUp();
-  // Timers and sockets may be left over; nobody waits for them.
+  // Exit explicitly, because leftover timers and sockets would keep the process alive.
   process.exit(exitCode);
 }
 
-/** Failures are told on the terminal. @returns the exit code. */
+/** Prints any error to the terminal. @returns the exit code. */
 export async function runCommandLine(program: Program, args: readonly string[], terminal: Terminal): Promise<number> {
   try {
     const describes = args[0] === "__complete";
@@ -34,8 +34,8 @@ export async function runCommandLine(program: Program, args: readonly string[], 
     complete(program, { args: args.slice(args[1] === "--" ? 2 : 1), terminal }, describes);
     return ExitCode.Success;
   } catch (error) {
-    const isSaid = error instanceof CommandFailure && error.message === "";
-    if (!isSaid) terminal.error.write(`Error: ${messageOf(error)}\n`);
+    const isReported = error instanceof CommandFailure && error.message === "";
+    if (!isReported) terminal.error.write(`Error: ${messageOf(error)}\n`);
     return error instanceof CommandFailure ? error.exitCode : ExitCode.Error;
   }
 }

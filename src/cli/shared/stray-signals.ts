@@ -1,11 +1,10 @@
 /**
- * Signals that end no Go program: programs that rotate logs, or watch a power supply, send them to whoever may listen.
- * Node.js ends at most of them, and at SIGUSR1 it opens a port for debuggers, from which anybody on this machine can have
- * everything.
+ * Signals that Go programs ignore, and that tools such as log rotators and UPS monitors send. Most of them terminate
+ * Node.js, and SIGUSR1 opens a debugger port that gives any local user full access to the process.
  */
 const stray = ["SIGUSR1", "SIGUSR2", "SIGALRM", "SIGVTALRM", "SIGXCPU", "SIGIO", "SIGPWR"] as const;
 
-/** To be called early: from then on they change nothing. */
+/** Call at startup. */
 export function outliveStraySignals(): void {
   for (const signal of stray) process.on(signal, () => undefined);
 }

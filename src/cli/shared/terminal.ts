@@ -1,6 +1,6 @@
 /**
- * The world of a command line: output, input, environment. Commands get it as an object, so that tests see what they
- * print. Output is bytes: keys and values are printed as they are, whatever they hold.
+ * The output, input and environment of a command, passed as an object so that tests can capture the output. Output is
+ * bytes: keys and values are printed unchanged.
  */
 import { fstatSync, readSync } from "node:fs";
 import { emptyBytes } from "../../base/bytes.ts";
@@ -18,17 +18,17 @@ export interface Terminal {
   readonly error: Sink;
   /** All of standard input, to its end. @throws {Error} when it is longer than `bytesMax`. */
   readInput(bytesMax: number): Uint8Array;
-  /** Lines of standard input without waiting in a system call, so that signals and streams go on. */
+  /** Reads lines of standard input asynchronously, so that signals and streams are still handled. */
   lines(): AsyncIterableIterator<InputLine>;
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** Sends out what is buffered. */
+  /** Writes the buffered output. */
   flush(): void;
 }
 
-/** Bytes kept back before a write: one system call for the usual answer, bounded memory for a long one. */
+/** The output buffer size: one system call for a typical response, and bounded memory for a large one. */
 const flushBytes = 64 * 1024;
 
-/** Buffers what is written and hands it to a file descriptor. */
+/** A buffered writer for a file descriptor. */
 class DescriptorSink implements Sink {
   readonly #descriptor: 1 | 2;
   #parts: Uint8Array[] = [];
@@ -61,7 +61,7 @@ export function processTerminal(): Terminal {
   return {
     output,
     error: {
-      // Errors appear at once, and behind what was printed before.
+      // Errors are unbuffered, and follow any output written before them.
       write(part) {
         output.flush();
         error.write(part);

@@ -1,13 +1,13 @@
 /**
  * ASCII tables of etcd's tools: upper-case centred headers, right-aligned cells, a border of `+`, `-` and `|`.
- * Cells wider than 30 columns are wrapped at blanks so that the lines are as even as they can be.
+ * Cells wider than 30 columns are wrapped at spaces into lines of similar length.
  *
  * ```text
  * +--------+-----+
  * |  ID    | ... |
  * ```
  * Same layout as the table library that etcd 3.5 and 3.6 use (olekukonko/tablewriter 0.0.5). 3.7 has a newer one, which
- * draws with lines and wraps nothing:
+ * uses box-drawing characters and does not wrap:
  *
  * ```text
  * ┌────────┬─────┐
@@ -15,7 +15,7 @@
  * ```
  */
 
-/** Left end, line, crossing and right end of each line across, and what stands between cells. */
+/** The left end, line, crossing and right end of each horizontal border, and the column separator. */
 interface Frame {
   readonly top: string;
   readonly middle: string;
@@ -34,7 +34,7 @@ const wrapWidth = 30;
 const tooWidePenalty = 1e5;
 
 export interface TableOptions {
-  /** The frame of 3.7. */
+  /** Uses the box-drawing frame of 3.7. */
   readonly isLined?: boolean;
 }
 
@@ -65,7 +65,7 @@ export function renderTable(
   return text + border(frame.bottom);
 }
 
-/** A wrapped cell is as wide as the limit, however short its lines came out. */
+/** A wrapped cell is at least as wide as the wrap limit, even if its lines are shorter. */
 function cellWidth(lines: readonly string[], isLined: boolean): number {
   return Math.max(lines.length > 1 && !isLined ? wrapWidth : 0, ...lines.map((line) => displayWidth(line)));
 }
@@ -80,7 +80,7 @@ function alignRight(text: string, width: number): string {
   return " ".repeat(width - displayWidth(text)) + text;
 }
 
-/** Columns on a terminal: East Asian wide characters take two, marks none. */
+/** Terminal columns: East Asian wide characters take two, combining marks none. */
 function displayWidth(text: string): number {
   let width = 0;
   for (const character of text) {
@@ -95,7 +95,7 @@ function displayWidth(text: string): number {
   return width;
 }
 
-/** Lines of one cell. A text that fits stays as it is; otherwise the squares of the unused columns are least in sum. */
+/** Wraps a cell that is too wide, minimizing the sum of the squares of each line's unused columns. */
 function wrapCell(text: string): string[] {
   const lines = text.split("\n");
   if (lines.every((line) => displayWidth(line) <= wrapWidth)) return lines;

@@ -8,7 +8,7 @@ import { unquotePrefix } from "./go-quote.ts";
 import { humanSize } from "../../base/human-size.ts";
 import { renderTable } from "./text-table.ts";
 
-test("quoted bytes are read back as the same bytes, whatever they are", () => {
+test("quoting and unquoting round-trips arbitrary bytes", () => {
   fc.assert(
     fc.property(fc.uint8Array(), (bytes) => {
       const quoted = quoteBytes(bytes);
@@ -19,7 +19,7 @@ test("quoted bytes are read back as the same bytes, whatever they are", () => {
   );
 });
 
-test("quoting is Go's: escapes for controls, \\x for what is not UTF-8, printable text as it is", () => {
+test("quoting follows Go: escapes for control characters, \\x for invalid UTF-8, printable text unchanged", () => {
   expect(quoteBytes(Buffer.from('a"\\\n\tключ'))).toBe('"a\\"\\\\\\n\\tключ"');
   expect(quoteBytes(Uint8Array.of(0, 1, 0xff, 0x80))).toBe('"\\x00\\x01\\xff\\x80"');
   expect(quoteBytes(Buffer.from("\u00a0\u200b"))).toBe('"\\u00a0\\u200b"');
@@ -29,7 +29,7 @@ test("an argument keeps bytes that are not UTF-8", () => {
   fc.assert(fc.property(fc.uint8Array(), (bytes) => Buffer.compare(bytesOf(textOf(bytes)), bytes) === 0));
 });
 
-test("numbers are read to the limits of 64 bits and refused with strconv's words", () => {
+test("numbers are parsed up to the 64-bit limits and rejected with strconv's messages", () => {
   expect(parseInt64("9223372036854775807", 10)).toBe(2n ** 63n - 1n);
   expect(parseInt64("-1", 16)).toBe(-1n);
   expect(parseUint64("ffffffffffffffff", 16)).toBe(2n ** 64n - 1n);
@@ -39,7 +39,7 @@ test("numbers are read to the limits of 64 bits and refused with strconv's words
   expect(() => parseUint64("-1", 16)).toThrow('strconv.ParseUint: parsing "-1": invalid syntax');
 });
 
-test("sizes for people are decimal with one digit below ten", () => {
+test("human-readable sizes are decimal, with one fractional digit below ten", () => {
   expect([0, 9, 999, 1000, 20480, 2147483648].map((size) => humanSize(size))).toEqual([
     "0 B",
     "9 B",
@@ -50,7 +50,7 @@ test("sizes for people are decimal with one digit below ten", () => {
   ]);
 });
 
-test("JSON has Go's names, plain 64-bit numbers and base64, and leaves zeros out", () => {
+test("JSON uses Go's names, plain 64-bit numbers and base64, and omits zero values", () => {
   const shape = [
     { property: "id", name: "ID" },
     { property: "key", name: "key" },
@@ -63,7 +63,7 @@ test("JSON has Go's names, plain 64-bit numbers and base64, and leaves zeros out
   expect(json).toBe('{"ID":9223372036854775808,"key":"Zm9v","text":"\\u003c\\u0026\\u003e"}');
 });
 
-test("a table of etcd 3.7 has lines, and wraps nothing", () => {
+test("a table in the 3.7 style uses box-drawing characters and does not wrap", () => {
   const text = renderTable(["id", "took_long"], [["1", "context deadline exceeded after a long time"]], {
     isLined: true,
   });
@@ -80,7 +80,7 @@ test("a table of etcd 3.7 has lines, and wraps nothing", () => {
   expect(renderTable(["id"], [], { isLined: true })).toBe("┌────┐\n│ ID │\n└────┘\n");
 });
 
-test("a table centres its header, aligns cells to the right and wraps long ones at blanks", () => {
+test("a table centres its header, right-aligns its cells and wraps long cells at spaces", () => {
   const text = renderTable(["id", "error"], [["1", "context deadline exceeded after a long time of waiting"]]);
   expect(text).toBe(
     [

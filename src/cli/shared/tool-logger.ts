@@ -11,7 +11,7 @@ export class ToolLogger extends LeveledLogger {
   readonly #sink: Sink;
   readonly #names: { readonly logger?: string; readonly caller: string };
 
-  /** @param names.logger - name of the part that logs, such as `etcd-client`. */
+  /** @param names.logger - the component that logs, such as `etcd-client`. */
   constructor(sink: Sink, names: { logger?: string; caller: string }) {
     super();
     this.#sink = sink;

@@ -49,7 +49,7 @@ function indent(text: string): string {
   return `  ${text.replaceAll("\n", "\n  ")}`;
 }
 
-/** Every runnable command below, in order of name. */
+/** All runnable descendants, sorted by name. */
 function commandRows(command: Command, prefix: string): [string, string][] {
   return shownCommands(command).flatMap((child): [string, string][] => {
     const name = `${prefix}${child.name}`;
@@ -67,7 +67,7 @@ function flagRows(specs: readonly FlagSpec[]): [string, string][] {
   });
 }
 
-/** Two columns, the first filled up with tabs to the next stop behind its widest cell. */
+/** Two columns. The first is padded with tabs to the next tab stop after its widest cell. */
 function alignColumns(rows: readonly (readonly [string, string])[]): string {
   const widest = Math.max(0, ...rows.map(([cell]) => cell.length + 1));
   const width = Math.ceil(widest / tabWidth) * tabWidth;
@@ -83,10 +83,10 @@ export function helpText(program: Program, path: CommandPath, { showsHelpFlag = 
   return summary + plainUsage(path);
 }
 
-/** Narrowest column of command names. */
+/** Minimum width of the command name column. */
 const nameWidthMin = 11;
 
-/** The usage that Go's cobra prints by itself: that of etcdutl, and of the lines within `txn`. */
+/** cobra's default usage text, used by etcdutl and for the request lines of `txn`. */
 export function plainUsage(path: CommandPath): string {
   const command = path[path.length - 1];
   const children = shownCommands(command);
@@ -127,7 +127,7 @@ export function plainFlags(specs: readonly FlagSpec[]): string {
   return rows.map(([name, text]) => `${name.padEnd(width)}   ${text}\n`).join("");
 }
 
-/** Go shows a default unless it is its type's zero. */
+/** pflag shows a default unless it is the type's zero value. */
 function defaultText(spec: FlagSpec): string {
   if ([false, "", 0n, 0].includes(spec.initial as string) || formatValue(spec.initial) === "[]") return "";
   return ` (default ${spec.type === "string" ? JSON.stringify(spec.initial) : formatValue(spec.initial)})`;

@@ -2,7 +2,10 @@ import { isOlderMinor, parseVersion } from "../../membership/version.ts";
 
 export { apiVersion, etcdVersion } from "../../membership/version.ts";
 
-/** From 3.7 on etcd's tools draw other tables. Ours do so for clusters and files of that version, and leave the others as they were. */
+/**
+ * etcd's tools changed their output style in 3.7. quorate's tools use that style only for clusters and files of 3.7 or
+ * later.
+ */
 export function hasNewForms(storageVersion: string): boolean {
   const version = parseVersion(storageVersion);
   return version !== undefined && !isOlderMinor(version, { major: 3, minor: 7, patch: 0 });

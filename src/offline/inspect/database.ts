@@ -1,4 +1,4 @@
-/** Reading a database file that no member has open: its buckets, its rows, its storage version. */
+/** Reads the buckets, rows and storage version of a database file that no member has open. */
 import type { BoltDb } from "../../storage/bbolt/db.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";
 import { buckets, type Bucket, type PairVisitor } from "../../storage/backend/bucket.ts";
@@ -57,7 +57,7 @@ export function storageVersion(tx: Tx): string {
   return value === undefined ? "" : Buffer.from(value).toString("latin1");
 }
 
-/** Main revision of the last compaction that was ordered, whether done or not; -1 when there was none. */
+/** Main revision of the last scheduled compaction, finished or not; -1 if there was none. */
 export function compactRevision(tx: Tx): number {
   const marks = [metaKeys.scheduledCompactRevision, metaKeys.finishedCompactRevision].map((key) => {
     const value = metaValue(tx, key);

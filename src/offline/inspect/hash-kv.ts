@@ -1,6 +1,6 @@
 /**
- * HashKV of a file: the same number that the HashKV rpc of a member with this database gives. See src/mvcc/hash.ts for
- * the rules; here they are applied to the rows alone, in two passes: which rows a compaction keeps, then the hash.
+ * HashKV of a database file, equal to the result of the HashKV RPC on a member with this database. The rules are in
+ * src/mvcc/hash.ts. Here they are applied to the rows in two passes: find the rows that a compaction keeps, then hash.
  */
 import { updateCrc32c } from "../../base/crc32c.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";

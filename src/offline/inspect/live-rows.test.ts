@@ -12,7 +12,7 @@ import { liveRows } from "./live-rows.ts";
 
 const histories = fc.array(fc.record({ key: fc.nat(80), isDelete: fc.boolean() }), { maxLength: 300, size: "max" });
 
-test("live rows equal those of a map, however few keys fit into one scan", async () => {
+test("live rows match a reference map for any number of keys per scan", async () => {
   const folder = temporaryFolder();
   onTestFinished(() => removeFolder(folder));
   const { disk } = createNodePlatform({ log: createStderrLogger("fatal") });

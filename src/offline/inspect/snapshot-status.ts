@@ -21,10 +21,10 @@ export interface SnapshotStatus {
 
 /** @throws {Error} when the file is corrupt. */
 export function snapshotStatus(db: BoltDb): SnapshotStatus {
-  const faults = checkDatabase(db);
-  if (faults.length > 0) {
-    const head = `snapshot file integrity check failed. ${faults.length} errors found.`;
-    throw new Error([head, ...faults].join("\n"));
+  const errors = checkDatabase(db);
+  if (errors.length > 0) {
+    const head = `snapshot file integrity check failed. ${errors.length} errors found.`;
+    throw new Error([head, ...errors].join("\n"));
   }
   return inTransaction(db, statusOf);
 }

@@ -38,7 +38,7 @@ interface MemberStorage {
 export const oldestTarget: Version = { major: 3, minor: 5, patch: 0 };
 const newest = toMinor(newestVersion);
 
-/** @param force - sets the version even where the rules are against it. @throws {Error} with etcd's text. */
+/** @param force - sets the version even if the migration checks fail. @throws {Error} with etcd's text. */
 export async function migrate(member: MemberStorage, target: Version, force: boolean): Promise<void> {
   const { backend, log } = member;
   const current = storageVersion(backend);
@@ -67,7 +67,7 @@ export async function migrate(member: MemberStorage, target: Version, force: boo
   await backend.commit();
 }
 
-/** Every minor version on the way, the last one included. */
+/** The minor versions after `from`, up to and including `to`. */
 function stepsBetween(from: Version, to: Version): Version[] {
   const direction = Math.sign(to.minor - from.minor);
   const count = Math.abs(to.minor - from.minor);
@@ -79,19 +79,19 @@ function writeVersion({ backend }: MemberStorage, target: Version): void {
 }
 
 function checkPlan({ log }: MemberStorage, current: Version, target: Version, needed: Version | undefined): void {
-  const refuse = (reason: string): never => {
+  const reject = (reason: string): never => {
     throw new Error(`cannot create migration plan: ${reason}`);
   };
   if (current.major !== target.major) {
     const fields = { "storage-version": formatVersion(current), "target-storage-version": formatVersion(target) };
     log.error("Changing major storage version is not supported", fields);
-    refuse("changing major storage version is not supported");
+    reject("changing major storage version is not supported");
   }
   const unknown = [current, target].find((version) => isOlderMinor(newest, version));
   if (unknown !== undefined) {
     // The error names the first unknown version on the migration path.
     const step = unknown === current ? toMinor(current) : { ...newest, minor: newest.minor + 1 };
-    refuse(`version "${formatVersion(step)}" is not supported`);
+    reject(`version "${formatVersion(step)}" is not supported`);
   }
   if (needed === undefined || !isOlderMinor(target, current) || compareVersions(target, needed) >= 0) return;
   throw new Error(

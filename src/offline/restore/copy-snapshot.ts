@@ -1,6 +1,6 @@
 /**
- * Copies the database out of a snapshot file. `snapshot save` puts the SHA-256 of all bytes before it at the end, which
- * makes the file's size leave 32 when divided by 512; a plain copy of `member/snap/db` has no such end.
+ * Copies the database out of a snapshot file. `snapshot save` appends the SHA-256 of the database, so the file size is
+ * 32 modulo 512. A plain copy of `member/snap/db` has no digest.
  */
 import { createHash } from "node:crypto";
 import { equalBytes } from "../../base/bytes.ts";
@@ -18,9 +18,9 @@ export function hasDigest(size: number): boolean {
 }
 
 /**
- * Writes the database in `source` to the new file `target`, unsynced.
+ * Writes the database in `source` to the new file `target`, without fsync.
  *
- * @throws {Error} with etcd's text when the digest is missing or wrong (unless `skipHashCheck`), or the disk refuses.
+ * @throws {Error} with etcd's text if the digest is missing or wrong (unless `skipHashCheck`), or on a disk error.
  */
 export async function copySnapshot(
   disk: Disk,
@@ -42,7 +42,7 @@ export async function copySnapshot(
     const to = disk.open(target, "createNew");
     try {
       const digest = await copy(from, to, length);
-      if (hasDigest(size) && !skipHashCheck) expectDigest(from, length, digest);
+      if (hasDigest(size) && !skipHashCheck) checkDigest(from, length, digest);
     } catch (error) {
       throw describeFailure("write", target, error);
     } finally {
@@ -59,19 +59,19 @@ function isEncrypted(file: DiskFile): boolean {
   return /^(age-encryption\.org\/|-----BEGIN AGE ENCRYPTED FILE)/.test(start.toString("latin1"));
 }
 
-/** Copies `[0, length)`; reading continues while the chunk before is written. @returns the SHA-256 of it. */
+/** Copies `[0, length)`, reading each chunk while the previous one is being written. @returns the SHA-256. */
 async function copy(from: DiskFile, to: DiskFile, length: number): Promise<Uint8Array> {
   const hash = createHash("sha256");
   const buffers = [new Uint8Array(chunkSize), new Uint8Array(chunkSize)];
   let writing: Promise<void> = Promise.resolve();
-  for (let position = 0, turn = 0; position < length; turn = 1 - turn) {
-    const chunk = buffers[turn].subarray(0, Math.min(chunkSize, length - position));
+  for (let position = 0, bufferIndex = 0; position < length; bufferIndex = 1 - bufferIndex) {
+    const chunk = buffers[bufferIndex].subarray(0, Math.min(chunkSize, length - position));
     const count = await from.read(chunk, position);
     if (count < chunk.length) throw new Error(`read ${from.path}: unexpected EOF`);
     hash.update(chunk);
     await writing;
     writing = to.write(chunk, position);
-    // Awaited in the next round; a failure in between must not count as unhandled.
+    // Awaited in the next iteration; a failure before then must not count as unhandled.
     writing.catch(() => undefined);
     position += count;
   }
@@ -79,7 +79,7 @@ async function copy(from: DiskFile, to: DiskFile, length: number): Promise<Uint8
   return hash.digest();
 }
 
-function expectDigest(from: DiskFile, position: number, actual: Uint8Array): void {
+function checkDigest(from: DiskFile, position: number, actual: Uint8Array): void {
   const expected = new Uint8Array(digestSize);
   from.readSync(expected, position);
   if (equalBytes(expected, actual)) return;

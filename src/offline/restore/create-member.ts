@@ -27,19 +27,19 @@ export async function createMember<Result extends Filled>(
 ): Promise<Result> {
   const { disk, log } = host;
   const { dataDir, walDir } = checkRestorePaths(disk, options);
-  const made = makeDirectories(disk, [dataDir]);
+  const created = makeDirectories(disk, [dataDir]);
   let lock: DataDirLock | undefined;
   try {
     lock = await DataDirLock.tryAcquire(disk, { dataDir, walDir });
     if (lock === undefined) throw new DataDirLockedError(options.dataDir);
     // Checked again: another process may have filled the directory before it was locked.
-    const result = await installMember(host, fill, checkRestorePaths(disk, options), made);
+    const result = await installMember(host, fill, checkRestorePaths(disk, options), created);
     verifyPersistedState({ disk, log, dataDir, walDir, isExact: true });
     lock.release();
     return result;
   } catch (error) {
     lock?.release();
-    for (const directory of error instanceof DataDirLockedError ? [] : made.reverse()) {
+    for (const directory of error instanceof DataDirLockedError ? [] : created.reverse()) {
       if (disk.exists(directory) && disk.list(directory).length === 0)
         tryRemove(disk, directory, log, { recursive: true });
     }
@@ -47,20 +47,20 @@ export async function createMember<Result extends Filled>(
   }
 }
 
-/** @param made - the directories that this restore has created; extended here. */
+/** @param created - the directories that this restore has created; extended here. */
 async function installMember<Result extends Filled>(
   host: RestoreHost,
   fill: (staged: StagedMember) => Promise<Result>,
   { dataDir, memberDir, newWalDir, walDir, isWalSeparate }: RestorePaths,
-  made: string[],
+  created: string[],
 ): Promise<Result> {
   const { disk, log } = host;
-  if (isWalSeparate) made.push(...makeDirectories(disk, [dirname(walDir)]));
+  if (isWalSeparate) created.push(...makeDirectories(disk, [dirname(walDir)]));
   const unfinished = [memberDir, newWalDir];
   const stopInheriting = disk.inheritOwner(dataDir, [newWalDir]);
   let result: Result;
   try {
-    for (const remains of unfinished) disk.remove(remains, { recursive: true });
+    for (const stagingDir of unfinished) disk.remove(stagingDir, { recursive: true });
     const snapDir = join(memberDir, "snap");
     const inner = makeDirectories(disk, [snapDir, dirname(newWalDir)]);
     const databasePath = join(snapDir, "db");
@@ -68,11 +68,11 @@ async function installMember<Result extends Filled>(
     await syncFile(disk, databasePath);
     await writeWal(host, result.cluster, { walDir: newWalDir, snapDir });
     for (const directory of inner.reverse()) await disk.syncDirectory(directory);
-    for (const directory of made) await disk.syncDirectory(dirname(directory));
+    for (const directory of created) await disk.syncDirectory(dirname(directory));
     if (isWalSeparate) await disk.syncDirectory(dirname(walDir));
     disk.rename(memberDir, join(dataDir, "member"));
   } catch (error) {
-    for (const remains of unfinished) tryRemove(disk, remains, log, { recursive: true });
+    for (const stagingDir of unfinished) tryRemove(disk, stagingDir, log, { recursive: true });
     throw error;
   } finally {
     stopInheriting();
@@ -83,16 +83,16 @@ async function installMember<Result extends Filled>(
   return result;
 }
 
-/** @returns those that were missing, parents first. */
+/** @returns the directories that were created, parents first. */
 function makeDirectories(disk: Disk, paths: readonly string[]): string[] {
-  const made: string[] = [];
+  const created: string[] = [];
   for (const path of paths) {
     const missing: string[] = [];
     for (let at = resolve(path); !disk.exists(at); at = dirname(at)) missing.unshift(at);
     describingFailure("mkdir", path, () => disk.makeDirectory(path));
-    made.push(...missing);
+    created.push(...missing);
   }
-  return made;
+  return created;
 }
 
 async function syncFile(disk: Disk, path: string): Promise<void> {

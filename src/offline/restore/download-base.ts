@@ -1,4 +1,4 @@
-/** Downloads a base or a saved snapshot, and checks it against the record beside it. */
+/** Downloads a base or a saved snapshot, and checks it against its metadata. */
 import { createHash } from "node:crypto";
 import type { BackupFacts } from "../../backup/catalog.ts";
 import { decryptChunks } from "../../backup/encrypt.ts";
@@ -26,7 +26,7 @@ export async function readBaseFacts(
   return facts;
 }
 
-/** Yields the stored bytes. @throws {Error} at their end, if they are not the recorded ones. */
+/** Yields the stored bytes. @throws {Error} at the end, if their size or SHA-256 differs from the metadata. */
 export async function* checkedChunks(
   { store }: Repository,
   base: Base,

@@ -1,4 +1,4 @@
-/** The restore drill: restores a snapshot into a scratch directory, and returns what the restored keys hash to. */
+/** A test restore: restores a snapshot into a scratch directory and returns the HashKV of the result. */
 import { join } from "node:path";
 import { tryRemove } from "../../platform/try-remove.ts";
 import { BoltDb } from "../../storage/bbolt/db.ts";
@@ -8,7 +8,7 @@ import { quiet } from "../../platform/quiet-logger.ts";
 import { type RestoreHost, restoreSnapshot } from "./restore.ts";
 
 /**
- * @param scratch - a path where nothing is; nothing is left there.
+ * @param scratch - a path that does not exist; it is removed afterwards.
  * @throws {Error} when the snapshot cannot be restored.
  */
 export async function drill(host: RestoreHost, snapshotPath: string, scratch: string): Promise<FileHash> {

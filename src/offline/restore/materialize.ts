@@ -26,13 +26,13 @@ export interface MaterializeOptions {
   /** Keeps every revision since the base's compact revision readable. */
   readonly keepHistory?: boolean | undefined;
   readonly onProgress?: ((progress: RestoreProgress) => void) | undefined;
-  /** A corrupt object was replaced by others. */
+  /** Reports a corrupt object that other objects have replaced. */
   readonly onWarning?: ((message: string) => void) | undefined;
 }
 
 const earlierBasesMax = 2;
 
-/** @returns the point that the database is at. @throws {Error} that names the object at fault. */
+/** @returns the point that the database has reached. @throws {Error} that names the failing object. */
 export async function materialize(
   platform: Platform,
   repository: Repository,

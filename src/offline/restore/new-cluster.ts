@@ -21,7 +21,7 @@ import { quote } from "../../base/quote.ts";
 /** The flags of one member. */
 export interface ClusterFlags {
   readonly name: string;
-  /** `name=url,name=url,...`, a name once for each of its URLs. */
+  /** `name=url,name=url,...`; a name is repeated for each of its URLs. */
   readonly initialCluster: string;
   readonly initialClusterToken: string;
 }
@@ -56,7 +56,7 @@ export function newCluster(flags: ClusterFlags): NewCluster {
     clusterId: deriveClusterId(ids),
     memberId: toMember(own, flags.initialClusterToken).id,
     members,
-    entries: members.map((member, index) => addition(member, index + 1)),
+    entries: members.map((member, index) => addNodeEntry(member, index + 1)),
     hardState: { term: restoreTerm, vote: ids[0], commit: ids.length },
     confState: { ...createConfState(), voters: ids },
   };
@@ -66,7 +66,7 @@ function toMember({ name, peerUrls }: NamedUrls, token: string): ClusterMember {
   return { id: deriveMemberId(peerUrls, token), peerUrls, isLearner: false, name, clientUrls: [] };
 }
 
-function addition(member: ClusterMember, index: number): Entry {
+function addNodeEntry(member: ClusterMember, index: number): Entry {
   const context = new Uint8Array(Buffer.from(memberToJson(member), "utf8"));
   const data = encodeConfChange({ id: 0n, type: ConfChangeType.AddNode, nodeId: member.id, context });
   return { type: EntryType.ConfChange, term: restoreTerm, index, data };

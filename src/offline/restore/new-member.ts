@@ -1,5 +1,5 @@
 /**
- * Turns a database into that of a new cluster's member: replaces the membership, bumps the revision, and writes the
+ * Prepares a database for a member of a new cluster: replaces the membership, bumps the revision, and writes the
  * initial WAL.
  */
 import { formatId, memberToJson } from "../../membership/member.ts";
@@ -51,7 +51,7 @@ function keysOf(backend: Backend, bucket: Bucket): Uint8Array[] {
   return keys;
 }
 
-/** An empty row at the new revision makes it the current one; the compaction is carried out by the member's start. */
+/** An empty row at the new revision makes it the current revision. The member runs the compaction when it starts. */
 export function bumpRevision(backend: Backend, amount: number, log: Logger): void {
   const latest = backend.lastRow()?.main ?? 0;
   const bumped = latest + amount;

@@ -5,7 +5,7 @@ import { normalizeFilePath } from "../../base/file-path.ts";
 import { type Disk, isLockSocket } from "../../platform/disk.ts";
 import { unfinishedMember, unfinishedWalDir } from "../../server/bootstrap/interrupted-restore.ts";
 
-/** As the user wrote them, which is how errors name them. */
+/** The paths as the user wrote them, for error messages. */
 interface GivenPaths {
   readonly dataDir: string;
   readonly walDir: string | undefined;
@@ -18,16 +18,16 @@ export interface RestorePaths {
   readonly memberDir: string;
   /** Where the WAL is built. */
   readonly newWalDir: string;
-  /** The WAL is not below `member`, and needs a renaming of its own. */
+  /** The WAL is outside `member`, so it is renamed separately. */
   readonly isWalSeparate: boolean;
 }
 
-/** @throws {Error} unless they are free. The remains of a restore that was interrupted may be there. */
+/** @throws {Error} unless the paths are unused. Leftovers of an interrupted restore are allowed. */
 export function checkRestorePaths(disk: Disk, given: GivenPaths): RestorePaths {
-  const places = pathsOf(given);
-  if (!isDataDirFree(disk, places)) throw new Error(`data-dir ${quote(given.dataDir)} not empty or could not be read`);
-  if (given.walDir !== undefined) checkWalDir(disk, places, given.walDir);
-  return places;
+  const paths = pathsOf(given);
+  if (!isDataDirFree(disk, paths)) throw new Error(`data-dir ${quote(given.dataDir)} not empty or could not be read`);
+  if (given.walDir !== undefined) checkWalDir(disk, paths, given.walDir);
+  return paths;
 }
 
 function pathsOf(given: GivenPaths): RestorePaths {
@@ -35,33 +35,33 @@ function pathsOf(given: GivenPaths): RestorePaths {
   const member = join(dataDir, "member");
   const memberDir = join(dataDir, unfinishedMember);
   const walDir = normalizeFilePath(given.walDir ?? join(member, "wal"));
-  const isWalSeparate = !holds(member, walDir);
+  const isWalSeparate = !contains(member, walDir);
   const newWalDir = isWalSeparate ? unfinishedWalDir(walDir) : join(memberDir, relative(member, walDir));
   return { dataDir, walDir, memberDir, newWalDir, isWalSeparate };
 }
 
 function isDataDirFree(disk: Disk, { dataDir, memberDir, newWalDir }: RestorePaths): boolean {
   if (!disk.exists(dataDir)) return true;
-  const remains = [resolve(memberDir), resolve(newWalDir)];
+  const leftovers = [resolve(memberDir), resolve(newWalDir)];
   return (
     disk.stat(dataDir).isDirectory &&
-    disk.list(dataDir).every((name) => isLockSocket(name) || remains.includes(resolve(dataDir, name)))
+    disk.list(dataDir).every((name) => isLockSocket(name) || leftovers.includes(resolve(dataDir, name)))
   );
 }
 
-function checkWalDir(disk: Disk, { dataDir, walDir }: RestorePaths, written: string): void {
-  if (disk.exists(walDir)) throw new Error(`wal-dir ${quote(written)} exists`);
-  if (holds(walDir, join(dataDir, "member", "snap"))) {
-    throw new Error(`wal-dir ${quote(written)} would contain the database; the WAL needs a separate directory`);
+function checkWalDir(disk: Disk, { dataDir, walDir }: RestorePaths, givenPath: string): void {
+  if (disk.exists(walDir)) throw new Error(`wal-dir ${quote(givenPath)} exists`);
+  if (contains(walDir, join(dataDir, "member", "snap"))) {
+    throw new Error(`wal-dir ${quote(givenPath)} would contain the database; the WAL needs a separate directory`);
   }
   const parent = dirname(walDir);
   if (!disk.exists(parent)) return;
-  if (!disk.stat(parent).isDirectory) throw new Error(`mkdir ${written}: not a directory`);
-  // A link to nothing does not exist for `exists`, but no directory can get its name.
-  if (disk.list(parent).includes(basename(walDir))) throw new Error(`mkdir ${written}: file exists`);
+  if (!disk.stat(parent).isDirectory) throw new Error(`mkdir ${givenPath}: not a directory`);
+  // `exists` is false for a dangling symlink, but mkdir would still fail on it.
+  if (disk.list(parent).includes(basename(walDir))) throw new Error(`mkdir ${givenPath}: file exists`);
 }
 
 /** Whether `path` is `directory`, or below it. */
-function holds(directory: string, path: string): boolean {
+function contains(directory: string, path: string): boolean {
   return relative(directory, path).split(sep)[0] !== "..";
 }

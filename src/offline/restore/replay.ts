@@ -69,7 +69,7 @@ export class Replay {
     for (const entry of entries) {
       if (entry.index <= applier.index) continue;
       if (entry.index > limit.index || store.currentRevision >= limit.revision) break;
-      if (hash?.revision === store.currentRevision) this.#note(hash, segment.key);
+      if (hash?.revision === store.currentRevision) this.#rememberHash(hash, segment.key);
       applier.apply(entry);
       while (marks[at]?.index < entry.index) at++;
       const mark = marks.at(at);
@@ -83,7 +83,7 @@ export class Replay {
         ++this.#uncommitted >= uncommittedMax.entries || this.#backend.bufferedBytes >= uncommittedMax.bytes;
       if (isFull) await this.#commit();
     }
-    if (hash !== null && hash.revision <= store.currentRevision) this.#note(hash, segment.key);
+    if (hash !== null && hash.revision <= store.currentRevision) this.#rememberHash(hash, segment.key);
   }
 
   /** HashKV at the current revision. */
@@ -125,7 +125,7 @@ export class Replay {
     await this.#backend.close();
   }
 
-  #note(hash: KeyValueHash, source: string): void {
+  #rememberHash(hash: KeyValueHash, source: string): void {
     if (this.#options.checksHashes === true && this.checkedHashes.at(-1) !== hash) this.#recorded = { hash, source };
   }
 

@@ -31,7 +31,7 @@ export interface RestorePlan {
   readonly highestRevision: number;
 }
 
-/** A message of this error ends with the last restorable point. */
+/** The error message ends with the last restorable point. */
 export class BrokenChainError extends Error {
   override readonly name = "BrokenChainError";
 
@@ -64,7 +64,7 @@ export async function planRestore(repository: Repository, target: RestoreTarget)
       highestRevision,
     };
   }
-  refuseRival(store, snapshot, { snapshots, summaries }, target);
+  rejectAmbiguousCluster(store, snapshot, { snapshots, summaries }, target);
   const { clusterId } = snapshot;
   const changes = {
     lastSegment: undefined,
@@ -120,7 +120,7 @@ function selectSnapshot(
 }
 
 /** Clusters may share a repository. A restored cluster begins after its predecessor has ended, at a higher revision. */
-function refuseRival(
+function rejectAmbiguousCluster(
   store: ObjectStore,
   chosen: Snapshot,
   { snapshots, summaries }: { readonly snapshots: readonly Snapshot[]; readonly summaries: readonly TimelineSummary[] },
@@ -128,17 +128,17 @@ function refuseRival(
 ): void {
   if (target.kind === "revision") return;
   const first = snapshots.find(({ clusterId }) => clusterId === chosen.clusterId) ?? chosen;
-  const rival = [
+  const otherCluster = [
     ...snapshots.map((each) => ({ ...each, flag: `--to-revision ${each.revision}` })),
     ...summaries.map(({ timeline: { id, clusterId }, last }) => ({ ...last, clusterId, flag: `--timeline ${id}` })),
   ].findLast(
     ({ clusterId, revision, timeMs }) =>
       clusterId !== chosen.clusterId && timeMs <= chosen.timeMs && (revision > first.revision || timeMs > first.timeMs),
   );
-  if (rival === undefined) return;
+  if (otherCluster === undefined) return;
   throw new Error(
     `${store.url} holds backups of several clusters: select cluster ${chosen.clusterId} with ` +
-      `"quorate restore --to-revision ${chosen.revision}", or cluster ${rival.clusterId} with "quorate restore ${rival.flag}"`,
+      `"quorate restore --to-revision ${chosen.revision}", or cluster ${otherCluster.clusterId} with "quorate restore ${otherCluster.flag}"`,
   );
 }
 

@@ -34,7 +34,7 @@ export interface RestoredPoint {
 /** The bump that etcd recommends for Kubernetes. */
 const bumpStep = 1_000_000_000;
 
-/** A multiple of the step that also passes the revisions of earlier restores, which clients may have seen. */
+/** A multiple of the step that also exceeds the revisions of earlier restores, which clients may have seen. */
 export function defaultBump(revision: number, highestRevision: number): number {
   return bumpStep * (1 + Math.round(Math.max(0, highestRevision - revision) / bumpStep));
 }
@@ -87,7 +87,7 @@ async function replaceCluster(
 }
 
 /**
- * Becomes part of the cluster token. Each machine restores by itself, and "20m ago" selects a different point on each:
+ * Becomes part of the cluster token. Each machine restores independently, and "20m ago" selects a different point on each:
  * such members get different cluster IDs and reject each other, instead of serving different data.
  */
 function stateDigest(backend: Backend, keysOrigin: string): string {

@@ -1,9 +1,9 @@
 /**
- * `snapshot restore`: a data directory for a member of a new cluster, out of a snapshot. What it holds:
+ * `snapshot restore`: creates a data directory for a member of a new cluster from a snapshot. It contains:
  *
- *     member/snap/db                      the snapshot with the members replaced by the new ones, index n, term 1
- *     member/snap/<term 1>-<n>.snap       those members once more
- *     member/wal/                         their n additions, committed, and the record of that .snap
+ *     member/snap/db                      the snapshot's database with the n new members, at index n and term 1
+ *     member/snap/<term 1>-<n>.snap       a Raft snapshot with the same members
+ *     member/wal/                         n committed ConfChange entries, and the record of that snapshot
  *
  * Everything is staged in `member.restoring` and renamed after fsync, so an interrupted restore leaves no member. Upstream
  * builds in place. A dedicated WAL is renamed last; if that is interrupted, the member finishes it at startup. Source:
@@ -37,14 +37,14 @@ export interface RestoreOptions extends ClusterFlags {
 
 /** The default `--etcd-prefix` of the Kubernetes API server. */
 const kubernetesPrefix = "/registry/";
-const newestRowsLooked = 1000;
-/** Nothing is written while the restore waits for something, so the timer has no work. */
+const sampledRevisions = 1000;
+/** The restore commits explicitly, so the periodic commit is not needed. */
 const batchIntervalMs = 3_600_000;
 
 /**
  * Durable when the promise resolves.
  *
- * @throws {Error} with etcd's text; nothing is left behind then.
+ * @throws {Error} with etcd's text; a failed restore leaves no files.
  */
 export async function restoreSnapshot(host: RestoreHost, options: RestoreOptions): Promise<void> {
   const { disk, log } = host;
@@ -80,7 +80,7 @@ async function writeDatabase(
     if (options.bumpRevision > 0) bumpRevision(backend, options.bumpRevision, log);
     else if (holdsKubernetes(backend)) {
       log.info(
-        "hint: this is Kubernetes' data, whose clients must never see a revision go back: unless nothing has run since the snapshot was taken, restore with --bump-revision 1000000000 --mark-compacted",
+        "hint: this is Kubernetes data, whose clients must never see the revision decrease: if the cluster has run since the snapshot was taken, restore with --bump-revision 1000000000 --mark-compacted",
       );
     }
     addMembers(backend, cluster, log);
@@ -93,21 +93,21 @@ async function writeDatabase(
 function checkIntegrity(disk: Disk, path: string): void {
   const db = BoltDb.open(disk, path, { readOnly: true });
   try {
-    const faults = checkDatabase(db);
-    if (faults.length === 0) return;
-    const head = `snapshot file integrity check failed. ${faults.length} errors found.`;
-    throw new Error([head, ...faults].join("\n"));
+    const errors = checkDatabase(db);
+    if (errors.length === 0) return;
+    const head = `snapshot file integrity check failed. ${errors.length} errors found.`;
+    throw new Error([head, ...errors].join("\n"));
   } finally {
     db.close();
   }
 }
 
-/** Whether one of the newest rows is an API server's: there, something is renewed every few seconds. */
+/** Whether one of the newest rows belongs to a Kubernetes API server, which renews leases every few seconds. */
 function holdsKubernetes(backend: Backend): boolean {
   const newest = backend.lastRow()?.main ?? 0;
   let found = false;
   backend.scanRows(
-    { main: Math.max(0, newest - newestRowsLooked), sub: 0 },
+    { main: Math.max(0, newest - sampledRevisions), sub: 0 },
     undefined,
     (_main, _sub, _tombstone, row) => {
       found = Buffer.from(decodeKeyValue(row).key).indexOf(kubernetesPrefix) === 0;

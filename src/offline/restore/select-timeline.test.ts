@@ -39,7 +39,7 @@ test.each([
 test.each([
   ["an unrelated cluster", timeline("2", "b", [200, 300], [1, 5])],
   ["an empty cluster with the old ID", timeline("2", "a", [200, 300], [1, 5])],
-  ["a copy that ran beside the original", timeline("2", "b", [50, 300], [1e9, 1e9], "restore")],
+  ["a copy that ran concurrently with the original", timeline("2", "b", [50, 300], [1e9, 1e9], "restore")],
   ["a timeline that the older one outlived", timeline("2", "a", [50, 60], [20, 30])],
 ])("the latest state is ambiguous with %s", async (_, newer) => {
   await expect(selectTimeline(repository, [old, newer], { kind: "latest" })).rejects.toThrow(

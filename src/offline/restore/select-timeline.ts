@@ -1,4 +1,4 @@
-/** Selects the timeline of a restore target, and refuses to guess between two histories. */
+/** Selects the timeline of a restore target. An ambiguous target is an error. */
 import { describePoint, type Repository } from "../../backup/repository/repository.ts";
 import { listMissingBases, type Timeline } from "../../backup/repository/timeline.ts";
 import { describeTarget, type RestoreTarget } from "./restore-target.ts";
@@ -14,27 +14,27 @@ export async function selectTimeline(
   const { store } = repository;
   const summaries = await withoutDuplicates(repository, all, target);
   const newest = summaries[summaries.length - 1];
-  const refuse = (problem: string): Error =>
+  const rejection = (problem: string): Error =>
     new Error(`${problem}. ${store.url} holds:\n${all.map(describe).join("\n")}`);
   if (newest.bases.length === 0 && (target.kind === "latest" || summaries.length === 1)) {
     const [missing] = await listMissingBases(store, newest.timeline.id);
     const reason = missing === undefined ? "its first base was not uploaded" : `${store.url}/${missing} is missing`;
     const advice = summaries.length === 1 ? "" : "; select an earlier one with --timeline";
-    throw refuse(`timeline ${newest.timeline.id} cannot be restored, because ${reason}${advice}`);
+    throw rejection(`timeline ${newest.timeline.id} cannot be restored, because ${reason}${advice}`);
   }
-  const candidates = summaries.filter((summary) => holds(summary, target));
+  const candidates = summaries.filter((summary) => containsTarget(summary, target));
   const chosen = candidates.at(-1);
-  if (chosen === undefined) throw refuse(`${describeTarget(target)} is not restorable`);
+  if (chosen === undefined) throw rejection(`${describeTarget(target)} is not restorable`);
   const rival = candidates.find((other) => other !== chosen && competes(other, chosen, target));
   if (rival !== undefined)
-    throw refuse(
+    throw rejection(
       `timelines ${rival.timeline.id} and ${chosen.timeline.id} both hold ${describeTarget(target)}: select one with --timeline`,
     );
   const isPastEnd = target.kind === "time" && target.timeMs > chosen.last.timeMs;
   for (const other of isPastEnd || target.kind === "latest" ? summaries : []) {
     const hasLaterWrites = other.bases.length === 0 && other.last.index > chosen.last.index;
     if (hasLaterWrites && (await includesHistory(repository, other, chosen)))
-      throw refuse(
+      throw rejection(
         `timeline ${other.timeline.id} holds later writes, but has no base; to restore without them, give --timeline ${chosen.timeline.id}`,
       );
   }
@@ -46,7 +46,7 @@ export async function selectTimeline(
       next !== undefined &&
       (next.timeline.parent?.reason === "gap" || Date.parse(next.timeline.createdAt) <= target.timeMs)
     )
-      throw refuse(
+      throw rejection(
         `${describeTarget(target)} is in a gap of the backup. The last restorable point before it is ${describePoint(chosen.last)}`,
       );
   }
@@ -59,19 +59,19 @@ async function withoutDuplicates(
   all: readonly TimelineSummary[],
   target: RestoreTarget,
 ): Promise<TimelineSummary[]> {
-  const kept = new Set(all);
+  const distinct = new Set(all);
   for (const shorter of all) {
-    for (const longer of kept) {
-      if (longer === shorter || !holds(longer, target)) continue;
+    for (const longer of distinct) {
+      if (longer === shorter || !containsTarget(longer, target)) continue;
       if (!(await includesHistory(repository, longer, shorter))) continue;
-      kept.delete(shorter);
+      distinct.delete(shorter);
       break;
     }
   }
-  return [...kept];
+  return [...distinct];
 }
 
-function holds({ bases, last }: TimelineSummary, target: RestoreTarget): boolean {
+function containsTarget({ bases, last }: TimelineSummary, target: RestoreTarget): boolean {
   if (bases.length === 0) return false;
   if (target.kind === "revision") return bases[0].revision <= target.revision && target.revision <= last.revision;
   if (target.kind === "index") return bases[0].index <= target.index && target.index <= last.index;

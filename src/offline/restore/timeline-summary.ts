@@ -19,7 +19,7 @@ export interface TimelineSummary {
   readonly last: Point;
 }
 
-/** The timelines that hold anything, oldest first. With `only`, the others are read for their last revision alone. */
+/** The non-empty timelines, oldest first. With `only`, the other timelines contribute only to `highestRevision`. */
 export async function summarizeTimelines(
   store: ObjectStore,
   only: string | undefined,

@@ -1,15 +1,16 @@
 /**
- * The payload of a restored member's `.snap` file: the v2 store as it looks right after its members were created
- * in it, in order of their ids. etcd 3.5 writes it byte for byte like this; 3.6 writes the same but for one counter, and
- * the members in random order. (A member's own snapshots hold the tree alone: src/membership/v2store.ts.)
+ * The payload of a restored member's `.snap` file: the v2 store right after the members were added to it in ID order.
+ * etcd 3.5 writes exactly these bytes; 3.6 differs in one counter and orders the members randomly. (The snapshots that
+ * a running member writes hold only the tree: src/membership/v2store.ts.)
  *
- *     {"Root": tree, "WatcherHub": {the creations, in a ring of 1000}, "CurrentIndex": n, "Stats": ..., "CurrentVersion": 2}
+ * {"Root": tree, "WatcherHub": {create events, in a ring of 1000}, "CurrentIndex": n, "Stats": ..., "CurrentVersion":
+ * 2}
  */
 import { assert } from "../../base/assert.ts";
 import { quoteJson } from "../../membership/json.ts";
 import { formatId, type ClusterMember, raftAttributesToJson } from "../../membership/member.ts";
 
-/** Events that etcd's store remembers. */
+/** The capacity of the v2 store's event history. */
 const eventsMax = 1000;
 
 /** Go's zero time: the node never expires. */
@@ -48,7 +49,7 @@ export function encodeInitialV2Store(members: readonly ClusterMember[]): Uint8Ar
     const attributes = node(`${path}/raftAttributes`, index, value, "null");
     return [id, directory(path, index, [["raftAttributes", attributes]])];
   });
-  // Go writes maps in the order of their keys as text.
+  // Go's encoding/json sorts map keys as strings.
   children.sort(([a], [b]) => (a < b ? -1 : 1));
   const root = directory("/", 0, [
     ["0", directory("/0", 0, [["members", directory("/0/members", 1, children)]])],

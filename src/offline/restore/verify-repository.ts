@@ -20,7 +20,7 @@ export interface VerifiedWindow {
   readonly segments: number;
   /** How many recorded hashes the replay matched. */
   readonly hashesCompared: number;
-  /** The newest of them. The revisions after it were compared by number only. */
+  /** The newest matched hash. Later revisions were checked only by their number. */
   readonly lastHash: KeyValueHash;
 }
 
@@ -31,7 +31,7 @@ export interface TimelineVerification {
 }
 
 export interface VerifyOptions {
-  /** A free path for the database. */
+  /** An unused path for the temporary database. */
   readonly path: string;
   /** Starts at the base before the newest one. */
   readonly isNewestOnly?: boolean;
@@ -78,7 +78,7 @@ export async function verifyTimeline(
   return { timeline: timeline.id, windows, problems };
 }
 
-/** Restores a saved snapshot, and compares its HashKV with the record beside it. */
+/** Restores a saved snapshot, and compares its HashKV with its metadata. */
 export async function verifySnapshot(
   platform: Platform,
   repository: Repository,

@@ -54,7 +54,7 @@ export async function compareSources(platform: Platform, sources: readonly Sourc
   }
 }
 
-/** Moves the corrupt databases of `source` to its list of damage. */
+/** Removes the corrupt databases from `source` and adds their reasons to its `damage`. */
 export function withoutCorrupt(source: Source, { corrupt }: SourceComparison): Source {
   return {
     ...source,

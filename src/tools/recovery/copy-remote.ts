@@ -1,10 +1,10 @@
 /**
- * Copies a member's files, or a snapshot file, from another machine, in one connection of the system's ssh. There it needs `sh`
- * and `tar`, and no program of ours. What it sends:
+ * Copies a member's files, or a snapshot file, from another machine over one connection of the system's ssh. The remote
+ * machine needs only `sh` and `tar`. It sends:
  *
  *     <bytes>\n <absolute path>\n <absolute path of the WAL, or nothing>\n <tar, with paths from the root>
  *
- * While it sends, it holds the lock of the database as a member would, where the machine has `flock`.
+ * If the machine has `flock`, the script holds the database lock during the transfer, as a member would.
  */
 import { join } from "node:path";
 import type { Readable } from "node:stream";
@@ -20,7 +20,7 @@ import { startOnHost, Subprocess } from "./subprocess.ts";
 
 export interface RemoteDisk {
   readonly place: RemotePath;
-  /** `--wal-dir` there; empty: none. It counts where it exists. */
+  /** The remote `--wal-dir`; empty for none. It is ignored if it does not exist and the data directory has a WAL. */
   readonly walDir: string;
   readonly reach: SshOptions;
 }
@@ -54,24 +54,24 @@ const spareBytes = 16 << 20;
 
 /**
  * @param into - an empty directory.
- * @param freeBytes - of its file system.
- * @throws {InUseError} by rejection, while a member runs there. @throws {Error} by rejection, with what ssh or that machine reports.
+ * @param freeBytes - the free space on its file system.
+ * @throws {InUseError} if a member runs on the remote directory. @throws {Error} with the stderr of ssh or the script.
  */
 export async function copyRemote(
-  { place, walDir, reach }: RemoteDisk,
+  { place: remote, walDir, reach }: RemoteDisk,
   {
     into,
     freeBytes,
     onProgress,
   }: { readonly into: string; readonly freeBytes: number; readonly onProgress: (step: string) => void },
 ): Promise<RemoteCopy> {
-  const shown = formatRemotePath(place);
+  const shown = formatRemotePath(remote);
   const command = reach.ssh.join(" ");
-  const ssh = startOnHost(reach, place.host, script, [place.path, walDir]);
+  const ssh = startOnHost(reach, remote.host, script, [remote.path, walDir]);
   const output = ssh.child.stdout as Readable;
   try {
     const header = await readLines(output, 3);
-    if (header === undefined) throw await failureOf(ssh, { place, command });
+    if (header === undefined) throw await failureOf(ssh, { place: remote, command });
     const [total, path, wal] = header;
     const size = Number.parseInt(total);
     if (size + spareBytes > freeBytes) {
@@ -83,12 +83,12 @@ export async function copyRemote(
     onProgress(`copying ${shown} (${humanSize(size)})`);
     const tar = new Subprocess("tar", ["-xf", "-", "-C", into], ["pipe", "ignore", "pipe"]);
     // The exit codes show which process failed.
-    const followed = (input: Readable): AsyncIterable<Uint8Array> => withProgress(input, size, onProgress);
-    await pipeline(output, followed, tar.child.stdin!).catch(() => undefined);
+    const trackProgress = (input: Readable): AsyncIterable<Uint8Array> => withProgress(input, size, onProgress);
+    await pipeline(output, trackProgress, tar.child.stdin!).catch(() => undefined);
     const codes = [await tar.end, await ssh.end];
     if (codes.some((code) => code !== 0)) {
-      const reasons = [tar.stderrTail, ssh.stderrTail].filter((said) => said !== "");
-      throw new Error(`${shown} cannot be copied to ${into}: ${reasons.join("\n  ") || "the connection has ended"}`);
+      const reasons = [tar.stderrTail, ssh.stderrTail].filter((text) => text !== "");
+      throw new Error(`${shown} cannot be copied to ${into}: ${reasons.join("\n  ") || "the connection was closed"}`);
     }
     const isDedicated = wal !== "" && wal !== `${path}/member/wal`;
     const origin = { path, walDir: isDedicated ? wal : undefined };
@@ -108,13 +108,13 @@ async function* withProgress(
   size: number,
   onProgress: (step: string) => void,
 ): AsyncIterable<Uint8Array> {
-  let saidMs = performance.now();
+  let reportedMs = performance.now();
   let done = 0;
   for await (const chunk of input) {
     done += chunk.length;
     yield chunk;
-    if (performance.now() - saidMs < progressMs) continue;
-    saidMs = performance.now();
+    if (performance.now() - reportedMs < progressMs) continue;
+    reportedMs = performance.now();
     onProgress(`  ${humanSize(done)} of ${humanSize(size)}`);
   }
 }
@@ -122,15 +122,18 @@ async function* withProgress(
 /** The exit code of ssh for its own errors. */
 const notConnected = 255;
 
-async function failureOf(ssh: Subprocess, { place, command }: { place: RemotePath; command: string }): Promise<Error> {
-  const shown = formatRemotePath(place);
+async function failureOf(
+  ssh: Subprocess,
+  { place: remote, command }: { place: RemotePath; command: string },
+): Promise<Error> {
+  const shown = formatRemotePath(remote);
   try {
     const code = await ssh.end;
     if (code === inUse) return new InUseError(`${shown} is in use: stop the member that runs on it`);
-    const reason = `${shown} cannot be read: ${ssh.stderrTail || `${command} ended with status ${code}`}`;
-    return new Error(code === notConnected ? reason + adviceWithoutSsh(place) : reason);
+    const reason = `${shown} cannot be read: ${ssh.stderrTail || `${command} exited with status ${code}`}`;
+    return new Error(code === notConnected ? reason + adviceWithoutSsh(remote) : reason);
   } catch (cause) {
-    return new Error(messageOf(cause) + adviceWithoutSsh(place), { cause });
+    return new Error(messageOf(cause) + adviceWithoutSsh(remote), { cause });
   }
 }
 

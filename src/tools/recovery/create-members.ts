@@ -34,13 +34,13 @@ import {
 
 /** The state that the new cluster begins with. */
 export interface InitialState {
-  /** Undefined: an empty one, and `entries` are the whole WAL. */
+  /** Undefined: start from an empty database, and `entries` is the whole WAL. */
   readonly database: string | undefined;
   readonly entries: readonly Entry[];
 }
 
 /**
- * Gives a new directory, with all below it, the owner of the old files.
+ * Recursively gives a new directory the owner of the old files.
  *
  * @param replaced - the `member` directory of an in-place member, whose owner and permissions take precedence.
  */
@@ -48,7 +48,7 @@ export type Adopt = (path: string, replaced?: string) => void;
 
 export interface CreationContext {
   readonly platform: Platform;
-  readonly room: CopyStrategy;
+  readonly strategy: CopyStrategy;
   /** Absent on a virtual disk. */
   readonly adopt?: Adopt | undefined;
   readonly onProgress: (step: string) => void;
@@ -57,7 +57,7 @@ export interface CreationContext {
 /** One commit makes the in-place conversion of a database atomic. */
 const oneBatch = { batchIntervalMs: 3_600_000, batchLimit: Infinity };
 
-/** Durable when the promise resolves. @throws {Error}; the old data is as it was then, or the next recovery continues. */
+/** Durable when the promise resolves. After a failure, either the old data is unchanged or the next recovery resumes. */
 export async function createMembers(context: CreationContext, plan: Plan, state: InitialState): Promise<void> {
   const { disk, log } = context.platform;
   try {
@@ -73,16 +73,16 @@ export async function createMembers(context: CreationContext, plan: Plan, state:
 }
 
 async function writeDatabases(context: CreationContext, plan: Plan, state: InitialState): Promise<void> {
-  const { platform, room, onProgress } = context;
+  const { platform, strategy, onProgress } = context;
   const { disk } = platform;
   const databases: string[] = [];
   for (const member of plan.members) {
     const { staged, snapDir, database } = stagedPaths(member);
     disk.remove(staged, { recursive: true });
-    makeDurably(disk, snapDir);
+    makeDirectoryDurably(disk, snapDir);
     if (databases.length === 0) {
       onProgress(`writing the database of ${member.name}`);
-      if (room === CopyStrategy.TakenOver) await writePlan(disk, { ...plan, isReady: false });
+      if (strategy === CopyStrategy.TakenOver) await writePlan(disk, { ...plan, isReady: false });
       await writeDatabase(context, plan, state, database);
     } else {
       onProgress(`copying it for ${member.name}`);
@@ -94,7 +94,7 @@ async function writeDatabases(context: CreationContext, plan: Plan, state: Initi
 }
 
 /** Writes the WALs and installs the members, after all databases exist. */
-async function completeMembers(context: Omit<CreationContext, "room" | "onProgress">, plan: Plan): Promise<void> {
+async function completeMembers(context: Omit<CreationContext, "strategy" | "onProgress">, plan: Plan): Promise<void> {
   for (const member of plan.members) await writeFiles(context, plan, member);
   await writePlan(context.platform.disk, { ...plan, isReady: true });
   await installMembers(context, plan);
@@ -106,7 +106,7 @@ async function completeMembers(context: Omit<CreationContext, "room" | "onProgre
  * @returns false when it was interrupted before changing any old data, and must start over.
  */
 export async function resumeRecovery(
-  context: Omit<CreationContext, "room" | "onProgress">,
+  context: Omit<CreationContext, "strategy" | "onProgress">,
   plan: Plan,
 ): Promise<boolean> {
   const { disk } = context.platform;
@@ -123,7 +123,7 @@ export async function resumeRecovery(
   }
   const { staged, snapDir, database } = stagedPaths(member);
   disk.remove(staged, { recursive: true });
-  makeDurably(disk, snapDir);
+  makeDirectoryDurably(disk, snapDir);
   disk.link(old, database);
   await completeMembers(context, plan);
   return true;
@@ -133,7 +133,7 @@ export async function resumeRecovery(
  * Removes the staging directories of an interrupted recovery, to free their space.
  *
  * @param disks - old data directories; locked by the caller.
- * @param to - `--to`, or nothing.
+ * @param to - `--to`, or empty.
  */
 export function removeLeftovers(
   { disk, log }: Pick<Platform, "disk" | "log">,
@@ -142,18 +142,18 @@ export function removeLeftovers(
 ): void {
   const below = (path: string): string[] =>
     disk.exists(path) && disk.stat(path).isDirectory ? disk.list(path).map((name) => join(path, name)) : [];
-  const made = disks.flatMap(below).filter((path) => basename(path).startsWith(outputDirName));
-  for (const place of [...disks, ...[...made, ...(to === "" ? [] : [to])].flatMap(below)]) {
-    const remains = join(place, unfinishedMember);
-    if (disk.exists(remains)) tryRemove(disk, remains, log, { recursive: true });
+  const created = disks.flatMap(below).filter((path) => basename(path).startsWith(outputDirName));
+  for (const parent of [...disks, ...[...created, ...(to === "" ? [] : [to])].flatMap(below)]) {
+    const leftover = join(parent, unfinishedMember);
+    if (disk.exists(leftover)) tryRemove(disk, leftover, log, { recursive: true });
   }
 }
 
 /** Also fsyncs the parents of all directories that it creates. */
-function makeDurably(disk: Disk, directory: string): void {
-  const made = missingLevels(disk, directory);
+function makeDirectoryDurably(disk: Disk, directory: string): void {
+  const created = missingLevels(disk, directory);
   disk.makeDirectory(directory);
-  syncNames(disk, made);
+  syncNames(disk, created);
 }
 
 /** Renames the staged directories into place. Idempotent. */
@@ -189,18 +189,18 @@ function clusterOf(plan: Plan, { name }: NewMember): NewCluster {
 }
 
 async function writeDatabase(
-  { platform, room }: CreationContext,
+  { platform, strategy }: CreationContext,
   plan: Plan,
   state: InitialState,
   path: string,
 ): Promise<void> {
   const { disk, clock, log } = platform;
-  if (state.database !== undefined && room === CopyStrategy.TakenOver) disk.link(state.database, path);
+  if (state.database !== undefined && strategy === CopyStrategy.TakenOver) disk.link(state.database, path);
   else if (state.database !== undefined) {
     await disk.copy(state.database, path);
-    cutDigest(platform, path);
+    removeDigest(platform, path);
   }
-  const noSync = room !== CopyStrategy.TakenOver;
+  const noSync = strategy !== CopyStrategy.TakenOver;
   const backend = await Backend.open(disk, clock, log, path, { ...oneBatch, noSync });
   try {
     if (state.entries.length > 0) await rollForward(platform, backend, state.entries);
@@ -219,7 +219,7 @@ async function writeDatabase(
 }
 
 /** A snapshot file ends in a digest, a database does not. */
-function cutDigest({ disk }: Platform, path: string): void {
+function removeDigest({ disk }: Platform, path: string): void {
   const file = disk.open(path, "write");
   try {
     const size = file.size();
@@ -230,13 +230,13 @@ function cutDigest({ disk }: Platform, path: string): void {
 }
 
 async function copyDatabase(
-  { platform: { disk }, room }: CreationContext,
+  { platform: { disk }, strategy }: CreationContext,
   { members }: Plan,
   { from, to, member }: { readonly from: readonly string[]; readonly to: string; readonly member: NewMember },
 ): Promise<void> {
   // Never share the file of a member that will run here, because it writes to the file.
   const shared = members.findIndex(({ isInPlace }, number) => !isInPlace && number < from.length);
-  if (room === CopyStrategy.Shared && !member.isInPlace && shared !== -1 && tryLink(disk, from[shared], to)) return;
+  if (strategy === CopyStrategy.Shared && !member.isInPlace && shared !== -1 && tryLink(disk, from[shared], to)) return;
   await disk.copy(from[0], to);
 }
 

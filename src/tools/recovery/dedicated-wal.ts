@@ -5,7 +5,7 @@
  *     <wal-dir>/recovering.tmp                 the new WAL, complete
  *     <wal-dir>/*.wal ──► before-…/            1. keep the old files
  *     <wal-dir>/recovering.tmp ──► recovered.tmp
- *     <wal-dir>/recovered.tmp/*.wal ──► .      2. the new WAL takes its place
+ *     <wal-dir>/recovered.tmp/*.wal ──► .      2. install the new files
  */
 import { join } from "node:path";
 import type { Disk } from "../../platform/disk.ts";

@@ -24,7 +24,7 @@ export interface FetchContext {
 
 /**
  * @param walDirs - `--wal-dir` for each of `from`; empty: none.
- * @returns those that had to be fetched, by the name they were given. @throws {Error} by rejection, for the first that cannot be.
+ * @returns the sources that had to be fetched, by their `--from` value. @throws {Error} at the first failure.
  */
 export async function fetchSources(
   context: FetchContext,
@@ -38,8 +38,9 @@ export async function fetchSources(
       fetched.set(name, await context.fetchRepository(name, await context.workspace.directory()));
       continue;
     }
-    const place = parseRemotePath(context.disk, name);
-    const copy = place && (await fetchDisk(context, { place, walDir: walDirs[at] ?? "", reach: context.reach }));
+    const remote = parseRemotePath(context.disk, name);
+    const copy =
+      remote && (await fetchDisk(context, { place: remote, walDir: walDirs[at] ?? "", reach: context.reach }));
     const found = (await decryptBackup(context, copy ?? { path: name })) ?? copy;
     if (found !== undefined) fetched.set(name, found);
   }
@@ -49,12 +50,12 @@ export async function fetchSources(
 async function fetchDisk({ workspace, onProgress }: FetchContext, disk: RemoteDisk): Promise<FetchedSource> {
   const into = await workspace.directory();
   const { path, walDir, origin } = await copyRemote(disk, { into, freeBytes: await workspace.freeBytes(), onProgress });
-  const { place, reach } = disk;
+  const { place: remote, reach } = disk;
   return {
     path,
     walDir,
-    prefix: { here: into, there: formatRemotePath({ ...place, path: "" }) },
-    home: { host: place.host, reach, dataDir: origin.path, walDir: origin.walDir },
+    prefix: { here: into, there: formatRemotePath({ ...remote, path: "" }) },
+    home: { host: remote.host, reach, dataDir: origin.path, walDir: origin.walDir },
   };
 }
 
@@ -69,12 +70,12 @@ async function decryptBackup(
     : { path, clusterId: undefined };
   if (backup?.path.endsWith(".age") !== true) return undefined;
   const shown = prefix === undefined ? backup.path : backup.path.replace(prefix.here, prefix.there);
-  onProgress(`opening ${shown}`);
+  onProgress(`decrypting ${shown}`);
   const plain = join(await workspace.directory(), "backup.db");
   try {
     await decryptFile(disk, identities, backup.path, plain);
   } catch (cause) {
-    throw new Error(`${shown} cannot be opened: ${messageOf(cause)}`, { cause });
+    throw new Error(`${shown} cannot be decrypted: ${messageOf(cause)}`, { cause });
   }
   return {
     path: plain,

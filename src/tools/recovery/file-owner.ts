@@ -3,19 +3,19 @@ import { chmodSync, lchownSync, lstatSync, readdirSync, statSync } from "node:fs
 import { join } from "node:path";
 import { unlessDenied } from "../../platform/node/inherited-owners.ts";
 
-/** Gives `path`, with all below it, the owner of `like`. */
-export function copyOwner(path: string, like: string): void {
-  const { uid, gid } = statSync(like);
+/** Recursively gives `path` the owner of `reference`. */
+export function copyOwner(path: string, reference: string): void {
+  const { uid, gid } = statSync(reference);
   const own = statSync(path);
   if (own.uid === uid && own.gid === gid) return;
   lchownSync(path, uid, gid);
   for (const entry of readdirSync(path, { recursive: true })) lchownSync(join(path, String(entry)), uid, gid);
 }
 
-/** Gives `path`, with all below it, the permissions that group and others have on the entries of the same name in `like`. */
-export function copyPermissions(path: string, like: string): void {
+/** Recursively gives `path` the group and other permissions of the entries with the same names in `reference`. */
+export function copyPermissions(path: string, reference: string): void {
   for (const entry of [".", ...readdirSync(path, { recursive: true }).map(String)]) {
-    const model = statSync(join(like, entry), { throwIfNoEntry: false });
+    const model = statSync(join(reference, entry), { throwIfNoEntry: false });
     const own = lstatSync(join(path, entry));
     if (model === undefined || own.isSymbolicLink()) continue;
     const mode = (own.mode & 0o7700) | (model.mode & 0o077);

@@ -13,7 +13,7 @@
  */
 import { type WalPosition, type SalvagedRun, termAt } from "../../storage/wal/salvage.ts";
 
-/** The entries `(after, to]` of one stretch. */
+/** The entries `(after, to]` of one stretch: a contiguous run of readable WAL entries. */
 export interface HistoryStep {
   /** An index into the given list of stretches. */
   readonly stretch: number;
@@ -26,7 +26,7 @@ export interface History {
   readonly end: WalPosition;
 }
 
-/** Negative when `a` is the worse one. */
+/** Negative if `a` is less up to date than `b`. */
 export function comparePositions(a: WalPosition, b: WalPosition): number {
   return a.term === b.term ? a.index - b.index : a.term - b.term;
 }
@@ -36,8 +36,8 @@ export function historyFrom(base: WalPosition, stretches: readonly SalvagedRun[]
   let history: History = { steps: [], end: base };
   for (;;) {
     const longer = stretches
-      .map((_stretch, number) => joined(base, history, stretches, number))
-      .filter((joint) => joint !== undefined)
+      .map((_stretch, number) => extend(base, history, stretches, number))
+      .filter((candidate) => candidate !== undefined)
       .reduce<History | undefined>(
         (best, next) => (best === undefined || comparePositions(next.end, best.end) > 0 ? next : best),
         undefined,
@@ -62,7 +62,7 @@ export function commonIndex(
 }
 
 /** Extends `history` by a stretch. Undefined if the stretch is not more up to date or shares no entry with it. */
-function joined(
+function extend(
   base: WalPosition,
   { steps, end }: History,
   stretches: readonly SalvagedRun[],
@@ -76,8 +76,10 @@ function joined(
     const term = termIn(base, { steps, end }, stretches, index);
     // Databases from before 3.5 do not store the term.
     if (term !== termAt(stretch, index) && !(index === base.index && base.term === 0 && index > 0)) continue;
-    const kept = steps.filter(({ after }) => after < index).map((step) => ({ ...step, to: Math.min(step.to, index) }));
-    return { steps: [...kept, { stretch: number, after: index, to: last.index }], end: last };
+    const prefix = steps
+      .filter(({ after }) => after < index)
+      .map((step) => ({ ...step, to: Math.min(step.to, index) }));
+    return { steps: [...prefix, { stretch: number, after: index, to: last.index }], end: last };
   }
   return undefined;
 }

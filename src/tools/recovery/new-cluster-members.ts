@@ -7,7 +7,7 @@ import { decodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import { type Entry, EntryType } from "../../wire/raft/types.ts";
 import type { DatabaseFacts } from "./source.ts";
 
-/** Ascending by id. */
+/** The membership after applying `entries` to `database`, sorted by ID. */
 export function membersAfter(database: DatabaseFacts | undefined, entries: readonly Entry[]): readonly ClusterMember[] {
   const table = new MemberTable(database?.members, database?.removedIds);
   for (const { type, data } of entries) {
@@ -46,7 +46,7 @@ export function chooseMembers(old: readonly ClusterMember[], initialCluster: str
     urlsOf.set(name, [...(urlsOf.get(name) ?? []), ...(url.length === 0 ? [] : [url.join("=")])]);
   }
   return [...urlsOf].map(([name, urls]) => {
-    const member = old.find((one) => nameOf(one) === name);
+    const member = old.find((each) => nameOf(each) === name);
     if (urls.length > 0) {
       return { name, peerUrls: checkUrls(urls), clientUrls: member?.clientUrls ?? [], old: member };
     }

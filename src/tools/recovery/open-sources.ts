@@ -12,7 +12,7 @@ import type { RemoteLocation, Source } from "./source.ts";
 export interface Sources {
   /** Each value of `--from`. */
   readonly from: readonly string[];
-  /** `--wal-dir` of each; see {@link walDirsOf}. Default: none. */
+  /** The `--wal-dir` of each source; see {@link walDirsOf}. Default: none. */
   readonly walDirs?: readonly string[] | undefined;
   /** Local copies of remote or encrypted sources, by their `--from` value. */
   readonly fetched?: ReadonlyMap<string, FetchedSource> | undefined;
@@ -37,7 +37,7 @@ export async function openSources(
   disk: Disk,
   { from, walDirs = [], fetched }: Sources,
 ): Promise<readonly LockedSource[]> {
-  const held: LockedSource[] = [];
+  const locked: LockedSource[] = [];
   try {
     for (const [at, name] of from.entries()) {
       const copy = fetched?.get(name);
@@ -45,17 +45,17 @@ export async function openSources(
         copy === undefined
           ? await openSource(disk, name, walDirs[at] || undefined)
           : await openSource(disk, copy.path, copy.walDir);
-      held.push({ source: copy === undefined ? source : asGiven(source, copy), release });
+      locked.push({ source: copy === undefined ? source : withOriginalPaths(source, copy), release });
     }
-    return held;
+    return locked;
   } catch (error) {
-    for (const { release } of held) release();
+    for (const { release } of locked) release();
     throw error;
   }
 }
 
 /** Replaces the paths of the temporary copy with the original paths, for reports. */
-function asGiven(
+function withOriginalPaths(
   source: Source,
   { prefix: { here, there }, home, clusterId = source.clusterId, writtenMs = source.writtenMs }: FetchedSource,
 ): Source {
@@ -72,22 +72,23 @@ function asGiven(
 }
 
 /**
- * `--wal-dir` for each of `--from`: given once for each, or once for all machines, where it counts for a disk without a WAL of its own.
+ * Returns the `--wal-dir` of each source. The flag is given either once per `--from`, or once for all sources, in which
+ * case it applies to remote disks and to a local disk without a WAL.
  *
- * @throws {Error} when it is not clear which WAL belongs to which disk.
+ * @throws {Error} if it is ambiguous which WAL belongs to which disk.
  */
 export function walDirsOf(
   disk: Disk,
   from: readonly string[],
   given: readonly string[],
-  isAway: (name: string) => boolean,
+  isRemote: (name: string) => boolean,
 ): readonly string[] {
   if (given.length === 0 || given.length === from.length) return given;
   const lacking = from.filter(
-    (name) => !isAway(name) && disk.exists(join(name, "member")) && !walExists(disk, memberPaths(name).walDir),
+    (name) => !isRemote(name) && disk.exists(join(name, "member")) && !walExists(disk, memberPaths(name).walDir),
   );
   if (given.length === 1 && lacking.length < 2) {
-    return from.map((name) => (isAway(name) || lacking.includes(name) ? given[0] : ""));
+    return from.map((name) => (isRemote(name) || lacking.includes(name) ? given[0] : ""));
   }
   throw new Error(
     "cannot tell which WAL belongs to which disk: pass --wal-dir once for each --from, in the same order; " +
@@ -104,7 +105,7 @@ async function openSource(disk: Disk, name: string, walDir: string | undefined):
   if (disk.exists(join(name, "member"))) return readDataDir(disk, name, walDir);
   const newest = newestBackup(disk, name, { includesEncrypted: false });
   if (newest !== undefined) return readSnapshot(disk, newest.path, newest.clusterId);
-  if (newestBackup(disk, name, { includesEncrypted: true }) === undefined) return lostDisk(disk, name);
+  if (newestBackup(disk, name, { includesEncrypted: true }) === undefined) return emptySource(disk, name);
   throw new Error(`all backups in ${name} are encrypted: give --identity-file`);
 }
 
@@ -122,13 +123,13 @@ export function newestBackup(
 }
 
 /** A directory without data is still reported, because the operator expects data there. */
-function lostDisk(disk: Disk, name: string): LockedSource {
-  let fault = "there is no member/ in it";
+function emptySource(disk: Disk, name: string): LockedSource {
+  let problem = "there is no member/ in it";
   try {
     disk.list(name);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
-    fault = messageOf(error);
+    problem = messageOf(error);
   }
   return {
     source: {
@@ -141,7 +142,7 @@ function lostDisk(disk: Disk, name: string): LockedSource {
       databases: [],
       stretches: [],
       hasWholeLog: false,
-      damage: [fault],
+      damage: [problem],
       writtenMs: 0,
     },
     release: () => undefined,

@@ -4,7 +4,7 @@
  *
  *     <data-dir>/member.restoring              the new member, complete
  *     <data-dir>/member ──► member.before-…    1. keep the old files
- *     <data-dir>/member.restoring ──► member   2. the new one takes its place
+ *     <data-dir>/member.restoring ──► member   2. install the new member
  *
  * A dedicated WAL is installed first: see dedicated-wal.ts.
  */
@@ -18,11 +18,11 @@ export interface NewMember {
   /** The client URLs of the old member; empty if unknown. */
   readonly clientUrls: readonly string[];
   readonly dataDir: string;
-  /** `--wal-dir` of a member in its place; undefined: its WAL is in the data directory. */
+  /** The `--wal-dir` of an in-place member; undefined if its WAL is in the data directory. */
   readonly walDir?: string;
-  /** Where the new directory has to go, when that is known. */
+  /** The remote destination of the new directory, if known. */
   readonly home?: RemoteLocation;
-  /** The old member's own directory: nothing has to be copied to another machine. */
+  /** `dataDir` is the old member's own directory, so nothing has to be copied to another machine. */
   readonly isInPlace: boolean;
 }
 
@@ -35,17 +35,17 @@ export interface Plan {
   readonly newClusterId: string;
   readonly token: string;
   readonly members: readonly NewMember[];
-  /** The new cluster continues from here. */
+  /** The revision at which the new cluster starts. */
   readonly revision: number;
 }
 
-/** Below an old data directory: holds the members whose own directory is not here. */
+/** A subdirectory of an old data directory, for the new members that belong on other machines. */
 export const outputDirName = "recovered";
 
 const planName = "recovery.json";
 const planBytesMax = 1 << 20;
 
-/** As `--initial-cluster` has it. */
+/** The members in the format of `--initial-cluster`. */
 export function initialClusterOf({ members }: Pick<Plan, "members">): string {
   return members.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`)).join(",");
 }

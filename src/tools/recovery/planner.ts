@@ -25,9 +25,9 @@ export function entriesOf(disk: Disk, { history }: State, { stretches }: Selecti
 }
 
 /**
- * The id by which the old cluster is known; where no WAL has it, the one that its members give.
+ * The old cluster's ID. If no WAL contains it, it is derived from the member IDs.
  *
- * @throws {Error} when the sources are of several clusters.
+ * @throws {Error} if the sources belong to different clusters.
  */
 export function clusterIdOf(sources: readonly Source[], members: readonly ClusterMember[]): bigint {
   const known = new Map<bigint, string[]>();
@@ -45,11 +45,11 @@ export interface PlanOptions {
   readonly sources: readonly Source[];
   readonly state: State;
   readonly entries: readonly Entry[];
-  /** `--initial-cluster`; empty for the members of before. */
+  /** `--initial-cluster`; empty to keep the old voters. */
   readonly initialCluster: string;
-  /** `--to`; empty to put members where their own directories are. */
+  /** `--to`; empty to recover local members in place. */
   readonly to: string;
-  /** Makes the new ids unlike all others. */
+  /** The cluster token, which makes the new IDs unique. */
   readonly token: string;
 }
 
@@ -58,21 +58,21 @@ export function planRecovery(disk: Disk, options: PlanOptions): Plan {
   const old = membersAfter(state.database, entries);
   const chosen = chooseMembers(old, initialCluster);
   if (chosen.length === 0) throw new Error("the sources list no voter: name members with --initial-cluster");
-  const places = to === "" ? ownDirectories(sources) : new Map<bigint, Source>();
-  const homes = homesOf(sources);
-  const isAway = ({ old: member }: ChosenMember): boolean => member === undefined || !places.has(member.id);
-  const away = chosen.filter(isAway).map(directoryName);
-  const root = to === "" ? freeDirectory(disk, [...places.values()].at(0)?.name ?? ".", away) : to;
+  const localDisks = to === "" ? ownDirectories(sources) : new Map<bigint, Source>();
+  const remoteLocations = remoteLocationsOf(sources);
+  const isRemote = ({ old: member }: ChosenMember): boolean => member === undefined || !localDisks.has(member.id);
+  const remote = chosen.filter(isRemote).map(directoryName);
+  const root = to === "" ? freeDirectory(disk, [...localDisks.values()].at(0)?.name ?? ".", remote) : to;
   const members = chosen.map((member, number): NewMember => {
     const { name, peerUrls, clientUrls, old: before } = member;
-    const own = before === undefined ? undefined : places.get(before.id);
+    const own = before === undefined ? undefined : localDisks.get(before.id);
     const urls = { name, peerUrls, clientUrls };
     if (own === undefined) {
-      const home = before && homes.get(before.id);
+      const home = before && remoteLocations.get(before.id);
       return { ...urls, dataDir: join(root, directoryName(member, number)), isInPlace: false, ...(home && { home }) };
     }
-    const log = dedicatedWalOf(own);
-    return { ...urls, dataDir: own.name, isInPlace: true, ...(log !== undefined && { walDir: log }) };
+    const dedicatedWal = dedicatedWalOf(own);
+    return { ...urls, dataDir: own.name, isInPlace: true, ...(dedicatedWal !== undefined && { walDir: dedicatedWal }) };
   });
   // An in-place member comes first, because the other databases are copied from the first.
   members.sort((a, b) => Number(b.isInPlace) - Number(a.isInPlace) || (a.name < b.name ? -1 : 1));
@@ -93,17 +93,17 @@ export function planRecovery(disk: Disk, options: PlanOptions): Plan {
   };
 }
 
-/** The local data directory of each member. Among copies of one disk, the most recently written counts. */
+/** The local data directory of each member. Among copies of one disk, the most recently written wins. */
 function ownDirectories(sources: readonly Source[]): Map<bigint, Source> {
   const disks = sources.filter(({ kind, isHere, home }) => kind === "disk" && isHere && home === undefined);
   disks.sort((a, b) => a.writtenMs - b.writtenMs);
   return new Map(disks.flatMap((source) => (source.memberId === undefined ? [] : [[source.memberId, source]])));
 }
 
-/** Where members have their data on other machines. */
-function homesOf(sources: readonly Source[]): Map<bigint, RemoteLocation> {
-  const away = sources.filter(({ home }) => home !== undefined).sort((a, b) => a.writtenMs - b.writtenMs);
-  return new Map(away.flatMap(({ memberId, home }) => (memberId === undefined || !home ? [] : [[memberId, home]])));
+/** The remote location of each member's data. */
+function remoteLocationsOf(sources: readonly Source[]): Map<bigint, RemoteLocation> {
+  const remote = sources.filter(({ home }) => home !== undefined).sort((a, b) => a.writtenMs - b.writtenMs);
+  return new Map(remote.flatMap(({ memberId, home }) => (memberId === undefined || !home ? [] : [[memberId, home]])));
 }
 
 /** A member name is arbitrary text, and may be invalid as a directory name. */
@@ -111,7 +111,10 @@ function directoryName({ name }: ChosenMember, number: number): string {
   return /^[\w-][\w.-]*$/.test(name) ? name : `member-${number + 1}`;
 }
 
-/** Below a data directory, on its file system; what an earlier recovery made there stays. */
+/**
+ * Picks an unused output directory inside a data directory, and so on its file system. The output of earlier recoveries
+ * is kept.
+ */
 function freeDirectory(disk: Disk, dataDir: string, names: readonly string[]): string {
   for (let number = 1; ; number++) {
     const root = join(dataDir, number === 1 ? outputDirName : `${outputDirName}-${number}`);
@@ -119,13 +122,13 @@ function freeDirectory(disk: Disk, dataDir: string, names: readonly string[]): s
   }
 }
 
-/** Nothing is there but what an interrupted recovery has left. */
+/** Whether the path is missing, empty, or holds only the staging directory of an interrupted recovery. */
 function isFree(disk: Disk, path: string): boolean {
   if (!disk.exists(path)) return true;
   return disk.stat(path).isDirectory && disk.list(path).every((name) => name === unfinishedMember);
 }
 
-/** @throws {Error} when a new directory is not free. */
+/** @throws {Error} if a new data directory is not empty. */
 export function checkTargets(disk: Disk, { members }: Plan): void {
   const taken = members.find(({ dataDir, isInPlace }) => !isInPlace && !isFree(disk, dataDir));
   if (taken === undefined) return;

@@ -20,7 +20,7 @@ import { type CopyStrategy, selectCopyStrategy } from "./disk-space.ts";
 import type { Source } from "./source.ts";
 
 export interface RecoveryOptions extends Sources {
-  /** One of `from`, to rely on it alone. */
+  /** One of `from`: use only that source. */
   readonly use?: string | undefined;
   readonly to?: string | undefined;
   readonly initialCluster?: string | undefined;
@@ -30,7 +30,7 @@ export interface RecoveryOptions extends Sources {
 /** Keeps the disks locked until it is executed or released. */
 export interface Prepared {
   readonly findings: Findings;
-  /** Undefined when there is nothing to plan with; {@link refusal} gives the reason. */
+  /** Undefined if no recovery is possible; {@link refusal} gives the reason. */
   readonly work: Work | undefined;
   readonly refusal: string | undefined;
   readonly release: () => void;
@@ -55,17 +55,17 @@ export interface Work {
 
 /** @throws {Error} for invalid options, and disks that are in use. */
 export async function prepare(platform: Platform, options: RecoveryOptions): Promise<Prepared> {
-  const held = await openSources(platform.disk, options);
+  const locked = await openSources(platform.disk, options);
   const release = (): void => {
-    for (const source of held) source.release();
+    for (const source of locked) source.release();
   };
   try {
-    const disks = held
+    const disks = locked
       .map(({ source }) => source)
       .filter(isOwnDisk)
       .map(({ name }) => name);
     removeLeftovers(platform, disks, options.to ?? "");
-    return { ...(await assess(platform, options, held)), release };
+    return { ...(await assess(platform, options, locked)), release };
   } catch (error) {
     release();
     throw error;
@@ -80,11 +80,11 @@ function isOwnDisk({ kind, isHere, home }: Source): boolean {
 async function assess(
   platform: Platform,
   options: RecoveryOptions,
-  held: readonly LockedSource[],
+  locked: readonly LockedSource[],
 ): Promise<Omit<Prepared, "release">> {
   const { disk, clock } = platform;
   const { from, use = "", tls = {} } = options;
-  const given = held.map(({ source }) => source);
+  const given = locked.map(({ source }) => source);
   if (use !== "" && !from.includes(use)) throw new Error(`--use ${use} is not one of the --from sources`);
   const comparison = await compareSources(platform, given);
   // With --use the operator has decided, whatever the other sources hold.
@@ -167,15 +167,15 @@ function refusalOf({ best, missing }: Selection, members: readonly ClusterMember
   return members.length === 0 ? "the sources contain no membership" : undefined;
 }
 
-/** Makes the new cluster. The disks are free when the promise settles. */
+/** Creates the new cluster. The disks are unlocked when the promise settles. */
 export async function executeRecovery(
-  context: Omit<CreationContext, "room">,
+  context: Omit<CreationContext, "strategy">,
   prepared: Prepared,
   work: Work,
 ): Promise<void> {
-  const { plan, state, room, entries } = work;
+  const { plan, state, entries } = work;
   try {
-    await createMembers({ ...context, room }, plan, { database: state.database?.path, entries });
+    await createMembers({ ...context, strategy: work.room }, plan, { database: state.database?.path, entries });
   } finally {
     prepared.release();
   }

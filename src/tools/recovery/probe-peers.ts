@@ -22,10 +22,18 @@ export interface PeerProbe {
   readonly state: "lives" | "unclear" | "silent" | "other";
 }
 
-const answerMs = 3_000;
+const probeTimeoutMs = 3_000;
 
 /** Errors that mean that no process listens at the address. */
-const silentCodes = ["ECONNREFUSED", "EHOSTUNREACH", "ENETUNREACH", "EHOSTDOWN", "ENOTFOUND", "EAI_AGAIN", "ETIMEDOUT"];
+const unreachableCodes = [
+  "ECONNREFUSED",
+  "EHOSTUNREACH",
+  "ENETUNREACH",
+  "EHOSTDOWN",
+  "ENOTFOUND",
+  "EAI_AGAIN",
+  "ETIMEDOUT",
+];
 
 export async function probePeers(
   platform: Platform,
@@ -36,7 +44,7 @@ export async function probePeers(
   const { network, log } = platform;
   const client = new PeerClient({
     platform,
-    dialTimeoutMs: answerMs,
+    dialTimeoutMs: probeTimeoutMs,
     dial: (url, address, timeoutMs) =>
       network.connect(address, {
         timeoutMs,
@@ -48,18 +56,18 @@ export async function probePeers(
             : undefined,
       }),
   });
-  const ask = async (url: string): Promise<PeerProbe["state"]> => {
+  const probe = async (url: string): Promise<PeerProbe["state"]> => {
     try {
-      return (await client.members(url, answerMs)).clusterId === clusterId ? "lives" : "other";
+      return (await client.members(url, probeTimeoutMs)).clusterId === clusterId ? "lives" : "other";
     } catch (error) {
       const cause = asError(error);
-      return cause instanceof NetworkError && silentCodes.includes(cause.code) ? "silent" : "unclear";
+      return cause instanceof NetworkError && unreachableCodes.includes(cause.code) ? "silent" : "unclear";
     }
   };
   try {
     return await Promise.all(
       members.map(async (member): Promise<PeerProbe> => {
-        const states = await Promise.all(member.peerUrls.map(ask));
+        const states = await Promise.all(member.peerUrls.map(probe));
         const order = ["lives", "unclear", "other", "silent"] as const;
         return { member, state: order.find((state) => states.includes(state)) ?? "silent" };
       }),
@@ -69,19 +77,19 @@ export async function probePeers(
   }
 }
 
-function isLiving({ state }: PeerProbe): boolean {
+function isRunning({ state }: PeerProbe): boolean {
   return state === "lives" || state === "unclear";
 }
 
 /** The reason to refuse recovery if a quorum of voters responds. */
 export function refuseLiveQuorum(probes: readonly PeerProbe[]): string | undefined {
   const voters = probes.filter(({ member }) => !member.isLearner);
-  const living = voters.filter(isLiving);
+  const running = voters.filter(isRunning);
   const quorum = quorumSize(voters.length);
-  if (voters.length === 0 || living.length < quorum) return undefined;
+  if (voters.length === 0 || running.length < quorum) return undefined;
   return (
-    `the cluster is not lost: ${living.length} of ${voters.length} voters respond ` +
-    `(${living.map(shownName).join(", ")}), and ${quorum} are enough. Check their server logs and the ` +
+    `the cluster is not lost: ${running.length} of ${voters.length} voters respond ` +
+    `(${running.map(shownName).join(", ")}), and ${quorum} are enough. Check their server logs and the ` +
     "network between them; a failed member can be replaced. To recover anyway, stop them first"
   );
 }
@@ -95,8 +103,8 @@ function shownName({ member, state }: PeerProbe): string {
  * copied from a running member may be inconsistent.
  */
 export function refuseRunningMember(probes: readonly PeerProbe[], sources: readonly Source[]): string | undefined {
-  const living = probes.filter(isLiving);
-  const copied = living.find(({ member }) => sources.some(({ memberId }) => memberId === member.id));
+  const running = probes.filter(isRunning);
+  const copied = running.find(({ member }) => sources.some(({ memberId }) => memberId === member.id));
   if (copied !== undefined) {
     const disk = sources.find(({ memberId }) => memberId === copied.member.id)?.name;
     return (
@@ -105,16 +113,16 @@ export function refuseRunningMember(probes: readonly PeerProbe[], sources: reado
     );
   }
   if (
-    living.length === 0 ||
+    running.length === 0 ||
     isEveryWriteHere(
       probes.map(({ member }) => member),
       sources,
     )
   )
     return undefined;
-  const [{ member }] = living;
+  const [{ member }] = running;
   return (
-    `${living.map(shownName).join(", ")} still ${living.length === 1 ? "runs, and" : "run, and"} may alone have the last writes that were ` +
+    `${running.map(shownName).join(", ")} still ${running.length === 1 ? "runs, and" : "run, and"} may alone have the last writes that were ` +
     `acknowledged: stop it permanently, and give its disk too, as in --from ${Url.parse(member.peerUrls[0]).hostname}:/var/lib/etcd. ` +
     "If you cannot stop it, select the best disk with --use to continue without it"
   );

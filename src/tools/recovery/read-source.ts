@@ -22,7 +22,7 @@ import { inTransaction, pairsOf } from "../../offline/inspect/database.ts";
 import { digestSize, hasDigest } from "../../offline/restore/copy-snapshot.ts";
 import type { DatabaseFacts, Source } from "./source.ts";
 
-/** Where a member has its files. */
+/** The paths of a member's files. */
 export interface MemberPaths {
   readonly snapDir: string;
   readonly walDir: string;
@@ -35,7 +35,7 @@ export function memberPaths(dataDir: string, walDir = join(dataDir, "member", "w
   return { snapDir, walDir, database: join(snapDir, "db") };
 }
 
-/** `--wal-dir` of the member whose disk it is; undefined when its WAL is in the data directory. */
+/** The source's `--wal-dir`; undefined if its WAL is in the data directory. */
 export function dedicatedWalOf({ name, walDir }: Source): string | undefined {
   return walDir === memberPaths(name).walDir ? undefined : walDir;
 }
@@ -52,8 +52,8 @@ export class InUseError extends Error {
 }
 
 /**
- * @param dedicated - `--wal-dir`, where the member had one.
- * @throws {InUseError} while a member runs on it. @throws {DiskError} when it cannot be read at all.
+ * @param dedicated - `--wal-dir`, if the member used it.
+ * @throws {InUseError} if a member runs on it. @throws {DiskError} when it cannot be read at all.
  */
 export async function readDataDir(disk: Disk, dataDir: string, dedicated?: string): Promise<LockedSource> {
   const { snapDir, walDir } = memberPaths(dataDir, dedicated);
@@ -63,11 +63,11 @@ export async function readDataDir(disk: Disk, dataDir: string, dedicated?: strin
   const release = await lockSource(disk, dataDir, dedicated);
   try {
     const damage: string[] = [];
-    const ofDatabases: string[] = [];
-    const databases = readDatabases(disk, snapDir, ofDatabases);
-    const log = readWal(disk, walDir, damage, databases.at(0)?.position);
-    damage.push(...ofDatabases);
-    const ids = log.metadata === undefined ? undefined : Metadata.decode(log.metadata);
+    const databaseDamage: string[] = [];
+    const databases = readDatabases(disk, snapDir, databaseDamage);
+    const wal = readWal(disk, walDir, damage, databases.at(0)?.position);
+    damage.push(...databaseDamage);
+    const ids = wal.metadata === undefined ? undefined : Metadata.decode(wal.metadata);
     const source: Source = {
       name: dataDir,
       kind: "disk",
@@ -76,8 +76,8 @@ export async function readDataDir(disk: Disk, dataDir: string, dedicated?: strin
       memberId: ids?.NodeID,
       clusterId: ids?.ClusterID,
       databases,
-      stretches: log.stretches,
-      hasWholeLog: log.metadata !== undefined && log.damage.length === 0,
+      stretches: wal.stretches,
+      hasWholeLog: wal.metadata !== undefined && wal.damage.length === 0,
       damage,
       writtenMs: Math.max(newestWrite(disk, snapDir), newestWrite(disk, walDir)),
     };
@@ -88,7 +88,7 @@ export async function readDataDir(disk: Disk, dataDir: string, dedicated?: strin
   }
 }
 
-/** @param clusterId - when the catalogue of backups knows it. */
+/** @param clusterId - from the backup's file name, if known. */
 export function readSnapshot(disk: Disk, path: string, clusterId: bigint | undefined): LockedSource {
   const damage: string[] = [];
   if (!matchesDigest(disk, path)) damage.push(`${path}: the contents do not match the SHA-256 at the end of the file`);
@@ -128,19 +128,19 @@ export async function lockSource(disk: Disk, dataDir: string, walDir: string | u
   }
 }
 
-const noLog: WalSalvage = { metadata: undefined, stretches: [], damage: [] };
+const noWal: WalSalvage = { metadata: undefined, stretches: [], damage: [] };
 
 function readWal(disk: Disk, walDir: string, damage: string[], applied: WalPosition | undefined): WalSalvage {
   if (!walExists(disk, walDir)) {
     damage.push(`${walDir}: there is no WAL (pass --wal-dir if the member used it)`);
-    return noLog;
+    return noWal;
   }
-  const survey = salvageWal(disk, walDir, applied);
-  damage.push(...survey.damage);
-  return survey;
+  const salvage = salvageWal(disk, walDir, applied);
+  damage.push(...salvage.damage);
+  return salvage;
 }
 
-/** The database, and newer ones that a leader had sent. */
+/** Reads the database, and newer snapshot databases received from a leader. */
 function readDatabases(disk: Disk, snapDir: string, damage: string[]): DatabaseFacts[] {
   const names = disk.exists(snapDir) ? disk.list(snapDir) : [];
   if (!names.includes("db")) damage.push(`${join(snapDir, "db")}: there is no database`);
@@ -156,10 +156,10 @@ export function readDatabase(disk: Disk, path: string, damage: string[]): Databa
   try {
     const db = BoltDb.open(disk, path, { readOnly: true });
     try {
-      const faults = checkDatabase(db);
-      if (faults.length === 0) return inTransaction(db, (tx) => factsOf(tx, path, db.meta.highWater * tx.pageSize));
-      const more = faults.length > 1 ? ` (and ${faults.length - 1} more faults)` : "";
-      damage.push(withPath(path, faults[0] + more));
+      const errors = checkDatabase(db);
+      if (errors.length === 0) return inTransaction(db, (tx) => factsOf(tx, path, db.meta.highWater * tx.pageSize));
+      const more = errors.length > 1 ? ` (and ${errors.length - 1} more errors)` : "";
+      damage.push(withPath(path, errors[0] + more));
     } finally {
       db.close();
     }
@@ -170,8 +170,8 @@ export function readDatabase(disk: Disk, path: string, damage: string[]): Databa
   return undefined;
 }
 
-function withPath(path: string, fault: string): string {
-  return fault.startsWith(path) ? fault : `${path}: ${fault}`;
+function withPath(path: string, problem: string): string {
+  return problem.startsWith(path) ? problem : `${path}: ${problem}`;
 }
 
 function factsOf(tx: Tx, path: string, sizeBytes: number): DatabaseFacts {

@@ -1,10 +1,10 @@
-/** The data directory lock, as far as a shell on another machine can take part in it. See docs/decisions/0004-file-lock.md. */
+/** The part of the data directory lock that a remote shell script can implement. See docs/decisions/0004-file-lock.md. */
 
 /** The exit status of a remote script that finds the directory locked. */
 export const inUse = 4;
 
 /**
- * Shell commands, without single quotes or line breaks, for the current directory. They look for the abstract socket of a quorate
+ * Shell commands, without single quotes or line breaks, for the current directory. They check for the abstract socket of a quorate
  * process (`bindKernelName`), which may lack the `flock` program, and hold the flock(2) locks until the script exits.
  */
 export const lockScript = [

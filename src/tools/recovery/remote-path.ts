@@ -1,22 +1,22 @@
-/** `[user@]host:path`, a path on another machine as scp takes it. */
+/** `[user@]host:path`: a remote path in scp's syntax. */
 import type { Disk } from "../../platform/disk.ts";
 
 export interface RemotePath {
-  /** As ssh takes it, with the user if one was given. */
+  /** The ssh destination, including the user if one was given. */
   readonly host: string;
   readonly path: string;
 }
 
 /**
- * Undefined for a path of this machine: one that exists, or has a slash before its first colon (`./a:b`).
+ * Undefined for a local path: one that exists, or has a slash before its first colon (`./a:b`).
  *
- * @throws {Error} for a host that ssh would take for something else.
+ * @throws {Error} for a host that ssh would misinterpret.
  */
 export function parseRemotePath(disk: Pick<Disk, "exists">, text: string): RemotePath | undefined {
   const [, user = "", host, path] = /^([^/:[\]]*@)?(\[[^/\]]*\]|[^/:[\]]+):(.*)$/s.exec(text) ?? [];
   if (host === undefined || /^[A-Za-z]:\\/.test(text) || disk.exists(text)) return undefined;
   const name = host.replace(/^\[(.*)\]$/, "$1");
-  // Both become words of ssh's command line, and of the shell that the user's configuration may start for a proxy.
+  // The user and host become arguments of ssh, which may pass them to a shell in a ProxyCommand.
   if (!/^[\w:][\w.:%-]*$/.test(name) || !/^([\w.+][\w.+@-]*@)?$/.test(user)) {
     throw new Error(
       `${user}${host} is not a valid host in ${text}: use [user@]host:/path, or ./${text} for a local path`,
@@ -27,7 +27,7 @@ export function parseRemotePath(disk: Pick<Disk, "exists">, text: string): Remot
   return { host: user + name, path: path === "" ? "." : path };
 }
 
-/** With brackets around an IPv6 address, as scp and rsync want it. */
+/** Puts brackets around an IPv6 address, as scp and rsync require. */
 export function formatRemotePath({ host, path }: RemotePath): string {
   const [, user, name] = /^(.*@)?(.*)$/s.exec(host) ?? ["", "", host];
   return `${user ?? ""}${name.includes(":") ? `[${name}]` : name}:${path}`;

@@ -5,27 +5,27 @@ import type { DatabaseFacts, Source } from "./source.ts";
 
 /** A database and the WAL entries that follow it. */
 export interface State {
-  /** Undefined: the WALs reach back to the first entry, and an empty database does. */
+  /** Undefined: the WALs start at index 1 and are applied to an empty database. */
   readonly database: DatabaseFacts | undefined;
   readonly base: WalPosition;
   readonly history: History;
 }
 
 export interface Selection {
-  /** Undefined when nothing can be built. */
+  /** Undefined if the sources yield no state. */
   readonly best: State | undefined;
   readonly assessments: readonly Assessment[];
-  /** All stretches, in the order that `history.steps` counts. */
+  /** All stretches, as indexed by `history.steps`. */
   readonly stretches: readonly OwnedStretch[];
-  /** Sources on other machines without which the best state cannot be built here. */
+  /** Remote sources that the best state needs, and whose data is not available locally. */
   readonly missing: readonly Source[];
 }
 
 export interface Assessment {
   readonly source: Source;
-  /** The best that can be built from it alone. */
+  /** The best state from this source alone. */
   readonly alone: State | undefined;
-  /** Entries of the best state that would be lost with it alone. */
+  /** The entries of the best state that this source alone would lose. */
   readonly lostEntries: number;
 }
 
@@ -34,31 +34,36 @@ export interface OwnedStretch {
   readonly stretch: SalvagedRun;
 }
 
-const beginning: WalPosition = { index: 0, term: 0 };
+const logStart: WalPosition = { index: 0, term: 0 };
 
-/** @param usable - sources that the state may be made of. Default: all. */
+/** @param usable - the sources that the state may use. Default: all. */
 export function selectSource(sources: readonly Source[], usable: readonly Source[] = sources): Selection {
   const owned = sources.flatMap((source) => source.stretches.map((stretch): OwnedStretch => ({ source, stretch })));
-  const best = preferHere(usable, owned);
+  const best = preferLocal(usable, owned);
   const assessments = sources.map((source): Assessment => {
     const alone = bestState([source], owned);
-    return { source, alone, lostEntries: best === undefined ? 0 : lostWith(alone, best, owned) };
+    return { source, alone, lostEntries: best === undefined ? 0 : countLostEntries(alone, best, owned) };
   });
-  return { best, assessments, stretches: owned, missing: best === undefined ? [] : elsewhere(best, sources, owned) };
+  return {
+    best,
+    assessments,
+    stretches: owned,
+    missing: best === undefined ? [] : missingSources(best, sources, owned),
+  };
 }
 
 /** A remote source is selected only if it is more up to date. */
-function preferHere(sources: readonly Source[], owned: readonly OwnedStretch[]): State | undefined {
+function preferLocal(sources: readonly Source[], owned: readonly OwnedStretch[]): State | undefined {
   const best = bestState(sources, owned);
-  const here = sources.filter(({ isHere }) => isHere);
-  const bestHere = bestState(here, owned);
-  if (best === undefined || bestHere === undefined) return best;
-  return comparePositions(bestHere.history.end, best.history.end) === 0 ? bestHere : best;
+  const local = sources.filter(({ isHere }) => isHere);
+  const bestLocal = bestState(local, owned);
+  if (best === undefined || bestLocal === undefined) return best;
+  return comparePositions(bestLocal.history.end, best.history.end) === 0 ? bestLocal : best;
 }
 
 function bestState(sources: readonly Source[], owned: readonly OwnedStretch[]): State | undefined {
   // Excluded stretches become empty, which preserves the indexes of the rest.
-  const stretches = owned.map(({ source, stretch }) => (sources.includes(source) ? stretch : nothing));
+  const stretches = owned.map(({ source, stretch }) => (sources.includes(source) ? stretch : emptyRun));
   const databases = sources.flatMap((source) => source.databases);
   const states = databases.map((database) => stateFrom(database, stretches));
   const fromLogs = stateFrom(undefined, stretches);
@@ -67,20 +72,20 @@ function bestState(sources: readonly Source[], owned: readonly OwnedStretch[]): 
     if (best === undefined) return state;
     const difference =
       comparePositions(state.history.end, best.history.end) ||
-      // The less there is to apply, the better.
+      // Prefer the database that has fewer entries to apply.
       state.base.index - best.base.index;
     return difference > 0 ? state : best;
   }, undefined);
 }
 
-const nothing: SalvagedRun = { first: 0, last: -1, terms: [] };
+const emptyRun: SalvagedRun = { first: 0, last: -1, terms: [] };
 
 function stateFrom(database: DatabaseFacts | undefined, stretches: readonly SalvagedRun[]): State {
-  const base = database?.position ?? beginning;
+  const base = database?.position ?? logStart;
   return { database, base, history: historyFrom(base, stretches) };
 }
 
-function lostWith(alone: State | undefined, best: State, owned: readonly OwnedStretch[]): number {
+function countLostEntries(alone: State | undefined, best: State, owned: readonly OwnedStretch[]): number {
   if (alone === undefined) return best.history.end.index;
   return (
     best.history.end.index -
@@ -92,7 +97,11 @@ function lostWith(alone: State | undefined, best: State, owned: readonly OwnedSt
   );
 }
 
-function elsewhere({ database, history }: State, sources: readonly Source[], owned: readonly OwnedStretch[]): Source[] {
+function missingSources(
+  { database, history }: State,
+  sources: readonly Source[],
+  owned: readonly OwnedStretch[],
+): Source[] {
   const needed = new Set(history.steps.map(({ stretch }) => owned[stretch].source));
   const holder = sources.find(({ databases }) => database !== undefined && databases.includes(database));
   if (holder !== undefined) needed.add(holder);

@@ -10,18 +10,18 @@ import { formatRemotePath, type RemotePath } from "./remote-path.ts";
 import { startOnHost, Subprocess } from "./subprocess.ts";
 
 export interface SendOptions {
-  /** The new `member` directory here. */
+  /** The new local `member` directory. */
   readonly member: string;
   readonly to: RemotePath;
-  /** `--wal-dir` there; empty: none. */
+  /** The remote `--wal-dir`; empty for none. */
   readonly walDir: string;
-  /** Names for what is there. */
+  /** The names to which the old files are renamed. */
   readonly previousMemberName: string;
   readonly previousWalName: string;
   readonly reach: SshOptions;
 }
 
-const isDone = 5;
+const alreadyInstalled = 5;
 
 const ownerOf = (path: string): string => `$(ls -ldn -- "${path}" | tr -s " " : | cut -d : -f 3,4)`;
 
@@ -31,7 +31,7 @@ const ownerOf = (path: string): string => `$(ls -ldn -- "${path}" | tr -s " " : 
  */
 const script = [
   'new=; [ -d "$1" ] || { mkdir -p -m 700 -- "$1" && new=1; }; CDPATH= cd -- "$1" || exit 3',
-  `[ ! -e "$2" ] || [ ! -e member ] || exit ${isDone}`,
+  `[ ! -e "$2" ] || [ ! -e member ] || exit ${alreadyInstalled}`,
   lockScript,
   "rm -rf member.restoring && mkdir -m 700 member.restoring || exit 3",
   "tar -xf - -C member.restoring || { rm -rf member.restoring; exit 3; }",
@@ -48,7 +48,10 @@ const script = [
   "mv member.restoring member && sync",
 ].join("; ");
 
-/** @throws {Error} by rejection, with what ssh or that machine reports; what was there is as it was, or the same call continues. */
+/**
+ * Rejects with the stderr of ssh or the script. After a failure, either the remote data is unchanged or the same call
+ * resumes.
+ */
 export async function sendRemote({
   member,
   to,
@@ -65,9 +68,10 @@ export async function sendRemote({
     await pipeline(tar.child.stdout!, ssh.child.stdin as Writable).catch(() => undefined);
     const code = await ssh.end;
     if (code === inUse) throw new Error(`${shown} is in use: stop the member that runs on it permanently`);
-    if (code === isDone) throw new Error(`${shown} has already received its new member: ${previousMemberName} exists`);
+    if (code === alreadyInstalled)
+      throw new Error(`${shown} has already received its new member: ${previousMemberName} exists`);
     if (code !== 0)
-      throw new Error(`nothing was sent to ${shown}: ${ssh.stderrTail || `ssh ended with status ${code}`}`);
+      throw new Error(`nothing was sent to ${shown}: ${ssh.stderrTail || `ssh exited with status ${code}`}`);
     if ((await tar.end) !== 0) throw new Error(`${member} cannot be read: ${tar.stderrTail}`);
   } finally {
     ssh.child.kill();

@@ -1,4 +1,4 @@
-/** Text as one word of a shell's command line. */
+/** Quotes text as a single shell word. */
 export function quoted(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

@@ -1,4 +1,7 @@
-/** Describes the sources of a recovery as plain data, which may have been read on another machine. */
+/**
+ * Describes the sources of a recovery as plain data, which may have been read on another machine. The property names
+ * are part of the disk descriptor format.
+ */
 import { quorumSize } from "../../base/quorum.ts";
 import type { ClusterMember } from "../../membership/member.ts";
 import type { SshOptions } from "./ssh-options.ts";
@@ -9,9 +12,9 @@ export interface Source {
   readonly name: string;
   /** `disk`: a member's data directory. `backup`: a snapshot file. */
   readonly kind: "disk" | "backup";
-  /** False when only the facts are here, and the data is on another machine. */
+  /** False for a disk descriptor, whose data is on another machine. */
   readonly isHere: boolean;
-  /** Where its WAL can be read now; empty for a backup. */
+  /** The path at which its WAL can be read; empty for a backup. */
   readonly walDir: string;
   /** The origin of a fetched copy; undefined for a local source. */
   readonly home?: RemoteLocation | undefined;
@@ -20,17 +23,19 @@ export interface Source {
   readonly clusterId: bigint | undefined;
   /** The valid databases, newest first. */
   readonly databases: readonly DatabaseFacts[];
+  /** The contiguous runs of readable WAL entries. */
   readonly stretches: readonly SalvagedRun[];
-  /** Everything that the member ever acknowledged can be read, unless this is an older copy. */
+  /** The WAL is intact, so it has every entry that the member acknowledged, unless this is an older copy. */
   readonly hasWholeLog: boolean;
+  /** Describes each corrupt or missing file. */
   readonly damage: readonly string[];
-  /** Milliseconds since 1970 when something was last written; 0 when nothing is there. */
+  /** The last modification time in milliseconds since 1970; 0 if there are no files. */
   readonly writtenMs: number;
 }
 
 /** A member's directories on another machine. */
 export interface RemoteLocation {
-  /** As ssh takes it. */
+  /** The ssh destination. */
   readonly host: string;
   readonly reach: SshOptions;
   readonly dataDir: string;
@@ -42,7 +47,7 @@ export interface DatabaseFacts {
   readonly path: string;
   /** The original path of a fetched copy. */
   readonly name?: string;
-  /** The last entry of the WAL whose effect it holds. */
+  /** The last entry that the database has applied. */
   readonly position: WalPosition;
   readonly revision: number;
   readonly sizeBytes: number;

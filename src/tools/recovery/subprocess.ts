@@ -9,7 +9,7 @@ const sshOptions = ["-T", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=
 /**
  * Runs a script on another machine.
  *
- * @param script - for `sh`. Without single quotes and line breaks every login shell hands it on as it is.
+ * @param script - for `sh`. It must have no single quotes or line breaks, so that any login shell passes it unchanged.
  * @param args - `$1` and so on, any text.
  */
 export function startOnHost(

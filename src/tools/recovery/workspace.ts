@@ -1,6 +1,6 @@
 /**
- * Space for copies that are needed for one recovery only: disks of other machines, and backups in the clear. One that was killed
- * leaves them; the next one removes them.
+ * Temporary space for one recovery: copies of remote disks, and decrypted backups. The next recovery removes the files
+ * that a killed one left over.
  */
 import { join } from "node:path";
 import { type DirectoryLock, type Disk, isLockSocket } from "../../platform/disk.ts";
@@ -17,7 +17,7 @@ export class Workspace {
   #isParentNew = false;
   #count = 0;
 
-  /** @param parent - made when it is needed. Nothing is touched before. */
+  /** @param parent - created on first use. */
   constructor({ disk, log }: Pick<Platform, "disk" | "log">, parent: string) {
     this.#disk = disk;
     this.#log = log;

@@ -1,4 +1,7 @@
-/** `etcdctl watch`: one watch from arguments, or many from standard input with `-i`; a command may run per event. */
+/**
+ * `etcdctl watch`: one watch from the arguments, or several from standard input with `-i`. It can run a command for
+ * each event.
+ */
 import { messageOf } from "../../../base/errors.ts";
 import { prefixEnd } from "../../../base/bytes.ts";
 import type { ClientError } from "../../../client/client-error.ts";
@@ -49,8 +52,8 @@ export const watchCommand: Command = {
 
 async function watchArguments(invocation: Invocation, environment: WatchEnvironment): Promise<void> {
   const { flags, args, processArguments, terminal } = invocation;
-  const behindName = processArguments.slice(processArguments.indexOf("watch") + 1);
-  const words = splitWatchArguments({ raw: behindName, parsed: args, isInteractive: false }, environment);
+  const afterName = processArguments.slice(processArguments.indexOf("watch") + 1);
+  const words = splitWatchArguments({ raw: afterName, parsed: args, isInteractive: false }, environment);
   const { watches, printer } = await openWatches(invocation);
   const request = watchRequest(flags, words.keys);
   const runner = await createRunner(words.command, terminal);
@@ -168,14 +171,14 @@ function keyAndEnd(
   return key.length === 0 ? { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) } : { key, rangeEnd: prefixEnd(key) };
 }
 
-/** Runs the user's command for one event. @throws {CommandFailure} when it fails: that ends the watch. */
+/** Runs the user's command for one event. @throws {CommandFailure} if the command fails, which ends the watch. */
 type EventRunner = (event: Event, revision: bigint) => void;
 
-function watchHandlers(runner: EventRunner | undefined, printer: Printer, terminal: Terminal, ended: () => void) {
+function watchHandlers(runner: EventRunner | undefined, printer: Printer, terminal: Terminal, onClosed: () => void) {
   let cancelled: WatchResponse | undefined;
   return {
     response(response: WatchResponse): void {
-      // The reason comes with `closed`, and stands before the response.
+      // The cancel reason arrives with `closed` and must be printed before the response.
       if (response.canceled) cancelled = response;
       else orExit(terminal, () => printResponse(response));
     },
@@ -185,7 +188,7 @@ function watchHandlers(runner: EventRunner | undefined, printer: Printer, termin
         const response = cancelled;
         orExit(terminal, () => printer.print("watch", { response }));
       }
-      ended();
+      onClosed();
     },
   };
 
@@ -199,7 +202,7 @@ function watchHandlers(runner: EventRunner | undefined, printer: Printer, termin
   }
 }
 
-/** Watches call back outside of the command: a failure there ends the process at once, as it does in etcdctl. */
+/** Watch callbacks run outside the command's promise, so a failure exits the process immediately, as upstream does. */
 function orExit(terminal: Terminal, print: () => void): void {
   try {
     print();
@@ -211,7 +214,7 @@ function orExit(terminal: Terminal, print: () => void): void {
   }
 }
 
-/** Events are printed and commands run one after the other, so the next event waits for the command's end. */
+/** The command runs synchronously, so the next event waits until it has exited. */
 async function createRunner(command: readonly string[], terminal: Terminal): Promise<EventRunner | undefined> {
   if (command.length === 0) return undefined;
   const { spawnSync } = await import("node:child_process");

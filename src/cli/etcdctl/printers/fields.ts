@@ -9,8 +9,8 @@ import type { ResponseKind, Responses } from "../responses.ts";
 import type { PrinterOutput } from "./output.ts";
 import { alarmName } from "./simple.ts";
 
-/** Kinds without an entry have no fields form, as in etcdctl. */
-type FieldForms = { readonly [Kind in ResponseKind]?: (answer: Responses[Kind], out: PrinterOutput) => void };
+/** Kinds without an entry do not support the fields format, as upstream. */
+type FieldForms = { readonly [Kind in ResponseKind]?: (result: Responses[Kind], out: PrinterOutput) => void };
 
 const headerOnly = ({ response }: { response: { header: ResponseHeader | undefined } }, out: PrinterOutput) =>
   printHeader(response.header, out);
@@ -135,7 +135,7 @@ export const fieldForms = {
   userDelete: headerOnly,
 } satisfies FieldForms;
 
-/** An absent header (alarm disarm with no alarm; etcdctl crashes there) prints nothing. */
+/** Prints nothing for a missing header (`alarm disarm` without an alarm, where upstream crashes). */
 function printHeader(header: ResponseHeader | undefined, out: PrinterOutput): void {
   if (header === undefined) return;
   out.line(`"ClusterID" : ${idText(header.clusterId, out)}`);

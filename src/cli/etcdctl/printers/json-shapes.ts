@@ -1,8 +1,8 @@
-/** Go's JSON names of every answer, in the order in which its structs declare them. */
+/** Upstream's JSON field names for every response, in the order in which its Go structs declare them. */
 import type { Shape } from "../../shared/go-json.ts";
 import type { ResponseKind } from "../responses.ts";
 
-/** Members whose name is the snake-case form of ours, left out when zero. */
+/** Fields whose JSON name is the property name in snake case. Zero values are omitted. */
 function plain(...properties: readonly string[]): Shape {
   return properties.map((property) => ({ property, name: snakeCase(property) }));
 }
@@ -11,14 +11,14 @@ function snakeCase(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 }
 
-/** Members with the same name in both worlds. */
+/** Fields whose JSON name equals the property name. */
 function same(...properties: readonly string[]): Shape {
   return properties.map((property) => ({ property, name: property }));
 }
 
 const headerShape = plain("clusterId", "memberId", "revision", "raftTerm");
 const header: Shape = [{ property: "header", name: "header", shape: headerShape }];
-/** The lease answers of the client library embed the header. */
+/** The lease responses of upstream's client embed the header. */
 const inlineHeader: Shape = [{ property: "header", name: "", shape: headerShape, inline: true }];
 
 const keyValue = plain("key", "createRevision", "modRevision", "version", "value", "lease");
@@ -27,7 +27,7 @@ const get: Shape = [...header, { property: "kvs", name: "kvs", shape: keyValue }
 const put: Shape = [...header, { property: "prevKv", name: "prev_kv", shape: keyValue }];
 const deleteRange: Shape = [...header, ...same("deleted"), { property: "prevKvs", name: "prev_kvs", shape: keyValue }];
 
-/** Nested answers; `Response` is the Go name of the one-of, see {@link wrapOperations}. */
+/** Nested responses. `Response` is the Go name of the oneof field; see {@link wrapOperations}. */
 const operation: Shape = [
   { property: "responseRange", name: "response_range", shape: get },
   { property: "responsePut", name: "response_put", shape: put },
@@ -43,9 +43,9 @@ const txn: Shape = [
   },
 ];
 
-/** A transaction's answer with each operation one level deeper, where Go's JSON has it. */
+/** Nests each operation of a transaction response one level deeper, as Go's JSON does. */
 export function wrapOperations(response: { readonly responses: readonly object[] }): object {
-  return { ...response, responses: response.responses.map((one) => ({ operation: one })) };
+  return { ...response, responses: response.responses.map((each) => ({ operation: each })) };
 }
 
 const watch: Shape = [

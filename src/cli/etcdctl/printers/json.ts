@@ -6,18 +6,18 @@ import type { ResponseKind, Responses } from "../responses.ts";
 import { jsonShapes, newWatchShape, wrapOperations } from "./json-shapes.ts";
 import type { PrinterOutput } from "./output.ts";
 
-/** Small pieces of text are joined up to this length before they are written. */
+/** Short strings are concatenated up to this length before they are written. */
 const batchLength = 16 * 1024;
 
 export function printJson<Kind extends ResponseKind>(
   kind: Kind,
-  answer: Responses[Kind],
+  result: Responses[Kind],
   out: PrinterOutput,
-  isNewForm = false,
+  usesV37Style = false,
 ): void {
-  const { response } = answer;
+  const { response } = result;
   if (kind === "memberList" && out.hex) return out.line(hexMemberList(response as MemberListResponse));
-  const shape = kind === "watch" && isNewForm ? newWatchShape : jsonShapes[kind];
+  const shape = kind === "watch" && usesV37Style ? newWatchShape : jsonShapes[kind];
   let batch = "";
   writeGoJson("responses" in response ? wrapOperations(response) : response, shape, (text) => {
     batch += text;
@@ -28,7 +28,7 @@ export function printJson<Kind extends ResponseKind>(
   out.line(batch);
 }
 
-/** `member list --hex` has a form of its own: ids as hexadecimal strings, no learner flag, nothing left out. */
+/** `member list --hex` has its own layout: IDs as hexadecimal strings, no learner flag, and no omitted zero values. */
 function hexMemberList({ header, members }: MemberListResponse): string {
   const head = `"cluster_id":"${hex(header?.clusterId ?? 0n)}","member_id":"${hex(header?.memberId ?? 0n)}"`;
   const list = members.map((member) => {

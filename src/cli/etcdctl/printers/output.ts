@@ -1,4 +1,4 @@
-/** Where a printer writes, with the options that change how values look. */
+/** A printer's output streams, and the options that affect how values are printed. */
 import type { Sink } from "../../shared/terminal.ts";
 
 export class PrinterOutput {

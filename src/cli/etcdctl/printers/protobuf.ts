@@ -1,4 +1,4 @@
-/** The bytes of the response message on stdout, without a line end. */
+/** Writes the encoded response to stdout, without a trailing newline. */
 import {
   AlarmResponse,
   AuthRoleGetResponse,
@@ -34,7 +34,7 @@ const headerMessage = encoderOf(MoveLeaderResponse);
 const memberList = encoderOf(MemberListResponse);
 const downgrade = encoderOf(DowngradeResponse);
 
-/** etcdctl prints only the header of a lease answer: its type inherits the encoder of the header that it embeds. */
+/** Upstream prints only the header of a lease response, because its Go type inherits the encoder of the embedded header. */
 function leaseHeader({ header }: { header: ResponseHeader | undefined }): Uint8Array {
   return ResponseHeader.encode(header ?? ResponseHeader.create()).finish();
 }
@@ -53,13 +53,13 @@ function* deleteParts(response: DeleteRangeResponse): Iterable<Uint8Array> {
   for (const pair of response.prevKvs) yield DeleteRangeResponse.encode({ ...empty, prevKvs: [pair] }).finish();
 }
 
-/** Kinds without an entry have no protobuf form. */
+/** Kinds without an entry do not support the protobuf format. */
 const encoders: { readonly [Kind in ResponseKind]?: Encoder } = {
   get: rangeParts,
   put: encoderOf(PutResponse),
   delete: deleteParts,
   txn: encoderOf(TxnResponse),
-  // The client library's form has no watch id, reason or fragment flag.
+  // The type in upstream's client has no watch ID, cancel reason or fragment flag.
   watch: (response: WatchResponse) =>
     WatchResponse.encode({ ...response, watchId: 0n, cancelReason: "", fragment: false }).finish(),
   leaseGrant: leaseHeader,
@@ -92,21 +92,21 @@ const encoders: { readonly [Kind in ResponseKind]?: Encoder } = {
   authStatus: encoderOf(AuthStatusResponse),
 };
 
-/** @returns false when the kind has no protobuf form. */
+/** @returns false if the kind does not support the protobuf format. */
 export function printProtobuf<Kind extends ResponseKind>(
   kind: Kind,
-  answer: Responses[Kind],
+  result: Responses[Kind],
   out: PrinterOutput,
 ): boolean {
-  if (kind === "leaseRevoke") throw leaseRevokeFailure(answer as Responses["leaseRevoke"]);
+  if (kind === "leaseRevoke") throw leaseRevokeFailure(result as Responses["leaseRevoke"]);
   const encode = encoders[kind];
   if (encode === undefined) return false;
-  const encoded = encode(answer.response as never);
+  const encoded = encode(result.response as never);
   for (const part of encoded instanceof Uint8Array ? [encoded] : encoded) out.bytes(part);
   return true;
 }
 
-/** The one message of Go's client that cannot be encoded; etcdctl says so after the lease is gone. */
+/** Upstream's client cannot encode this response, so etcdctl reports an error after it has revoked the lease. */
 function leaseRevokeFailure({ response }: Responses["leaseRevoke"]): CommandFailure {
   const { clusterId, memberId, revision, raftTerm } = response.header ?? ResponseHeader.create();
   const fields: string[] = [];

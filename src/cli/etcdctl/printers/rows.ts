@@ -1,4 +1,4 @@
-/** Rows that the simple and the table form share: members and endpoints. */
+/** Member and endpoint rows, shared by the simple and table formats. */
 import { humanSize } from "../../../base/human-size.ts";
 import { hex } from "../../shared/go-number.ts";
 import type { MemberListResponse } from "../../../wire/gen/etcdserverpb/rpc.ts";
@@ -81,7 +81,7 @@ export function hashRows(endpoints: readonly EndpointHash[]): Rows {
   };
 }
 
-/** Whole percent of the file that holds no data; etcdctl of an empty answer divides by zero, we say 100. */
+/** The percentage of the file that is not in use. For size 0 upstream divides by zero; this returns 100. */
 function percentFree(size: bigint, inUse: bigint): bigint {
   return size === 0n ? 100n : 100n - (inUse * 100n) / size;
 }

@@ -1,4 +1,4 @@
-/** The default form: what a person or a shell script wants to see, one thing a line. */
+/** The default output format: plain text, one item per line. */
 import { hex16 } from "../../../base/hex.ts";
 import { AlarmType, type ResponseOp } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { Event_EventType, type KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
@@ -9,7 +9,7 @@ import type { ResponseKind, Responses } from "../responses.ts";
 import { hashRows, memberRows, statusRows, type Rows } from "./rows.ts";
 import type { PrinterOutput } from "./output.ts";
 
-type SimpleForms = { readonly [Kind in ResponseKind]: (answer: Responses[Kind], out: PrinterOutput) => void };
+type SimpleForms = { readonly [Kind in ResponseKind]: (result: Responses[Kind], out: PrinterOutput) => void };
 
 export const simpleForms: SimpleForms = {
   get: ({ response }, out) => {
@@ -65,9 +65,9 @@ export const simpleForms: SimpleForms = {
     const role = response.member?.isLearner === true ? " as learner " : " ";
     out.line(`Member ${hexWide(response.member?.ID)} added${role}to cluster ${hexWide(response.header?.clusterId)}`);
   },
-  memberRemove: (answer, out) => printMemberChange("removed from", answer, out),
-  memberUpdate: (answer, out) => printMemberChange("updated in", answer, out),
-  memberPromote: (answer, out) => printMemberChange("promoted in", answer, out),
+  memberRemove: (result, out) => printMemberChange("removed from", result, out),
+  memberUpdate: (result, out) => printMemberChange("updated in", result, out),
+  memberPromote: (result, out) => printMemberChange("promoted in", result, out),
   memberList: ({ response }, out) => printRows(memberRows(response), out),
   endpointHealth: ({ response }, out) => {
     for (const { endpoint, took, error } of response) {
@@ -165,11 +165,11 @@ function printRows({ rows }: Rows, out: PrinterOutput): void {
   for (const row of rows) out.line(row.join(", "));
 }
 
-function printMemberChange(change: string, answer: Responses["memberRemove"], out: PrinterOutput): void {
-  out.line(`Member ${hexWide(answer.memberId)} ${change} cluster ${hexWide(answer.response.header?.clusterId)}`);
+function printMemberChange(change: string, result: Responses["memberRemove"], out: PrinterOutput): void {
+  out.line(`Member ${hexWide(result.memberId)} ${change} cluster ${hexWide(result.response.header?.clusterId)}`);
 }
 
-/** Go's `%16x`: blanks in front. */
+/** Go's `%16x`: padded with spaces on the left. */
 function hexWide(id: bigint | undefined): string {
   return hex(id ?? 0n).padStart(16);
 }
@@ -204,7 +204,7 @@ function printPermissions(
   }
 }
 
-/** The end `[0]`: to the end of the key space. */
+/** The range end `[0]` means the end of the key space. */
 function isOpenEnd(rangeEnd: Uint8Array): boolean {
   return rangeEnd.length === 1 && rangeEnd[0] === 0;
 }

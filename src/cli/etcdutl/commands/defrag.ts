@@ -1,4 +1,4 @@
-/** `etcdutl defrag`: defragments the database of a member that does not run. */
+/** `etcdutl defrag`: defragments the database of a stopped member. */
 import { messageOf } from "../../../base/errors.ts";
 import type { Command } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";

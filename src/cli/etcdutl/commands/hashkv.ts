@@ -19,9 +19,9 @@ export const hashKvCommand: Command = {
       throw new CommandFailure(ExitCode.Error, "mvcc: required revision is a future revision");
     }
     const wanted = Math.max(0, Number(revision));
-    const page = readDatabase(args[0], terminal, (db) =>
+    const report = readDatabase(args[0], terminal, (db) =>
       inTransaction(db, (tx) => hashPage(hashKeyValues(tx, wanted), storageVersion(tx))),
     );
-    print(page);
+    print(report);
   },
 };

@@ -3,7 +3,7 @@ import type { Command } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import type { FlagSpec } from "../../shared/flags.ts";
 
-/** Describe the restored member and its new cluster. */
+/** The flags that describe the restored member and its new cluster. */
 export const memberFlags: readonly FlagSpec[] = [
   { name: "data-dir", type: "string", initial: "", usage: "Path to the output data directory" },
   { name: "wal-dir", type: "string", initial: "", usage: "Path to the WAL directory (use --data-dir if none given)" },
@@ -67,7 +67,7 @@ export const restoreCommand: Command = {
     if (bump > 0n !== flags.bool("mark-compacted")) {
       throw badArguments("--mark-compacted required if --revision-bump > 0");
     }
-    // Loaded late: `etcdctl` has this command too, and starts without what it needs.
+    // Imported lazily: `etcdctl` includes this command too, and must start without loading these modules.
     const [{ NodeClock }, { NodeDisk }, { NodeResolver }, { ConsoleLogger }, checks, urls, { restoreSnapshot }] =
       await Promise.all([
         import("../../../platform/node/clock.ts"),
@@ -81,12 +81,12 @@ export const restoreCommand: Command = {
     const log = new ConsoleLogger(terminal.error, "offline/restore/restore.ts");
     const name = flags.text("name");
     const host = { disk: new NodeDisk(log), clock: new NodeClock(), log };
-    const said = {
+    const advertised = {
       name,
       initialAdvertisePeerUrls: urls.checkUrls(flags.text("initial-advertise-peer-urls").split(",")),
       initialCluster: urls.parseUrlsMap(flags.text("initial-cluster")),
     };
-    await checks.checkAdvertised(said, { resolver: new NodeResolver(), clock: host.clock, log });
+    await checks.checkAdvertised(advertised, { resolver: new NodeResolver(), clock: host.clock, log });
     await restoreSnapshot(host, {
       snapshotPath: args[0],
       name,

@@ -86,7 +86,7 @@ async function save(invocation: Invocation): Promise<void> {
   const encrypted = recipients.length === 0 ? "not encrypted" : `encrypted to ${recipients.length} recipient(s)`;
   terminal.output.write(
     `Saved ${name} (${humanSize(facts.size)}, ${encrypted})\n` +
-      `Verified: a restored copy has HashKV ${facts.hash} at revision ${facts.revision}, as the member\n`,
+      `Verified: a restored copy has HashKV ${facts.hash} at revision ${facts.revision}, matching the member\n`,
   );
   for (const old of removed) terminal.output.write(`Removed ${old}\n`);
 }

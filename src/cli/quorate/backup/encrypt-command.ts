@@ -1,4 +1,4 @@
-/** `quorate backup encrypt`: a snapshot file, sealed to age recipients. */
+/** `quorate backup encrypt`: encrypts a snapshot file to age recipients. */
 import { join } from "node:path";
 import { hasScheme } from "../../../backup/store/location.ts";
 import type { ObjectStore } from "../../../backup/store/object-store.ts";
@@ -33,7 +33,7 @@ async function encrypt({ args, flags, terminal }: Invocation): Promise<void> {
   const disk = new NodeDisk(log);
   const encrypter = createEncrypter(recipients);
   const encryptLocal = (from: string, to: string): Promise<FileDigest> => {
-    // An existing file is refused below, and must stay.
+    // An existing file is rejected below, and must not be removed.
     let isComplete = isNameTaken(to);
     const cleanUp = (): void => {
       if (!isComplete) tryRemove(disk, to, log);

@@ -1,4 +1,4 @@
-/** age recipients: on the command line, or in a file, one a line, where `#` begins a comment line. */
+/** age recipients from the command line or from a file with one per line, where `#` starts a comment line. */
 import { messageOf } from "../../../base/errors.ts";
 import { keysOfLines } from "../../../base/user-text.ts";
 import { badArguments } from "../../shared/failure.ts";
@@ -15,13 +15,13 @@ export const recipientFlags: readonly FlagSpec[] = [
   { name: "recipients-file", type: "string", initial: "", usage: "file with one age recipient per line" },
 ];
 
-/** Those of both flags. @throws {CommandFailure} when the file cannot be read or names nobody. */
+/** The recipients of both flags. @throws {CommandFailure} if the file is unreadable or empty. */
 export function recipientsOf(flags: FlagSet): string[] {
   const path = flags.text("recipients-file");
   return [...flags.list("recipient"), ...(path === "" ? [] : readLines(path, "recipient"))];
 }
 
-/** What a file of age recipients or identities holds. @throws {CommandFailure} */
+/** Reads a file of age recipients or identities. @throws {CommandFailure} */
 export function readLines(path: string, kind: "recipient" | "identity"): string[] {
   let text: string;
   try {
@@ -30,7 +30,7 @@ export function readLines(path: string, kind: "recipient" | "identity"): string[
     throw badArguments(messageOf(error));
   }
   const lines = keysOfLines(text);
-  // No recipient would mean a backup in the clear, which is not what somebody who names a file wants.
+  // An empty recipients file would silently produce an unencrypted backup.
   if (lines.length === 0) throw badArguments(`${path} holds no ${kind}`);
   return lines;
 }

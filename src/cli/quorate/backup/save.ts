@@ -1,9 +1,9 @@
 /**
- * `quorate backup save`, step by step; a file gets its name only when all of it went well:
+ * `quorate backup save`. The file gets its final name only after every step has succeeded:
  *
- *     download to *.part ──► restore it into a scratch directory ──► HashKV of the copy = HashKV of the member
- *                                                                            │
- *     remove the oldest  ◄── name it, write what is known beside it  ◄── encrypt, remove the plain part
+ *     1. Download a snapshot to `*.part`.
+ *     2. Restore it into a scratch directory, and compare the copy's HashKV with the member's.
+ *     3. Encrypt the file, rename it, write its metadata, and apply the retention.
  */
 import { quorumSize } from "../../../base/quorum.ts";
 import { join } from "node:path";
@@ -35,11 +35,11 @@ export interface SaveOptions {
   /** Connects to another member of the cluster. */
   readonly connect: (endpoints: readonly string[]) => Promise<Client>;
   readonly directory: string;
-  /** Of age; none = not encrypted. */
+  /** age recipients; empty disables encryption. */
   readonly recipients: readonly string[];
   /** Verified backups of this cluster to keep; 0 = all. */
   readonly keep: number;
-  /** Of each request that any member answers at once. */
+  /** The timeout of short requests. */
   readonly timeoutMs: number;
 }
 
@@ -49,22 +49,22 @@ export interface Saved {
   readonly removed: readonly string[];
 }
 
-/** A compaction between download and comparison makes the hashes incomparable: then all is done again. */
+/** A compaction between the download and the comparison makes the hashes incomparable, and the backup is retried. */
 const attemptsMax = 3;
 
-/** @throws {Error} when there is no verified backup; nothing but the backups from before is left then. */
+/** @throws {Error} if no verified backup was produced. Only earlier backups remain in the directory then. */
 export async function saveBackup(host: RestoreHost, options: SaveOptions): Promise<Saved> {
   const { disk } = host;
   const { directory, recipients, endpoint } = options;
   const encrypter = recipients.length === 0 ? undefined : createEncrypter(recipients);
   disk.makeDirectory(directory);
   await removeRemains(host, directory, host.clock.now());
-  // Of this process alone: two that save at once must not write into one file.
+  // The name is unique to this process, so that concurrent saves do not write to the same file.
   const part = join(directory, `.saving-${process.pid}.part`);
-  const sealed = `${part}.age`;
-  const remains = [part, sealed, scratchOf(part)];
-  const cleanUp = (): void => remains.forEach((path) => void tryRemove(disk, path, host.log, { recursive: true }));
-  // A member that writes its backups here must be able to read and prune one that root adds.
+  const encrypted = `${part}.age`;
+  const tempFiles = [part, encrypted, scratchOf(part)];
+  const cleanUp = (): void => tempFiles.forEach((path) => void tryRemove(disk, path, host.log, { recursive: true }));
+  // A member that writes its backups here must be able to read and prune a backup that root adds.
   const earlier = process.geteuid?.() === 0 ? listBackups(disk, directory).at(-1) : undefined;
   const stopInheriting = earlier && disk.inheritOwner(join(directory, earlier.name), [directory]);
   return cleaningUp(cleanUp, async () => {
@@ -74,7 +74,7 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
     const clusterId = hex(header?.clusterId ?? 0n);
     const verifiedAt = formatTimestamp();
     const digest =
-      encrypter === undefined ? await digestFile(disk, part) : await encryptFile(disk, encrypter, part, sealed);
+      encrypter === undefined ? await digestFile(disk, part) : await encryptFile(disk, encrypter, part, encrypted);
     const name = backupName(clusterId, verifiedAt, hash.hashRevision, encrypter !== undefined);
     const facts: BackupFacts = {
       clusterId,
@@ -87,7 +87,7 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
       verifiedAt,
       endpoint,
     };
-    disk.rename(encrypter === undefined ? part : sealed, join(directory, name));
+    disk.rename(encrypter === undefined ? part : encrypted, join(directory, name));
     await writeFacts(disk, join(directory, `${name}.json`), facts);
     tryRemove(disk, part, host.log);
     await disk.syncDirectory(directory);
@@ -97,7 +97,7 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
   }).finally(stopInheriting);
 }
 
-/** Where the copy is restored to. */
+/** The directory of the test restore. */
 function scratchOf(part: string): string {
   return `${part}.drill`;
 }
@@ -117,7 +117,9 @@ async function downloadVerified(host: RestoreHost, options: SaveOptions, part: s
       );
     }
     if (attempt === attemptsMax) {
-      throw new Error(`${endpoint} was compacted during each of ${attemptsMax} attempts; nothing could be compared`);
+      throw new Error(
+        `${endpoint} was compacted during each of ${attemptsMax} attempts; the hashes could not be compared`,
+      );
     }
     host.log.warn("the store was compacted during the backup; retrying", { endpoint, attempt });
   }

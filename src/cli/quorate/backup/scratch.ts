@@ -1,4 +1,4 @@
-/** A private directory for plain copies of a database, which is removed when the command ends. */
+/** A private directory for unencrypted copies of a database, removed when the command ends. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -71,17 +71,17 @@ async function verify(invocation: Invocation): Promise<void> {
 async function verifyFile(path: string, shown: string, { flags, terminal }: Invocation): Promise<void> {
   const log = new ConsoleLogger(terminal.error, "backup/verify-command.ts");
   const disk = new NodeDisk(log);
-  const isSealed = path.endsWith(".age");
+  const isEncrypted = path.endsWith(".age");
   const identityFile = flags.text("identity-file");
-  if (isSealed && identityFile === "") throw badArguments(`${shown} is encrypted: give --identity-file`);
+  if (isEncrypted && identityFile === "") throw badArguments(`${shown} is encrypted: give --identity-file`);
   const scratch = join(flags.text("scratch-dir") || dirname(path), `.verifying-${process.pid}`);
-  const plain = isSealed ? `${scratch}.part` : path;
+  const plain = isEncrypted ? `${scratch}.part` : path;
   const cleanUp = (): void => {
-    if (isSealed) tryRemove(disk, plain, log);
+    if (isEncrypted) tryRemove(disk, plain, log);
     tryRemove(disk, `${scratch}.drill`, log, { recursive: true });
   };
   const output = await cleaningUp(cleanUp, async (): Promise<VerifyOutput> => {
-    if (isSealed) await decryptFile(disk, readLines(identityFile, "identity"), path, plain);
+    if (isEncrypted) await decryptFile(disk, readLines(identityFile, "identity"), path, plain);
     const hash = await drill({ disk, clock: new NodeClock(), log }, plain, `${scratch}.drill`);
     const facts = readFacts(disk, `${path}.json`);
     const asNoted = facts && facts.hash === hash.hash && facts.revision === hash.hashRevision;
@@ -90,6 +90,6 @@ async function verifyFile(path: string, shown: string, { flags, terminal }: Invo
   const { hash, hashRevision, asNoted } = output;
   const text = `${shown}: a restored copy has HashKV ${hash} at revision ${hashRevision}`;
   if (asNoted === false) throw new CommandFailure(ExitCode.Error, `${text}, which differs from the recorded value`);
-  const end = asNoted === undefined ? "" : ", as noted";
+  const end = asNoted === undefined ? "" : ", as recorded";
   terminal.output.write(flags.text("write-out") === "json" ? `${JSON.stringify(output)}\n` : `${text}${end}\n`);
 }

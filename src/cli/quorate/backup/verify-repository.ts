@@ -31,13 +31,13 @@ interface Report {
 export async function verifyRepository(url: string, { flags, terminal }: Invocation): Promise<void> {
   const platform = createNodePlatform({ log: quiet(new ConsoleLogger(terminal.error, "backup/verify-repository.ts")) });
   const isJson = flags.text("write-out") === "json";
-  const say = (line: string): void => {
+  const print = (line: string): void => {
     if (!isJson) terminal.output.write(`${line}\n`);
     terminal.flush();
   };
   const { timelines, snapshots, problems } = await withRepository(url, flags, platform, (repository) =>
     withScratch(flags.text("scratch-dir"), (scratch) =>
-      verifyAll(platform, repository, { path: join(scratch, "db"), isNewestOnly: flags.bool("newest"), say }),
+      verifyAll(platform, repository, { path: join(scratch, "db"), isNewestOnly: flags.bool("newest"), print }),
     ),
   );
   if (isJson) {
@@ -52,10 +52,10 @@ export async function verifyRepository(url: string, { flags, terminal }: Invocat
 async function verifyAll(
   platform: Platform,
   repository: Repository,
-  options: { readonly path: string; readonly isNewestOnly: boolean; readonly say: (line: string) => void },
+  options: { readonly path: string; readonly isNewestOnly: boolean; readonly print: (line: string) => void },
 ): Promise<Report> {
   const { store } = repository;
-  const { path, isNewestOnly, say } = options;
+  const { path, isNewestOnly, print } = options;
   const report: Report = { timelines: [], snapshots: [], problems: [] };
   const newest = isNewestOnly ? -1 : 0;
   for (const timeline of (await listStartedTimelines(store, repository.timeline)).slice(newest)) {
@@ -64,15 +64,15 @@ async function verifyAll(
     report.timelines.push(result);
     report.problems.push(...problems);
     for (const { from, to, bases, segments, hashesCompared, lastHash } of windows) {
-      say(
+      print(
         `Timeline ${timeline.id}: replayed ${describePoint(from)} to ${describePoint(to)} (${bases} base(s), ${segments} segment(s))`,
       );
-      say(
+      print(
         `  HashKV equals ${hashesCompared} recorded value(s), the last being ${lastHash.hash} at revision ${lastHash.revision}`,
       );
     }
-    if (windows.length + problems.length === 0) say(`Timeline ${timeline.id} has no base`);
-    // A missing or wrong identity says nothing about the repository.
+    if (windows.length + problems.length === 0) print(`Timeline ${timeline.id} has no base`);
+    // A missing or wrong identity is not a failure of the repository, so it is not recorded.
     else if (!problems.some(isIdentityProblem)) {
       await recordVerification(store, timeline.id, { nowMs: platform.clock.now(), error: problems[0] }).catch(
         (error: unknown) =>
@@ -84,7 +84,7 @@ async function verifyAll(
     try {
       const { hash, revision } = await verifySnapshot(platform, repository, snapshot, path);
       report.snapshots.push({ name: snapshot.key, hash, revision });
-      say(`${snapshot.key}: a restored copy has HashKV ${hash} at revision ${revision}, as recorded`);
+      print(`${snapshot.key}: a restored copy has HashKV ${hash} at revision ${revision}, as recorded`);
     } catch (error) {
       report.problems.push(messageOf(error));
     }

@@ -1,4 +1,4 @@
-/** Where the console listens, from its flags. */
+/** Parses the console's listen flags. */
 import { messageOf } from "../../../base/errors.ts";
 import { splitHostPort } from "../../../base/host-port.ts";
 import { isLoopback } from "../../../tools/console/server/guards.ts";

@@ -27,7 +27,7 @@ export async function runConsole(invocation: Invocation): Promise<void> {
   }
   if (context.timeoutMs <= 0) throw badArguments("the console needs a positive --command-timeout");
   const connection = connectionOf(context, flags);
-  // Wrong credentials are an error. An unreachable cluster is what the console is for.
+  // Wrong credentials are fatal. An unreachable cluster is not, because the console helps to diagnose it.
   await connection.client().catch((error: unknown) => {
     if (apiErrorOf(error).kind !== "unreachable") throw error;
   });

@@ -1,6 +1,6 @@
 /**
- * `quorate defrag`: defragments members one after the other, those that a rule picks, the leader last; takes the flags of
- * the tool etcd-defrag and prints as it does. Nothing is begun while a member of the cluster is not healthy.
+ * `quorate defrag`: defragments the members that match a rule, one at a time and the leader last. Its flags and output
+ * follow the etcd-defrag tool. It does not start while any member is unhealthy.
  */
 import { messageOf } from "../../../base/errors.ts";
 import { formatDuration } from "../../../base/duration.ts";
@@ -102,7 +102,7 @@ async function run(invocation: Invocation): Promise<void> {
     const member = await statusOf(context, endpoint, quota, print);
     if (!member.isLearner) members.push(member);
   }
-  // The leader stands still only once, at the end: the others are dense by then should it lose its place.
+  // The leader goes last: if it blocks and loses leadership, its successor has already been defragmented.
   const ordered = [...members.filter((member) => !isLeader(member)), ...members.filter(isLeader)];
   const endpoints = ordered.map(({ endpoint }) => endpoint);
   if (flags.bool("compaction") && !flags.bool("dry-run")) await compact(context, print);
@@ -148,7 +148,7 @@ interface Work {
   readonly print: Print;
 }
 
-/** @returns how many failed. */
+/** @returns the number of failed endpoints. */
 async function defragmentAll(work: Work): Promise<number> {
   const { flags, endpoints, print } = work;
   let failures = 0;
@@ -166,9 +166,9 @@ async function defragmentAll(work: Work): Promise<number> {
   return failures;
 }
 
-/** @returns whether it was done, and not left alone. @throws {Error} */
+/** @returns false if the endpoint was skipped. @throws {Error} */
 async function defragmentOne({ flags, context, rule, quota, print }: Work, endpoint: string): Promise<boolean> {
-  // Asked again: another member's turn may have taken long.
+  // Fetch the status again, because the previous member may have taken long.
   const member = await statusOf(context, endpoint, quota, print);
   if (rule !== undefined && !rule(member.variables)) {
     print(`Evaluation result is false, so skipping endpoint: ${endpoint}`);
@@ -178,13 +178,13 @@ async function defragmentOne({ flags, context, rule, quota, print }: Work, endpo
     print(`[Dry run] Defragmenting endpoint: ${endpoint}`);
     return false;
   }
-  if (flags.bool("move-leader") && isLeader(member)) await handOver(context, member, print);
+  if (flags.bool("move-leader") && isLeader(member)) await transferLeadership(context, member, print);
   print(`Defragmenting endpoint: ${endpoint}`);
   const client = await context.connect([endpoint]);
   try {
     const { clock } = client.channel;
     const start = clock.monotonic();
-    // A large file takes as long as it takes: no time limit.
+    // No timeout, because a large database can take long.
     await client.call(methods.defragment, {});
     print(`Finished defragmenting etcd member[${endpoint}]. took ${formatDuration(clock.monotonic() - start)}`);
   } finally {
@@ -194,8 +194,8 @@ async function defragmentOne({ flags, context, rule, quota, print }: Work, endpo
   return true;
 }
 
-/** To any voter that is not the leader; by then all of them have been defragmented. */
-async function handOver({ connect, timeoutMs }: Context, leader: MemberStatus, print: Print): Promise<void> {
+/** Transfers leadership to any other voter; all of them have been processed by now. */
+async function transferLeadership({ connect, timeoutMs }: Context, leader: MemberStatus, print: Print): Promise<void> {
   const client = await connect([leader.endpoint]);
   try {
     const { members } = await client.call(methods.memberList, { linearizable: true }, { timeoutMs });

@@ -1,4 +1,4 @@
-/** `--auto-disalarm`: the end of a NOSPACE alarm, once every member has room again. */
+/** `--auto-disalarm`: disarms NOSPACE alarms once every member is below the threshold. */
 import { methods } from "../../../client/methods.ts";
 import { AlarmRequest_AlarmAction, AlarmType } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { type Context, request } from "../../etcdctl/connect.ts";
@@ -7,9 +7,9 @@ import { type Print, statusOf } from "./members.ts";
 
 export interface DisarmOptions {
   readonly endpoints: readonly string[];
-  /** Of members that do not tell theirs. */
+  /** The quota of members that do not report one. */
   readonly quota: number;
-  /** Share of the quota below which all must be. */
+  /** The fraction of the quota that every member must be below. */
   readonly threshold: number;
 }
 

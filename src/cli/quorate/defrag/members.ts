@@ -1,4 +1,4 @@
-/** What the members say of themselves, and whether they are well enough to be defragmented. */
+/** Member status and the health check before defragmentation. */
 import { messageOf } from "../../../base/errors.ts";
 import { formatDuration } from "../../../base/duration.ts";
 import { parseEndpoint } from "../../../client/endpoint.ts";
@@ -13,14 +13,14 @@ export interface MemberStatus {
   readonly endpoint: string;
   readonly memberId: bigint;
   readonly leader: bigint;
-  /** Learners answer few requests; they are left alone. */
+  /** Learners reject most requests, so they are skipped. */
   readonly isLearner: boolean;
   readonly variables: RuleVariables;
 }
 
 export type Print = (line: string) => void;
 
-/** @param quota - of members that do not tell theirs. @throws {CommandFailure} */
+/** @param quota - used if the member does not report one. @throws {CommandFailure} */
 export async function statusOf(
   { connect, timeoutMs }: Context,
   endpoint: string,
@@ -55,21 +55,21 @@ export function isLeader({ memberId, leader }: MemberStatus): boolean {
 }
 
 export interface HealthOptions {
-  /** Only the endpoints given are asked; else all members, whichever are to be defragmented. */
+  /** Check only the given endpoints instead of all members. */
   readonly onlyGiven: boolean;
   readonly excludeLocalhost: boolean;
 }
 
-/** An alarm for lack of space is no reason to stop. @throws {CommandFailure} when one is not well. */
+/** A NOSPACE alarm does not count as unhealthy. @throws {CommandFailure} if a member is unhealthy. */
 export async function checkHealth(context: Context, options: HealthOptions, print: Print): Promise<void> {
   const { connect, timeoutMs } = context;
   const client = await connect();
-  let sick = 0;
+  let unhealthy = 0;
   let endpoints = context.endpoints;
   try {
     const get = { action: AlarmRequest_AlarmAction.GET };
     const { alarms } = await request(client.call(methods.alarm, get, { timeoutMs }));
-    sick = alarms.filter(({ alarm }) => alarm !== AlarmType.NOSPACE).length;
+    unhealthy = alarms.filter(({ alarm }) => alarm !== AlarmType.NOSPACE).length;
     if (!options.onlyGiven) {
       const { members } = await request(client.call(methods.memberList, { linearizable: true }, { timeoutMs }));
       endpoints = members.filter(({ isLearner }) => !isLearner).flatMap(({ clientURLs }) => clientURLs);
@@ -79,9 +79,9 @@ export async function checkHealth(context: Context, options: HealthOptions, prin
   }
   if (options.excludeLocalhost) endpoints = endpoints.filter((endpoint) => !isLocalhost(endpoint));
   for (const endpoint of endpoints) {
-    if (!(await isHealthy(context, endpoint, print))) sick++;
+    if (!(await isHealthy(context, endpoint, print))) unhealthy++;
   }
-  if (sick > 0) throw new CommandFailure(ExitCode.Error, "the cluster is not healthy; nothing was defragmented");
+  if (unhealthy > 0) throw new CommandFailure(ExitCode.Error, "the cluster is not healthy; nothing was defragmented");
 }
 
 async function isHealthy({ connect, timeoutMs }: Context, endpoint: string, print: Print): Promise<boolean> {

@@ -34,6 +34,6 @@ test.each([
   ["!dbSize", "needs a boolean"],
   ["dbSize > 1; true", 'cannot be parsed at "; true"'],
   ["(".repeat(200), "nested deeper"],
-])("%s is refused", (text, reason) => {
+])("%s is rejected", (text, reason) => {
   expect(() => parseRule(text)).toThrow(reason);
 });

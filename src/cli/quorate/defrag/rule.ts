@@ -1,19 +1,21 @@
 /**
- * When to defragment, as an expression: the language of the tool etcd-defrag, so that its rules can be used as they are.
+ * The expression that decides whether to defragment a member. The language is etcd-defrag's, so its rules work
+ * unchanged.
  *
  *     dbQuotaUsage > 0.8 || dbSizeFree > 200*1024*1024
  *
- *     or      = and { "||" and }                      operators and their order as in Go
+ *     or      = and { "||" and }                      operators and precedence as in Go
  *     and     = compare { "&&" compare }
  *     compare = sum [ ("==" | "!=" | "<" | "<=" | ">" | ">=") sum ]
  *     sum     = product { ("+" | "-") product }
  *     product = unary { ("*" | "/" | "%") unary }
  *     unary   = { "!" | "-" } ( number | variable | "true" | "false" | "(" or ")" )
  *
- * Numbers without a point are whole, and `7 / 2` of such is 3; sizes and the usage are not. A rule must be true or false, not a number; that is found before it is used.
+ * Literals without a decimal point are integers, so `7 / 2` is 3; variables are floating point. A rule must be boolean,
+ * which is checked when it is parsed.
  */
 
-/** What a rule may ask of a member; sizes in bytes. */
+/** The variables that a rule can use. Sizes are in bytes. */
 export interface RuleVariables {
   readonly dbSize: number;
   readonly dbSizeInUse: number;
@@ -29,8 +31,8 @@ export type Rule = (variables: RuleVariables) => boolean;
 type Value = number | boolean;
 interface Expression {
   readonly type: "number" | "boolean";
-  /** Made of whole numbers alone. */
-  readonly isWhole?: boolean;
+  /** Consists only of integer literals. */
+  readonly isInteger?: boolean;
   readonly evaluate: (variables: RuleVariables) => Value;
 }
 
@@ -42,7 +44,7 @@ const variableNames: readonly (keyof RuleVariables)[] = [
   "dbQuotaUsage",
 ];
 
-/** Weakest first; all of a level associate to the left. */
+/** Lowest precedence first. All operators are left-associative. */
 const levels: readonly (readonly string[])[] = [
   ["||"],
   ["&&"],
@@ -51,10 +53,10 @@ const levels: readonly (readonly string[])[] = [
   ["*", "/", "%"],
 ];
 
-/** Deepest nesting of parentheses and signs. */
+/** Maximum nesting of parentheses and unary operators. */
 const depthMax = 100;
 
-/** @throws {Error} saying what is wrong with the rule. */
+/** @throws {Error} that describes the syntax or type error. */
 export function parseRule(text: string): Rule {
   const parser = new Parser(text);
   const expression = parser.parse();
@@ -129,7 +131,7 @@ function operandOf(token: string | undefined): Expression {
   if (token === undefined) throw new Error("the rule is incomplete");
   if (/^[0-9]/.test(token)) {
     const number = Number(token);
-    return { type: "number", isWhole: !token.includes("."), evaluate: () => number };
+    return { type: "number", isInteger: !token.includes("."), evaluate: () => number };
   }
   if (token === "true" || token === "false") return { type: "boolean", evaluate: () => token === "true" };
   const name = variableNames.find((known) => known === token);
@@ -164,16 +166,16 @@ function combine(operator: string, left: Expression, right: Expression): Express
     };
   }
   const [a, b] = [left, right].map((side) => expectType(side, "number", operator));
-  const isWhole = a.isWhole === true && b.isWhole === true;
-  const compute = isWhole && operator === "/" ? divideWhole : operations[operator];
+  const isInteger = a.isInteger === true && b.isInteger === true;
+  const compute = isInteger && operator === "/" ? divideIntegers : operations[operator];
   const evaluate = (variables: RuleVariables): Value =>
     compute(Number(a.evaluate(variables)), Number(b.evaluate(variables)));
   return ["<", "<=", ">", ">="].includes(operator)
     ? { type: "boolean", evaluate }
-    : { type: "number", isWhole, evaluate };
+    : { type: "number", isInteger, evaluate };
 }
 
-function divideWhole(a: number, b: number): number {
+function divideIntegers(a: number, b: number): number {
   if (b === 0) throw new Error("the rule divides by zero");
   return Math.trunc(a / b);
 }

@@ -102,7 +102,7 @@ async function run(invocation: Invocation): Promise<void> {
   if (exitCodes[worst] !== ExitCode.Success) throw new CommandFailure(exitCodes[worst], undefined);
 }
 
-/** A failed login has an exit code of its own, which would read as a finding. */
+/** Drops the exit code of a failed login, which would be mistaken for a finding's severity. */
 function asPlainError(error: unknown): never {
   throw new Error(messageOf(error), { cause: error });
 }

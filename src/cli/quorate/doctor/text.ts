@@ -1,4 +1,4 @@
-/** A diagnosis for people: the verdict, the findings, then the members. */
+/** Formats a diagnosis as text: the verdict, the findings, then the members. */
 import { counted, size } from "../../../tools/diagnosis/text.ts";
 import type { Diagnosis, Finding, MemberSummary, Severity } from "../../../tools/diagnosis/types.ts";
 import { columns } from "../columns.ts";

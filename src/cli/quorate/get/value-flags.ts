@@ -29,7 +29,7 @@ export function shownKey(key: Uint8Array): string {
   return printableKey(key, keyCharactersMax);
 }
 
-/** A key in JSON output: as text, and exact. */
+/** A key in JSON output: as text, and losslessly as base64. */
 export function keyFields(key: Uint8Array): { key: string; keyBase64: string } {
   return { key: asBuffer(key).toString("utf8"), keyBase64: asBuffer(key).toString("base64") };
 }

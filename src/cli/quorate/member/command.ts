@@ -1,4 +1,4 @@
-/** `quorate member`: changes of who the members are, in as many steps as they need. */
+/** `quorate member`: membership changes that take several steps. */
 import { messageOf } from "../../../base/errors.ts";
 import { parseUrlsMap } from "../../../membership/peer-urls.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
@@ -66,35 +66,35 @@ export const memberCommand: Command = {
 
 /** @throws {CommandFailure} unless `text` is one name with its URLs. */
 function newMember(text: string): Pick<Replacement, "name" | "peerUrls"> {
-  const wanted = "specify the new member as m4=https://10.0.0.4:2380";
-  if (!text.includes("=")) throw badArguments(`${wanted}, not as ${JSON.stringify(text)}`);
+  const expected = "specify the new member as m4=https://10.0.0.4:2380";
+  if (!text.includes("=")) throw badArguments(`${expected}, not as ${JSON.stringify(text)}`);
   let members;
   try {
     members = parseUrlsMap(text);
   } catch (error) {
-    throw badArguments(`${wanted}: ${messageOf(error)}`);
+    throw badArguments(`${expected}: ${messageOf(error)}`);
   }
   const [member] = members;
-  if (members.length !== 1 || member.name === "") throw badArguments(`${wanted}, not as ${JSON.stringify(text)}`);
+  if (members.length !== 1 || member.name === "") throw badArguments(`${expected}, not as ${JSON.stringify(text)}`);
   return member;
 }
 
-async function run(invocation: Invocation, wish: Replacement): Promise<void> {
+async function run(invocation: Invocation, replacement: Replacement): Promise<void> {
   const { terminal, flags } = invocation;
   const context = await openContext(invocation, { isQuiet: true });
   const { endpoints, timeoutMs } = context;
-  const connect: ClusterAccess["connect"] = (wanted, voter) => context.connect(wanted, undefined, voter);
-  const patienceMs = flags.duration("wait");
+  const connect: ClusterAccess["connect"] = (expected, voter) => context.connect(expected, undefined, voter);
+  const waitTimeoutMs = flags.duration("wait");
   try {
     await replaceMember({
       access: { clock: new NodeClock(), endpoints, connect, timeoutMs },
-      wish,
+      wish: replacement,
       say(line) {
         terminal.output.write(`${line}\n`);
         terminal.flush();
       },
       isTrial: flags.bool("dry-run"),
-      patienceMs: patienceMs > 0 ? patienceMs : undefined,
+      patienceMs: waitTimeoutMs > 0 ? waitTimeoutMs : undefined,
     });
   } catch (error) {
     if (!(error instanceof ReplacementError)) throw error;

@@ -34,12 +34,12 @@ interface Finding {
   readonly text: string;
 }
 
-interface MemberFacts {
+interface EndpointStatus {
   readonly endpoint: string;
   readonly status: StatusResponse;
 }
 
-/** Doctor's checks for which preflight has a line of its own, with a stricter verdict. */
+/** The `quorate doctor` checks that preflight reports itself, with a stricter verdict. */
 const ownChecks = new Set<CheckName>(["quorum", "unreachable-member", "alarm", "learner", "versions"]);
 
 export const preflightCommand: Command = {
@@ -65,13 +65,13 @@ export const preflightCommand: Command = {
 
 async function run(invocation: Invocation): Promise<void> {
   const { flags, terminal } = invocation;
-  // Scripts that set ETCDCTL_WRITE_OUT for etcdctl still get lines.
+  // Any other format prints text, so that scripts that set ETCDCTL_WRITE_OUT for etcdctl keep working.
   const isJson = flags.text("write-out") === "json";
   const context = await openContext(invocation);
   const findings: Finding[] = [];
   const { endpoints, found: membership } = await checkMembership(context);
   findings.push(...membership);
-  const members: MemberFacts[] = [];
+  const members: EndpointStatus[] = [];
   for (const endpoint of endpoints) {
     const { facts, finding } = await checkMember(context, endpoint);
     if (facts !== undefined) members.push(facts);
@@ -84,7 +84,7 @@ async function run(invocation: Invocation): Promise<void> {
   findings.push(checkBackup(new NodeDisk(log), flags.text("dir"), clusterId, age));
   const target = flags.text("downgrade-to");
   if (target !== "") findings.push(await checkDowngrade(context, target));
-  if (members.length > 0) findings.push(...(await doctorsWarnings(context, age)));
+  if (members.length > 0) findings.push(...(await doctorWarnings(context, age)));
   if (isJson) terminal.output.write(`${JSON.stringify(findings)}\n`);
   else
     for (const { verdict, text } of findings) terminal.output.write(`${verdict.padEnd(4)}  ${printableText(text)}\n`);
@@ -92,7 +92,7 @@ async function run(invocation: Invocation): Promise<void> {
   if (failed > 0) throw new CommandFailure(ExitCode.Error, `${failed} check(s) failed: do not proceed`);
 }
 
-/** The members as the cluster knows them, and its alarms. */
+/** Checks the member list and the alarms. */
 async function checkMembership({
   connect,
   endpoints: given,
@@ -129,27 +129,27 @@ async function checkMembership({
 async function checkMember(
   { connect, timeoutMs }: Context,
   endpoint: string,
-): Promise<{ facts?: MemberFacts; finding: Finding }> {
+): Promise<{ facts?: EndpointStatus; finding: Finding }> {
   const client = await connect([endpoint]);
   try {
     await client.call(methods.range, { key: Buffer.from("health") }, { timeoutMs });
     const status = await client.call(methods.status, {}, { timeoutMs });
     const { version, storageVersion } = status;
-    const text = `${endpoint} serves; version ${version}, storage ${storageVersion === "" ? "before 3.6" : storageVersion}`;
+    const text = `${endpoint} is serving; version ${version}, storage ${storageVersion === "" ? "before 3.6" : storageVersion}`;
     return { facts: { endpoint, status }, finding: { verdict: "ok", text } };
   } catch (error) {
-    return { finding: { verdict: "FAIL", text: `${endpoint} does not serve: ${messageOf(error)}` } };
+    return { finding: { verdict: "FAIL", text: `${endpoint} is not serving: ${messageOf(error)}` } };
   } finally {
     client.close();
   }
 }
 
-function compareMembers(members: readonly MemberFacts[]): Finding[] {
+function compareMembers(members: readonly EndpointStatus[]): Finding[] {
   const findings: Finding[] = [];
   const leaders = new Set(members.map(({ status }) => status.leader));
   findings.push(
     leaders.size === 1 && !leaders.has(0n)
-      ? { verdict: "ok", text: `all follow the leader ${hex([...leaders][0])}` }
+      ? { verdict: "ok", text: `all members follow the leader ${hex([...leaders][0])}` }
       : { verdict: "FAIL", text: "the members do not agree on a leader" },
   );
   const versions = new Set(members.map(({ status }) => status.version));
@@ -159,10 +159,10 @@ function compareMembers(members: readonly MemberFacts[]): Finding[] {
       text: `versions are mixed (${[...versions].join(", ")}): an upgrade or downgrade is in progress`,
     });
   }
-  const furthest = members.reduce((most, { status }) => (status.raftIndex > most ? status.raftIndex : most), 0n);
+  const highestIndex = members.reduce((most, { status }) => (status.raftIndex > most ? status.raftIndex : most), 0n);
   for (const { endpoint, status } of members) {
-    const behind = furthest - status.raftAppliedIndex;
-    if (behind > lagEntriesMax) findings.push({ verdict: "FAIL", text: `${endpoint} is ${behind} entries behind` });
+    const lag = highestIndex - status.raftAppliedIndex;
+    if (lag > lagEntriesMax) findings.push({ verdict: "FAIL", text: `${endpoint} is ${lag} entries behind` });
     const share = status.dbSizeQuota > 0n ? Number(status.dbSize) / Number(status.dbSizeQuota) : 0;
     if (share > quotaShareMax) {
       findings.push({ verdict: "warn", text: `${endpoint} uses ${Math.round(share * 100)} % of its quota` });
@@ -175,7 +175,7 @@ function compareMembers(members: readonly MemberFacts[]): Finding[] {
   return findings;
 }
 
-/** The advice that comes before all others. */
+/** Checks that a recent verified backup exists. */
 function checkBackup(disk: NodeDisk, directory: string, clusterId: bigint | undefined, ageMaxMs: number): Finding {
   if (directory === "") {
     return {
@@ -198,7 +198,7 @@ function checkBackup(disk: NodeDisk, directory: string, clusterId: bigint | unde
 }
 
 /** These never change the exit code. */
-async function doctorsWarnings(context: Context, maxBackupAgeMs: number): Promise<Finding[]> {
+async function doctorWarnings(context: Context, maxBackupAgeMs: number): Promise<Finding[]> {
   const inspector = openInspector(context);
   try {
     const options = { maxBackupAgeMs, ownCertificates: await ownCertificates(context) };
@@ -214,8 +214,8 @@ async function checkDowngrade({ connect, timeoutMs }: Context, version: string):
   const client = await connect();
   try {
     const action = DowngradeRequest_DowngradeAction.VALIDATE;
-    const answer = await client.call(methods.downgrade, { action, version }, { timeoutMs });
-    return { verdict: "ok", text: `the cluster, at ${answer.version}, can be downgraded to ${version}` };
+    const response = await client.call(methods.downgrade, { action, version }, { timeoutMs });
+    return { verdict: "ok", text: `the cluster, at ${response.version}, can be downgraded to ${version}` };
   } catch (error) {
     return { verdict: "FAIL", text: `the cluster cannot be downgraded to ${version}: ${messageOf(error)}` };
   } finally {

@@ -1,6 +1,6 @@
 /**
- * `quorate recover`: a new cluster from what is left of one that has lost its majority. It looks at all disks, says what it would
- * do, and does it when the old cluster's id was typed.
+ * `quorate recover`: creates a new cluster from the surviving disks after permanent quorum loss. It inspects every
+ * source, prints its plan, and executes it once the operator has typed the old cluster's ID.
  */
 import { hostname } from "node:os";
 import { join, resolve } from "node:path";
@@ -113,32 +113,32 @@ async function run({ args, flags, terminal }: Invocation): Promise<void> {
 
 async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Terminal): Promise<void> {
   const { disk } = platform;
-  // What is not here keeps its name: it may be that of a place on another machine.
-  const place = (name: string): string => (disk.exists(name) ? resolve(name) : name);
-  const isAway = (name: string): boolean =>
+  // A name that does not exist locally stays unchanged, because it may be a remote path.
+  const resolveIfLocal = (name: string): string => (disk.exists(name) ? resolve(name) : name);
+  const isRemote = (name: string): boolean =>
     !isDiskDescriptor(name) && !isRepository(disk, name) && parseRemotePath(disk, name) !== undefined;
-  const from = flags.list("from").map(place);
-  const walDirs = walDirsOf(disk, from, flags.list("wal-dir"), isAway).map((path, at) =>
-    path === "" || isAway(from[at]) ? path : resolve(path),
+  const from = flags.list("from").map(resolveIfLocal);
+  const walDirs = walDirsOf(disk, from, flags.list("wal-dir"), isRemote).map((path, at) =>
+    path === "" || isRemote(from[at]) ? path : resolve(path),
   );
   if (flags.bool("describe")) return describe(disk, { from, walDirs }, terminal.output);
   const to = flags.text("to") && resolve(flags.text("to"));
   const configFile = flags.text("config-file");
-  const conversation = {
+  const session = {
     terminal,
     isJson: flags.text("write-out") === "json",
     confirmedId: flags.text("yes"),
     tlsFlags: configFile === "" ? undefined : readTlsFlags(configFile),
   };
-  if (await finish(platform, { from, to }, conversation)) return;
-  const ownDisk = from.find((name) => disk.exists(join(name, "member")));
-  const workspace = new Workspace(platform, to || join(ownDisk ?? ".", outputDirName));
+  if (await resumeInterrupted(platform, { from, to }, session)) return;
+  const localDisk = from.find((name) => disk.exists(join(name, "member")));
+  const workspace = new Workspace(platform, to || join(localDisk ?? ".", outputDirName));
   await cleaningUp(
     () => workspace.remove(),
     async () => {
       const identityFile = flags.text("identity-file");
       const identities = identityFile === "" ? [] : readLines(identityFile, "identity");
-      const onProgress = (step: string): void => say(conversation, `${step}\n`);
+      const onProgress = (step: string): void => print(session, `${step}\n`);
       const fetchLatest = async (url: string, directory: string): Promise<FetchedSource> =>
         fetchRepository(platform, await openRepository(url, flags, platform), { directory, onProgress });
       const fetched = await fetchSources(
@@ -146,22 +146,20 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
         from,
         walDirs,
       );
-      // On a member's machine its own certificate does.
+      // On a member's machine, its peer certificate is the default.
       const peerFile = (name: string): string | undefined => {
-        const path = conversation.tlsFlags
-          ?.find((flag) => flag.startsWith(`--peer-${name}-file=`))
-          ?.replace(/^[^=]*=/, "");
+        const path = session.tlsFlags?.find((flag) => flag.startsWith(`--peer-${name}-file=`))?.replace(/^[^=]*=/, "");
         return path !== undefined && disk.exists(path) ? path : undefined;
       };
       const tls = { certFile: flags.text("cert") || peerFile("cert"), keyFile: flags.text("key") || peerFile("key") };
       const initialCluster = flags.text("initial-cluster");
-      const options = { from, walDirs, fetched, to, use: place(flags.text("use")), initialCluster, tls };
-      await recover(platform, options, conversation);
+      const options = { from, walDirs, fetched, to, use: resolveIfLocal(flags.text("use")), initialCluster, tls };
+      await recover(platform, options, session);
     },
   );
 }
 
-/** `--describe`: the line says on which machine the disk is. */
+/** `--describe`: prints a descriptor for each disk, which includes this machine's host name. */
 async function describe(disk: Disk, sources: Sources, output: Sink): Promise<void> {
   for (const { source, release } of await openSources(disk, sources)) {
     const host = hostname();
@@ -171,11 +169,11 @@ async function describe(disk: Disk, sources: Sources, output: Sink): Promise<voi
   }
 }
 
-/** Goes on with a recovery that was cut off. @returns false when there is none. */
-async function finish(
+/** Resumes an interrupted recovery. @returns false if there is none. */
+async function resumeInterrupted(
   platform: Platform,
   { from, to }: { readonly from: readonly string[]; readonly to: string },
-  { terminal, isJson, tlsFlags }: Conversation,
+  { terminal, isJson, tlsFlags }: Session,
 ): Promise<boolean> {
   const { disk } = platform;
   const root = to || outputDirName;
@@ -199,80 +197,85 @@ async function finish(
 
 /** An in-place member keeps its owner. The other members get the owner of the first source, which may be on another machine. */
 function adopterFor(disk: Disk, { from, fetched }: Sources): Adopt | undefined {
-  const like = from.map((name) => join(fetched?.get(name)?.path ?? name, "member")).find((path) => disk.exists(path));
-  if (like === undefined) return undefined;
+  const ownerSource = from
+    .map((name) => join(fetched?.get(name)?.path ?? name, "member"))
+    .find((path) => disk.exists(path));
+  if (ownerSource === undefined) return undefined;
   return (path, replaced) => {
     const isReplacement = replaced !== undefined && disk.exists(replaced);
     if (isReplacement) copyPermissions(path, replaced);
-    copyOwner(path, isReplacement ? replaced : like);
+    copyOwner(path, isReplacement ? replaced : ownerSource);
   };
 }
 
-interface Conversation {
+interface Session {
   readonly terminal: Terminal;
   readonly isJson: boolean;
   /** `--yes`. */
   readonly confirmedId: string;
-  /** Of `--config-file`. */
+  /** The TLS flags from `--config-file`. */
   readonly tlsFlags: readonly string[] | undefined;
 }
 
-/** To a person, and at once: copies take long. */
-function say({ terminal, isJson }: Conversation, text: string): void {
+/** Prints text output and flushes it immediately, because the next step may take long. */
+function print({ terminal, isJson }: Session, text: string): void {
   if (!isJson) terminal.output.write(text);
   terminal.flush();
 }
 
-async function recover(platform: Platform, options: RecoveryOptions, conversation: Conversation): Promise<void> {
-  const { terminal, isJson, confirmedId, tlsFlags } = conversation;
+async function recover(platform: Platform, options: RecoveryOptions, session: Session): Promise<void> {
+  const { terminal, isJson, confirmedId, tlsFlags } = session;
   const prepared = await prepare(platform, options);
   try {
     const { findings, work, refusal } = prepared;
-    const tellJson = (isMade: boolean): void => {
+    const printJson = (isMade: boolean): void => {
       if (isJson)
         terminal.output.write(`${JSON.stringify(findingsToJson(findings, { work, refusal, isMade, tlsFlags }))}\n`);
     };
-    say(conversation, describeDisks(findings));
+    print(session, describeDisks(findings));
     if (work === undefined) {
-      tellJson(false);
+      printJson(false);
       throw new CommandFailure(
         ExitCode.Error,
         `${refusal ?? "there is no source to recover from"}. Nothing was changed`,
       );
     }
-    say(
-      conversation,
+    print(
+      session,
       `\n${describePlan(work.plan, work.state, work.room, findings.comparison)}\nNothing has been changed yet.\n`,
     );
     if (!(await isConfirmed(formatId(findings.clusterId), confirmedId, isJson ? undefined : terminal))) {
-      tellJson(false);
-      return say(conversation, "Nothing was changed.\n");
+      printJson(false);
+      return print(session, "Nothing was changed.\n");
     }
-    const onProgress = (step: string): void => say(conversation, `${step}\n`);
+    const onProgress = (step: string): void => print(session, `${step}\n`);
     await executeRecovery({ platform, adopt: adopterFor(platform.disk, options), onProgress }, prepared, work);
-    tellJson(true);
-    say(conversation, `\nThe new cluster is ready.\n\n${describeNext(work.plan, tlsFlags)}`);
+    printJson(true);
+    print(session, `\nThe new cluster is ready.\n\n${describeNext(work.plan, tlsFlags)}`);
   } finally {
     prepared.release();
   }
 }
 
-/** @param terminal - whom to ask. @throws {CommandFailure} for an id that is not this cluster's. */
+/**
+ * @param terminal - where to prompt; undefined disables the prompt. @throws {CommandFailure} if the ID is not this
+ * cluster's.
+ */
 async function isConfirmed(id: string, given: string, terminal: Terminal | undefined): Promise<boolean> {
-  let answer = given;
-  if (answer === "" && terminal !== undefined) {
+  let typedId = given;
+  if (typedId === "" && terminal !== undefined) {
     terminal.output.write(`To continue, type the id of the cluster that will be abandoned (${id}): `);
     terminal.flush();
-    // Not by a call that waits: Ctrl-C has to be heard, as copies are to be removed.
+    // Read asynchronously, so that Ctrl-C is handled and the temporary copies are removed.
     for await (const { text } of terminal.lines()) {
-      answer = text.trim();
+      typedId = text.trim();
       break;
     }
-    if (answer === "") terminal.output.write("\n");
+    if (typedId === "") terminal.output.write("\n");
   }
-  if (answer === "" || answer === id) return answer === id;
+  if (typedId === "" || typedId === id) return typedId === id;
   throw new CommandFailure(
     ExitCode.Error,
-    `${answer} is not the id of this cluster, which is ${id}. Nothing was changed`,
+    `${typedId} is not the id of this cluster, which is ${id}. Nothing was changed`,
   );
 }

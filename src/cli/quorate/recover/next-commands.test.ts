@@ -21,7 +21,7 @@ function planOf(...members: readonly Partial<NewMember>[]): Plan {
   };
 }
 
-test("machines that nobody has named are set up, and reached, as those that are known", () => {
+test("members without a known machine get the paths and SSH options of the known machines", () => {
   const reach = { ssh: ["ssh", "-p", "22"], isSudo: true };
   const home = { host: "me@node2", reach, dataDir: "/data", walDir: "/fast log" };
   const [own, second, third] = nextCommands(
@@ -41,7 +41,7 @@ test("machines that nobody has named are set up, and reached, as those that are 
   expect(third.copy).toBe(`quorate recover send /data/recovered/m3 me@10.0.0.3:/data ${flags}`);
 });
 
-test("without a word about certificates the line says which are missing", () => {
+test("without TLS flags, the start command has placeholders for the certificates", () => {
   const [{ copy, start }] = nextCommands(planOf({}), undefined);
   expect(copy).toBe("quorate recover send /data/recovered/m1 10.0.0.1:/var/lib/etcd");
   expect(start).toMatch(

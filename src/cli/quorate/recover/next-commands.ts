@@ -1,4 +1,4 @@
-/** What a person types next, on each machine. */
+/** The commands that the operator runs on each machine after a recovery. */
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { Url } from "../../../base/url.ts";
@@ -10,43 +10,43 @@ import { quoted } from "../../../tools/recovery/shell-quote.ts";
 import type { RemoteLocation } from "../../../tools/recovery/source.ts";
 import { tlsPlaceholders } from "./tls-flags.ts";
 
-/** Where nothing says where a machine has its data. */
-const usualPlace = "/var/lib/etcd";
+/** Assumed when a machine's data directory is unknown. */
+const defaultDataDir = "/var/lib/etcd";
 
 export interface NextCommands {
   readonly name: string;
-  /** To bring the directory to its machine; undefined for one that is in its place. */
+  /** Copies the directory to its machine; undefined for a member that was recovered in place. */
   readonly copy: string | undefined;
   readonly start: string;
 }
 
-/** @param tlsFlags - as the members had them; undefined when nobody has said. */
+/** @param tlsFlags - the old members' TLS flags; undefined if they are unknown. */
 export function nextCommands(plan: Plan, tlsFlags: readonly string[] | undefined): readonly NextCommands[] {
   return plan.members.map((member) => {
     const { name, dataDir, isInPlace } = member;
-    const place = placeOf(member, plan);
+    const location = locationOf(member, plan);
     return {
       name,
-      copy: isInPlace ? undefined : copyCommand(dataDir, place),
-      start: startCommand(member, place, tlsFlags),
+      copy: isInPlace ? undefined : copyCommand(dataDir, location),
+      start: startCommand(member, location, tlsFlags),
     };
   });
 }
 
-function placeOf({ peerUrls, dataDir, walDir, home, isInPlace }: NewMember, { members }: Plan): RemoteLocation {
+function locationOf({ peerUrls, dataDir, walDir, home, isInPlace }: NewMember, { members }: Plan): RemoteLocation {
   if (home !== undefined) return home;
   const host = Url.parse(peerUrls[0]).hostname;
   if (isInPlace) return { host, reach: defaultSshOptions, dataDir, walDir };
-  // Machines of one cluster are set up alike, and reached alike.
+  // Assume that the machines of one cluster have the same paths and SSH options.
   const homes = members.flatMap((member) => member.home ?? []);
   const known = [...homes, ...members.filter((member) => member.isInPlace)];
-  const like = new Set(known.map((place) => place.dataDir)).size === 1 ? known[0] : undefined;
+  const template = new Set(known.map((location) => location.dataDir)).size === 1 ? known[0] : undefined;
   const [user] = /^.*@/.exec(homes.at(0)?.host ?? "") ?? [""];
   return {
     host: user + host,
     reach: homes.at(0)?.reach ?? defaultSshOptions,
-    dataDir: like?.dataDir ?? usualPlace,
-    walDir: like?.walDir,
+    dataDir: template?.dataDir ?? defaultDataDir,
+    walDir: template?.walDir,
   };
 }
 
@@ -63,12 +63,12 @@ function startCommand(
 ): string {
   const flags = [`--name=${name}`, `--data-dir=${dataDir}`, ...(walDir === undefined ? [] : [`--wal-dir=${walDir}`])];
   flags.push(
-    `--listen-peer-urls=${peerUrls.map(listening).join(",")}`,
+    `--listen-peer-urls=${peerUrls.map(listenUrl).join(",")}`,
     `--initial-advertise-peer-urls=${peerUrls.join(",")}`,
   );
   if (clientUrls.length > 0) {
     flags.push(
-      `--listen-client-urls=${clientUrls.map(listening).join(",")}`,
+      `--listen-client-urls=${clientUrls.map(listenUrl).join(",")}`,
       `--advertise-client-urls=${clientUrls.join(",")}`,
     );
   }
@@ -80,8 +80,8 @@ function isSecure(urls: readonly string[]): boolean {
   return urls.some((url) => Url.parse(url).scheme.endsWith("s"));
 }
 
-/** Nobody can listen at a name. */
-function listening(url: string): string {
+/** A listen URL needs an IP address, so a host name is replaced by 0.0.0.0. */
+function listenUrl(url: string): string {
   const { scheme, hostname, port } = Url.parse(url);
   return scheme.startsWith("unix") || isIP(hostname) !== 0 ? url : `${scheme}://0.0.0.0:${port}`;
 }

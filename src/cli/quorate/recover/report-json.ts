@@ -1,4 +1,4 @@
-/** The report for scripts (`-w json`): ids in hex, as everywhere in etcd's texts. */
+/** The JSON report (`-w json`). IDs are hexadecimal, as in etcd's text output. */
 import { formatId } from "../../../membership/member.ts";
 import { nameOf } from "../../../tools/recovery/new-cluster-members.ts";
 import { nextCommands } from "./next-commands.ts";
@@ -14,7 +14,7 @@ export interface Outcome {
 
 export function findingsToJson(
   { clusterId, members, selection, probes }: Findings,
-  { work, refusal, ...made }: Outcome,
+  { work, refusal, ...outcome }: Outcome,
 ): Record<string, unknown> {
   return {
     clusterId: formatId(clusterId),
@@ -37,7 +37,7 @@ export function findingsToJson(
       lostEntries,
     })),
     refusal,
-    ...(work === undefined ? {} : { room: work.room, ...planToJson(work.plan, made) }),
+    ...(work === undefined ? {} : { room: work.room, ...planToJson(work.plan, outcome) }),
   };
 }
 

@@ -1,4 +1,7 @@
-/** What a person reads before anything happens: every disk, what it would cost to rely on it alone, and what comes next. */
+/**
+ * The text report that is printed before anything is changed: each source, the writes that it would lose on its own,
+ * and the plan.
+ */
 import { formatDuration } from "../../../base/duration.ts";
 import { type ClusterMember, formatId } from "../../../membership/member.ts";
 import type { SourceComparison } from "../../../tools/recovery/compare-sources.ts";
@@ -18,19 +21,19 @@ export function describeDisks({ clusterId, members, selection, nowMs, probes }: 
     lines.push(`${at + 1}. ${source.name}`);
     const age = source.writtenMs === 0 ? "never written" : `last written ${ageOf(source, nowMs)} ago`;
     lines.push(`   ${[owner, describeState(alone), age].join("; ")}`);
-    for (const fault of source.damage) lines.push(`   damaged: ${fault}`);
+    for (const problem of source.damage) lines.push(`   problem: ${problem}`);
     lines.push(`   ${describeLoss(assessment, best)}`);
   }
   lines.push("", ...describeAbsent(members, assessments));
   for (const { member, state } of probes) {
     if (state === "silent") continue;
-    const who = {
+    const descriptions = {
       lives: "still runs",
       unclear: "accepts connections but does not identify itself (try a peer's --cert and --key)",
       other: "has been replaced by a member of another cluster",
     };
     const advice = state === "other" ? "" : ": stop it permanently. Until then it serves stale reads";
-    lines.push(`${nameOf(member)} (${member.peerUrls.join(", ")}) ${who[state]}${advice}.`);
+    lines.push(`${nameOf(member)} (${member.peerUrls.join(", ")}) ${descriptions[state]}${advice}.`);
   }
   return `${lines.join("\n")}\n`;
 }
@@ -55,9 +58,9 @@ function ageOf({ writtenMs }: Source, nowMs: number): string {
 function describeState(state: State | undefined): string {
   if (state === undefined) return "not usable on its own";
   const { database, history } = state;
-  const behind = history.end.index - state.base.index;
+  const walEntries = history.end.index - state.base.index;
   const revision = database === undefined ? "no database" : `revision ${database.revision}`;
-  return `term ${history.end.term}, index ${history.end.index}; ${revision}${behind > 0 ? ` and the ${entriesText(behind)} after it` : ""}`;
+  return `term ${history.end.term}, index ${history.end.index}; ${revision}${walEntries > 0 ? ` and the ${entriesText(walEntries)} after it` : ""}`;
 }
 
 function entriesText(count: number): string {
@@ -90,7 +93,7 @@ function describeAbsent(members: readonly ClusterMember[], assessments: readonly
 export function describePlan(
   plan: Plan,
   state: State,
-  room: CopyStrategy,
+  strategy: CopyStrategy,
   { verified, corrupt, disputes }: SourceComparison,
 ): string {
   const { base, history, database } = state;
@@ -112,12 +115,12 @@ export function describePlan(
       `  ${name}: ${dataDir}${isInPlace ? `; its old contents are kept as ${previousMemberName(plan)}` : ", to be copied to its machine"}`,
     );
   }
-  if (room === CopyStrategy.Shared) {
+  if (strategy === CopyStrategy.Shared) {
     lines.push(
       "  There is not enough disk space for a copy for each: the directories to be copied share one file. Start none of them here.",
     );
   }
-  if (room === CopyStrategy.TakenOver) {
+  if (strategy === CopyStrategy.TakenOver) {
     lines.push(
       "  THERE IS NO DISK SPACE FOR A COPY: the database itself becomes the new one, and there is no way back to the old one.",
       "  To keep it, specify a directory on another disk with --to.",

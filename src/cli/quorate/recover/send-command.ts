@@ -1,4 +1,4 @@
-/** `quorate recover send`: the way of a new data directory to its machine. */
+/** `quorate recover send`: copies a new data directory to its machine. */
 import { join } from "node:path";
 import { messageOf } from "../../../base/errors.ts";
 import { formatId } from "../../../membership/member.ts";
@@ -36,10 +36,10 @@ async function send({ args, flags, terminal }: Invocation): Promise<void> {
   try {
     const to = parseRemotePath(disk, target);
     if (to === undefined) throw new Error(`${target} is not a remote path: use [user@]host:/path`);
-    // No member may start on it meanwhile.
+    // Holds the lock, so that no member starts on the directory during the copy.
     const { source, release } = await readDataDir(disk, dataDir);
     try {
-      if (source.clusterId === undefined) throw new Error(`${dataDir} is damaged: ${source.damage.join("; ")}`);
+      if (source.clusterId === undefined) throw new Error(`${dataDir} is corrupt: ${source.damage.join("; ")}`);
       const names = { newClusterId: formatId(source.clusterId) };
       terminal.output.write(`copying ${dataDir} to ${formatRemotePath(to)}\n`);
       terminal.flush();

@@ -1,4 +1,4 @@
-/** How other machines are reached, as the user says it. */
+/** The SSH flags for reaching other machines. */
 import type { FlagSet, FlagSpec } from "../../shared/flags.ts";
 import type { SshOptions } from "../../../tools/recovery/ssh-options.ts";
 import { quoted } from "../../../tools/recovery/shell-quote.ts";
@@ -21,7 +21,7 @@ export function sshOptionsOf(flags: FlagSet): SshOptions {
   return { ssh, isSudo: flags.bool("sudo") };
 }
 
-/** As flags of another command. */
+/** Formats the options as flags for a printed command. */
 export function formatSshFlags({ ssh, isSudo }: SshOptions): string[] {
   const command = ssh.join(" ");
   return [...(command === "ssh" ? [] : [quoted(`--ssh=${command}`)]), ...(isSudo ? ["--sudo"] : [])];

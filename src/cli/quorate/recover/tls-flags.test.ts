@@ -13,24 +13,24 @@ function flagsOf(text: string): readonly string[] {
   return [...readTlsFlags(path)].sort();
 }
 
-const wanted = ["--cert-file=/pki/server.crt", "--client-cert-auth=true", "--key-file=/pki/server.key"];
+const expected = ["--cert-file=/pki/server.crt", "--client-cert-auth=true", "--key-file=/pki/server.key"];
 
-test("TLS flags are found wherever a machine keeps them", () => {
+test("TLS flags are read from configuration files, environment files, units and manifests", () => {
   expect(
     flagsOf(
       "name: m1\nclient-transport-security:\n  cert-file: /pki/server.crt\n  key-file: /pki/server.key\n  client-cert-auth: true\n",
     ),
-  ).toEqual(wanted);
+  ).toEqual(expected);
   expect(
     flagsOf(
       'ETCD_NAME=m1\nETCD_CERT_FILE="/pki/server.crt"\n# ETCD_PEER_CERT_FILE=/old\nETCD_KEY_FILE=/pki/server.key\nETCD_CLIENT_CERT_AUTH=true\n',
     ),
-  ).toEqual(wanted);
+  ).toEqual(expected);
   expect(
     flagsOf(
       "[Service]\nExecStart=/usr/bin/etcd --name m1 \\\n  --cert-file /pki/server.crt \\\n  --client-cert-auth \\\n  --key-file='/pki/server.key'\n",
     ),
-  ).toEqual(wanted);
+  ).toEqual(expected);
   expect(readTlsFlags(join(root, "deploy", "etcd.yaml"))).toHaveLength(8);
   expect(() => flagsOf("name: m1\n")).toThrow("sets no certificates");
 });

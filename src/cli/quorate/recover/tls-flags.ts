@@ -30,7 +30,7 @@ const peerPlaceholders = [
   "--peer-client-cert-auth",
 ];
 
-/** What stands for them where nobody knows: it does not start so, and says what is missing. */
+/** Placeholders for unknown TLS flags. A member does not start with them, and they show what is missing. */
 export function tlsPlaceholders(isSecure: { readonly peer: boolean; readonly client: boolean }): string[] {
   return [...(isSecure.client ? clientPlaceholders : []), ...(isSecure.peer ? peerPlaceholders : [])];
 }

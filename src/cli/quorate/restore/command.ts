@@ -1,4 +1,4 @@
-/** `quorate restore`: a member's data directory from a backup repository, at any point in its windows. */
+/** `quorate restore`: restores a member's data directory from a backup repository, to any restorable point. */
 import { memberFlags } from "../../etcdutl/commands/snapshot.ts";
 import type { Command } from "../../shared/command.ts";
 import { repositoryFlags } from "../backup/repository-flags.ts";

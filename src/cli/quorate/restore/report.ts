@@ -1,4 +1,4 @@
-/** What `quorate restore` prints. */
+/** The output of `quorate restore`. */
 import { describePoint, formatTime } from "../../../backup/repository/repository.ts";
 import { humanSize } from "../../../base/human-size.ts";
 import type { UserTime } from "../../../base/user-time.ts";
@@ -48,7 +48,7 @@ export function planText({ url, plan, time, revision, bumpRevision, member }: Pl
   return rows.map(([label, text]) => `${`${label}:`.padEnd(12)}${text}\n`).join("");
 }
 
-/** The flags that select the same state on another machine, whatever is uploaded meanwhile. */
+/** The flags that select the same state on another machine, even if more changes are uploaded meanwhile. */
 function pinnedFlags({ plan, bumpRevision }: PlanReport, { point }: RestoredPoint): string[] {
   const target =
     plan.timeline === undefined

@@ -1,4 +1,4 @@
-/** `quorate space`: what fills the database of each member, how fast it grows, and how long there is room. */
+/** `quorate space`: what occupies each member's database, how fast it grows, and when it will reach the quota. */
 import { messageOf } from "../../../base/errors.ts";
 import { clusterFlag } from "../../etcdctl/commands/endpoint.ts";
 import { type Context, openContext } from "../../etcdctl/connect.ts";
@@ -29,7 +29,7 @@ async function run(invocation: Invocation): Promise<void> {
   const members: MemberSpace[] = [];
   for (const endpoint of context.endpoints) {
     try {
-      members.push(await askEndpoint(context, endpoint, Number(limit)));
+      members.push(await queryEndpoint(context, endpoint, Number(limit)));
     } catch (error) {
       terminal.error.write(`Failed to get the space of endpoint ${endpoint} (${messageOf(error)})\n`);
     }
@@ -39,7 +39,7 @@ async function run(invocation: Invocation): Promise<void> {
   if (members.length < context.endpoints.length) throw new CommandFailure(ExitCode.Error, undefined);
 }
 
-async function askEndpoint({ connect, timeoutMs }: Context, endpoint: string, limit: number): Promise<MemberSpace> {
+async function queryEndpoint({ connect, timeoutMs }: Context, endpoint: string, limit: number): Promise<MemberSpace> {
   const client = await connect([endpoint]);
   try {
     return await askMember(client, { endpoint, limit, timeoutMs });

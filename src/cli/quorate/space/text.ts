@@ -1,4 +1,4 @@
-/** The answer for people: first the one sentence that matters, then a line for each member, then what takes the space. */
+/** The text output of `quorate space`: a one-sentence summary, a row for each member, then the largest prefixes and keys. */
 import { humanSize } from "../../../base/human-size.ts";
 import { printableKey } from "../../../base/printable-key.ts";
 import { describeUsage, describeMinutes } from "../../../mvcc/usage/summary.ts";
@@ -11,13 +11,13 @@ const keyWidth = 60;
 
 /** @param members - not empty. */
 export function spaceText(members: readonly MemberSpace[]): string {
-  const teller = members.find(({ usage }) => usage !== undefined) ?? members[0];
-  const sentence = teller.filling === undefined ? "" : describeUsage(teller.filling);
+  const reporter = members.find(({ usage }) => usage !== undefined) ?? members[0];
+  const sentence = reporter.filling === undefined ? "" : describeUsage(reporter.filling);
   const parts = [sentence === "" ? "" : `${sentence}\n`, ...new Set(members.flatMap(({ status }) => alarms(status)))];
   parts.push(...shortages(members), columns([memberHeader, ...members.map(memberRow)]));
-  const source = members.length > 1 ? `Reported by ${teller.endpoint}; all members hold the same data.\n` : "";
-  if (teller.usage !== undefined) parts.push(source + usageText(teller.usage));
-  else if (teller.counts !== undefined) parts.push(source + countsText(teller.counts));
+  const source = members.length > 1 ? `Reported by ${reporter.endpoint}; all members hold the same data.\n` : "";
+  if (reporter.usage !== undefined) parts.push(source + usageText(reporter.usage));
+  else if (reporter.counts !== undefined) parts.push(source + countsText(reporter.counts));
   return parts.filter((part) => part !== "").join("\n");
 }
 
@@ -44,14 +44,14 @@ function shortages(members: readonly MemberSpace[]): string[] {
 }
 
 const memberHeader = ["MEMBER", "FILE", "QUOTA", "LIVE", "HISTORY", "FREE", "VOLUME FREE", "GROWTH", "FULL IN"];
-const notTold = "?";
+const unknown = "?";
 
 function memberRow({ endpoint, status, quotaBytes, usage, filling }: MemberSpace): string[] {
   const size = Number(status.dbSize);
   const free = humanSize(size - Number(status.dbSizeInUse));
   const file = [endpoint, humanSize(size), quotaText(size, quotaBytes)];
-  if (usage === undefined) return [...file, notTold, notTold, free, notTold, notTold, notTold];
-  const volume = usage.volumeBytes === 0n ? notTold : humanSize(Number(usage.volumeFreeBytes));
+  if (usage === undefined) return [...file, unknown, unknown, free, unknown, unknown, unknown];
+  const volume = usage.volumeBytes === 0n ? unknown : humanSize(Number(usage.volumeFreeBytes));
   const growth = numberOf(usage.bytesPerMinute);
   const left = filling?.minutesLeft;
   return [
@@ -61,18 +61,18 @@ function memberRow({ endpoint, status, quotaBytes, usage, filling }: MemberSpace
     free,
     volume,
     growthText(growth),
-    left === undefined ? (growth === undefined ? notTold : "-") : describeMinutes(left),
+    left === undefined ? (growth === undefined ? unknown : "-") : describeMinutes(left),
   ];
 }
 
 function quotaText(size: number, quotaBytes: number | undefined): string {
-  if (quotaBytes === undefined) return notTold;
+  if (quotaBytes === undefined) return unknown;
   return quotaBytes === Infinity ? "none" : `${percent(size / quotaBytes)} of ${humanSize(quotaBytes)}`;
 }
 
-/** Undefined in the first seconds of a member. */
+/** @param perMinute - undefined in the first seconds after a member starts. */
 function growthText(perMinute: number | undefined): string {
-  if (perMinute === undefined) return notTold;
+  if (perMinute === undefined) return unknown;
   if (perMinute === 0) return "none";
   return `${perMinute < 0 ? "-" : ""}${humanSize(Math.abs(perMinute))}/min`;
 }
@@ -108,7 +108,7 @@ function usageText({ total, prefixes, largestKeys, mostRevisedKeys }: UsageRespo
 }
 
 function countsText({ keys, prefixes, isComplete }: KeyCounts): string {
-  const rows = prefixes.map((one) => [printableKey(one.prefix, keyWidth), `${one.keys}`, percent(one.keys / keys)]);
+  const rows = prefixes.map((each) => [printableKey(each.prefix, keyWidth), `${each.keys}`, percent(each.keys / keys)]);
   return (
     `This member runs upstream etcd: it reports its file size but no usage breakdown.\nIt has ${keys} keys${isComplete ? "" : "; not all of their prefixes were counted"}.\n\n` +
     columns([["PREFIX", "KEYS", "SHARE"], ...rows])

@@ -24,7 +24,7 @@ export interface LiveOptions {
   readonly intervalMs: number;
 }
 
-/** Resolves when the user quits. @param report - the first one to show. */
+/** Resolves when the user quits. @param report - the initial report. */
 export async function showLive(report: LoadReport, options: LiveOptions): Promise<void> {
   const { terminal, load, intervalMs } = options;
   const { stdin, stdout } = process;

@@ -15,7 +15,7 @@ export interface ScreenSize {
 export function screenLines(report: LoadReport, shown: readonly View[], footer: string, size: ScreenSize): string[] {
   const tables = shown.map((view) => tableOf(report, view)).filter(({ rows }) => rows.length > 1);
   const head = [headline(report), ...report.limitations];
-  const heights = share(
+  const heights = allocateRows(
     tables.map(({ rows }) => rows.length + 1),
     size.rows - head.length - 2,
   );
@@ -30,17 +30,18 @@ export function screenLines(report: LoadReport, shown: readonly View[], footer: 
   return [...lines, "", footer].slice(0, size.rows).map((line) => cut(line, size.columns));
 }
 
-/** Divides `total` evenly, and gives what a short table does not need to the others. */
-function share(wanted: readonly number[], total: number): number[] {
+/** Divides `total` rows evenly among the tables, and gives the rows that a short table does not need to the others. */
+function allocateRows(wanted: readonly number[], total: number): number[] {
   const given = [...wanted];
-  while (given.reduce((sum, one) => sum + one, 0) > Math.max(total, 0)) given[given.lastIndexOf(Math.max(...given))]--;
+  while (given.reduce((sum, each) => sum + each, 0) > Math.max(total, 0))
+    given[given.lastIndexOf(Math.max(...given))]--;
   return given;
 }
 
 /** Shortens the widest text columns until the table fits. */
 function narrowed({ rows, textColumns }: Table, width: number): string[][] {
   const widths = rows[0].map((_, column) => Math.max(...rows.map((row) => row[column].length)));
-  for (let excess = widths.reduce((sum, one) => sum + one + gap, -gap) - width; excess > 0; excess--) {
+  for (let excess = widths.reduce((sum, each) => sum + each + gap, -gap) - width; excess > 0; excess--) {
     const widest = Math.max(...widths.slice(0, textColumns));
     if (widest <= textWidthMin) break;
     widths[widths.indexOf(widest)]--;

@@ -1,4 +1,4 @@
-/** The steps of `quorate undelete`: choose a revision, plan, ask, write. */
+/** The steps of `quorate undelete`: choose a revision, plan, confirm, write. */
 import { messageOf } from "../../../base/errors.ts";
 import { parseUserTime } from "../../../base/user-time.ts";
 import type { Client } from "../../../client/tools/client.ts";
@@ -74,7 +74,7 @@ export async function runUndelete(invocation: Invocation): Promise<void> {
     return;
   }
 
-  // The cluster may have changed while the question was open.
+  // The cluster may have changed while the prompt was waiting.
   if (!flags.bool("yes")) live = await readLive();
   const writer = new Writer(client, live, options);
   const planned = new Set(plan.restored);
