@@ -12,20 +12,35 @@ test.each([
   [new StartError("couldn't find local name"), "failed to start etcd"],
   [new DiskError("EACCES", "/data/member/snap/db", "permission denied"), "failed to start etcd"],
   [new MemberLookupError("error querying DNS SRV records"), "discovery failed"],
-])("why a member does not start: %s", (error, message) => {
+])("a failed start is described by its cause: %s", (error, message) => {
   expect(startupError(error).message).toContain(message);
 });
 
+const diskFull = new DiskError("ENOSPC", "/data", "no space left");
+const wrappedDiskFull = new Error("commit failed", { cause: new Error("write failed", { cause: diskFull }) });
+
 test.each([
-  [new LogMismatchError("tocommit(50) is out of range"), "its log is not the one", "is an older copy"],
+  [new LogMismatchError("tocommit(50) is out of range"), "the Raft log lacks entries", "is an older copy"],
   [new CorruptionError({ path: "/data/member/snap/db" }, "page 7"), "its data is corrupt", undefined],
-  [new DiskError("ENOSPC", "/data", "no space left"), "could not be kept", "free space"],
-  [new DiskError("EIO", "/data", "input/output error"), "could not be kept", undefined],
+  [diskFull, "failed to persist data", "free space"],
+  [wrappedDiskFull, "failed to persist data", "free space"],
+  [new DiskError("EIO", "/data", "input/output error"), "failed to persist data", undefined],
   [new StartError("invalid downgrade"), "cannot apply a committed entry", undefined],
-  [new InvariantError("no voter"), "please report it", undefined],
-])("why a member stops: %s", (error, message, advice) => {
-  const { message: said, fields } = runtimeError(error);
-  expect(said).toContain(message);
-  expect(fields.advice ?? "").toContain(advice ?? "");
-  expect(fields.advice === undefined).toBe(advice === undefined);
+])("a fatal error is described by its cause, without a stack trace: %s", (error, reason, advice) => {
+  const { message, fields } = runtimeError(error);
+  expect(message).toContain(reason);
+  expect(fields).toEqual({ error, advice: advice && expect.stringContaining(advice) });
 });
+
+const ownCause = new Error("its own cause");
+ownCause.cause = ownCause;
+
+test.each([new InvariantError("no voter"), new TypeError("x is not a function"), ownCause])(
+  "any other fatal error is an internal error with a stack trace: %s",
+  (error) => {
+    expect(runtimeError(error)).toEqual({
+      message: "the member stops: internal error, please report it in the project's issue tracker",
+      fields: { error, stacktrace: expect.stringContaining("fatal-errors.test.ts") },
+    });
+  },
+);

@@ -17,11 +17,16 @@ export interface FatalError {
   readonly fields: { readonly error: Error; readonly advice?: string; readonly stacktrace?: string | undefined };
 }
 
+const reportRequest = "please report it in the project's issue tracker";
+
 /** Describes a failed start. Upstream calls every such failure "discovery failed", which misleads operators. */
 export function startupError(error: Error): FatalError {
-  const message = startupMessage(error);
-  const advice = adviceOnStart(error.message);
-  return { message, fields: { error, ...(advice === undefined ? adviceFor(error) : { advice }) } };
+  const advice = adviceOnStart(error.message) ?? adviceFor(error);
+  const fields = { error, ...(advice !== undefined && { advice }) };
+  return {
+    message: startupMessage(error),
+    fields: error instanceof InvariantError ? { ...fields, stacktrace: error.stack } : fields,
+  };
 }
 
 function startupMessage(error: Error): string {
@@ -30,35 +35,49 @@ function startupMessage(error: Error): string {
   return error instanceof MemberLookupError ? "discovery failed" : "failed to start etcd";
 }
 
-/** Describes why a running member stops. */
+/** Describes why a running member stops. Only an internal error has a stack trace. */
 export function runtimeError(error: Error): FatalError {
-  return { message: `the member stops: ${reasonOf(error)}`, fields: { error, ...adviceFor(error) } };
+  const reason = reasonOf(error);
+  if (reason === undefined) {
+    return {
+      message: `the member stops: internal error, ${reportRequest}`,
+      fields: { error, stacktrace: error.stack },
+    };
+  }
+  const advice = adviceFor(error);
+  return { message: `the member stops: ${reason}`, fields: { error, ...(advice !== undefined && { advice }) } };
 }
 
-function reasonOf(error: Error): string {
-  if (error instanceof LogMismatchError) return "its log is not the one that it had when the others last heard of it";
+/** Undefined for an internal error. */
+function reasonOf(error: Error): string | undefined {
+  if (error instanceof LogMismatchError) return "the Raft log lacks entries that this member acknowledged";
   if (error instanceof CorruptionError) return "its data is corrupt";
   if (error instanceof DifferentDataError) return "its data differs from that of its peers";
   if (error instanceof UsedIdError) return "its ID was already used with another data directory";
-  if (error instanceof StartError) return "it cannot apply a committed entry";
-  if (error instanceof InvariantError) return "internal error, please report it";
-  return "what it was told to keep could not be kept";
+  if (findDiskError(error) !== undefined) return "failed to persist data";
+  return error instanceof StartError ? "it cannot apply a committed entry" : undefined;
 }
 
-function adviceFor(error: Error): { advice?: string; stacktrace?: string | undefined } {
-  if (error instanceof UsedIdError) return { advice: error.advice };
-  if (error instanceof DiskError && ["ENOSPC", "EDQUOT"].includes(error.code)) {
-    return { advice: "free space on the file system, then restart the member; acknowledged writes are safe" };
-  }
+function adviceFor(error: Error): string | undefined {
+  if (error instanceof UsedIdError) return error.advice;
   if (error instanceof LogMismatchError) {
-    return {
-      advice:
-        "its data directory is an older copy or belongs to another cluster: remove the member from the cluster, " +
-        "and add it again with an empty directory",
-    };
+    return (
+      "its data directory is an older copy or belongs to another cluster: remove the member from the cluster, " +
+      "and add it again with an empty directory"
+    );
   }
-  if (error instanceof DifferentDataError) {
-    return { advice: "restart the member: it then downloads the data from a peer" };
+  if (error instanceof DifferentDataError) return "restart the member: it then downloads the data from a peer";
+  if (["ENOSPC", "EDQUOT"].includes(findDiskError(error)?.code ?? ""))
+    return "free space on the file system, then restart the member; acknowledged writes are safe";
+  return undefined;
+}
+
+/** The first {@link DiskError} in the chain of `error` and its causes. */
+function findDiskError(error: Error): DiskError | undefined {
+  const seen = new Set<Error>();
+  for (let next: unknown = error; next instanceof Error && !seen.has(next); next = next.cause) {
+    if (next instanceof DiskError) return next;
+    seen.add(next);
   }
-  return error instanceof InvariantError ? { stacktrace: error.stack } : {};
+  return undefined;
 }
