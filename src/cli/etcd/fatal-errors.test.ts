@@ -4,7 +4,7 @@ import { CorruptionError } from "../../base/corruption.ts";
 import { DiskError } from "../../platform/disk.ts";
 import { LogMismatchError } from "../../raft/errors.ts";
 import { MemberLookupError, MismatchedDataError, StartError } from "../../server/contract/start-error.ts";
-import { startupError, runtimeError } from "./fatal-errors.ts";
+import { runtimeError, startupError, uncaughtError } from "./fatal-errors.ts";
 
 test.each([
   [new CorruptionError({ path: "/data/member/snap/db" }, "invalid database"), "the data of this member cannot be used"],
@@ -44,3 +44,17 @@ test.each([new InvariantError("no voter"), new TypeError("x is not a function"),
     });
   },
 );
+
+test.each([diskFull, wrappedDiskFull])("a disk error has no stack trace, uncaught or at startup: %s", (error) => {
+  const fields = { error, advice: expect.stringContaining("free space") };
+  expect(uncaughtError(error)).toEqual({ message: "disk error; stopping the member to protect its data", fields });
+  expect(startupError(error)).toEqual({ message: "failed to start etcd", fields });
+});
+
+test("any other uncaught error is an internal error with a stack trace", () => {
+  const error = new TypeError("x is not a function");
+  expect(uncaughtError(error)).toEqual({
+    message: expect.stringMatching(/^internal error; .* the project's issue tracker$/),
+    fields: { error, stacktrace: expect.stringContaining("fatal-errors.test.ts") },
+  });
+});

@@ -21,8 +21,7 @@ const reportRequest = "please report it in the project's issue tracker";
 
 /** Describes a failed start. Upstream calls every such failure "discovery failed", which misleads operators. */
 export function startupError(error: Error): FatalError {
-  const advice = adviceOnStart(error.message) ?? adviceFor(error);
-  const fields = { error, ...(advice !== undefined && { advice }) };
+  const fields = withAdvice(error, adviceOnStart(error.message));
   return {
     message: startupMessage(error),
     fields: error instanceof InvariantError ? { ...fields, stacktrace: error.stack } : fields,
@@ -44,8 +43,22 @@ export function runtimeError(error: Error): FatalError {
       fields: { error, stacktrace: error.stack },
     };
   }
-  const advice = adviceFor(error);
-  return { message: `the member stops: ${reason}`, fields: { error, ...(advice !== undefined && { advice }) } };
+  return { message: `the member stops: ${reason}`, fields: withAdvice(error) };
+}
+
+/** Describes an uncaught exception or unhandled rejection. A disk error is not a bug, so it has no stack trace. */
+export function uncaughtError(error: Error): FatalError {
+  if (findDiskError(error) === undefined) {
+    return {
+      message: `internal error; stopping the member to protect its data, ${reportRequest}`,
+      fields: { error, stacktrace: error.stack },
+    };
+  }
+  return { message: "disk error; stopping the member to protect its data", fields: withAdvice(error) };
+}
+
+function withAdvice(error: Error, advice = adviceFor(error)): FatalError["fields"] {
+  return advice === undefined ? { error } : { error, advice };
 }
 
 /** Undefined for an internal error. */

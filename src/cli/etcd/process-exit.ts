@@ -1,8 +1,8 @@
 /** Process exit: signals stop the member gracefully, and uncaught errors stop the process immediately. */
 import { isatty } from "node:tty";
 import { asError } from "../../base/errors.ts";
-import { DiskError } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
+import { uncaughtError } from "./fatal-errors.ts";
 
 /** The exit codes that supervisors see. */
 export const exitCodes = { stopped: 0, failed: 1, usage: 2, panicked: 2 } as const;
@@ -54,15 +54,8 @@ function logIgnored(log: Logger, signal: string): void {
 /** Logs an uncaught error and exits, like a Go panic: the process must not continue with half-updated state. */
 export function exitOnBugs(log: Logger): void {
   const end = (error: unknown): void => {
-    const { message, stack } = asError(error);
-    const text =
-      error instanceof DiskError
-        ? "disk error; stopping the member to protect its data"
-        : "internal error; stopping the member to protect its data, please report it";
-    log.fatal(text, {
-      error: message,
-      stacktrace: stack,
-    });
+    const { message, fields } = uncaughtError(asError(error));
+    log.fatal(message, fields);
     process.exit(exitCodes.panicked);
   };
   process.on("uncaughtException", end);
