@@ -1,16 +1,28 @@
 import { expect, test } from "vitest";
 import { memberFlags, parseLocalCluster, planMembers } from "./local-cluster.ts";
 
-test("the default is three members, and invalid counts and flags are rejected", () => {
+test("the default is three members, and every flag is parsed", () => {
   expect(parseLocalCluster([])).toEqual({ members: 3 });
   expect(parseLocalCluster(["--members", "5", "--base-port=100", "--data-dir=x"])).toEqual({
     members: 5,
     basePort: 100,
     dataDir: "x",
   });
-  expect(() => parseLocalCluster(["--members=4"])).toThrow("--members must be 1, 3 or 5, not 4");
-  expect(() => parseLocalCluster(["--base-port=x"])).toThrow("--base-port must be a port");
-  expect(() => parseLocalCluster(["--member=3"])).toThrow("--member");
+  expect(parseLocalCluster(["--console", "--allow-writes"]).console).toEqual({ allowsWrites: true });
+  expect(parseLocalCluster(["--console=true", "--allow-writes=false"]).console).toEqual({ allowsWrites: false });
+});
+
+test.each([
+  ["--members=4", "--members must be 1, 3 or 5, not 4"],
+  ["--base-port=x", 'invalid argument "x" for "--base-port" flag'],
+  ["--base-port=0", "--base-port must be a port up to 65000, not 0"],
+  ["--base-port=65001", "--base-port must be a port up to 65000, not 65001"],
+  ["--member=3", "unknown flag: --member"],
+  ["--data-dir", "flag needs an argument: --data-dir"],
+  ["--allow-writes", "--allow-writes requires --console"],
+  ["3", 'local-cluster takes no arguments, but got "3"'],
+])("%s is rejected", (argument, message) => {
+  expect(() => parseLocalCluster([argument])).toThrow(message);
 });
 
 test("every member gets the full initial cluster, and no port is used twice", () => {

@@ -8,13 +8,14 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { parseArgs } from "node:util";
 import { createNodePlatform, createStderrLogger } from "../../platform/node/index.ts";
 import { commandOf } from "../../platform/node/own-program.ts";
 import { closeClients } from "../etcdctl/connect.ts";
+import { FlagSet, type FlagSpec } from "../shared/flags.ts";
 import { httpGet } from "../shared/http-get.ts";
 import { runCommandLine } from "../shared/run-program.ts";
 import { processTerminal } from "../shared/terminal.ts";
+import { plainFlags } from "../shared/usage.ts";
 import { firstTaken, freeShift } from "./free-ports.ts";
 import { program as quorateProgram } from "./program.ts";
 
@@ -44,44 +45,48 @@ interface LocalMember {
   readonly logPath: string;
 }
 
+const flagSpecs: readonly FlagSpec[] = [
+  { name: "members", type: "unsigned", initial: 3n, usage: "number of members: 1, 3 or 5" },
+  { name: "base-port", type: "unsigned", initial: 0n, usage: "client port of the first member" },
+  {
+    name: "data-dir",
+    type: "string",
+    initial: "",
+    usage: "directory in which to retain the data; by default the data is removed on exit",
+  },
+  { name: "console", type: "bool", initial: false, usage: "also serve the web console, and print its URL" },
+  { name: "allow-writes", type: "bool", initial: false, usage: "allow the console to change keys" },
+];
+
 export const localClusterHelp = `quorate local-cluster: run a cluster of real processes on this machine until Ctrl-C.
 
+The members' client ports start at --base-port, in steps of ${portStep}. The default is ${defaultBasePort}, or 12379, 22379
+and so on if those ports are in use.
+
 Usage:
-  quorate local-cluster [--members 1|3|5] [--base-port PORT] [--data-dir FOLDER] [--console [--allow-writes]]
+  quorate local-cluster [flags]
 
-  --members     number of members; default 3
-  --base-port   client port of the first member; further members follow in steps of ${portStep}; default ${defaultBasePort}, or
-                12379, 22379 and so on if those ports are in use
-  --data-dir    directory in which to retain the data; by default the data is removed on exit
-  --console     also serve the web console, and print its URL; with --allow-writes it can change keys
-`;
+Flags:
+${plainFlags(flagSpecs)}`;
 
-/** @throws {Error} that names the invalid argument. */
+/** @throws {HelpRequested} for `--help` or `-h`. @throws {Error} that names the invalid argument. */
 export function parseLocalCluster(args: readonly string[]): Options {
-  const { values } = parseArgs({
-    args: [...args],
-    options: {
-      members: { type: "string", default: "3" },
-      "base-port": { type: "string" },
-      "data-dir": { type: "string" },
-      console: { type: "boolean", default: false },
-      "allow-writes": { type: "boolean", default: false },
-    },
-  });
-  const members = Number(values.members);
-  if (![1, 3, 5].includes(members)) throw new Error(`--members must be 1, 3 or 5, not ${values.members}`);
-  const basePort = values["base-port"] === undefined ? undefined : Number(values["base-port"]);
-  if (basePort !== undefined && (!Number.isInteger(basePort) || basePort < 1 || basePort > basePortMax)) {
-    throw new Error(`--base-port must be a port up to ${basePortMax}, not ${values["base-port"]}`);
-  }
-  const dataDir = values["data-dir"];
-  const allowsWrites = values["allow-writes"];
-  if (allowsWrites && !values.console) throw new Error("--allow-writes requires --console");
+  const flags = new FlagSet(flagSpecs);
+  flags.parse(args);
+  if (flags.arguments.length > 0)
+    throw new Error(`local-cluster takes no arguments, but got ${JSON.stringify(flags.arguments[0])}`);
+  const members = Number(flags.integer("members"));
+  if (![1, 3, 5].includes(members)) throw new Error(`--members must be 1, 3 or 5, not ${members}`);
+  const basePort = Number(flags.integer("base-port"));
+  if (flags.changed("base-port") && (basePort < 1 || basePort > basePortMax))
+    throw new Error(`--base-port must be a port up to ${basePortMax}, not ${basePort}`);
+  const allowsWrites = flags.bool("allow-writes");
+  if (allowsWrites && !flags.bool("console")) throw new Error("--allow-writes requires --console");
   return {
     members,
-    ...(basePort === undefined ? {} : { basePort }),
-    ...(dataDir === undefined ? {} : { dataDir }),
-    ...(values.console ? { console: { allowsWrites } } : {}),
+    ...(flags.changed("base-port") && { basePort }),
+    ...(flags.changed("data-dir") && { dataDir: flags.text("data-dir") }),
+    ...(flags.bool("console") && { console: { allowsWrites } }),
   };
 }
 

@@ -4,6 +4,7 @@ import { quorateVersion, versionText } from "../../embed/version.ts";
 import { limitToolMemory } from "../../platform/node/heap.ts";
 import { showAsProgram } from "../../platform/node/program-name.ts";
 import { closeClients } from "../etcdctl/connect.ts";
+import { HelpRequested } from "../shared/flags.ts";
 import { restoreHangupDisposition } from "../shared/hangup.ts";
 import { runProgram } from "../shared/run-program.ts";
 import { writeStandard } from "../shared/standard-streams.ts";
@@ -65,6 +66,7 @@ async function localCluster(args: readonly string[]): Promise<void> {
   try {
     options = parseLocalCluster(args);
   } catch (error) {
+    if (error instanceof HelpRequested) return writeStandard(1, localClusterHelp);
     writeStandard(2, `quorate: ${messageOf(error)}\n\n${localClusterHelp}`);
     process.exitCode = 2;
     return;
