@@ -6,6 +6,12 @@ import { program, runToEnd } from "../support/process.ts";
 
 const quorate = (...args: string[]) => runToEnd(program("quorate"), args);
 
+test("--help lists each command once", () => {
+  const names = Array.from(quorate("--help").stdout.matchAll(/^ {2}quorate (\S+)/gm), ([, name]) => name);
+  expect(names).toContain("console");
+  expect(names).toEqual([...new Set(names)]);
+});
+
 test.each(["--help", "--members=1 -h"])("local-cluster %s prints its flags and exits with 0", (args) => {
   const { code, stdout } = quorate("local-cluster", ...args.split(" "));
   expect(code).toBe(0);

@@ -16,7 +16,6 @@ const help = `quorate: etcd, reimplemented in TypeScript.
 Usage:
   quorate backup           save, verify, list and encrypt backups
   quorate console          serve a web console for health, keys, load and space
-  quorate console          serve a web console for health, keys, load and space
   quorate defrag           defragment the members that match a rule
   quorate doctor           check the cluster's health, with evidence and remedies
   quorate get              show a value from a cluster or a snapshot, Kubernetes objects as YAML
