@@ -108,7 +108,10 @@ function checkNoSecondCluster(repair: SelfRepair): Promise<void> {
   });
 }
 
-/** The peers may know this member from a start on another directory. The intact WAL then shows the difference. */
+/**
+ * The peers may list this member as started because it once ran on another directory. Comparing the intact WAL detects
+ * that.
+ */
 function checkSameHistory(repair: SelfRepair, own: LogHistory, source: MemberReport): Promise<void> {
   return withPeerClient(repair, async (client) => {
     const history = await Promise.any(source.peerUrls.map((url) => client.history(url, own.committed, requestMs)));

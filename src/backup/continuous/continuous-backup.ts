@@ -304,7 +304,10 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     return true;
   }
 
-  /** Of two uploaders, the one with the lower ID stays. An uploader that was overtaken while it failed or idled yields too. */
+  /**
+   * If two members upload, the lower ID keeps the role. An uploader that was overtaken while it failed or idled yields
+   * too.
+   */
   async #yieldToRival(position: Position): Promise<void> {
     const own = formatId(this.#member.memberId);
     const before = position.head;

@@ -71,7 +71,7 @@ export async function copyRemote(
   const output = ssh.child.stdout as Readable;
   try {
     const header = await readLines(output, 3);
-    if (header === undefined) throw await failureOf(ssh, { place: remote, command });
+    if (header === undefined) throw await failureOf(ssh, { remote, command });
     const [total, path, wal] = header;
     const size = Number.parseInt(total);
     if (size + spareBytes > freeBytes) {
@@ -124,7 +124,7 @@ const notConnected = 255;
 
 async function failureOf(
   ssh: Subprocess,
-  { place: remote, command }: { place: RemotePath; command: string },
+  { remote, command }: { remote: RemotePath; command: string },
 ): Promise<Error> {
   const shown = formatRemotePath(remote);
   try {

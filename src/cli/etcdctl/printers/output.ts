@@ -4,7 +4,7 @@ import type { Sink } from "../../shared/terminal.ts";
 export class PrinterOutput {
   readonly #output: Sink;
   readonly #error: Sink;
-  /** `--hex`: keys and values as `\xNN`, ids in hexadecimal where the format says so. */
+  /** `--hex`: keys and values as `\xNN`, and IDs in hexadecimal in the formats that support it. */
   readonly hex: boolean;
   /** `--print-value-only`: pairs without their keys. */
   valuesOnly = false;
