@@ -5,8 +5,8 @@
  *     2. Restore the copy in a child process, and compare the two hashes.
  *     3. Encrypt the file, rename it, write its metadata, and apply the retention.
  *
- * The event loop reads, hashes and writes in small chunks with pauses. The file is fsynced every {@link
- * unsyncedBytesMax} bytes, so that WAL fsyncs do not wait long for it.
+ * The event loop reads, hashes and writes in small chunks with pauses. The file is fsynced every
+ * {@link unsyncedBytesMax} bytes, so that WAL fsyncs do not wait long for it.
  */
 import { createHash } from "node:crypto";
 import { join } from "node:path";

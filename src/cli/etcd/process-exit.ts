@@ -16,8 +16,8 @@ const signals = { SIGTERM: "terminated", SIGINT: "interrupt", SIGHUP: "hangup" }
 const duplicateSignalMs = 2000;
 
 /**
- * Calls `stop` on the first termination signal and exits with 0 when it finishes. A further signal more than {@link
- * duplicateSignalMs} later exits immediately.
+ * Calls `stop` on the first termination signal and exits with 0 when it finishes. A further signal more than
+ * {@link duplicateSignalMs} later exits immediately.
  *
  * SIGHUP counts only if a standard stream is a terminal. `nohup` redirects those streams, but Node.js resets the
  * ignored SIGHUP, and a process started with `nohup` must keep running.
