@@ -18,15 +18,17 @@ export interface Example {
   readonly output: string;
 }
 
-/** The `$ command` lines in the page's console blocks, under the headings that `isWanted` accepts. */
+/** The `$ command` lines in the page's console blocks, under the headings that `isWanted` accepts. Indented lines continue a command. */
 export function examplesOf(page: string, isWanted: (heading: string) => boolean): Example[] {
   const examples = readFileSync(join(root, page), "utf8")
     .split(/^## /m)
     .filter((section) => isWanted(section.split("\n", 1)[0]))
     .flatMap((section) => Array.from(section.matchAll(/^```console\n([^]*?)^```$/gm), ([, block]) => block))
     .flatMap((block) => block.split(/^\$ /m).slice(1))
-    .map((text) => text.split("\n"))
-    .map(([line, ...output]) => ({ command: line.replace(/\s+# .*/, ""), output: output.join("\n").trim() }));
+    .map((text) => {
+      const end = text.search(/\n(?! )/);
+      return { command: text.slice(0, end).replace(/\s+# .*/, ""), output: text.slice(end).trim() };
+    });
   if (examples.length === 0) throw new Error(`${page} has no such examples`);
   return examples;
 }
