@@ -1,4 +1,4 @@
-/** One project per test suite. `vitest run` runs `unit`; select another with `--project NAME`. */
+/** One project per test suite. `vitest run` runs `unit` and `integration`; select another with `--project NAME`. */
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { defineConfig, type TestUserConfig } from "vitest/config";
@@ -13,23 +13,31 @@ const common = {
   hookTimeout: 120_000,
 };
 
+/** The suites of `npm test`. Files share modules, because reloading them takes longer than running most files. */
+const quick = { isolate: false, testTimeout: 120_000 };
+
 /** For suites in which a single file uses every processor. */
 const sequential = { fileParallelism: false, testTimeout: 1_800_000, hookTimeout: 600_000 };
 
 const suites = [
   {
     ...common,
+    ...quick,
     name: "unit",
-    include: ["{src,test,sim,bench}/**/*.test.ts"],
-    exclude: ["test/{console,interop,kubernetes,control-plane,installation,s3}/**", "**/*.long.test.ts"],
-    // Reloading the modules for each file takes longer than running most files.
-    isolate: false,
-    testTimeout: 120_000,
+    include: ["{src,sim,bench}/**/*.test.ts"],
+    exclude: ["**/*.{integration,long}.test.ts"],
+    setupFiles: [...common.setupFiles, "test/support/no-processes.ts"],
+  },
+  {
+    ...common,
+    ...quick,
+    name: "integration",
+    include: ["test/**/*.test.ts", "{src,sim}/**/*.integration.test.ts"],
+    exclude: ["test/{console,interop,kubernetes,control-plane,installation,s3,upgrade}/**", "**/*.long.test.ts"],
   },
   {
     ...common,
     name: "long",
-    maxWorkers: availableParallelism(),
     include: ["{src,sim,test}/**/*.long.test.ts", "test/etcdctl-transcripts/replay.test.ts"],
     isolate: false,
     // Replays each command of the transcripts in its own process.
@@ -69,11 +77,12 @@ const suites = [
     include: ["test/console/*.test.ts"],
     globalSetup: ["test/console/install-programs.ts"],
   },
+  { ...sequential, name: "upgrade", include: ["test/upgrade/*.test.ts"] },
   { ...sequential, name: "kubernetes", include: ["test/kubernetes/**/*.test.ts"] },
 ];
 
 const test: TestUserConfig = {
-  project: "unit",
+  project: ["unit", "integration"],
   ...reportersFor(process.env, allowedSkips),
   // Many tests wait for other processes.
   maxWorkers: availableParallelism() + 1,
