@@ -1,8 +1,7 @@
 /** The README's commands, as printed, in fresh clones. */
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { root } from "../support/process.ts";
 import { examplesOf, type Job, lacksRoot, Shell } from "./shell.ts";
 import { createProject, expectWorkingDependency, expectWorkingPrograms, greeting, importStatements } from "./usage.ts";
 
@@ -71,15 +70,12 @@ test.skipIf(lacksRoot)("the commands of the other sections work, and SIGTERM sto
   await using shell = new Shell();
   await shell.isolateNetwork();
   // CI itself runs these in a fresh clone.
-  const ciSteps = Array.from(
-    readFileSync(join(root, ".ci", "run"), "utf8").matchAll(/^step "[^"]+" (.*)$/gm),
-    ([, step]) => step.replace(" --silent", ""),
-  );
+  const runByCi = ["npm test", "npm run check"];
   const servers: Job[] = [];
   for (const { command, output } of examplesOf("README.md", (heading) => heading !== "Install")) {
     if (/^npm start|local-cluster/.test(command))
       servers.push(await shell.start(command, /ready to serve client requests|Ctrl-C stops/));
-    else if (!ciSteps.includes(command)) expect(shell.run(command), command).toContain(output);
+    else if (!runByCi.includes(command)) expect(shell.run(command), command).toContain(output);
   }
   expect(servers).not.toEqual([]);
   for (const { child, ended, output } of servers) {

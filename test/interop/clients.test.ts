@@ -3,9 +3,9 @@ import { afterEach, describe, expect, test } from "vitest";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { runBeside } from "../support/process.ts";
 import { watchOverLeaderLoss } from "../support/watch-over-loss.ts";
-import { goEtcd, releases, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, releasesOr, theGoEtcd, titleFor } from "./go-etcd.ts";
 
-describe.each(releases)("upstream etcdctl %s", (release) => {
+describe.each(releasesOr("3.7"))("upstream etcdctl %s", (release) => {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "etcdctl while members fail"), () => {
     let cluster: TestCluster | undefined;
     afterEach(async () => {

@@ -2,13 +2,13 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
 import { clusterVersions } from "../support/metrics.ts";
-import { goEtcd, releases, titleFor } from "./go-etcd.ts";
+import { goEtcd, releasesOr, titleFor } from "./go-etcd.ts";
 import { MixedCluster } from "./mixed-cluster.ts";
 
 let mixed: MixedCluster | undefined;
 afterEach(() => mixed?.close());
 
-describe.each(releases)("%s", (release) => {
+describe.each(releasesOr("3.7"))("%s", (release) => {
   test.skipIf(goEtcd(release) === undefined)(titleFor(release, "the cluster version metric"), async () => {
     mixed = await MixedCluster.found(["quorate", release, release]);
     const { cluster, members } = mixed;

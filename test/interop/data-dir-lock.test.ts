@@ -6,7 +6,7 @@ import { methods } from "../../src/client/methods.ts";
 import { get, put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { program, removeFolder, runBeside, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { goEtcd, releases, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, releasesOr, theGoEtcd, titleFor } from "./go-etcd.ts";
 
 const servers: ServerProcess[] = [];
 afterEach(async () => {
@@ -46,7 +46,7 @@ async function expectRejected(waiter: ServerProcess): Promise<void> {
   await eventually("upstream logs why", () => waiter.lines.some((line) => line.includes("invalid database")));
 }
 
-describe.each(releases)("%s", (release) => {
+describe.each(releasesOr("3.6"))("%s", (release) => {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "one data directory"), () => {
     test("a waiting upstream member stays locked out across online and offline defragmentations", async () => {
       const { etcd } = theGoEtcd(release);

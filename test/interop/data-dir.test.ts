@@ -12,7 +12,7 @@ import { DowngradeRequest_DowngradeAction as Action } from "../../src/wire/gen/e
 import { put, withClient } from "../support/client.ts";
 import { patienceMs, program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { readContents } from "./contents.ts";
-import { goEtcd, releases, theGoEtcd, titleFor, type Release } from "./go-etcd.ts";
+import { goEtcd, releasesOr, theGoEtcd, titleFor, type Release } from "./go-etcd.ts";
 import { largePuts, manyPuts, mixedLoad } from "./workload.ts";
 
 interface Plan {
@@ -97,7 +97,7 @@ async function waitForVersion(endpoint: string, part: "etcdcluster" | "storage",
   await expect.poll(read, { timeout: patienceMs }).toBe(version);
 }
 
-describe.each(releases)("%s", (release) => {
+describe.each(releasesOr("3.6"))("%s", (release) => {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "shares a data directory with quorate"), () => {
     test.each(plans)("quorate → upstream → quorate → upstream: $title", async (plan) => {
       const { etcd } = theGoEtcd(release);

@@ -6,9 +6,9 @@ import { CertificateAuthority, certificatesMissing } from "../support/certificat
 import { bytes, put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { TlsMember } from "../support/tls-member.ts";
-import { goEtcd, releases, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, releasesOr, theGoEtcd, titleFor } from "./go-etcd.ts";
 
-for (const release of releases) {
+for (const release of releasesOr("3.7")) {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "quorate doctor and top"), () => {
     let cluster: TestCluster;
     let endpoint: string;

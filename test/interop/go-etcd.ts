@@ -8,6 +8,11 @@ export type Release = "3.5" | "3.6" | "3.7";
 
 export const releases: readonly Release[] = ["3.5", "3.6", "3.7"];
 
+/** For slow suites: all releases, or only `sample` under `QUORATE_SAMPLE=1`, which the default CI run sets. */
+export function releasesOr(sample: Release): readonly Release[] {
+  return process.env["QUORATE_SAMPLE"] === "1" ? [sample] : releases;
+}
+
 export interface GoEtcd {
   readonly release: Release;
   readonly etcd: string;

@@ -9,7 +9,7 @@ import { eventually } from "../support/eventually.ts";
 import { isolation } from "../support/lost-volumes.ts";
 import { freePorts, program, removeFolder, runBeside, temporaryFolder } from "../support/process.ts";
 import { TlsMember } from "../support/tls-member.ts";
-import { goEtcd, releases, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, releasesOr, theGoEtcd, titleFor } from "./go-etcd.ts";
 
 const all = [0, 1, 2];
 let folder: string;
@@ -115,7 +115,7 @@ test("doctor explains the alarm of a second cluster, and its remedy recovers the
   for (const index of all) expect(await read(index)).toBe("first");
 });
 
-for (const release of releases) {
+for (const release of releasesOr("3.6")) {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "lost volumes"), () => {
     /** @param layout - `q` for quorate and `u` for upstream, per member. */
     function use(layout: string): void {

@@ -6,7 +6,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
 import { eventually } from "../support/cluster.ts";
-import { goEtcd, releases, titleFor } from "./go-etcd.ts";
+import { goEtcd, releasesOr, titleFor } from "./go-etcd.ts";
 import { MixedCluster, mixes, versionsOf } from "./mixed-cluster.ts";
 import { mixedLoad, patient } from "./workload.ts";
 
@@ -15,7 +15,7 @@ afterEach(async () => {
   await mixed?.close();
 });
 
-describe.each(releases)("%s", (release) => {
+describe.each(releasesOr("3.7"))("%s", (release) => {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "mixed clusters, leaders"), () => {
     test.each(mixes(release))(
       "%s, %s, %s: every member serves all kinds of writes under every leader",

@@ -6,7 +6,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually } from "../support/cluster.ts";
-import { goEtcd, releases, titleFor } from "./go-etcd.ts";
+import { goEtcd, releasesOr, titleFor } from "./go-etcd.ts";
 import { commandOf, MixedCluster, mixes } from "./mixed-cluster.ts";
 import { patient } from "./workload.ts";
 
@@ -35,7 +35,7 @@ async function fill({ endpoint }: ClusterMember): Promise<void> {
   });
 }
 
-describe.each(releases)("%s", (release) => {
+describe.each(releasesOr("3.5"))("%s", (release) => {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "mixed clusters, snapshots"), () => {
     test.each([
       ["quorate", release],

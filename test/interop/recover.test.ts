@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { program, removeFolder, runToEnd, type ServerProcess, temporaryFolder } from "../support/process.ts";
 import { readContents } from "./contents.ts";
-import { goEtcd, type Release, releases, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, type Release, releasesOr, theGoEtcd, titleFor } from "./go-etcd.ts";
 import { type Report, startPrinted, wreck } from "./wrecked-cluster.ts";
 
 let folder: string;
@@ -30,7 +30,7 @@ function recover(...args: string[]): Report {
   return JSON.parse(stdout) as Report;
 }
 
-describe.each(releases)("%s", (release: Release) => {
+describe.each(releasesOr("3.6"))("%s", (release: Release) => {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "a recovered cluster"), () => {
     test("is built from one of three disks, and its upstream and quorate members have the same contents", async () => {
       const { etcd: upstream } = theGoEtcd(release);
