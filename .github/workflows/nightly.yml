@@ -1,0 +1,48 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    name: ${{ matrix.steps }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
+    strategy:
+      fail-fast: false
+      matrix:
+        steps:
+          - differential-full
+          - upstream-full
+          - simulator-full mutations-full
+          - interop-full upgrade
+          - long-full
+          - installation-full node-24
+          - s3 control-plane console
+          - fuzz-full torture-full
+          - soak
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade suite builds the previous release from its commit.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/ci
+        with:
+          node-version: "26"
+          steps: ${{ matrix.steps }}
+      - name: Keep the simulator's failing plans and the upstream suites' logs
+        if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: failures-${{ strategy.job-index }}
+          include-hidden-files: true
+          if-no-files-found: ignore
+          path: |
+            sim-failure-*.json
+            .cache/upstream
