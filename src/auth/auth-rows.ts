@@ -24,7 +24,7 @@ import { decodeWithList, encodeWithList } from "../wire/long-list.ts";
 
 export type AuthReader = Pick<BackendReader, "get" | "range">;
 
-/** What users and roles need of the backend. */
+/** The backend operations that the auth store uses. */
 export interface AuthBackend extends AuthReader, BackendWriter {}
 
 export interface StoredUser extends User {
@@ -45,7 +45,7 @@ export function writeEnabled(backend: AuthBackend, isEnabled: boolean): void {
   backend.put(buckets.auth, enabledKey, Uint8Array.of(isEnabled ? 1 : 0));
 }
 
-/** 0 when never written. @throws {CorruptionError} when the row is no counter. */
+/** Returns 0 if the revision was never written. @throws {CorruptionError} if the row is not a counter. */
 export function readRevision(backend: AuthBackend): number {
   const row = backend.get(buckets.auth, revisionKey);
   if (row === undefined) return 0;
@@ -63,7 +63,7 @@ export function writeRevision(backend: AuthBackend, revision: number): void {
 }
 
 export function readUser(backend: AuthBackend, name: string): StoredUser | undefined {
-  // No row has an empty name; a caller without credentials has one.
+  // The empty name belongs to callers without credentials and never has a row.
   const row = name === "" ? undefined : backend.get(buckets.authUsers, encodeName(name));
   if (row === undefined) return undefined;
   try {
@@ -84,7 +84,7 @@ export function deleteUser(backend: AuthBackend, user: User): void {
   backend.delete(buckets.authUsers, copyBytes(user.name));
 }
 
-/** The result is owned. */
+/** The caller owns the result. */
 export function* readRole(reader: AuthReader, name: string, meter: WorkMeter): Steps<Role | undefined> {
   const row = name === "" ? undefined : reader.get(buckets.authRoles, encodeName(name));
   if (row === undefined) return undefined;
@@ -109,7 +109,7 @@ export function deleteRole(backend: AuthBackend, name: string): void {
   backend.delete(buckets.authRoles, copyBytes(encodeName(name)));
 }
 
-/** All names of a bucket, in byte order. */
+/** Returns all names in a bucket, in byte order. */
 export function* readNames(reader: AuthReader, bucket: Bucket, meter: WorkMeter): Steps<string[]> {
   const names: string[] = [];
   yield* scanBucket(reader, bucket, meter, (key) => names.push(decodeName(key)));

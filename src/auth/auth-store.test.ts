@@ -40,7 +40,7 @@ function grant(role: string, key: string, rangeEnd = "", permType: PermissionTyp
   runAtOnce(store.grantPermission({ name: role, perm: { permType, key: bytes(key), rangeEnd: bytes(rangeEnd) } }));
 }
 
-/** root, and al who may write `k` and read all that begins with `p/`. */
+/** Enables authentication with two users: root, and al, who may write `k` and read the prefix `p/`. */
 function setUp(): void {
   addUser("root");
   store.grantRole({ user: "root", role: "root" });
@@ -66,20 +66,20 @@ const caller = (username: string, revision = store.revision) => ({ username, rev
 const hex = (row: Uint8Array | undefined): string => Buffer.from(row ?? empty).toString("hex");
 
 describe("rows", () => {
-  test("a user without options is stored with empty ones, as Go stores it", () => {
+  test("a user without options is stored with empty options, as in upstream etcd", () => {
     addUser("u");
     const password = Buffer.from(hash).toString("hex");
     expect(hex(backend.get(buckets.authUsers, bytes("u")))).toBe(`0a0175123c${password}2200`);
   });
 
-  test("a user without password keeps none, whatever is sent", () => {
+  test("a noPassword user is stored without a password, even if the request has one", () => {
     addUser("u", { options: { noPassword: true } });
     expect(hex(backend.get(buckets.authUsers, bytes("u")))).toBe("0a017522020801");
     store.changePassword({ name: "u", password: "", hashedPassword });
     expect(hex(backend.get(buckets.authUsers, bytes("u")))).toBe("0a017522020801");
   });
 
-  test("roles of a user are sorted by their bytes", () => {
+  test("a user's roles are sorted in byte order", () => {
     addUser("u", { hashedPassword: "" });
     for (const role of ["b", "\u{1f600}", "\uffee", "a"]) {
       store.addRole(role);
@@ -88,7 +88,7 @@ describe("rows", () => {
     expect(store.rolesOf("u")).toEqual(["a", "b", "\uffee", "\u{1f600}"]);
   });
 
-  test("permissions of a role are sorted by key; the same range again changes its type only", () => {
+  test("a role's permissions are sorted by key, and granting the same range again only changes its type", () => {
     store.addRole("r");
     grant("r", "b");
     grant("r", "a", "c", PermissionType.READ);
@@ -101,7 +101,7 @@ describe("rows", () => {
     ]);
   });
 
-  test("a plain password, from a log of before 3.5, is hashed here", () => {
+  test("a plaintext password in an entry from before etcd 3.5 is hashed when applied", () => {
     addUser("u", { password: "p", hashedPassword: "" });
     store.addRole("root");
     addUser("root");
@@ -110,20 +110,20 @@ describe("rows", () => {
     expect(store.passwordOf("u")).toBe("hash of p");
   });
 
-  test("what is no base64 is no hash", () => {
+  test("a password hash that is not base64 is rejected", () => {
     expect(reasonOf(() => addUser("u", { hashedPassword: "!" }))).toBe("noPasswordUser");
     expect(runAtOnce(store.userNames())).toEqual([]);
   });
 });
 
 describe("the auth revision", () => {
-  test("is 1 in a new database, and is not written again", () => {
+  test("is 1 in a new database and stays 1 after reopening", () => {
     expect(store.revision).toBe(1);
     expect(hex(backend.get(buckets.auth, bytes("authRevision")))).toBe("0000000000000001");
     expect(open().revision).toBe(1);
   });
 
-  test("counts changes, not refusals, not enabling, not what was so already", () => {
+  test("is incremented by changes, but not by rejected requests, no-ops or AuthEnable", () => {
     setUp();
     const { revision } = store;
     expect(revision).toBe(8);
@@ -138,15 +138,15 @@ describe("the auth revision", () => {
   });
 });
 
-describe("refusals", () => {
-  test("switching on needs the user root with the role root", () => {
+describe("rejected requests", () => {
+  test("enabling authentication requires the root user with the root role", () => {
     expect(reasonOf(() => store.enable())).toBe("rootUserNotExist");
     addUser("root");
     expect(reasonOf(() => store.enable())).toBe("rootRoleNotExist");
     expect(store.isEnabled).toBe(false);
   });
 
-  test("root stays root while authentication is on", () => {
+  test("the root user and role cannot be removed while authentication is enabled", () => {
     setUp();
     expect(reasonOf(() => store.deleteUser("root"))).toBe("invalidAuthManagement");
     expect(reasonOf(() => runAtOnce(store.deleteRole("root")))).toBe("invalidAuthManagement");
@@ -156,12 +156,12 @@ describe("refusals", () => {
   test.each([
     ["no user name", () => addUser(""), "userEmpty"],
     ["no role name", () => store.addRole(""), "roleEmpty"],
-    ["a role twice", () => store.addRole("r"), "roleAlreadyExists"],
-    ["a role that is not there", () => store.grantRole({ user: "al", role: "x" }), "roleNotFound"],
-    ["a user that is not there", () => store.grantRole({ user: "x", role: "r" }), "userNotFound"],
-    ["a role not held", () => store.revokeRole({ name: "al", role: "x" }), "roleNotGranted"],
+    ["a duplicate role", () => store.addRole("r"), "roleAlreadyExists"],
+    ["an unknown role", () => store.grantRole({ user: "al", role: "x" }), "roleNotFound"],
+    ["an unknown user", () => store.grantRole({ user: "x", role: "r" }), "userNotFound"],
+    ["a role that was not granted", () => store.revokeRole({ name: "al", role: "x" }), "roleNotGranted"],
     ["no permission", () => runAtOnce(store.grantPermission({ name: "r", perm: undefined })), "permissionNotGiven"],
-    ["a range without keys", () => grant("r", "b", "a"), "invalidAuthManagement"],
+    ["an inverted range", () => grant("r", "b", "a"), "invalidAuthManagement"],
     ["no key", () => grant("r", "", "\0"), "invalidAuthManagement"],
     [
       "a permission not granted",
@@ -175,24 +175,24 @@ describe("refusals", () => {
 });
 
 describe("permissions", () => {
-  const read = (who: ReturnType<typeof caller>, key: string, end = ""): string =>
-    reasonOf(() => store.requireRead(who, bytes(key), bytes(end)));
-  const write = (who: ReturnType<typeof caller>, key: string, end = ""): string =>
-    reasonOf(() => store.requireWrite(who, bytes(key), bytes(end)));
+  const read = (identity: ReturnType<typeof caller>, key: string, end = ""): string =>
+    reasonOf(() => store.requireRead(identity, bytes(key), bytes(end)));
+  const write = (identity: ReturnType<typeof caller>, key: string, end = ""): string =>
+    reasonOf(() => store.requireWrite(identity, bytes(key), bytes(end)));
 
-  test("everything passes while authentication is off", () => {
+  test("every check passes while authentication is disabled", () => {
     expect(read(caller("", 0), "k")).toBe("ok");
     expect(reasonOf(() => store.requireAdmin(caller("")))).toBe("ok");
   });
 
-  test("are by kind and range, and root's are all", () => {
+  test("are checked by type and range, and root has all permissions", () => {
     setUp();
     expect([read(caller("al"), "k"), write(caller("al"), "k")]).toEqual(["permissionDenied", "ok"]);
     expect([read(caller("al"), "p/", "p0"), write(caller("al"), "p/x")]).toEqual(["ok", "permissionDenied"]);
     expect(read(caller("root"), "\0", "\0")).toBe("ok");
   });
 
-  test("need credentials of the current revision, of a user that is there", () => {
+  test("require an existing user and the current auth revision", () => {
     setUp();
     expect(read(caller("", 0), "k")).toBe("userEmpty");
     expect(read(caller("root", store.revision - 1), "k")).toBe("authOldRevision");
@@ -201,14 +201,14 @@ describe("permissions", () => {
     expect(reasonOf(() => store.requireAdmin(caller("al")))).toBe("permissionDenied");
   });
 
-  test("are refused with a word about a name that is no user's, and not again at every request", () => {
+  test("an unknown user is denied and logged once, not on every request", () => {
     setUp();
     logged = [];
     for (const name of ["cn", "cn", "al", "cn", "other"]) expect(read(caller(name), "zz")).toBe("permissionDenied");
     expect(logged).toEqual(["unknown: cn", "unknown: other"]);
   });
 
-  test("change with the roles, at once", () => {
+  test("deleting a role revokes its permissions immediately", () => {
     setUp();
     expect(write(caller("al"), "k")).toBe("ok");
     runAtOnce(store.deleteRole("r"));
@@ -216,27 +216,27 @@ describe("permissions", () => {
     expect(write(caller("al"), "k")).toBe("permissionDenied");
   });
 
-  test("a type without a name opens nothing", () => {
+  test("an unknown permission type grants nothing", () => {
     setUp();
     grant("r", "x", "", 7 as never);
     expect([read(caller("al"), "x"), write(caller("al"), "x")]).toEqual(["permissionDenied", "permissionDenied"]);
   });
 
-  test("are the same after reading the database again", () => {
+  test("are unchanged after reopening the database", () => {
     setUp();
-    const again = open();
-    expect([again.isEnabled, again.revision]).toEqual([true, store.revision]);
-    again.requireWrite(caller("al"), bytes("k"), empty);
-    again.disable();
+    const reopened = open();
+    expect([reopened.isEnabled, reopened.revision]).toEqual([true, store.revision]);
+    reopened.requireWrite(caller("al"), bytes("k"), empty);
+    reopened.disable();
     store.reload(runAtOnce(store.prepare(backend)));
-    expect([store.isEnabled, store.revision]).toEqual([false, again.revision]);
+    expect([store.isEnabled, store.revision]).toEqual([false, reopened.revision]);
   });
 });
 
 describe("tokens", () => {
   const authenticate = (name: string): string => store.authenticate(name, { prefix: "p", index: 9, isProposer: true });
 
-  test("belong to the user until its password changes, it goes, or authentication is off", () => {
+  test("are invalidated by a password change, by deleting the user and by disabling authentication", () => {
     setUp();
     const token = authenticate("al");
     expect(token).toBe("p.9");
@@ -252,7 +252,7 @@ describe("tokens", () => {
     expect(reasonOf(() => authenticate("root"))).toBe("authNotEnabled");
   });
 
-  test("a user without password gets none", () => {
+  test("a noPassword user cannot obtain a token", () => {
     setUp();
     addUser("cn", { options: { noPassword: true } });
     expect(reasonOf(() => authenticate("cn"))).toBe("authFailed");
@@ -261,28 +261,28 @@ describe("tokens", () => {
   });
 });
 
-test("no hash, password or key of a permission is logged", () => {
+test("hashes, passwords and permission keys are not logged", () => {
   setUp();
   store.changePassword({ name: "al", password: "", hashedPassword });
   expect(logged.join("\n")).not.toMatch(/\$2a|JDJh|p\/|hash/);
   expect(logged.length).toBeGreaterThan(5);
 });
 
-/** Users and roles as plain sets. */
+/** Reference model of users and roles. */
 class Model {
   readonly users = new Map<string, Set<string>>();
   readonly roles = new Set<string>();
   revision = 1;
 
-  apply([what, user, role]: Step): void {
+  apply([kind, user, role]: Step): void {
     const roles = this.users.get(user);
-    if (what === "addUser" && roles === undefined) this.users.set(user, new Set());
-    else if (what === "deleteUser" && roles !== undefined) this.users.delete(user);
-    else if (what === "addRole" && !this.roles.has(role)) this.roles.add(role);
-    else if (what === "deleteRole" && this.roles.delete(role))
+    if (kind === "addUser" && roles === undefined) this.users.set(user, new Set());
+    else if (kind === "deleteUser" && roles !== undefined) this.users.delete(user);
+    else if (kind === "addRole" && !this.roles.has(role)) this.roles.add(role);
+    else if (kind === "deleteRole" && this.roles.delete(role))
       for (const held of this.users.values()) held.delete(role);
-    else if (what === "grant" && roles !== undefined && this.roles.has(role) && !roles.has(role)) roles.add(role);
-    else if (what !== "revoke" || roles?.delete(role) !== true) return;
+    else if (kind === "grant" && roles !== undefined && this.roles.has(role) && !roles.has(role)) roles.add(role);
+    else if (kind !== "revoke" || roles?.delete(role) !== true) return;
     this.revision++;
   }
 }
@@ -304,15 +304,15 @@ const actions: Readonly<Record<Step[0], (user: string, role: string) => void>> =
   revoke: (user, role) => store.revokeRole({ name: user, role }),
 };
 
-test("any sequence of changes leaves what plain sets would hold, and another reading of the database sees the same", () => {
+test("any sequence of changes matches the reference model, also after reopening the database", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       backend = new MemoryBackend();
       store = open();
       const model = new Model();
-      for (const one of steps) {
-        reasonOf(() => actions[one[0]](one[1], one[2]));
-        model.apply(one);
+      for (const operation of steps) {
+        reasonOf(() => actions[operation[0]](operation[1], operation[2]));
+        model.apply(operation);
       }
       for (const each of [store, open()]) {
         expect(each.revision).toBe(model.revision);
@@ -324,7 +324,7 @@ test("any sequence of changes leaves what plain sets would hold, and another rea
   );
 });
 
-describe("work that grows with users, permissions or keys", () => {
+describe("operations whose cost grows with the number of users, permissions or keys", () => {
   const caller = (username: string) => ({ username, revision: store.revision });
   const write = (username: string, key: string): string =>
     reasonOf(() => store.requireWrite(caller(username), bytes(key), empty));
@@ -334,7 +334,7 @@ describe("work that grows with users, permissions or keys", () => {
     store.meter.unitsPerStep = 8;
   });
 
-  test("a grant takes steps and takes effect in the last", () => {
+  test("a grant runs in steps and takes effect in the last step", () => {
     for (let index = 0; index < 80; index++) grant("r", `many/${index}`);
     const perm = { permType: PermissionType.WRITE, key: bytes("new"), rangeEnd: empty };
     const during = Array.from(store.grantPermission({ name: "r", perm }), () => write("al", "new"));
@@ -342,7 +342,7 @@ describe("work that grows with users, permissions or keys", () => {
     expect([...new Set(during), write("al", "new")]).toEqual(["permissionDenied", "ok"]);
   });
 
-  test("deleting a role takes steps, and all its users lose it in the first", () => {
+  test("deleting a role runs in steps, and all users lose its permissions in the first step", () => {
     for (let index = 0; index < 80; index++) {
       addUser(`user${index}`);
       store.grantRole({ user: `user${index}`, role: "r" });
@@ -353,7 +353,7 @@ describe("work that grows with users, permissions or keys", () => {
     expect([...new Set(during), store.rolesOf("user9")]).toEqual(["permissionDenied", []]);
   });
 
-  test("the keys of a lease are checked in steps, up to the last", () => {
+  test("every key of a lease is checked, in steps", () => {
     const keys = Array.from({ length: 80 }, () => bytes("k"));
     const check = (): unknown[] => [...requireLeaseWrite(store, { keysOf: () => keys }, caller("al"), 1n)];
     expect(check().length).toBeGreaterThanOrEqual(10);
@@ -362,7 +362,7 @@ describe("work that grows with users, permissions or keys", () => {
   });
 });
 
-test("tokens do not survive a snapshot in which users have changed", () => {
+test("installing a snapshot with a different auth revision invalidates tokens", () => {
   const shared = new MemoryBackend();
   const tokens = new SimpleTokens({ ttlMs: 0, now: () => 0, randomBytes: (length) => new Uint8Array(length) });
   const options = { hashPassword: (text: string) => text, info: () => undefined, unknownUser: () => undefined };

@@ -1,9 +1,6 @@
 /**
- * Users, roles and their permissions: replicated state that only applied log entries change, equal on all members, row for
- * row equal to etcd's. The auth revision counts the changes; a request that was permitted at an older one is refused.
- *
- * What a user may do is worked out once and kept until the next change. With authentication off every check passes at
- * once, on one boolean. Source: etcd server/auth/store.go.
+ * Users, roles and their permissions. This is replicated state: only applied log entries change it, and its rows are
+ * identical to etcd's. The auth revision counts the changes. Source: etcd server/auth/store.go.
  */
 import { asBuffer, compareBytes, equalBytes } from "../base/bytes.ts";
 import { goSortInSteps } from "../base/go-sort.ts";
@@ -50,13 +47,13 @@ import type { Tokens } from "./tokens.ts";
 export interface AuthStoreOptions {
   readonly tokens: Tokens;
   readonly meter?: WorkMeter;
-  /** Bcrypt text of a password: only entries of members before 3.5 hold passwords in plain text. */
+  /** Returns the bcrypt hash. Only entries proposed by etcd before 3.5 contain plaintext passwords. */
   readonly hashPassword: (password: string) => string;
   /** Depends on the cluster version; see permission-tree.ts. Default: false. */
   readonly ordersPermissionsByEnd?: () => boolean;
-  /** Never told a password, a hash or a token. */
+  /** Never receives a password, a hash or a token. */
   readonly info: (message: string, fields?: Readonly<Record<string, unknown>>) => void;
-  /** Told of a caller whose name is no user's: mostly the common name of a certificate. */
+  /** Called when a caller's name, usually a certificate's common name, matches no user. */
   readonly unknownUser: (name: string) => void;
 }
 
@@ -68,8 +65,8 @@ interface Access {
   readonly write: UserPermissions;
 }
 
-/** What etcd answers for the role root, whatever is stored. */
-const everything: Permission = {
+/** The permission that etcd reports for the root role, regardless of what is stored. */
+const rootPermission: Permission = {
   permType: PermissionType.READWRITE,
   key: new Uint8Array(0),
   rangeEnd: Uint8Array.of(0),
@@ -95,15 +92,15 @@ export class AuthStore {
     this.meter = options.meter ?? new WorkMeter();
   }
 
-  /** Writes the first revision when there is none, as etcd does outside the log at any member's first start. */
+  /** Writes the initial revision if none exists. etcd also does this outside the Raft log, when a member first starts. */
   static *load(backend: AuthBackend, options: AuthStoreOptions): Steps<AuthStore> {
     const store = new AuthStore(backend, options);
     store.reload(yield* store.prepare(backend));
-    if (store.#revision === 0) store.#countChange();
+    if (store.#revision === 0) store.#incrementRevision();
     return store;
   }
 
-  /** {@link load} without a pause. */
+  /** Runs {@link load} synchronously. */
   static open(backend: AuthBackend, options: AuthStoreOptions): AuthStore {
     return runAtOnce(AuthStore.load(backend, options));
   }
@@ -113,7 +110,7 @@ export class AuthStore {
     return loadRoleAccess(reader, this.meter);
   }
 
-  /** Reads the state again: the database was replaced by that of a snapshot. */
+  /** Reloads the state after a snapshot has replaced the database. */
   reload(roles: Map<string, RoleAccess>): void {
     this.#roles = roles;
     // The entries that the snapshot covers may have changed a password or deleted a user.
@@ -231,7 +228,7 @@ export class AuthStore {
   // Passwords and tokens
 
   /**
-   * The bcrypt text to check a password against, owned.
+   * Returns a copy of the user's bcrypt hash.
    *
    * @throws {EtcdError} `authNotEnabled`, `authFailed` (no such user), `noPasswordUser`.
    */
@@ -243,7 +240,7 @@ export class AuthStore {
     return asBuffer(user.password).toString("latin1");
   }
 
-  /** Who shows a token. @throws {EtcdError} `invalidAuthToken`. */
+  /** Returns the caller that a token identifies. @throws {EtcdError} `invalidAuthToken`. */
   callerOf(token: string): Caller {
     const caller = this.tokens.identify(token, this.#revision);
     if (caller === undefined) throw new EtcdError("invalidAuthToken");
@@ -262,9 +259,9 @@ export class AuthStore {
     return this.tokens.assign({ username, revision: this.#revision, ...entry });
   }
 
-  // Changes. Each counts, unless it throws or says otherwise.
+  // Changes. Each increments the auth revision unless it throws or its comment states otherwise.
 
-  /** Not counted. @throws {EtcdError} `rootUserNotExist`, `rootRoleNotExist`. */
+  /** Does not increment the revision. @throws {EtcdError} `rootUserNotExist`, `rootRoleNotExist`. */
   enable(): void {
     if (this.#isEnabled) return this.#options.info("authentication is already enabled; ignored auth enable request");
     const root = readUser(this.#backend, rootUser);
@@ -275,11 +272,11 @@ export class AuthStore {
     this.#options.info("enabled authentication");
   }
 
-  /** Nothing happens when it is off already. */
+  /** No-op if authentication is already disabled. */
   disable(): void {
     if (!this.#isEnabled) return;
     writeEnabled(this.#backend, false);
-    this.#countChange();
+    this.#incrementRevision();
     this.#isEnabled = false;
     this.tokens.forgetAll();
     this.#options.info("disabled authentication");
@@ -298,7 +295,7 @@ export class AuthStore {
     const password = options.noPassword ? new Uint8Array(0) : this.#storedPassword(request);
     const encodedOptions = entryOptions ?? UserAddOptions.encode(options).finish();
     writeUser(this.#backend, { name: encodeName(name), password, roles: [], options, encodedOptions });
-    this.#countChange();
+    this.#incrementRevision();
     this.#options.info("added a user", { "user-name": name });
   }
 
@@ -306,7 +303,7 @@ export class AuthStore {
   deleteUser(name: string): void {
     if (this.#isEnabled && name === rootUser) throw new EtcdError("invalidAuthManagement");
     deleteUser(this.#backend, this.#requireUser(name));
-    this.#countChange();
+    this.#incrementRevision();
     this.tokens.forgetUser(name);
     this.#options.info("deleted a user", { "user-name": name });
   }
@@ -316,19 +313,19 @@ export class AuthStore {
     const user = this.#requireUser(request.name);
     user.password = user.options?.noPassword === true ? new Uint8Array(0) : this.#storedPassword(request);
     writeUser(this.#backend, user);
-    this.#countChange();
+    this.#incrementRevision();
     this.tokens.forgetUser(request.name);
     this.#options.info("changed a password of a user", { "user-name": request.name });
   }
 
-  /** Not counted when it is granted already. @throws {EtcdError} `userNotFound`, `roleNotFound`. */
+  /** No-op if the role is already granted. @throws {EtcdError} `userNotFound`, `roleNotFound`. */
   grantRole({ user: username, role }: AuthUserGrantRoleRequest): void {
     const user = this.#requireUser(username);
     if (role !== rootRole && !this.#roles.has(role)) throw new EtcdError("roleNotFound");
     if (user.roles.includes(role)) return;
-    user.roles = [...user.roles, role].sort(compareText);
+    user.roles = [...user.roles, role].sort(compareNames);
     writeUser(this.#backend, user);
-    this.#countChange();
+    this.#incrementRevision();
     this.#options.info("granted a role to a user", {
       "user-name": username,
       "user-roles": user.roles,
@@ -341,8 +338,8 @@ export class AuthStore {
     if (this.#isEnabled && name === rootUser && role === rootRole) throw new EtcdError("invalidAuthManagement");
     const user = this.#requireUser(name);
     if (!user.roles.includes(role)) throw new EtcdError("roleNotGranted");
-    this.#takeRole(user, role);
-    this.#countChange();
+    this.#removeRole(user, role);
+    this.#incrementRevision();
     this.#options.info("revoked a role from a user", { "user-name": name, "revoked-role-name": role });
   }
 
@@ -355,22 +352,22 @@ export class AuthStore {
     this.#options.info("created a role", { "role-name": name });
   }
 
-  /** Takes it from all users as well. @throws {EtcdError} `invalidAuthManagement`, `roleNotFound`. */
+  /** Also revokes the role from all users. @throws {EtcdError} `invalidAuthManagement`, `roleNotFound`. */
   *deleteRole(name: string): Steps<void> {
     if (this.#isEnabled && name === rootRole) throw new EtcdError("invalidAuthManagement");
     if (!this.#roles.delete(name)) throw new EtcdError("roleNotFound");
     deleteRole(this.#backend, name);
     // All users lose the permissions in this step. Only later entries can observe the users' rows.
-    this.#countChange();
+    this.#incrementRevision();
     for (const username of yield* this.userNames()) {
       const user = this.#requireUser(username);
-      if (user.roles.includes(name)) this.#takeRole(user, name);
+      if (user.roles.includes(name)) this.#removeRole(user, name);
       if (this.meter.spend(4 + user.roles.length)) yield;
     }
     this.#options.info("deleted a role", { "role-name": name });
   }
 
-  /** @throws {EtcdError} `permissionNotGiven`, `invalidAuthManagement` (no such range of keys), `roleNotFound`. */
+  /** @throws {EtcdError} `permissionNotGiven`, `invalidAuthManagement` (invalid key range), `roleNotFound`. */
   *grantPermission({ name, perm }: AuthRoleGrantPermissionRequest): Steps<void> {
     if (perm === undefined) throw new EtcdError("permissionNotGiven");
     if (keyInterval(perm.key, perm.rangeEnd) === undefined) throw new EtcdError("invalidAuthManagement");
@@ -379,8 +376,9 @@ export class AuthStore {
     for (; at < keyPermission.length && compareBytes(keyPermission[at].key, perm.key) < 0; at++) {
       if (this.meter.spend()) yield;
     }
-    // Only the first one of this key is looked at: with another range end in front the same permission stands there twice.
-    if (at < keyPermission.length && isSame(keyPermission[at], perm)) keyPermission[at].permType = perm.permType;
+    // As in etcd, only the first permission with this key is compared. If its range end differs, a duplicate can be
+    // stored.
+    if (at < keyPermission.length && hasSameRange(keyPermission[at], perm)) keyPermission[at].permType = perm.permType;
     else {
       keyPermission.push(perm);
       yield* goSortInSteps(keyPermission, (a, b) => compareBytes(a.key, b.key) < 0, this.meter);
@@ -392,17 +390,17 @@ export class AuthStore {
   /** @throws {EtcdError} `roleNotFound`, `permissionNotGranted`. */
   *revokePermission({ role: name, key, rangeEnd }: AuthRoleRevokePermissionRequest): Steps<void> {
     const role = yield* this.#requireRole(name);
-    const kept: Permission[] = [];
+    const remaining: Permission[] = [];
     for (const permission of role.keyPermission) {
-      if (!isSame(permission, { key, rangeEnd })) kept.push(permission);
+      if (!hasSameRange(permission, { key, rangeEnd })) remaining.push(permission);
       if (this.meter.spend()) yield;
     }
-    if (kept.length === role.keyPermission.length) throw new EtcdError("permissionNotGranted");
-    yield* this.#saveRole(name, kept);
+    if (remaining.length === role.keyPermission.length) throw new EtcdError("permissionNotGranted");
+    yield* this.#saveRole(name, remaining);
     this.#options.info("revoked a permission on range", { "role-name": name });
   }
 
-  // What can be asked; the results are owned.
+  // Queries. The caller owns the results.
 
   /** In byte order. */
   userNames(): Steps<string[]> {
@@ -424,7 +422,7 @@ export class AuthStore {
   /** @throws {EtcdError} `roleNotFound`. */
   *permissionsOf(name: string): Steps<Permission[]> {
     const { keyPermission } = yield* this.#requireRole(name);
-    return name === rootRole ? [everything] : keyPermission;
+    return name === rootRole ? [rootPermission] : keyPermission;
   }
 
   /** Takes effect in the last step. */
@@ -432,7 +430,7 @@ export class AuthStore {
     const access = yield* buildRoleAccess(keyPermission, this.meter);
     yield* writeRole(this.#backend, { name: encodeName(name), keyPermission }, this.meter);
     this.#roles.set(name, access);
-    this.#countChange();
+    this.#incrementRevision();
   }
 
   #requireUser(name: string): StoredUser {
@@ -447,8 +445,8 @@ export class AuthStore {
     return role;
   }
 
-  #takeRole(user: StoredUser, role: string): void {
-    writeUser(this.#backend, { ...user, roles: user.roles.filter((one) => one !== role) });
+  #removeRole(user: StoredUser, role: string): void {
+    writeUser(this.#backend, { ...user, roles: user.roles.filter((granted) => granted !== role) });
   }
 
   #storedPassword({ password, hashedPassword }: { password: string; hashedPassword: string }): Uint8Array {
@@ -458,7 +456,7 @@ export class AuthStore {
     return decoded;
   }
 
-  #countChange(): void {
+  #incrementRevision(): void {
     this.#revision++;
     writeRevision(this.#backend, this.#revision);
     this.#access.clear();
@@ -466,16 +464,16 @@ export class AuthStore {
   }
 }
 
-function isSame(permission: Permission, { key, rangeEnd }: Pick<Permission, "key" | "rangeEnd">): boolean {
+function hasSameRange(permission: Permission, { key, rangeEnd }: Pick<Permission, "key" | "rangeEnd">): boolean {
   return equalBytes(permission.key, key) && equalBytes(permission.rangeEnd, rangeEnd);
 }
 
-/** Names compare by their bytes, as Go's strings do. */
-function compareText(a: string, b: string): number {
+/** Compares bytewise, like Go strings. */
+function compareNames(a: string, b: string): number {
   return compareBytes(encodeName(a), encodeName(b));
 }
 
-/** Go's base64.StdEncoding: padded, line breaks ignored, nothing else forgiven. */
+/** Equivalent to Go's base64.StdEncoding: requires padding and ignores only line breaks. */
 function decodeBase64(text: string): Uint8Array | undefined {
   const compact = text.replace(/[\r\n]/g, "");
   if (compact.length % 4 !== 0 || !/^[A-Za-z0-9+/]*={0,2}$/.test(compact)) return undefined;

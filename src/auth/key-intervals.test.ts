@@ -17,7 +17,7 @@ function granted(...ranges: readonly (readonly [string, string])[]): KeyInterval
   return new KeyIntervals(roles.map((intervals) => runAtOnce(mergeIntervals(intervals, new WorkMeter()))));
 }
 
-/** All keys of up to three letters out of two: enough for every way in which intervals can lie to each other. */
+/** All keys of up to three letters from a two-letter alphabet, which covers every relative position of two intervals. */
 const letters = ["a", "b"];
 const keys = [1, 2, 3].flatMap((length) => words(length)).sort();
 function words(length: number): string[] {
@@ -28,41 +28,41 @@ const key = fc.constantFrom(...keys);
 const rangeEnd = fc.oneof(key, fc.constant(""), fc.constant("\0"));
 const range = fc.tuple(key, rangeEnd).filter(([start, end]) => keyInterval(bytes(start), bytes(end)) !== undefined);
 
-/** Keys of a range among those of the test and those between them, one by one. */
-const universe = keys.flatMap((one) => [one, `${one}\0`, `${one}~`]);
-const isIn = (one: string, [start, end]: readonly [string, string]): boolean => {
-  if (end === "") return one === start;
-  return one >= start && (end === "\0" || one < end);
+/** The test keys and keys between them. A range is checked against each of these. */
+const universe = keys.flatMap((candidate) => [candidate, `${candidate}\0`, `${candidate}~`]);
+const isIn = (candidate: string, [start, end]: readonly [string, string]): boolean => {
+  if (end === "") return candidate === start;
+  return candidate >= start && (end === "\0" || candidate < end);
 };
 
-test("a key is open when one of the permissions holds it", () => {
+test("a key is permitted if any permission contains it", () => {
   fc.assert(
-    fc.property(fc.array(range, { maxLength: 8 }), fc.constantFrom(...universe), (ranges, one) => {
-      expect(granted(...ranges).hasKey(bytes(one))).toBe(ranges.some((each) => isIn(one, each)));
+    fc.property(fc.array(range, { maxLength: 8 }), fc.constantFrom(...universe), (ranges, candidate) => {
+      expect(granted(...ranges).hasKey(bytes(candidate))).toBe(ranges.some((each) => isIn(candidate, each)));
     }),
   );
 });
 
-test("a range is open when each of its keys is, whichever permission it is by", () => {
+test("a range is permitted if all its keys are, even by different permissions", () => {
   fc.assert(
     fc.property(fc.array(range, { maxLength: 8 }), range, (ranges, [start, end]) => {
       fc.pre(end !== "");
-      // A range to the end also holds keys behind all of the test's.
-      const asked = [...universe, "zz"].filter((one) => isIn(one, [start, end]));
-      const isOpen = asked.every((one) => ranges.some((each) => isIn(one, each)));
-      expect(granted(...ranges).hasRange(bytes(start), bytes(end))).toBe(isOpen);
+      // An open-ended range also contains keys after all test keys.
+      const requested = [...universe, "zz"].filter((candidate) => isIn(candidate, [start, end]));
+      const isPermitted = requested.every((candidate) => ranges.some((each) => isIn(candidate, each)));
+      expect(granted(...ranges).hasRange(bytes(start), bytes(end))).toBe(isPermitted);
     }),
     { numRuns: 2000 },
   );
 });
 
-test("neighbours join, and a gap of a single key parts", () => {
+test("adjacent intervals merge, but not across a gap of one key", () => {
   expect(granted(["a", "c"], ["c", "e"]).hasRange(bytes("a"), bytes("e"))).toBe(true);
   expect(granted(["a", ""], ["a\0", "b"]).hasRange(bytes("a"), bytes("b"))).toBe(true);
   expect(granted(["a", ""], ["a\0\0", "b"]).hasRange(bytes("a"), bytes("b"))).toBe(false);
 });
 
-test("a single key does not open what comes behind it", () => {
+test("a permission for a single key does not cover later keys", () => {
   const single = granted(["k", ""]);
   expect(single.hasKey(bytes("k"))).toBe(true);
   expect(single.hasRange(bytes("k"), bytes("\0"))).toBe(false);
@@ -70,17 +70,17 @@ test("a single key does not open what comes behind it", () => {
   expect(single.hasRange(bytes("k"), bytes("k\0"))).toBe(true);
 });
 
-test("to the end of the keys reaches only who was granted that", () => {
+test("an open-ended range requires an open-ended permission", () => {
   expect(granted(["a", "\0"]).hasRange(bytes("b"), bytes("\0"))).toBe(true);
   expect(granted(["a", "\xff\xff\xff"]).hasRange(bytes("b"), bytes("\0"))).toBe(false);
 });
 
-test("a range that ends at its key is open when that key is", () => {
+test("a range whose end equals its key is permitted if that key is", () => {
   expect(granted(["a", "c"]).hasRange(bytes("b"), bytes("b"))).toBe(true);
   expect(granted(["a", "c"]).hasRange(bytes("c"), bytes("c"))).toBe(false);
 });
 
-test("without a key, or with an end that is not behind it, there is no interval", () => {
+test("an empty key, or an end that is not after the key, yields no interval", () => {
   expect(keyInterval(bytes(""), bytes("b"))).toBeUndefined();
   expect(keyInterval(bytes("b"), bytes("a"))).toBeUndefined();
   expect(keyInterval(bytes("b"), bytes("b"))).toBeUndefined();

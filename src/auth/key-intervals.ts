@@ -1,10 +1,10 @@
 /**
- * The keys that permissions open: a union of half-open intervals, as sorted runs that neither overlap nor touch.
+ * The keys that permissions cover: a union of half-open intervals, as sorted runs that neither overlap nor touch.
  *
  *     granted   [a, c) [b, d)      point f      [m, ∞)
  *     runs      [a ────── d)       [f, f\0)     [m ──────
  *
- * A range is open when runs hold all of it; they need not belong to one permission or role. Source: etcd
+ * A range is permitted if runs cover all of it; they need not belong to one permission or role. Source: etcd
  * server/auth/range_perm_cache.go, whose interval tree gives the same results for every range that is not inverted.
  */
 import { assert } from "../base/assert.ts";
@@ -12,15 +12,15 @@ import { compareBytes } from "../base/bytes.ts";
 import { goSortInSteps } from "../base/go-sort.ts";
 import type { Steps, WorkMeter } from "../base/steps.ts";
 
-/** `[start, end)`; `end` undefined = to the end of the keys. */
+/** `[start, end)`. An undefined `end` is the end of the keyspace. */
 export interface KeyInterval {
   readonly start: Uint8Array;
   readonly end: Uint8Array | undefined;
 }
 
 /**
- * The keys meant by a key and a range end of the API: one key when the end is empty, everything from the key on when it
- * is a zero byte. Undefined when there are none: no key, or an end that is not after it.
+ * Converts the API's key and range end to an interval. An empty end means the single key, and a zero byte means all
+ * keys from `key` on. Returns undefined if the key is empty or the end is not after it.
  */
 export function keyInterval(key: Uint8Array, rangeEnd: Uint8Array): KeyInterval | undefined {
   if (key.length === 0) return undefined;
@@ -29,12 +29,12 @@ export function keyInterval(key: Uint8Array, rangeEnd: Uint8Array): KeyInterval 
   return compareBytes(key, rangeEnd) < 0 ? { start: key, end: rangeEnd } : undefined;
 }
 
-/** Whether a range end means "to the end of the keys". */
+/** Whether a range end means the end of the keyspace. */
 export function isOpenEnd(rangeEnd: Uint8Array): boolean {
   return rangeEnd.length === 1 && rangeEnd[0] === 0;
 }
 
-/** Whether a range of the API ends before its key. */
+/** Whether a range ends before its key. */
 export function isInverted(key: Uint8Array, rangeEnd: Uint8Array): boolean {
   return rangeEnd.length > 0 && !isOpenEnd(rangeEnd) && compareBytes(rangeEnd, key) < 0;
 }
@@ -57,22 +57,21 @@ export class KeyIntervals {
     this.#roles = roles;
   }
 
-  /** Whether a key is open. */
   hasKey(key: Uint8Array): boolean {
-    return this.#runHolding(key) !== undefined;
+    return this.#runContaining(key) !== undefined;
   }
 
-  /** Whether all keys of a range of the API are open. A range that ends at its key is open when that key is. */
+  /** Whether all keys of a range are permitted. A range whose end equals its key is permitted if that key is. */
   hasRange(key: Uint8Array, rangeEnd: Uint8Array): boolean {
     assert(rangeEnd.length > 0 && !isInverted(key, rangeEnd), "a range has an end that is not before its key");
     const isOpen = isOpenEnd(rangeEnd);
-    for (let run = this.#runHolding(key); run !== undefined; run = this.#runHolding(run.end)) {
+    for (let run = this.#runContaining(key); run !== undefined; run = this.#runContaining(run.end)) {
       if (run.end === undefined || (!isOpen && compareBytes(rangeEnd, run.end) <= 0)) return true;
     }
     return false;
   }
 
-  #runHolding(key: Uint8Array): KeyInterval | undefined {
+  #runContaining(key: Uint8Array): KeyInterval | undefined {
     for (const runs of this.#roles) {
       const run = runAt(runs, key);
       if (run !== undefined && isAfter(run.end, key)) return run;

@@ -1,6 +1,6 @@
 /**
- * What a request needs to be permitted: the same when its entry is applied, before it is proposed, and when it is
- * served without a proposal. Order matters: the first rejection is returned. Source: etcd
+ * The permissions that each request requires. The same checks run before a request is proposed, when its entry is
+ * applied, and when it is served without a proposal. Order matters: the first rejection is returned. Source: etcd
  * server/etcdserver/apply/apply_auth.go.
  */
 import { unreachable } from "../base/assert.ts";
@@ -11,7 +11,7 @@ import type { AuthStore } from "./auth-store.ts";
 import type { Caller } from "./caller.ts";
 import { isInverted } from "./key-intervals.ts";
 
-/** The keys attached to a lease; none when there is no such lease. */
+/** Lists the keys attached to a lease. An unknown lease has no keys. */
 export interface LeasedKeys {
   keysOf(leaseId: bigint): Iterable<Uint8Array>;
 }
@@ -21,7 +21,7 @@ type KeyRange = Pick<DeleteRangeRequest, "key" | "rangeEnd">;
 /** @throws {EtcdError} as `AuthStore.requireRead`. */
 export function* requirePut(auth: AuthStore, leases: LeasedKeys, caller: Caller, request: PutRequest): Steps<void> {
   auth.requireWrite(caller, request.key, emptyBytes);
-  // Who attaches a key to a lease can have the lease's other keys deleted by letting it run out.
+  // A client that attaches a key to a lease could delete the lease's other keys by letting it expire.
   if (request.lease !== 0n) yield* requireLeaseWrite(auth, leases, caller, request.lease);
   if (request.prevKv) auth.requireRead(caller, request.key, emptyBytes);
 }
@@ -37,7 +37,7 @@ export function* requireDeleteRange(auth: AuthStore, caller: Caller, request: De
   if (request.prevKv) auth.requireRead(caller, request.key, request.rangeEnd);
 }
 
-/** All compares and both branches, to any depth: which branch is taken is itself information. */
+/** Checks all compares and both branches recursively, because the choice of branch itself reveals information. */
 export function* requireTxn(auth: AuthStore, leases: LeasedKeys, caller: Caller, request: TxnRequest): Steps<void> {
   for (const compare of request.compare) {
     yield* requireRange(auth, caller, compare);
@@ -57,7 +57,7 @@ export function* requireTopRanges(auth: AuthStore, caller: Caller, request: TxnR
   }
 }
 
-/** Write permission on every key of a lease: it may be revoked then, or kept alive, or given another key. */
+/** Requires write permission on every key of a lease, in order to revoke it, renew it or attach a key. */
 export function* requireLeaseWrite(auth: AuthStore, leases: LeasedKeys, caller: Caller, leaseId: bigint): Steps<void> {
   if (auth.isAdmin(caller)) return;
   for (const key of leases.keysOf(leaseId)) {
@@ -66,7 +66,7 @@ export function* requireLeaseWrite(auth: AuthStore, leases: LeasedKeys, caller: 
   }
 }
 
-/** Read permission on every key of a lease: they may be listed then. */
+/** Requires read permission on every key of a lease, in order to list the keys. */
 export function* requireLeaseRead(auth: AuthStore, leases: LeasedKeys, caller: Caller, leaseId: bigint): Steps<void> {
   if (auth.isAdmin(caller)) return;
   for (const key of leases.keysOf(leaseId)) {

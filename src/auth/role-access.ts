@@ -16,7 +16,7 @@ import {
 } from "./key-intervals.ts";
 import { type Bounds, PermissionTree } from "./permission-tree.ts";
 
-/** A role's permissions to read, or to write. */
+/** A role's read permissions or its write permissions. */
 interface Granted {
   readonly runs: KeyRuns;
   /** Each permission, in stored order. */
@@ -28,7 +28,7 @@ export interface RoleAccess {
   readonly write: Granted;
 }
 
-/** A user's permissions to read, or to write. */
+/** A user's read permissions or write permissions. */
 export class UserPermissions {
   readonly #roles: readonly Granted[];
   readonly #intervals: KeyIntervals;
@@ -40,7 +40,7 @@ export class UserPermissions {
     this.#intervals = new KeyIntervals(roles.map(({ runs }) => runs));
   }
 
-  /** Whether a key or a range of the API is permitted. @param ordersByEnd - see permission-tree.ts. */
+  /** Whether a key or range is permitted. @param ordersByEnd - see permission-tree.ts. */
   cover(key: Uint8Array, rangeEnd: Uint8Array, ordersByEnd: boolean): boolean {
     if (rangeEnd.length === 0) return this.#intervals.hasKey(key);
     if (!isInverted(key, rangeEnd)) return this.#intervals.hasRange(key, rangeEnd);

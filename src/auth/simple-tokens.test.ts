@@ -19,13 +19,13 @@ function assign(username: string, index: number): string {
   return tokens.assign({ username, revision: 1, prefix: "x", index, isProposer: false });
 }
 
-test("a prefix has sixteen letters, all of them equally likely", () => {
-  // The first two bytes would favour the first letters and are not used.
+test("a prefix has sixteen uniformly distributed letters", () => {
+  // The first two bytes would cause modulo bias and are discarded.
   bytes = [255, 208, 0, 25, 26, 51, 207];
   expect(tokens.newPrefix()).toBe("azAZZaaaaaaaaaaa");
 });
 
-test("every use gives a token its whole time again", () => {
+test("every use resets the token's TTL", () => {
   const token = assign("u", 7);
   expect(token).toBe("x.7");
   nowMs = 999;
@@ -36,7 +36,7 @@ test("every use gives a token its whole time again", () => {
   expect(tokens.identify(token, 5)).toBeUndefined();
 });
 
-test("what has run out is forgotten, though nobody asks for it", () => {
+test("expired tokens are removed even if they are never looked up", () => {
   for (let index = 1; index <= 100; index++) assign("u", index);
   nowMs = 500;
   const used = assign("u", 101);
@@ -45,20 +45,20 @@ test("what has run out is forgotten, though nobody asks for it", () => {
   expect(tokens.count).toBe(1);
 });
 
-test("a user's tokens are forgotten together, the others' are not", () => {
-  const mine = assign("me", 1);
-  const yours = assign("you", 2);
+test("invalidating a user's tokens leaves other users' tokens valid", () => {
+  const first = assign("me", 1);
+  const second = assign("you", 2);
   tokens.forgetUser("me");
-  expect(tokens.identify(mine, 1)).toBeUndefined();
-  expect(tokens.identify(yours, 1)).toBeDefined();
+  expect(tokens.identify(first, 1)).toBeUndefined();
+  expect(tokens.identify(second, 1)).toBeDefined();
   tokens.forgetAll();
-  expect(tokens.identify(yours, 1)).toBeUndefined();
+  expect(tokens.identify(second, 1)).toBeUndefined();
 });
 
-test("a token that is not known here names the entry to wait for", () => {
+test("an unknown token yields the log index to wait for", () => {
   expect(tokens.awaitedIndex(assign("u", 7))).toBe(0);
   expect(tokens.awaitedIndex("abc.12")).toBe(13);
-  for (const none of ["", "abc", "abc.", "abc.x", "abc.1.2", "abc.-1", `abc.${"9".repeat(16)}`]) {
-    expect(tokens.awaitedIndex(none)).toBe(0);
+  for (const malformed of ["", "abc", "abc.", "abc.x", "abc.1.2", "abc.-1", `abc.${"9".repeat(16)}`]) {
+    expect(tokens.awaitedIndex(malformed)).toBe(0);
   }
 });

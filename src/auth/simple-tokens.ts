@@ -1,7 +1,7 @@
 /**
- * Simple tokens: `<16 random letters>.<log index>`, kept in memory by every member, because the entry that assigns one
- * is applied by all. The index is that of the entry before it. They live for a time after their last use and do not
- * survive a restart.
+ * Simple tokens have the form `<16 random letters>.<log index>`, where the index is that of the entry before the
+ * Authenticate entry. Every member applies that entry and keeps the token in memory. A token expires one TTL after its
+ * last use and does not survive a restart.
  *
  * Every use moves a token to the end of the map, so the oldest come first and expiry needs no timer: each lookup or
  * addition removes expired tokens. Source: etcd server/auth/simple_token.go.
@@ -11,8 +11,8 @@ import type { TokenAssignment, Tokens } from "./tokens.ts";
 
 const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 const prefixLength = 16;
-/** Bytes from here on would make the first letters likelier than the rest. */
-const fairBytesMax = 256 - (256 % letters.length);
+/** Random bytes from this value up are discarded to avoid modulo bias. */
+const unbiasedByteLimit = 256 - (256 % letters.length);
 const defaultTtlMs = 300_000;
 
 export interface SimpleTokensOptions {
@@ -23,7 +23,7 @@ export interface SimpleTokensOptions {
   readonly randomBytes: (length: number) => Uint8Array;
 }
 
-interface Known {
+interface TokenEntry {
   readonly username: string;
   expiresMs: number;
 }
@@ -32,7 +32,7 @@ export class SimpleTokens implements Tokens {
   readonly #options: SimpleTokensOptions;
   readonly #ttlMs: number;
   /** Invariant: ascending by expiry. */
-  readonly #known = new Map<string, Known>();
+  readonly #entries = new Map<string, TokenEntry>();
 
   constructor(options: SimpleTokensOptions) {
     this.#options = options;
@@ -40,14 +40,14 @@ export class SimpleTokens implements Tokens {
   }
 
   get count(): number {
-    return this.#known.size;
+    return this.#entries.size;
   }
 
   newPrefix(): string {
     let prefix = "";
     while (prefix.length < prefixLength) {
       for (const byte of this.#options.randomBytes(prefixLength - prefix.length)) {
-        if (byte < fairBytesMax) prefix += letters[byte % letters.length];
+        if (byte < unbiasedByteLimit) prefix += letters[byte % letters.length];
       }
     }
     return prefix;
@@ -57,12 +57,12 @@ export class SimpleTokens implements Tokens {
     const nowMs = this.#options.now();
     this.#dropExpired(nowMs);
     const token = `${prefix}.${index}`;
-    this.#known.set(token, { username, expiresMs: nowMs + this.#ttlMs });
+    this.#entries.set(token, { username, expiresMs: nowMs + this.#ttlMs });
     return token;
   }
 
   awaitedIndex(token: string): number {
-    if (this.#known.has(token)) return 0;
+    if (this.#entries.has(token)) return 0;
     const index = indexOf(token);
     return index === 0 ? 0 : index + 1;
   }
@@ -70,31 +70,31 @@ export class SimpleTokens implements Tokens {
   identify(token: string, revision: number): Caller | undefined {
     const nowMs = this.#options.now();
     this.#dropExpired(nowMs);
-    const known = this.#known.get(token);
-    if (known === undefined) return undefined;
-    known.expiresMs = nowMs + this.#ttlMs;
-    this.#known.delete(token);
-    this.#known.set(token, known);
-    return { username: known.username, revision };
+    const entry = this.#entries.get(token);
+    if (entry === undefined) return undefined;
+    entry.expiresMs = nowMs + this.#ttlMs;
+    this.#entries.delete(token);
+    this.#entries.set(token, entry);
+    return { username: entry.username, revision };
   }
 
   forgetUser(username: string): void {
-    for (const [token, known] of this.#known) if (known.username === username) this.#known.delete(token);
+    for (const [token, entry] of this.#entries) if (entry.username === username) this.#entries.delete(token);
   }
 
   forgetAll(): void {
-    this.#known.clear();
+    this.#entries.clear();
   }
 
   #dropExpired(nowMs: number): void {
-    for (const [token, { expiresMs }] of this.#known) {
+    for (const [token, { expiresMs }] of this.#entries) {
       if (expiresMs > nowMs) return;
-      this.#known.delete(token);
+      this.#entries.delete(token);
     }
   }
 }
 
-/** The index in a token's text; 0 when it has not the form of a token. */
+/** Returns the log index in a token, or 0 if the token is malformed. */
 function indexOf(token: string): number {
   const dot = token.indexOf(".");
   const digits = token.slice(dot + 1);

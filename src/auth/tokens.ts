@@ -1,10 +1,10 @@
-/** What a client shows instead of its password. The kinds differ in who knows a token: every member, or the key alone. */
+/** The interface of auth token providers. Simple tokens are stored by every member; JWTs are verified with a key. */
 import { EtcdError } from "../wire/errors.ts";
 import type { Caller } from "./caller.ts";
 
 const scheme = "Bearer ";
 
-/** A token as it stands in metadata or a header, with one scheme in front of it taken away. */
+/** Strips one `Bearer ` prefix from a token in gRPC metadata or an HTTP header. */
 export function bareToken(text: string): string {
   return text.startsWith(scheme) ? text.slice(scheme.length) : text;
 }
@@ -22,17 +22,17 @@ export interface TokenAssignment {
 }
 
 export interface Tokens {
-  /** Random letters for the proposal of a token, or nothing when tokens of this kind need none. */
+  /** Returns the random prefix for an Authenticate proposal; empty if this kind of token has none. */
   newPrefix(): string;
   /** Applies the entry that assigns a token. @returns the token; empty if no local client waits. @throws {EtcdError} */
   assign(assignment: TokenAssignment): string;
-  /** The entry that must be applied before this member can know the token; 0 when it can at once. */
+  /** The log index that must be applied before this member can validate the token; 0 if no wait is needed. */
   awaitedIndex(token: string): number;
-  /** Who shows the token, or undefined when it is not valid. @param revision - the current auth revision. */
+  /** Returns the token's caller, or undefined if the token is invalid. @param revision - the current auth revision. */
   identify(token: string, revision: number): Caller | undefined;
-  /** The user's tokens are worth nothing from now on. */
+  /** Invalidates the user's tokens. */
   forgetUser(username: string): void;
-  /** Authentication is switched off. */
+  /** Invalidates all tokens, for example when authentication is disabled. */
   forgetAll(): void;
 }
 

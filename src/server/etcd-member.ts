@@ -102,7 +102,7 @@ export class EtcdMember implements Member {
   readonly #entries: EntryApplier;
   readonly #loop: RaftLoop;
   #stopped: Promise<void> | undefined;
-  #handedOver: { readonly term: number; readonly done: Promise<void> } | undefined;
+  #shutdownTransfer: { readonly term: number; readonly done: Promise<void> } | undefined;
 
   constructor(config: MemberConfig, platform: Platform, bootstrapped: Bootstrapped, state: MemberState) {
     const { clock } = platform;
@@ -166,11 +166,11 @@ export class EtcdMember implements Member {
     this.#cluster = cluster;
     this.#background = background;
     this.#leadership = leadership;
-    this.#space = new SpaceComponents({ base, state, spaceAlarm, use: background.usage });
+    this.#space = new SpaceComponents({ base, state, spaceAlarm, spaceUsage: background.usage });
     this.#entries = entries;
     this.#install = install;
     this.#publication = publication;
-    lifecycle.onEnd = () => this.#endWaiting();
+    lifecycle.onEnd = () => this.#cancelPendingWork();
     versions.isLogReady = () => !snapshotter.isDue;
     snapshotter.onSaved = () => versions.check();
     membership.onVersionChange = () => {
@@ -199,7 +199,7 @@ export class EtcdMember implements Member {
     advanceFirstElection({ config, clock, node: this.#consensus.node, peers, lifecycle });
     const serve = (): void => {
       lifecycle.becomeReady();
-      this.#leadership.tell();
+      this.#leadership.notifyListeners();
     };
     const first = new FirstPublication({ base: this.#base, membership: this.membership, history });
     const publish = (): void => first.whenAllowed(() => this.#publication.begin(serve));
@@ -381,10 +381,10 @@ export class EtcdMember implements Member {
   handOver(): Promise<void> {
     const { term } = this.raft;
     // Try once per term; a failed transfer is not retried.
-    if (this.#handedOver?.term !== term) {
-      this.#handedOver = { term, done: this.#cluster.transfer.beforeStop(this.requestTimeoutMs) };
+    if (this.#shutdownTransfer?.term !== term) {
+      this.#shutdownTransfer = { term, done: this.#cluster.transfer.beforeStop(this.requestTimeoutMs) };
     }
-    return this.#handedOver.done;
+    return this.#shutdownTransfer.done;
   }
 
   stop(): Promise<void> {
@@ -396,7 +396,7 @@ export class EtcdMember implements Member {
     const { lifecycle } = this.#base;
     if (!lifecycle.hasFailed) {
       // The member may have been re-elected while its clients were being drained.
-      if (this.#handedOver === undefined || this.raft.isLeader) await this.handOver();
+      if (this.#shutdownTransfer === undefined || this.raft.isLeader) await this.handOver();
       lifecycle.beginStop();
       await this.#consensus.drain();
       lifecycle.end();
@@ -409,7 +409,7 @@ export class EtcdMember implements Member {
     await this.backend.close().finally(this.onClosed);
   }
 
-  #endWaiting(): void {
+  #cancelPendingWork(): void {
     this.#background.stop();
     this.#space.stop();
     this.#cluster.versions.stop();

@@ -45,14 +45,14 @@ async function start(config: Partial<MemberConfig> & { dataDir: string }): Promi
   return member;
 }
 
-/** What a killed process leaves: the files as they are, whatever was not yet written is gone. */
-function leftByKill(directory: string): string {
+/** Copies the data directory as a killed process would leave it, without anything that was not yet written. */
+function crashCopy(directory: string): string {
   const copy = dataDir();
   cpSync(directory, copy, { recursive: true });
   return copy;
 }
 
-/** Lets a test stop, go on, or break the syncs of files whose path contains `part`. */
+/** Lets a test pause, resume or fail the fsyncs of files whose path contains `part`. */
 function holdSyncs(
   disk: Disk,
   part: string,
@@ -68,7 +68,7 @@ function holdSyncs(
   disk.open = (path, ...rest) => {
     const file = open(path, ...rest);
     if (!path.includes(part)) return file;
-    // The thread that other tests of this process may have started would go past the gate.
+    // The WAL thread, which other tests in this process may have started, would bypass the gate.
     file.writeDurably = (write) => writeThenSync(file, write, () => 0);
     const datasync = file.datasync.bind(file);
     file.datasync = async () => {
@@ -111,7 +111,7 @@ function promiseWithResolvers(): PromiseWithResolvers {
 }
 
 describe("a new member", () => {
-  test("leads, publishes itself, and decides the versions", async () => {
+  test("becomes the leader, publishes its attributes, and sets the cluster version", async () => {
     const member = await start({ dataDir: dataDir(), name: "default" });
     expect(member.raft.isLeader).toBe(true);
     expect(member.raft.term).toBe(2);
@@ -132,20 +132,20 @@ describe("a new member", () => {
       .toEqual({ major: 3, minor: 6, patch: 0 });
   });
 
-  test("founds a cluster of 3.7 when asked, and goes on in it without being asked", async () => {
-    const asked = { dataDir: dataDir(), askedVersion: { major: 3, minor: 7, patch: 0 } };
-    const founder = await start(asked);
+  test("bootstraps a 3.7 cluster with --quorate-etcd-version, and stays at 3.7 after a restart without the flag", async () => {
+    const options = { dataDir: dataDir(), askedVersion: { major: 3, minor: 7, patch: 0 } };
+    const initial = await start(options);
     const versionsOf = ({ membership, serverVersion, storageVersion }: Member): unknown => [
       membership.clusterVersion?.minor,
       serverVersion.slice(0, 4),
       storageVersion,
     ];
-    await expect.poll(() => versionsOf(founder), { timeout: 60_000 }).toEqual([7, "3.7.", "3.7.0"]);
-    const again = await start({ dataDir: leftByKill(asked.dataDir) });
-    await expect.poll(() => versionsOf(again), { timeout: 60_000 }).toEqual([7, "3.7.", "3.7.0"]);
+    await expect.poll(() => versionsOf(initial), { timeout: 60_000 }).toEqual([7, "3.7.", "3.7.0"]);
+    const restarted = await start({ dataDir: crashCopy(options.dataDir) });
+    await expect.poll(() => versionsOf(restarted), { timeout: 60_000 }).toEqual([7, "3.7.", "3.7.0"]);
   });
 
-  test("applies what is proposed, in order, and reads see it", async () => {
+  test("applies proposals in order, and reads see them", async () => {
     const member = await start({ dataDir: dataDir() });
     const results = await Promise.all(["1", "2", "3"].map((value) => put(member, "k", value)));
     expect(results.map((result) => result.kind === "put" && result.revision)).toEqual([2, 3, 4]);
@@ -169,19 +169,19 @@ test("a start builds the index over several event loop iterations", async () => 
 });
 
 describe("while the disk hangs", () => {
-  test("reads are answered, and what is not durable is neither answered nor shown", async () => {
+  test("reads are served, and a write that is not durable is neither acknowledged nor visible", async () => {
     const platform = testPlatform();
     const disk = holdSyncs(platform.disk, "wal");
     const member = await startReadyMember({ dataDir: dataDir() }, platform);
     running.push(member);
     await put(member, "k", "before");
     disk.hold();
-    let isAnswered = false;
-    const hanging = put(member, "k", "after").then(() => (isAnswered = true));
+    let isAcknowledged = false;
+    const hanging = put(member, "k", "after").then(() => (isAcknowledged = true));
     await disk.whenHeld();
     for (let read = 0; read < 3; read++) await readIndex(member);
     expect(get(member, "k")).toBe("before");
-    expect(isAnswered).toBe(false);
+    expect(isAcknowledged).toBe(false);
     disk.release();
     await hanging;
     expect(get(member, "k")).toBe("after");
@@ -204,7 +204,7 @@ describe("while the disk hangs", () => {
 });
 
 describe("after a restart", () => {
-  test("a stopped member goes on where it was", async () => {
+  test("a stopped member keeps its identity and data", async () => {
     const directory = dataDir();
     const first = await start({ dataDir: directory });
     for (let index = 0; index < 50; index++) await put(first, `key${index % 7}`, `value${index}`);
@@ -219,43 +219,43 @@ describe("after a restart", () => {
     expect(second.store.currentRevision).toBe(52);
   });
 
-  test("a member starts with more entries to apply again than it would let clients wait for", async () => {
+  test("a member starts with more entries to replay than the apply gap limit for clients", async () => {
     const directory = dataDir();
     const killed = await start({ dataDir: directory, backendBatchIntervalMs: 3_600_000, backendBatchLimit: 1_000_000 });
     const entries = 6_000;
     for (let index = 0; index < entries; index += 500) {
       await Promise.all(Array.from({ length: 500 }, (_, at) => put(killed, `key${at}`, `value${index}`)));
     }
-    const reopened = await start({ dataDir: leftByKill(directory) });
+    const reopened = await start({ dataDir: crashCopy(directory) });
     expect(reopened.store.currentRevision).toBe(entries + 1);
   });
 
   test("a killed member has lost nothing that was acknowledged", async () => {
     const directory = dataDir();
-    // The backend commits hardly ever, so the log has to bring everything back.
+    // The backend almost never commits, so everything must be replayed from the WAL.
     const killed = await start({ dataDir: directory, backendBatchIntervalMs: 3_600_000, backendBatchLimit: 1_000_000 });
     await propose(killed, "leaseGrant", LeaseGrantRequest.encode({ ID: 77n, TTL: 500n }).finish());
     for (let index = 0; index < 100; index++) await put(killed, `key${index % 9}`, `value${index}`);
     await propose(killed, "put", putRequest("leased", "x", { lease: 77n }));
     const hash = hashKv(killed, 0);
-    const left = leftByKill(directory);
-    const reopened = await start({ dataDir: left });
+    const copied = crashCopy(directory);
+    const reopened = await start({ dataDir: copied });
     expect(hashKv(reopened, 0)).toEqual(hash);
     expect(runAtOnce(reopened.lessor.keysOf(77n)).map((key) => Buffer.from(key).toString())).toEqual(["leased"]);
   });
 
-  test("request ids of the last run answer nobody in this one", async () => {
+  test("replayed entries from the previous run do not complete new proposals", async () => {
     const directory = dataDir();
     const killed = await start({ dataDir: directory, backendBatchIntervalMs: 3_600_000 });
     await put(killed, "a", "1");
-    const reopened = await start({ dataDir: leftByKill(directory) });
-    const answers = await Promise.all([put(reopened, "b", "1"), put(reopened, "b", "2")]);
-    expect(answers.map((answer) => answer.kind === "put" && answer.revision)).toEqual([3, 4]);
+    const reopened = await start({ dataDir: crashCopy(directory) });
+    const results = await Promise.all([put(reopened, "b", "1"), put(reopened, "b", "2")]);
+    expect(results.map((result) => result.kind === "put" && result.revision)).toEqual([3, 4]);
   });
 });
 
 describe("raft snapshots", () => {
-  test("shorten the log, are kept in number, and are started from", async () => {
+  test("are saved periodically, and a restart recovers from them", async () => {
     const directory = dataDir();
     const config = { dataDir: directory, snapshotCount: 20, snapshotCatchUpEntries: 5 };
     const first = await start(config);
@@ -270,7 +270,7 @@ describe("raft snapshots", () => {
     expect(second.membership.members()).toEqual(first.membership.members());
   });
 
-  test("are in the log and the database too: a member starts without their files, which etcd 3.8 no longer writes", async () => {
+  test("a member starts without the .snap files, which etcd 3.8 does not write", async () => {
     const directory = dataDir();
     const config = { dataDir: directory, snapshotCount: 20, snapshotCatchUpEntries: 5 };
     const first = await start(config);
@@ -289,7 +289,7 @@ describe("raft snapshots", () => {
 });
 
 describe("limits", () => {
-  test("a request that is too large is refused and changes nothing", async () => {
+  test("a request that is too large is rejected and changes nothing", async () => {
     const member = await start({ dataDir: dataDir(), maxRequestBytes: 1_000 });
     const revision = member.store.currentRevision;
     await expect(put(member, "k", "x".repeat(1_000))).rejects.toMatchObject({ reason: "requestTooLarge" });
@@ -297,23 +297,23 @@ describe("limits", () => {
     await put(member, "k", "x".repeat(500));
   });
 
-  test("when the quota is exceeded the alarm is raised through the log before the answer", async () => {
+  test("a write that exceeds the quota raises the alarm through Raft before its response", async () => {
     const member = await start({ dataDir: dataDir(), quotaBackendBytes: 1 });
     await expect(put(member, "k", "v")).rejects.toMatchObject({ reason: "noSpace" });
     expect(member.alarms.list()).toEqual([{ memberId: member.memberId, alarm: AlarmType.NoSpace }]);
     await expect(put(member, "k", "v")).rejects.toMatchObject({ reason: "noSpace" });
-    // The first one was in the log before the alarm, so it is written; the second was not.
+    // The first put entered the log before the alarm, so it was applied. The second was not.
     expect(member.store.currentRevision).toBe(2);
   });
 
-  test("a stopped member refuses, and stopping twice is one stop", async () => {
+  test("a stopped member rejects requests, and stop is idempotent", async () => {
     const member = await start({ dataDir: dataDir() });
     await Promise.all([member.stop(), member.stop()]);
     await expect(put(member, "k", "v")).rejects.toMatchObject({ reason: "stopped" });
     await expect(readIndex(member)).rejects.toMatchObject({ reason: "stopped" });
   });
 
-  test("a stop waits for what was accepted", async () => {
+  test("shutdown waits for accepted proposals", async () => {
     const member = await start({ dataDir: dataDir() });
     const accepted = Array.from({ length: 50 }, (_, index) => put(member, `k${index}`, "v"));
     await member.stop();
@@ -323,7 +323,7 @@ describe("limits", () => {
 });
 
 describe("compaction", () => {
-  test("is done physically in the background", async () => {
+  test("deletes the rows in the background", async () => {
     const member = await start({ dataDir: dataDir(), compactionSleepIntervalMs: 1 });
     for (let index = 0; index < 30; index++) await put(member, "k", `${index}`);
     const request = CompactionRequest.encode({ revision: 20n, physical: true }).finish();
@@ -337,11 +337,11 @@ describe("compaction", () => {
 });
 
 describe("leases", () => {
-  test("run out, and take their keys along", async () => {
+  test("expire and delete their keys", async () => {
     const member = await start({ dataDir: dataDir(), electionTimeoutMs: 500, heartbeatIntervalMs: 50 });
     await propose(member, "leaseGrant", LeaseGrantRequest.encode({ ID: 9n, TTL: 1n }).finish());
     await propose(member, "put", putRequest("leased", "x", { lease: 9n }));
-    await eventually("the lease is gone", () => member.lessor.lookup(9n) === undefined);
+    await eventually("the lease is revoked", () => member.lessor.lookup(9n) === undefined);
     expect(get(member, "leased")).toBeUndefined();
     expect(member.counters.leaseExpired).toBe(1);
   });
@@ -360,48 +360,48 @@ describe("leases", () => {
   });
 });
 
-describe("a directory that cannot be used", () => {
-  const refusal = (config: Partial<MemberConfig> & { dataDir: string }): Promise<Member> =>
+describe("an incomplete data directory", () => {
+  const tryStart = (config: Partial<MemberConfig> & { dataDir: string }): Promise<Member> =>
     startMember(memberConfig(config), testPlatform([]));
 
-  test("is refused when the log is gone and the database is not", async () => {
+  test("is rejected if it has a database but no WAL", async () => {
     const directory = dataDir();
     const member = await start({ dataDir: directory });
     await put(member, "k", "v");
     await member.stop();
     removeDirectory(join(directory, "member", "wal"));
-    await expect(refusal({ dataDir: directory })).rejects.toThrow(/holds data of a member but there is no WAL/);
+    await expect(tryStart({ dataDir: directory })).rejects.toThrow(/holds data of a member but there is no WAL/);
     expect(existsSync(join(directory, "member", "wal"))).toBe(false);
   });
 
-  test("is refused when it belonged to a proxy, or is a file", async () => {
+  test("is rejected if it belongs to a v2 proxy or is a file", async () => {
     const directory = dataDir();
     mkdirSync(join(directory, "proxy"), { recursive: true });
-    await expect(refusal({ dataDir: directory })).rejects.toThrow("v2 http proxy has already been deprecated");
+    await expect(tryStart({ dataDir: directory })).rejects.toThrow("v2 http proxy has already been deprecated");
     const file = dataDir();
     writeFileSync(file, "");
-    await expect(refusal({ dataDir: file })).rejects.toThrow(/cannot access data directory/);
+    await expect(tryStart({ dataDir: file })).rejects.toThrow(/cannot access data directory/);
   });
 
-  test("is refused when nobody can be asked who belongs to the cluster that is to be joined", async () => {
+  test("cannot join a cluster if no peer returns the member list", async () => {
     const initialCluster = [
       { name: "default", peerUrls: ["http://localhost:2380"] },
       { name: "other", peerUrls: ["http://127.0.0.1:1"] },
     ];
-    await expect(refusal({ dataDir: dataDir(), initialCluster, initialClusterState: "existing" })).rejects.toThrow(
+    await expect(tryStart({ dataDir: dataDir(), initialCluster, initialClusterState: "existing" })).rejects.toThrow(
       "cannot fetch cluster info from peer urls: could not retrieve cluster information",
     );
   });
 
-  test("is founded again when the first start ended before the log had an entry", async () => {
+  test("is bootstrapped again if the first start ended before the WAL had an entry", async () => {
     const directory = dataDir();
     const member = await start({ dataDir: directory });
     await member.stop();
     const fresh = dataDir();
     mkdirSync(join(fresh, "member"), { recursive: true, mode: 0o700 });
     await createEmptyWal(join(fresh, "member", "wal"), member);
-    const founded = await start({ dataDir: fresh });
-    expect(founded.memberId).toBe(member.memberId);
-    await put(founded, "k", "v");
+    const bootstrapped = await start({ dataDir: fresh });
+    expect(bootstrapped.memberId).toBe(member.memberId);
+    await put(bootstrapped, "k", "v");
   });
 });

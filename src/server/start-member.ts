@@ -13,7 +13,7 @@ import { openState } from "./apply/state.ts";
  * Starts a member on its data directory. Resolves when its raft loop runs, which is before it has a leader: see
  * `Member.whenReady`.
  *
- * @throws {StartError} or {CorruptionError}: nothing runs then.
+ * @throws {StartError} or {CorruptionError}: the member did not start.
  */
 export async function startMember(config: MemberConfig, platform: Platform): Promise<Member> {
   const lock = await lockDataDir(config, platform);

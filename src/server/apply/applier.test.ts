@@ -64,7 +64,7 @@ beforeEach(() => {
   applier = new Applier({ store, lessor, alarms, auth, membership, clock, consistentIndex: { index: 1 } });
 });
 
-/** The reason of the refusal, or the result. */
+/** Returns the result, or the reason if the request is rejected. */
 function apply(request: RaftRequest): ReasonName | ApplyResult | undefined {
   try {
     return runAtOnce(applier.apply(request, true));
@@ -75,7 +75,7 @@ function apply(request: RaftRequest): ReasonName | ApplyResult | undefined {
 }
 
 describe("alarms", () => {
-  test("while a member is full, what costs space is refused and what frees it is not", () => {
+  test("under the NOSPACE alarm, requests that consume space are rejected and requests that free space succeed", () => {
     apply(put);
     apply(alarm(1, AlarmType.NoSpace));
     expect(apply(put)).toBe("noSpace");
@@ -89,7 +89,7 @@ describe("alarms", () => {
     expect(apply(put)).toMatchObject({ kind: "put", revision: 4 });
   });
 
-  test("while data is known to be corrupt, nothing but alarms moves", () => {
+  test("under the CORRUPT alarm, key and lease requests are rejected until the alarm is disarmed", () => {
     apply(alarm(1, AlarmType.Corrupt));
     for (const request of [put, deleteRange, txn(undefined), compaction(1n), leaseGrant, leaseRevoke]) {
       expect(apply(request), request.kind).toBe("corrupt");
@@ -102,7 +102,7 @@ describe("alarms", () => {
     expect(apply(put)).toMatchObject({ kind: "put" });
   });
 
-  test("an alarm is raised once, and an unknown one is not taken back", () => {
+  test("activating an alarm is idempotent, and disarming an inactive alarm does nothing", () => {
     const raised = { kind: "alarm", alarms: [{ memberId: 7n, alarm: AlarmType.NoSpace }] };
     expect(apply(alarm(1, AlarmType.NoSpace))).toEqual(raised);
     expect(apply(alarm(1, AlarmType.NoSpace))).toEqual(raised);
@@ -113,7 +113,7 @@ describe("alarms", () => {
   });
 });
 
-test("a read that stands in the log answers nobody", () => {
+test("a read-only request in the log produces no result", () => {
   const range = decodeRangeRequest(Uint8Array.of(0x0a, 1, 0x6b));
   expect(runAtOnce(applier.apply({ ...header, kind: "range", range }, false))).toBeUndefined();
   expect(
@@ -121,6 +121,6 @@ test("a read that stands in the log answers nobody", () => {
   ).toBeUndefined();
 });
 
-test("an entry that this version does not know stops the member", () => {
+test("an entry of an unknown request type stops the member", () => {
   expect(() => runAtOnce(applier.apply({ ...header, kind: "none" }, false))).toThrow("does not know");
 });

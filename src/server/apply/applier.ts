@@ -105,7 +105,7 @@ export class Applier {
       case "downgradeVersionTest":
         throw new InvariantError("an entry in the log holds a request that this version does not know");
       default:
-        return yield* this.#users(request, isProposer);
+        return yield* this.#applyAuth(request, isProposer);
     }
   }
 
@@ -144,27 +144,28 @@ export class Applier {
     return { kind: "leaseCheckpoint", revision: this.#store.currentRevision };
   }
 
-  *#users(request: AuthRequest, isProposer: boolean): Steps<ApplyResult | undefined> {
-    // etcd moves its index when an entry first writes, and assigning a token writes nothing: tokens name the entry before.
+  *#applyAuth(request: AuthRequest, isProposer: boolean): Steps<ApplyResult | undefined> {
+    // etcd advances its consistent index at an entry's first write. Assigning a token writes nothing, so the token has
+    // the previous index.
     const tokenIndex = this.#consistentIndex.index - 1;
     const outcome = yield* this.#authApplier.apply(request, tokenIndex, isProposer);
     return outcome === undefined ? undefined : { ...outcome, revision: this.#store.currentRevision };
   }
 
   #alarm({ action, memberID, alarm }: AlarmRequest): AlarmResult {
-    const answer = (member: AlarmMember | undefined): AlarmResult => ({
+    const resultOf = (member: AlarmMember | undefined): AlarmResult => ({
       kind: "alarm",
       alarms: member === undefined ? [] : [member],
     });
     switch (action) {
       case AlarmAction.ACTIVATE:
-        return answer(alarm === AlarmType.None ? undefined : this.#alarms.activate(memberID, alarm));
+        return resultOf(alarm === AlarmType.None ? undefined : this.#alarms.activate(memberID, alarm));
       case AlarmAction.DEACTIVATE:
-        return answer(this.#alarms.deactivate(memberID, alarm));
+        return resultOf(this.#alarms.deactivate(memberID, alarm));
       case AlarmAction.GET:
         return { kind: "alarm", alarms: this.#alarms.list(alarm) };
       default:
-        return answer(undefined);
+        return resultOf(undefined);
     }
   }
 }

@@ -1,4 +1,4 @@
-/** How long applying entries takes, by request and outcome, as etcd's histogram `etcd_server_apply_duration_seconds` has it. */
+/** Apply latency by request type and outcome: `etcd_server_apply_duration_seconds`. */
 import { exponentialBounds, Histogram } from "../../base/histogram.ts";
 
 const bounds = exponentialBounds(0.0001, 2, 20);
@@ -21,7 +21,7 @@ export class ApplyDurations {
     (hasSucceeded ? outcomes.succeeded : outcomes.failed).observe(seconds);
   }
 
-  /** Those that have values; the key is etcd's name of the operation, a blank, and `true` or `false` for its success. */
+  /** Returns the non-empty histograms, keyed by etcd's operation name, a space, and `true` or `false` for success. */
   toMap(): Map<string, Histogram> {
     const map = new Map<string, Histogram>();
     for (const [kind, { succeeded, failed }] of this.#byKind) {

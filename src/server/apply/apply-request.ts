@@ -1,4 +1,4 @@
-/** The request of one log entry finds who applies it: membership and versions stand outside the chain of client requests. */
+/** Dispatches an entry's request to its applier. Membership and version requests bypass the checks for client requests. */
 import type { Steps } from "../../base/steps.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
 import type { Applier } from "./applier.ts";
@@ -12,7 +12,7 @@ export interface Appliers {
 
 /**
  * @param isProposer - a local client waits for the response.
- * @throws {EtcdError} the outcome for the proposer, as {@link Applier.apply} has it.
+ * @throws {EtcdError} the outcome for the proposer; see {@link Applier.apply}.
  */
 export function* applyRequest(
   { applier, membershipApplier }: Appliers,
@@ -33,8 +33,8 @@ export function* applyRequest(
       return { kind: request.kind };
     case "downgradeVersionTest":
       return { kind: request.kind };
-    case "old":
-      membershipApplier.applyOld(request.old);
+    case "v2Request":
+      membershipApplier.applyOld(request.v2Request);
       return undefined;
     default:
       return yield* applier.apply(request, isProposer);

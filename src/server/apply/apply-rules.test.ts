@@ -30,7 +30,7 @@ const remove = (key: string, end: string, prevKv = false): object => ({
 });
 const nested = (...success: object[]): object => ({ requestTxn: { success } });
 
-/** At revision 4, compacted there. The user may read and write [gi), [gh) and [ej). */
+/** A store at revision 4, compacted at 4. The user may read and write [g, i), [g, h) and [e, j). */
 class StateMachine {
   readonly backend = new MemoryBackend();
   readonly store: Store;
@@ -102,7 +102,7 @@ test.each([
   ],
   ["an inverted delete", [remove("h", "a"), put("g")], ["ok", "ok", "permissionDenied"]],
   ["another inverted delete", [remove("i", "a"), put("g")], versions.map(() => "permissionDenied")],
-])("a transaction with %s is applied as by the peers of each version", (_, success, outcomes) => {
+])("a transaction with %s has the same outcome as in each upstream version", (_, success, outcomes) => {
   for (const [at, version] of versions.entries()) {
     const state = new StateMachine(version, false);
     expect(state.txn(success), version).toBe(outcomes[at]);
@@ -146,7 +146,7 @@ test("a user is stored with the bytes of the entry: a name that is not UTF-8, an
   expect(Buffer.from(row).toString("latin1")).toBe("\x0a\x01\xfe\x1a\x01\xfd\x22\x04\x08\x01\x10\x07");
 });
 
-test("a transaction that only upstream accepts for its depth is applied, up to a limit with a clear error", () => {
+test("a deeply nested transaction that only upstream accepts is applied up to a limit, then fails with a clear error", () => {
   const wrap = (field: number, value: Uint8Array): Uint8Array => {
     const message = new MessageBuilder();
     message.bytesField(field, value);

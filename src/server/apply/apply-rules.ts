@@ -1,6 +1,6 @@
 /**
- * Where etcd's versions apply the same entry differently. The cluster version selects the rules, because it is replicated
- * state; docs/reference/compatibility.md lists what that means for a cluster of several upstream versions.
+ * The cases in which etcd versions apply the same entry differently. The cluster version selects the rules, because it
+ * is replicated state; docs/reference/compatibility.md lists the consequences for mixed-version clusters.
  */
 import { isNew, type Version } from "../../membership/version.ts";
 import type { TxnRules } from "../../mvcc/txn-plan.ts";

@@ -20,7 +20,7 @@ export class AuthApplier {
   }
 
   /**
-   * @param tokenIndex - what a token assigned by this entry names.
+   * @param tokenIndex - the log index in a simple token assigned by this entry.
    * @returns undefined for a read-only request without a local client. @throws {EtcdError} the outcome for the
    *   proposer.
    */

@@ -53,16 +53,16 @@ function messages(): string[] {
 }
 
 const promotion = change(ConfChangeType.AddNode, { ...learner, peerUrls: [], isLearner: false }, true);
-const life = [
+const lifecycleChanges = [
   change(ConfChangeType.AddLearnerNode, learner),
   promotion,
   change(ConfChangeType.UpdateNode, learner),
   change(ConfChangeType.RemoveNode, learner),
 ];
 
-test("each change has a line of its own", () => {
-  const group = changes(Membership.open(backend, 1));
-  for (const one of life) group.apply(one);
+test("each type of change is logged with its own message", () => {
+  const applier = changes(Membership.open(backend, 1));
+  for (const confChange of lifecycleChanges) applier.apply(confChange);
   expect(messages()).toEqual(["added member", "promote member", "updated member", "removed member"]);
   expect(JSON.parse(lines[3])).toMatchObject({
     "cluster-id": "1",
@@ -72,10 +72,10 @@ test("each change has a line of its own", () => {
   });
 });
 
-test("a change that the database holds already is told as such, and changes nothing in it", () => {
+test("replaying a change that the database already contains logs it as ignored and changes nothing", () => {
   const membership = Membership.open(backend, 1);
-  const group = changes(membership);
-  for (const one of life) group.replay(one);
+  const applier = changes(membership);
+  for (const confChange of lifecycleChanges) applier.replay(confChange);
   expect(membership.members()).toEqual([]);
   expect(messages()).toEqual([
     "ignore already added member",
@@ -85,7 +85,7 @@ test("a change that the database holds already is told as such, and changes noth
   ]);
 });
 
-test("a promotion that etcd 3.5 lost on the way to the database is repaired when the WAL is replayed", () => {
+test("a promotion that etcd 3.5 failed to write to the database is repaired when the WAL is replayed", () => {
   const membership = Membership.open(backend, 1);
   membership.apply(change(ConfChangeType.AddLearnerNode, learner));
   changes(membership, [learner]).replay(promotion);
@@ -107,14 +107,14 @@ test("a replayed learner without its proposer's limit is accepted if, and only i
 
 test("a learner that was rejected and then added as a voter is a voter after a restart", async () => {
   const { cluster, leader, follower } = await startServedCluster();
-  const { changes: group, membership } = leader.member;
-  await cluster.run(group.add(["http://10.0.1.1:2380"], true));
+  const { changes: reconfiguration, membership } = leader.member;
+  await cluster.run(reconfiguration.add(["http://10.0.1.1:2380"], true));
   // An ID is derived from the URLs and the current second.
   await cluster.scheduler.runFor(1_000 - (leader.virtual.platform.clock.now() % 1_000));
-  // Like upstream's, this entry does not carry the limit.
+  // Like upstream's entries, this entry does not carry the limit.
   vi.spyOn(membership, "maxLearners", "get").mockReturnValueOnce(undefined as never);
-  await expect(cluster.run(group.add(["http://10.0.1.2:2380"], true))).rejects.toThrow("too many learner");
-  await cluster.run(group.add(["http://10.0.1.2:2380"], false));
+  await expect(cluster.run(reconfiguration.add(["http://10.0.1.2:2380"], true))).rejects.toThrow("too many learner");
+  await cluster.run(reconfiguration.add(["http://10.0.1.2:2380"], false));
   await cluster.scheduler.runFor(500);
   await follower.restart();
   const configuration = (lines: string[]): unknown =>
@@ -152,23 +152,23 @@ test("after any history, snapshot and learner limit, a replay ends with the conf
         isRemoved: (id: bigint) => table.isRemoved(id),
         promote: (id: bigint) => table.get(id),
       };
-      const group = changes(membership as Membership, snapshot.list());
+      const applier = changes(membership as Membership, snapshot.list());
       const rolesOf = (members: MemberTable): Map<bigint, boolean> =>
         new Map(members.list().map(({ id, isLearner }) => [id, isLearner]));
       const roles = rolesOf(snapshot);
       const idsOf = (isLearner: boolean): bigint[] => [...roles.keys()].filter((id) => roles.get(id) === isLearner);
       const confState = () => ({ ...createConfState(), voters: idsOf(false), learners: idsOf(true) });
-      const take = ({ type, nodeId }: ConfChange): void => {
+      const applyToRaft = ({ type, nodeId }: ConfChange): void => {
         if (type === ConfChangeType.RemoveNode) roles.delete(nodeId);
         else roles.set(nodeId, type === ConfChangeType.AddLearnerNode);
         expect(idsOf(false)).not.toEqual([]);
       };
       for (const replayed of log) {
-        if (group.validate(replayed, false) !== undefined) continue;
-        group.replay(replayed);
-        if (group.keepsVoter(replayed, confState())) take(replayed);
+        if (applier.validate(replayed, false) !== undefined) continue;
+        applier.replay(replayed);
+        if (applier.keepsVoter(replayed, confState())) applyToRaft(replayed);
       }
-      group.corrections(confState()).forEach(take);
+      applier.corrections(confState()).forEach(applyToRaft);
       expect(roles).toEqual(rolesOf(table));
     }),
     { numRuns: 500 },

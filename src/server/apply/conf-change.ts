@@ -16,22 +16,22 @@ import type { LogFields, Logger } from "../../platform/logger.ts";
 import { type ConfChange, ConfChangeType, type ConfState } from "../../wire/raft/types.ts";
 import type { Bootstrapped } from "../contract/bootstrapped.ts";
 
-type Group = Pick<Bootstrapped, "membership" | "replayTable" | "clusterId" | "memberId">;
+type ClusterState = Pick<Bootstrapped, "membership" | "replayTable" | "clusterId" | "memberId">;
 
 export class ConfChangeApplier {
-  readonly #group: Group;
+  readonly #cluster: ClusterState;
   readonly #log: Logger;
-  /** The members that replayed changes have named. */
+  /** IDs of the members that replayed changes refer to. */
   readonly #replayedIds = new Set<bigint>();
 
-  constructor(group: Group, log: Logger) {
-    this.#group = group;
+  constructor(cluster: ClusterState, log: Logger) {
+    this.#cluster = cluster;
     this.#log = log;
   }
 
   /** @param isNew - false for a change that the database already contains. */
   validate(change: ConfChange, isNew: boolean): ConfChangeRefusal | undefined {
-    const { membership, replayTable } = this.#group;
+    const { membership, replayTable } = this.#cluster;
     if (isNew) return membership.validate(change);
     this.#replayedIds.add(change.nodeId);
     // `--max-learners` may have changed since. The database suggests whether the learner was accepted.
@@ -41,7 +41,7 @@ export class ConfChangeApplier {
 
   /** Applies a valid change. @returns the member as it is now; undefined when it was removed. */
   apply(change: ConfChange): ClusterMember | undefined {
-    const { membership } = this.#group;
+    const { membership } = this.#cluster;
     const before = membership.member(change.nodeId);
     const member = membership.apply(change);
     if (isPromotion(change)) this.#log.info("promote member", this.#fields("promoted-member-id", change));
@@ -54,10 +54,10 @@ export class ConfChangeApplier {
 
   /** Replays a valid change that the database already contains. */
   replay(change: ConfChange): void {
-    const { replayTable } = this.#group;
+    const { replayTable } = this.#cluster;
     const before = replayTable.get(change.nodeId);
     const member = replayTable.apply(change);
-    if (isPromotion(change)) this.#promoteAgain(change);
+    if (isPromotion(change)) this.#replayPromotion(change);
     else if (change.type === ConfChangeType.UpdateNode) {
       this.#log.info("ignored already updated member", this.#remoteFields(change, member));
     } else if (member === undefined)
@@ -65,17 +65,21 @@ export class ConfChangeApplier {
     else this.#log.info("ignore already added member", this.#addedFields(change, member));
   }
 
-  /** Whether Raft can take a replayed change that was judged valid. After a wrong verdict it may remove the last voter. */
+  /**
+   * Whether Raft can apply a replayed change that passed validation. If that validation was wrong, the change may
+   * remove the last voter.
+   */
   keepsVoter({ type, nodeId }: ConfChange, { voters }: ConfState): boolean {
     return type !== ConfChangeType.RemoveNode || voters.some((id) => id !== nodeId);
   }
 
   /**
-   * The changes that give the members of all replayed changes the roles that they have in the database: none, unless a verdict was
-   * wrong. Raft does not campaign before it has applied all committed changes, so a wrong configuration is not used until then.
+   * Returns the changes that align Raft's configuration with the database for all replayed members: none, unless a
+   * replayed change was validated wrongly. Raft does not campaign before it has applied all committed changes, so a
+   * wrong configuration is never used.
    */
   corrections({ voters, learners }: ConfState): ConfChange[] {
-    const { membership } = this.#group;
+    const { membership } = this.#cluster;
     const additions: ConfChange[] = [];
     const removals: ConfChange[] = [];
     for (const id of this.#replayedIds) {
@@ -93,8 +97,8 @@ export class ConfChangeApplier {
    * etcd 3.5 could fail to write a promotion to the database (etcd-io/etcd#19557), which left a voter marked as a
    * learner.
    */
-  #promoteAgain(change: ConfChange): void {
-    const { membership } = this.#group;
+  #replayPromotion(change: ConfChange): void {
+    const { membership } = this.#cluster;
     const member = membership.member(change.nodeId);
     const fields = this.#fields("promoted-member-id", change);
     if (member === undefined) this.#log.info("Skipped forcibly promoting non-existent member in v3store", fields);
@@ -120,7 +124,7 @@ export class ConfChangeApplier {
   }
 
   #fields(idName: string, { nodeId }: ConfChange): LogFields {
-    const { clusterId, memberId } = this.#group;
+    const { clusterId, memberId } = this.#cluster;
     return {
       "cluster-id": formatId(clusterId),
       "local-member-id": formatId(memberId),

@@ -15,7 +15,7 @@ export class ConsistentIndex {
   #written: number;
   #unwrittenConfState: ConfState | undefined;
 
-  /** Reads the rows and takes the backend's pre-commit hook. */
+  /** Reads the stored index and term, and installs the backend's pre-commit hook. */
   constructor(backend: Backend) {
     this.#backend = backend;
     this.#index = readConsistentIndex(backend);
@@ -24,7 +24,7 @@ export class ConsistentIndex {
     backend.setPreCommitHook(() => this.#write(backend));
   }
 
-  /** Reads the rows again: the database was replaced by that of a snapshot. */
+  /** Reloads the index and term after a snapshot has replaced the database. */
   reload(): void {
     this.#index = readConsistentIndex(this.#backend);
     this.#term = readTerm(this.#backend);
@@ -41,20 +41,20 @@ export class ConsistentIndex {
     return this.#term;
   }
 
-  /** Moves on to the entry that is about to be applied. */
+  /** Advances to the entry that is about to be applied. */
   moveTo(index: number, term: number): void {
-    assert(index > this.#index, "the consistent index only rises");
+    assert(index > this.#index, "the consistent index increases");
     this.#index = index;
     this.#term = term;
   }
 
-  /** To be stored with the next commit. */
+  /** The state is stored with the next commit. */
   setConfState(state: ConfState): void {
     this.#unwrittenConfState = state;
   }
 
   #write(backend: Backend): void {
-    verify(() => assert(readConsistentIndex(backend) <= this.#index, "the stored index only rises"));
+    verify(() => assert(readConsistentIndex(backend) <= this.#index, "the stored index never decreases"));
     if (this.#index !== this.#written) writeConsistentIndex(backend, this.#index, this.#term);
     this.#written = this.#index;
     if (this.#unwrittenConfState !== undefined) writeConfState(backend, this.#unwrittenConfState);

@@ -37,7 +37,7 @@ export interface EntryApplierParts {
   readonly committedLog: Pick<CommittedLog, "onApplied">;
   readonly applier: Applier;
   readonly membershipApplier: MembershipApplier;
-  /** A change of the group took effect; `member` as it is now, undefined when it was removed. */
+  /** Notified when a ConfChange takes effect. `member` is the new state, or undefined if the member was removed. */
   readonly peers: { changed(change: ConfChange, member: ClusterMember | undefined): void };
   /** An empty entry of this term was applied: a leader's first entry, or a configuration change that Raft dropped. */
   readonly leadership: { termStarted(term: number): void };
@@ -57,18 +57,18 @@ interface LastRequest {
 
 export class EntryApplier {
   readonly durations = new ApplyDurations();
-  /** Entries that took longer than they should. */
+  /** Counter of entries that took longer than `--warning-apply-duration`. */
   slow = 0;
   readonly #parts: EntryApplierParts;
   readonly #applied: Applied;
   readonly #consensus: Consensus;
-  readonly #groupChanges: ConfChangeApplier;
+  readonly #confChanges: ConfChangeApplier;
   /**
    * Responses to ConfChange proposers, held until Raft knows that the change is applied. Before that it rejects the
    * next change.
    */
   #responses: (() => void)[] = [];
-  /** What the last entry was and gave. */
+  /** The request and outcome of the last entry. */
   readonly lastRequest: LastRequest = { request: undefined, hasSucceeded: true, result: undefined, error: undefined };
 
   constructor(parts: EntryApplierParts) {
@@ -76,7 +76,7 @@ export class EntryApplier {
     this.#applied = parts.base.applied;
     this.#consensus = parts.base.consensus;
     const { bootstrapped, platform } = parts.base;
-    this.#groupChanges = new ConfChangeApplier(bootstrapped, platform.log.withCaller("server/apply/conf-change.ts"));
+    this.#confChanges = new ConfChangeApplier(bootstrapped, platform.log.withCaller("server/apply/conf-change.ts"));
   }
 
   /** Sends the held ConfChange responses. Call it after Raft has been notified of the apply. */
@@ -85,7 +85,7 @@ export class EntryApplier {
     for (const respond of this.#responses.splice(0)) respond();
   }
 
-  /** @throws whatever is not an outcome for a client: the member cannot go on. */
+  /** @throws any error that is not a result for a client. Such an error is fatal. */
   *apply(entry: Entry): Steps<void> {
     const { consistentIndex, leadership } = this.#parts;
     assert(entry.index === this.#applied.index + 1, "entries are applied in order and without gap");
@@ -104,7 +104,7 @@ export class EntryApplier {
     if (isNew) this.#parts.committedLog.onApplied?.(entry);
   }
 
-  /** The entry was applied in this time. */
+  /** Records the apply duration of the last entry, and logs it if it failed or was slow. */
   applied(tookMs: number): void {
     const { request, hasSucceeded, result, error } = this.lastRequest;
     if (request === undefined) return;
@@ -160,19 +160,19 @@ export class EntryApplier {
     const { proposals } = consensus;
     const change = decodeConfChange(data);
     const sequence = proposals.waiterOf(change.id, data);
-    const refusal = this.#groupChanges.validate(change, isNew);
-    if (refusal !== undefined) {
-      const error = new EtcdError(refusal);
+    const rejection = this.#confChanges.validate(change, isNew);
+    if (rejection !== undefined) {
+      const error = new EtcdError(rejection);
       const fields = { "member-id": formatId(change.nodeId), shouldApplyV3: isNew, error };
       log.error("Validation on configuration change failed", fields);
       consensus.applyConfChange({ ...change, nodeId: NONE });
       this.#responses.push(() => proposals.settle(sequence, error, undefined));
     }
-    if (!isNew) return this.#replayConfChange(change, refusal === undefined);
-    if (refusal !== undefined) return;
+    if (!isNew) return this.#replayConfChange(change, rejection === undefined);
+    if (rejection !== undefined) return;
     applied.regroup(consensus.applyConfChange(change));
     consistentIndex.setConfState(applied.confState);
-    const member = this.#groupChanges.apply(change);
+    const member = this.#confChanges.apply(change);
     this.#responses.push(() => proposals.settle(sequence, undefined, { kind: "confChange" }));
     this.#parts.peers.changed(change, member);
     if (member === undefined && change.nodeId === bootstrapped.memberId) base.lifecycle.removed();
@@ -180,7 +180,7 @@ export class EntryApplier {
 
   #replayConfChange(change: ConfChange, isValid: boolean): void {
     const { consensus, applied } = this.#parts.base;
-    const changes = this.#groupChanges;
+    const changes = this.#confChanges;
     if (isValid) changes.replay(change);
     if (isValid && changes.keepsVoter(change, applied.confState)) applied.regroup(consensus.applyConfChange(change));
     if (this.#hasLaterReplayedChange()) return;

@@ -9,7 +9,7 @@ import { WireError } from "../../wire/wire-error.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
 import { decodeEntryRequest, decodeLongEntryRequest } from "./entry-request.ts";
 
-/** What some upstream version keeps as an unknown field, in hex. */
+/** Encodings that some upstream version preserves as an unknown field, in hex. */
 const unknownFields = {
   "a group": "7b08017c",
   "a group with field 0 and another end": "7b00000a017c0c",
@@ -85,9 +85,9 @@ test("unknown fields are skipped in auth entries, and in the options that a user
 });
 
 test("only an entry with a method is a v2 request", () => {
-  const old = OldRequest.encode(
+  const v2Request = OldRequest.encode(
     OldRequest.create({ ID: 1n, Method: "PUT", Path: "/0/version", Val: "3.5.0" }),
   ).finish();
-  expect(decodeEntryRequest(old).kind).toBe("old");
+  expect(decodeEntryRequest(v2Request).kind).toBe("v2Request");
   expect(() => decodeEntryRequest(entryOf("put", "0a05"))).toThrow(InvariantError);
 });

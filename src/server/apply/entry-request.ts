@@ -11,7 +11,9 @@ import { entryTxnDepthMax } from "../../wire/hot/txn-request.ts";
 import { decodeWideTxn } from "../../wire/hot/wide-txn.ts";
 import { StartError } from "../contract/start-error.ts";
 
-export type EntryRequest = RaftRequest | { readonly id: bigint; readonly kind: "old"; readonly old: OldRequest };
+export type EntryRequest =
+  | RaftRequest
+  | { readonly id: bigint; readonly kind: "v2Request"; readonly v2Request: OldRequest };
 
 /** @throws {InvariantError} when the bytes are neither: the WAL's checksums passed, so a program wrote invalid data. */
 export function decodeEntryRequest(bytes: Uint8Array, readTxn?: TxnReader): EntryRequest {
@@ -20,9 +22,9 @@ export function decodeEntryRequest(bytes: Uint8Array, readTxn?: TxnReader): Entr
     request = decodeRaftRequest(bytes, readTxn);
   } catch (cause) {
     if (cause instanceof EtcdError) throw tooDeep();
-    return decodeOld(bytes, cause);
+    return decodeV2(bytes, cause);
   }
-  if (request.kind === "v2") return { id: request.v2.ID, kind: "old", old: request.v2 };
+  if (request.kind === "v2") return { id: request.v2.ID, kind: "v2Request", v2Request: request.v2 };
   return request;
 }
 
@@ -51,13 +53,13 @@ function tooDeep(): StartError {
   );
 }
 
-function decodeOld(bytes: Uint8Array, cause: unknown): EntryRequest {
+function decodeV2(bytes: Uint8Array, cause: unknown): EntryRequest {
   try {
-    const old = OldRequest.decode(bytes);
+    const v2Request = OldRequest.decode(bytes);
     // Almost any message decodes as a v2 request, but without a method.
-    if (old.Method !== "") return { id: old.ID, kind: "old", old };
+    if (v2Request.Method !== "") return { id: v2Request.ID, kind: "v2Request", v2Request };
   } catch {
-    // The error of the usual form is reported.
+    // Report the InternalRaftRequest decoding error instead.
   }
   throw new InvariantError("an entry in the log is not a request of any known form", { cause });
 }

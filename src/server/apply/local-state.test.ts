@@ -1,14 +1,14 @@
-/** What differs between members must not change what they apply. */
+/** Member-local state must not affect the result of applying an entry. */
 import { expect, test } from "vitest";
 import { outcomeOf, startServedCluster } from "../../../test/support/served-cluster.ts";
 import { methods } from "../../client/methods.ts";
 
-test("the proposer's --max-learners decides for all members, also when the WAL is replayed with another", async () => {
+test("the proposer's --max-learners applies on all members, even if the WAL is replayed with a different limit", async () => {
   const { cluster, leader, follower, members } = await startServedCluster();
   await follower.restart({ maxLearners: 2 });
   await cluster.scheduler.runFor(6_000);
-  const add = (through: typeof leader, host: number): Promise<string> =>
-    outcomeOf(through.call(methods.memberAdd, { peerURLs: [`http://10.0.1.${host}:2380`], isLearner: true }));
+  const add = (via: typeof leader, host: number): Promise<string> =>
+    outcomeOf(via.call(methods.memberAdd, { peerURLs: [`http://10.0.1.${host}:2380`], isLearner: true }));
   expect(await add(leader, 1)).toBe("ok");
   expect(await add(leader, 2)).toBe("too many learner members in cluster");
   expect(await add(follower, 3)).toBe("ok");

@@ -26,7 +26,7 @@ const VERSION_PATH = "/0/version";
 export interface MembershipApplierParts {
   readonly membership: Membership;
   readonly log: Logger;
-  /** The cluster version went down: a snapshot on disk must come soon, so that the older version need not read newer entries. */
+  /** Called after a downgrade. A snapshot must be saved soon, so that the older version need not read newer entries. */
   readonly snapshotter: { force(): void };
 }
 
@@ -41,10 +41,10 @@ export class MembershipApplier {
     this.#snapshotter = parts.snapshotter;
   }
 
-  /** @throws {StartError} when the cluster has become newer than this program. */
+  /** @throws {StartError} if the cluster version is newer than this server's version. */
   setClusterVersion(text: string): void {
     const version = parseVersion(text);
-    if (version === undefined) throw new InvariantError("an entry in the log sets a cluster version that is none");
+    if (version === undefined) throw new InvariantError("an entry in the log sets an invalid cluster version");
     refuseNewerCluster(version);
     const before = this.#membership.clusterVersion;
     this.#membership.setClusterVersion(version);
@@ -74,9 +74,9 @@ export class MembershipApplier {
   }
 
   /**
-   * The two requests that etcd 3.5 still writes in the old form.
+   * Applies the two requests that etcd 3.5 still writes in the v2 format.
    *
-   * @throws {StartError} for others, which clients of version 2 have made.
+   * @throws {StartError} for any other v2 request, which must come from a v2 client.
    */
   applyOld(request: OldRequest): void {
     const attributes = ATTRIBUTES_PATH.exec(request.Path);
@@ -94,7 +94,7 @@ export class MembershipApplier {
   }
 }
 
-/** @throws {StartError} when this program is older than what the cluster has agreed on. */
+/** @throws {StartError} if this server is older than the cluster version. */
 export function refuseNewerCluster(clusterVersion: Version): void {
   if (!isOlderMinor(newestVersion, clusterVersion)) return;
   throw new StartError(

@@ -1,4 +1,4 @@
-/** The end of one compaction's background work, for those who want to know. */
+/** Notifies waiters when the background work of one compaction is complete. */
 export class PhysicalCompaction {
   #isDone = false;
   #callbacks: (() => void)[] = [];

@@ -28,7 +28,7 @@ test("with a reserve, history that a compaction is about to free raises no alarm
   expect(isAvailable(0, 1_500)).toBe(false);
 });
 
-test("a transaction costs as much as its dearer branch, with what stands in transactions inside it", () => {
+test("a transaction costs as much as its more expensive branch, including nested transactions", () => {
   const [small, large] = [put("v"), put("v".repeat(1_000))];
   const costOf = (operation: RequestOp): number => (operation.kind === "put" ? putCost(operation.put) : 0);
   expect(txnCost(txn([small], [large]))).toBe(costOf(large));

@@ -41,11 +41,11 @@ function branchCost(operations: readonly RequestOp[]): number {
   return cost;
 }
 
-/** Below it a quota is a test of the alarm, which is then raised immediately, as in etcd. */
+/** A smaller quota has no reserve: it is assumed to be a test of the alarm, which is then raised immediately, as in etcd. */
 const QUOTA_WITH_RESERVE_MIN = 64 << 20;
 const RESERVE_SHARE = 0.01;
 const RESERVE_BYTES_MIN = 16 << 20;
-/** For a small quota the minimum would be too much. */
+/** Caps the minimum reserve for small quotas. */
 const RESERVE_SHARE_MAX = 0.05;
 /** The part of the reserve that only deletions can use must hold the largest request; see space/headroom.ts. */
 const RESERVE_REQUESTS = 6;
@@ -71,9 +71,9 @@ interface ReserveParts {
 export class Quota {
   readonly #store: ReserveParts["store"] | undefined;
   readonly #backend: Backend;
-  /** Infinity when switched off. */
+  /** Infinity if the quota is disabled. */
   readonly limitBytes: number;
-  /** The end of the quota, which ordinary writes may not use. */
+  /** The last part of the quota, which ordinary writes may not use. */
   readonly reserveBytes: number;
 
   /** @param configuredBytes - `--quota-backend-bytes`: 0 means the default, negative no quota. */
@@ -105,7 +105,7 @@ export class Quota {
     return this.limitBytes - this.#backend.size;
   }
 
-  /** The start-up line, as etcd words it. */
+  /** Logs etcd's startup message about the quota. */
   logTo(log: Logger, configuredBytes: number): void {
     const fields = { "quota-name": "v3-applier", "quota-size-bytes": configuredBytes };
     if (configuredBytes < 0) return log.info("disabled backend quota", fields);

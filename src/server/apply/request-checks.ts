@@ -91,6 +91,6 @@ function needsSpace(request: RaftRequest): boolean {
 }
 
 function withoutTopRanges(txn: TxnRequest): TxnRequest {
-  const keeps = (op: RequestOp): boolean => op.kind !== "range";
-  return { compare: txn.compare, success: txn.success.filter(keeps), failure: txn.failure.filter(keeps) };
+  const isNotRange = (op: RequestOp): boolean => op.kind !== "range";
+  return { compare: txn.compare, success: txn.success.filter(isNotRange), failure: txn.failure.filter(isNotRange) };
 }

@@ -7,7 +7,7 @@ import { OfflineApplier } from "./offline-applier.ts";
 /**
  * The caller commits and writes the consistent index. Compactions are only scheduled; the next start runs them.
  *
- * @param backend - with a batch that takes everything.
+ * @param backend - with a batch limit large enough for all entries.
  * @param entries - consecutive, starting after the database's consistent index.
  * @returns the revision of the last change.
  * @throws {StartError} when the data belongs to a newer version than this program's.

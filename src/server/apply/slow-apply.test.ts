@@ -17,7 +17,7 @@ function warning(kind: RequestKind, request: Uint8Array, result: ApplyResult | u
   return lines[0];
 }
 
-test("a slow put shows its key, the size of its value, and the size of the answer", () => {
+test("the warning for a slow put has its key, value size and response size", () => {
   const result: ApplyResult = { kind: "put", revision: 300, response: { prevKv: undefined } };
   expect(warning("put", putRequest("key", "secret"), result)).toMatchObject({
     level: "warn",
@@ -30,7 +30,7 @@ test("a slow put shows its key, the size of its value, and the size of the answe
   });
 });
 
-test("one that failed shows why", () => {
+test("the warning for a slow request that failed includes the error", () => {
   const request = LeaseGrantRequest.encode({ ID: 255n, TTL: 60n }).finish();
   expect(warning("leaseGrant", request, undefined, new EtcdError("leaseExists"))).toMatchObject({
     request: 'header:<ID:5 username:"root" auth_revision:7 > lease_grant:<ttl:60-second id:00000000000000ff>',
@@ -39,7 +39,7 @@ test("one that failed shows why", () => {
   });
 });
 
-test("a request that fails has a warning of its own", () => {
+test("a failed request is logged with a separate warning", () => {
   const lines: string[] = [];
   const log = createStderrLogger("warn", (line) => void lines.push(line));
   const data = encodeRaftRequest("put", putRequest("key", "secret"), { id: 5n, username: "", authRevision: 0n });

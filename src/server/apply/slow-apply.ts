@@ -51,7 +51,7 @@ function isTooWide(request: EntryRequest): boolean {
   return request.kind === "txn" && opsLeftAfter(request.txn, loggedOpsMax) < 0;
 }
 
-/** Stops counting below zero. */
+/** Subtracts the transaction's operations from `allowed`. Stops counting once the result is negative. */
 function opsLeftAfter({ compare, success, failure }: TxnRequest, allowed: number): number {
   let left = allowed - compare.length - success.length - failure.length;
   for (const ops of [success, failure]) {
@@ -61,10 +61,10 @@ function opsLeftAfter({ compare, success, failure }: TxnRequest, allowed: number
 }
 
 function entryText(request: EntryRequest): string {
-  return request.kind === "old" ? "" : `header:<${headerText(request)}> ${bodyText(request)}`;
+  return request.kind === "v2Request" ? "" : `header:<${headerText(request)}> ${bodyText(request)}`;
 }
 
-function headerText(request: Exclude<EntryRequest, { kind: "old" }>): string {
+function headerText(request: Exclude<EntryRequest, { kind: "v2Request" }>): string {
   const username = request.username === "" ? "" : `username:"${request.username}" `;
   const revision = request.authRevision === 0n ? "" : `auth_revision:${request.authRevision} `;
   return `ID:${request.id} ${username}${revision}`;
@@ -104,7 +104,7 @@ function sizeText(result: ApplyResult): string {
   }
 }
 
-/** As long as a header with this revision: field tag, length, tag of the revision, revision. */
+/** A placeholder with the length of a header that has only this revision: field tag, length, revision tag, revision. */
 function revisionHeader(revision: number): Uint8Array {
   let varintBytes = 1;
   for (let rest = revision; rest >= 0x80; rest = Math.floor(rest / 0x80)) varintBytes++;

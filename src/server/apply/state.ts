@@ -1,4 +1,4 @@
-/** The replicated state of a member, opened from its database: what applying entries changes. */
+/** Opens a member's replicated state from its database. */
 import { slicerOf } from "../../platform/slicer.ts";
 import { failpointsOff } from "../../base/failpoints.ts";
 import type { Steps } from "../../base/steps.ts";
@@ -33,8 +33,8 @@ export interface MemberState {
 }
 
 /**
- * @throws {CorruptionError} when the database holds what etcd does not write.
- * @throws {StartError} when tokens cannot be made as configured.
+ * @throws {CorruptionError} if the database is not in etcd's format.
+ * @throws {StartError} if `--auth-token` is invalid.
  */
 export function* openState(
   config: MemberConfig,
@@ -55,7 +55,7 @@ export function* openState(
   const storeLog = log.withCaller("mvcc/store.ts");
   const consistentIndex = new ConsistentIndex(backend);
   const hashSeed = { low: random.uint32(), high: random.uint32() };
-  // Leases come before keys: opening the store attaches them.
+  // Load the leases first, because loading the store attaches keys to them.
   const lessor = yield* Lessor.load(backend, {
     meter: slicerOf(platform.clock).meter,
     hashSeed,
@@ -84,7 +84,7 @@ function minLeaseTtlSeconds({ electionTimeoutMs, heartbeatIntervalMs }: MemberCo
   return Math.ceil((Math.floor((3 * electionTicks) / 2) * heartbeatIntervalMs) / 1000);
 }
 
-/** Whether checkpoints of leases go to the database; changes with the cluster version. */
+/** Whether lease checkpoints are written to the database. Depends on the cluster version. */
 export function persistsCheckpoints(config: MemberConfig, { clusterVersion }: Membership): boolean {
   const always = clusterVersion !== undefined && clusterVersion.minor >= CHECKPOINTS_PERSIST_SINCE_MINOR;
   return always || config.leaseCheckpointPersist;

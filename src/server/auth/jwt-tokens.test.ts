@@ -10,12 +10,12 @@ function keyFor(name: string): KeyObject {
   if (name === "EdDSA") return generateKeyPairSync("ed25519").privateKey;
   const curve = { ES256: "prime256v1", ES384: "secp384r1", ES512: "secp521r1" }[name];
   if (curve !== undefined) return generateKeyPairSync("ec", { namedCurve: curve }).privateKey;
-  return rsaKeys[rsaTurn++ % rsaKeys.length];
+  return rsaKeys[nextRsaKey++ % rsaKeys.length];
 }
 
-/** Making one takes a while: two take turns. */
+/** Generating RSA keys is slow, so the tests alternate between two. */
 const rsaKeys = [1, 2].map(() => generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey);
-let rsaTurn = 0;
+let nextRsaKey = 0;
 
 function tokensFor(name: string, changes: Partial<JwtTokensOptions> = {}): JwtTokens {
   const signingKey = keyFor(name);
@@ -35,66 +35,66 @@ function tokensFor(name: string, changes: Partial<JwtTokensOptions> = {}): JwtTo
 const user = { username: "u", revision: 7, prefix: "", index: 3, isProposer: true };
 
 describe.each(names)("%s", (name) => {
-  test("a token is known again, and no longer when a letter of it changes", () => {
+  test("a token verifies, but not with altered claims, an altered signature or another key", () => {
     const tokens = tokensFor(name);
     const token = tokens.assign(user);
     expect(tokens.identify(token)).toMatchObject({ username: "u", revision: 7 });
-    const [head, claims, signature] = token.split(".");
+    const [header, claims, signature] = token.split(".");
     const forged = Buffer.from('{"exp":9999999999,"revision":7,"username":"root"}').toString("base64url");
-    expect(tokens.identify(`${head}.${forged}.${signature}`)).toBeUndefined();
+    expect(tokens.identify(`${header}.${forged}.${signature}`)).toBeUndefined();
     const other = signature.startsWith("A") ? "B" : "A";
-    expect(tokens.identify(`${head}.${claims}.${other}${signature.slice(1)}`)).toBeUndefined();
+    expect(tokens.identify(`${header}.${claims}.${other}${signature.slice(1)}`)).toBeUndefined();
     expect(tokensFor(name === "HS256" ? "HS384" : name).identify(token)).toBeUndefined();
   });
 });
 
-/** A token of anybody who has the secret. */
-function signed(head: object, claims: object, secret = "a secret"): string {
-  const text = [head, claims].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
+/** Signs a token with HS256. */
+function signed(header: object, claims: object, secret = "a secret"): string {
+  const text = [header, claims].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
   return `${text}.${createHmac("sha256", secret).update(text).digest("base64url")}`;
 }
 
-const head = { alg: "HS256", typ: "JWT" };
+const header = { alg: "HS256", typ: "JWT" };
 const claims = { username: "u", revision: 7, exp: 1001 };
 
-test("the head must name the method that is configured", () => {
+test("the header's alg must be the configured method", () => {
   const tokens = tokensFor("HS256");
-  expect(tokens.identify(signed(head, claims))).toMatchObject({ username: "u" });
+  expect(tokens.identify(signed(header, claims))).toMatchObject({ username: "u" });
   for (const alg of ["none", "HS512", "RS256", "hs256", undefined]) {
-    expect(tokens.identify(signed({ ...head, alg }, claims))).toBeUndefined();
+    expect(tokens.identify(signed({ ...header, alg }, claims))).toBeUndefined();
   }
   const unsigned = signed({ alg: "none" }, claims).replace(/[^.]*$/, "");
   expect(tokens.identify(unsigned)).toBeUndefined();
 });
 
-test("a public key is no secret to sign with", () => {
+test("a token signed with the public key as an HMAC secret is rejected", () => {
   const key = keyFor("RS256");
   const publicPem = createPublicKey(key).export({ type: "spki", format: "pem" }).toString();
   const tokens = tokensFor("RS256", { signingKey: key, verifyingKey: createPublicKey(key) });
-  expect(tokens.identify(signed(head, claims, publicPem))).toBeUndefined();
+  expect(tokens.identify(signed(header, claims, publicPem))).toBeUndefined();
 });
 
 test.each([
   ["no user", { username: undefined }],
-  ["a user that is no text", { username: 5 }],
+  ["a non-string user", { username: 5 }],
   ["no revision", { revision: undefined }],
-  ["a revision below zero", { revision: -1 }],
-  ["a time that is over", { exp: 999 }],
-  ["a time that is over just now", { exp: 1000 }],
-  ["a time that is no number", { exp: "2999" }],
-  ["a time that has not begun", { nbf: 1001 }],
-])("claims with %s are not believed", (_what, changes) => {
-  expect(tokensFor("HS256").identify(signed(head, { ...claims, ...changes }))).toBeUndefined();
+  ["a negative revision", { revision: -1 }],
+  ["exp in the past", { exp: 999 }],
+  ["exp equal to the current time", { exp: 1000 }],
+  ["a non-numeric exp", { exp: "2999" }],
+  ["nbf in the future", { nbf: 1001 }],
+])("claims with %s are rejected", (_what, changes) => {
+  expect(tokensFor("HS256").identify(signed(header, { ...claims, ...changes }))).toBeUndefined();
 });
 
-test("why a token is not believed is said", () => {
+test("the reason for rejecting a token is reported", () => {
   const reasons: string[] = [];
   const tokens = tokensFor("HS256", { refused: (reason) => void reasons.push(reason) });
-  tokens.identify(signed(head, claims));
+  tokens.identify(signed(header, claims));
   expect(reasons).toEqual([]);
   for (const token of [
-    signed(head, claims, "key of another member"),
-    signed(head, { ...claims, exp: 999 }),
+    signed(header, claims, "key of another member"),
+    signed(header, { ...claims, exp: 999 }),
     "simple.7",
   ]) {
     tokens.identify(token);
@@ -106,7 +106,7 @@ test("why a token is not believed is said", () => {
   ]);
 });
 
-test("a token that was known ends with its time", () => {
+test("a cached token still expires", () => {
   let nowMs = 1_000_000;
   const tokens = tokensFor("HS256", { now: () => nowMs });
   const token = tokens.assign(user);
@@ -116,13 +116,13 @@ test("a token that was known ends with its time", () => {
 });
 
 test.each(["", ".", "..", "a.b", "a.b.c.d", "!.!.!", "x".repeat(100_000), ".".repeat(100_000)])(
-  "%s is no token",
+  "the malformed token %s is rejected",
   (text) => {
     expect(tokensFor("HS256").identify(text)).toBeUndefined();
   },
 );
 
-test("with the public key alone a member verifies and does not sign", () => {
+test("a member with only the public key cannot sign tokens", () => {
   const tokens = tokensFor("RS256", { signingKey: undefined });
   let reason = "";
   try {

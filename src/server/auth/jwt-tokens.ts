@@ -1,5 +1,5 @@
 /**
- * JSON Web Tokens: signed by the member that is asked to authenticate, verified by any with the key. The claims are the
+ * JSON Web Tokens: signed by the member that receives Authenticate, verified by any member with the key. The claims are the
  * user name, the auth revision and the expiry time; a token with an older revision is invalid.
  *
  *     base64url({"alg":"RS256","typ":"JWT"}) . base64url({"exp":…,"revision":…,"username":…}) . base64url(signature)
@@ -12,12 +12,12 @@ import type { Caller } from "../../auth/caller.ts";
 import type { TokenAssignment, Tokens } from "../../auth/tokens.ts";
 import { EtcdError } from "../../wire/errors.ts";
 
-/** Verified tokens remembered; more make the oldest be verified again. */
-const rememberedMax = 4_096;
+/** Size of the cache of verified tokens. The oldest entry is evicted first. */
+const cacheSizeMax = 4_096;
 /** A longer token cannot be valid: the claims are a name and two numbers. */
 const tokenLengthMax = 16 * 1024;
 
-/** The name of a method, such as `RS256`, taken apart. */
+/** A parsed signing method name, such as `RS256`. */
 export interface SignMethod {
   readonly name: string;
   readonly family: "RS" | "PS" | "ES" | "HS" | "EdDSA";
@@ -25,7 +25,7 @@ export interface SignMethod {
   readonly hash: string;
 }
 
-/** @returns undefined for a method that is not known. */
+/** @returns undefined for an unknown method. */
 export function signMethod(name: string): SignMethod | undefined {
   if (name === "EdDSA") return { name, family: "EdDSA", hash: "" };
   const [, family, bits] = /^(RS|PS|ES|HS)(256|384|512)$/.exec(name) ?? [];
@@ -34,9 +34,9 @@ export function signMethod(name: string): SignMethod | undefined {
 
 export interface JwtTokensOptions {
   readonly method: SignMethod;
-  /** A secret for HS, a private key otherwise; undefined: this member can only verify. */
+  /** The secret for HS, otherwise a private key. Undefined if this member can only verify. */
   readonly signingKey: KeyObject | undefined;
-  /** The secret again, or the public key. */
+  /** The secret for HS, otherwise the public key. */
   readonly verifyingKey: KeyObject;
   readonly ttlMs: number;
   /** Milliseconds since 1970. */
@@ -52,12 +52,12 @@ interface Verified extends Caller {
 
 export class JwtTokens implements Tokens {
   readonly #options: JwtTokensOptions;
-  readonly #head: string;
+  readonly #header: string;
   readonly #verified = new Map<string, Verified>();
 
   constructor(options: JwtTokensOptions) {
     this.#options = options;
-    this.#head = encode({ alg: options.method.name, typ: "JWT" });
+    this.#header = encode({ alg: options.method.name, typ: "JWT" });
   }
 
   newPrefix(): string {
@@ -65,12 +65,12 @@ export class JwtTokens implements Tokens {
   }
 
   assign({ username, revision, isProposer }: TokenAssignment): string {
-    // Every member applies the entry, and only one has a client to give the token to.
+    // Every member applies the entry, but only the proposer has a client waiting for the token.
     if (!isProposer) return "";
     const { signingKey, ttlMs, now } = this.#options;
     if (signingKey === undefined) throw new EtcdError("verifyOnlyKey");
     const exp = Math.floor((now() + ttlMs) / 1000);
-    const text = `${this.#head}.${encode({ exp, revision, username })}`;
+    const text = `${this.#header}.${encode({ exp, revision, username })}`;
     return `${text}.${this.#sign(text, signingKey).toString("base64url")}`;
   }
 
@@ -79,10 +79,10 @@ export class JwtTokens implements Tokens {
   }
 
   identify(token: string): Caller | undefined {
-    const known = this.#verified.get(token) ?? this.#verify(token);
-    const isKnown = typeof known !== "string";
-    if (isKnown && known.expiresMs > this.#options.now()) return known;
-    this.#options.refused(isKnown ? "token has invalid claims: token is expired" : known);
+    const result = this.#verified.get(token) ?? this.#verify(token);
+    const isVerified = typeof result !== "string";
+    if (isVerified && result.expiresMs > this.#options.now()) return result;
+    this.#options.refused(isVerified ? "token has invalid claims: token is expired" : result);
     return undefined;
   }
 
@@ -95,25 +95,25 @@ export class JwtTokens implements Tokens {
     this.#verified.clear();
   }
 
-  /** @returns the reason when the token is not believed. */
+  /** @returns the reason if the token is rejected. */
   #verify(token: string): Verified | string {
     if (token.length > tokenLengthMax) return "token is malformed: it is too long";
-    const [head, claims, signature, ...rest] = token.split(".");
+    const [header, claims, signature, ...rest] = token.split(".");
     if (signature === undefined || rest.length > 0) {
       return "token is malformed: token contains an invalid number of segments";
     }
-    if (![head, claims, signature].every((part) => /^[\w-]*$/.test(part))) {
+    if (![header, claims, signature].every((part) => /^[\w-]*$/.test(part))) {
       return "token is malformed: illegal base64 data";
     }
-    if (decode(head)?.["alg"] !== this.#options.method.name) {
+    if (decode(header)?.["alg"] !== this.#options.method.name) {
       return "token is unverifiable: error while executing keyfunc: invalid signing method";
     }
-    if (!this.#isSigned(`${head}.${claims}`, Buffer.from(signature, "base64url"))) {
+    if (!this.#hasValidSignature(`${header}.${claims}`, Buffer.from(signature, "base64url"))) {
       return "token signature is invalid: signature is invalid";
     }
     const verified = readClaims(decode(claims), this.#options.now());
     if (typeof verified === "string") return `token has invalid claims: ${verified}`;
-    if (this.#verified.size >= rememberedMax) this.#verified.delete(this.#verified.keys().next().value ?? "");
+    if (this.#verified.size >= cacheSizeMax) this.#verified.delete(this.#verified.keys().next().value ?? "");
     this.#verified.set(token, verified);
     return verified;
   }
@@ -135,7 +135,7 @@ export class JwtTokens implements Tokens {
     }
   }
 
-  #isSigned(text: string, signature: Buffer): boolean {
+  #hasValidSignature(text: string, signature: Buffer): boolean {
     const { verifyingKey: key, method } = this.#options;
     const data = Buffer.from(text);
     switch (method.family) {
@@ -166,7 +166,7 @@ function decode(part: string): Readonly<Record<string, unknown>> | undefined {
     const value: unknown = JSON.parse(Buffer.from(part, "base64url").toString());
     return typeof value === "object" && value !== null ? (value as Record<string, unknown>) : undefined;
   } catch {
-    // Whatever a stranger sends: not a token.
+    // The input is untrusted and may be anything.
     return undefined;
   }
 }

@@ -4,7 +4,7 @@ import { Passwords } from "./passwords.ts";
 
 const opened: Passwords[] = [];
 afterEach(async () => {
-  for (const one of opened.splice(0)) await one.close();
+  for (const instance of opened.splice(0)) await instance.close();
 });
 
 function passwords(cost: number, lines: string[] = []): Passwords {
@@ -23,51 +23,51 @@ test("a password matches its hash and no other", async () => {
   expect(await bcrypt.hash("pass wörd")).not.toBe(hash);
 });
 
-test("hashes of Go's bcrypt are known", async () => {
+test("hashes compatible with Go's bcrypt are accepted", async () => {
   // golang.org/x/crypto/bcrypt and crypt_blowfish agree on these (the latter's own test vectors).
   const bcrypt = passwords(4);
   expect(await bcrypt.matches("U*U", "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW", "u")).toBe(true);
   expect(await bcrypt.matches("", "$2a$05$CCCCCCCCCCCCCCCCCCCCC.7uG0VCzI2bS7j6ymqJi9CdcdxiRTWNy", "u")).toBe(true);
 });
 
-test("no user, and a row that is no hash, match nothing", async () => {
+test("a missing or malformed hash never matches", async () => {
   const bcrypt = passwords(4);
   for (const stored of [undefined, "", "plain", "$2a$04$short"])
     expect(await bcrypt.matches("", stored, "u")).toBe(false);
 });
 
-test("a password longer than bcrypt looks at is refused", async () => {
+test("a password longer than bcrypt's 72-byte limit is rejected", async () => {
   await expect(passwords(4).hash("x".repeat(73))).rejects.toThrow("bcrypt: password length exceeds 72 bytes");
 });
 
-test("a cost that cannot be is replaced by the default, with a warning", () => {
+test("an invalid cost is replaced by the default, with a warning", () => {
   const lines: string[] = [];
   expect(passwords(3, lines).hashNow("p")).toMatch(/^\$2a\$10\$/);
   expect(lines.join("\n")).toContain("use default bcrypt cost");
 });
 
-test("a crowd that logs in as one user waits for one hash, and so does one without a user", async () => {
+test("concurrent logins with the same name and password share one hash, whether or not the user exists", async () => {
   const bcrypt = passwords(10);
   const hash = await bcrypt.hash("p");
-  for (const [stored, isRight] of [
+  for (const [stored, isMatch] of [
     [hash, true],
     [undefined, false],
   ] as const) {
-    // More than may wait, were each a hash of its own.
-    const crowd = await Promise.all(Array.from({ length: 1_500 }, () => bcrypt.matches("p", stored, "u")));
-    expect(new Set(crowd)).toEqual(new Set([isRight]));
+    // This would exceed the queue limit if each login were hashed separately.
+    const logins = await Promise.all(Array.from({ length: 1_500 }, () => bcrypt.matches("p", stored, "u")));
+    expect(new Set(logins)).toEqual(new Set([isMatch]));
   }
   const [right, wrong] = await Promise.all([bcrypt.matches("p", hash, "u"), bcrypt.matches("q", hash, "u")]);
   expect([right, wrong]).toEqual([true, false]);
 });
 
-test("two who do not exist share no hash: that they do would show who exists", async () => {
+test("different nonexistent users do not share a hash, which would reveal which users exist", async () => {
   const bcrypt = passwords(4);
-  const crowd = Array.from({ length: 1_500 }, (_, index) => bcrypt.matches("p", undefined, `u${index}`));
-  await expect(Promise.all(crowd)).rejects.toThrow("etcdserver: too many requests");
+  const logins = Array.from({ length: 1_500 }, (_, index) => bcrypt.matches("p", undefined, `u${index}`));
+  await expect(Promise.all(logins)).rejects.toThrow("etcdserver: too many requests");
 });
 
-test("who waits when the member stops is told so", async () => {
+test("pending hashes fail with `server stopped` at shutdown", async () => {
   const bcrypt = passwords(12);
   const waiting = expect(bcrypt.hash("p")).rejects.toThrow("etcdserver: server stopped");
   await bcrypt.close();

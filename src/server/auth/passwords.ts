@@ -1,5 +1,5 @@
 /**
- * Passwords: hashed and checked with bcrypt in a thread of their own, because one hash takes tens of milliseconds on
+ * Passwords: hashed and checked with bcrypt in a dedicated thread, because one hash takes tens of milliseconds on
  * purpose. The thread starts with the first password and does not keep the process alive. Its source is a string that
  * includes bcrypt's, so that it runs from the sources, a standalone bundle and a single executable alike.
  *
@@ -20,8 +20,8 @@ const costDefault = 10;
 const saltBytes = 16;
 /** bcrypt's input limit; Go's implementation rejects longer passwords. */
 const passwordBytesMax = 72;
-/** Passwords that wait for the thread; a second's work is some twenty. */
-const waitingMax = 1_000;
+/** Maximum number of queued passwords. The thread hashes about twenty per second. */
+const pendingMax = 1_000;
 
 /** `$2a$`, cost, salt of 22 and hash of 31 characters. */
 const hashForm = /^\$2[aby]?\$\d\d\$[./0-9A-Za-z]{53}$/;
@@ -36,16 +36,16 @@ const { hashSync } = library.exports;
 parentPort.on("message", ({ password, salt }) => parentPort.postMessage({ id: salt + password, hash: hashSync(password, salt) }));
 `;
 
-/** bcryptjs as a CommonJS module; a bundler puts its text here. */
+/** The source of bcryptjs as a CommonJS module, injected by the bundler. */
 declare const bundledBcrypt: string | undefined;
 
-/** What the thread needs to get its library. */
+/** The source text or path from which the thread loads bcryptjs. */
 function bcryptSource(): { text: string } | { path: string } {
   if (typeof bundledBcrypt === "string") return { text: bundledBcrypt };
   return { path: createRequire(import.meta.url).resolve("bcryptjs") };
 }
 
-interface Waiting {
+interface PendingHash {
   readonly hash: Promise<string>;
   readonly resolve: (hash: string) => void;
   readonly reject: (error: Error) => void;
@@ -54,13 +54,13 @@ interface Waiting {
 export class Passwords {
   readonly #random: Random;
   readonly #cost: number;
-  /** By salt and password. */
-  readonly #waiting = new Map<string, Waiting>();
-  /** Gives each name without a hash a salt of its own, which stays the same, as that of a stored one does. */
+  /** Keyed by salt and password. */
+  readonly #pending = new Map<string, PendingHash>();
+  /** Derives a salt for each name without a hash. That salt is stable, like the salt of a stored hash. */
   readonly #secret: Uint8Array;
   #worker: Worker | undefined;
 
-  /** @param cost - `--bcrypt-cost`; outside of 4 to 31 the default is taken, with a warning. */
+  /** @param cost - `--bcrypt-cost`. A value outside 4 to 31 is replaced by the default, with a warning. */
   constructor(cost: number, random: Random, log: Logger) {
     this.#random = random;
     const isValid = cost >= costMin && cost <= costMax;
@@ -81,7 +81,7 @@ export class Passwords {
     return this.#run(password, this.#salt());
   }
 
-  /** The same on this thread, for entries of old members, which hold the password itself. */
+  /** Hashes on the calling thread. Only for entries from before etcd 3.5, which contain the plaintext password. */
   hashNow(password: string): string {
     return hashSync(password, this.#salt());
   }
@@ -97,7 +97,7 @@ export class Passwords {
       ? hash.slice(0, saltLength)
       : this.#salt(createHmac("sha256", this.#secret).update(name).digest());
     const actual = await this.#run(password, salt);
-    // The version letter is part of the salt, so both have the same one.
+    // The version letter is part of the salt, so both hashes have the same version.
     return isHash && hash.length === actual.length && timingSafeEqual(Buffer.from(hash), Buffer.from(actual));
   }
 
@@ -112,15 +112,15 @@ export class Passwords {
   }
 
   #run(password: string, salt: string): Promise<string> {
-    // Salts are of one length, so no two pairs make the same text.
+    // Salts have a fixed length, so the concatenation is unambiguous.
     const id = salt + password;
-    const underWay = this.#waiting.get(id);
-    if (underWay !== undefined) return underWay.hash;
-    if (this.#waiting.size >= waitingMax) return Promise.reject(new EtcdError("tooManyRequests"));
-    let resolve!: Waiting["resolve"];
-    let reject!: Waiting["reject"];
+    const inFlight = this.#pending.get(id);
+    if (inFlight !== undefined) return inFlight.hash;
+    if (this.#pending.size >= pendingMax) return Promise.reject(new EtcdError("tooManyRequests"));
+    let resolve!: PendingHash["resolve"];
+    let reject!: PendingHash["reject"];
     const hash = new Promise<string>((...settle) => ([resolve, reject] = settle));
-    this.#waiting.set(id, { hash, resolve, reject });
+    this.#pending.set(id, { hash, resolve, reject });
     this.#worker ??= this.#start();
     this.#worker.postMessage({ password, salt });
     return hash;
@@ -130,8 +130,8 @@ export class Passwords {
     const worker = new Worker(program, { eval: true, workerData: bcryptSource() });
     worker.unref();
     worker.on("message", ({ id, hash }: { id: string; hash: string }) => {
-      this.#waiting.get(id)?.resolve(hash);
-      this.#waiting.delete(id);
+      this.#pending.get(id)?.resolve(hash);
+      this.#pending.delete(id);
     });
     worker.on("error", (error) => {
       this.#worker = undefined;
@@ -141,7 +141,7 @@ export class Passwords {
   }
 
   #failAll(error: Error): void {
-    for (const { reject } of this.#waiting.values()) reject(error);
-    this.#waiting.clear();
+    for (const { reject } of this.#pending.values()) reject(error);
+    this.#pending.clear();
   }
 }

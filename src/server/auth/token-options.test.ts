@@ -12,7 +12,7 @@ const lines: string[] = [];
 
 beforeEach(() => void (lines.length = 0));
 
-// Once: RSA keys take a good part of a second.
+// Generate the keys once, because RSA key generation takes hundreds of milliseconds.
 beforeAll(() => {
   folder = temporaryDirectory();
   const { privateKey, publicKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
@@ -52,12 +52,12 @@ test.each([
   "jwt,sign-method=ES256,priv-key=DIR/ec.pem",
   "jwt,sign-method=HS384,priv-key=DIR/secret,ttl=10m",
   "simple",
-])("%s gives tokens that are known again", (text) => {
+])("%s issues tokens that it accepts", (text) => {
   const tokens = create(text);
   expect(tokens.identify(tokens.assign(user), 1)).toMatchObject({ username: "u", revision: 1 });
 });
 
-test("no kind of token means that nobody gets one", () => {
+test("an empty --auth-token disables password authentication", () => {
   const tokens = create("");
   expect(() => tokens.assign(user)).toThrow("authentication failed");
   expect(tokens.identify("p.3", 1)).toBeUndefined();
@@ -84,11 +84,11 @@ test.each([
   ["jwt,sign-method=RS256,priv-key=DIR/ec.pem", "is not valid for RS256"],
   ["jwt,sign-method=ES384,priv-key=DIR/ec.pem", "is not valid for ES384"],
   ["jwt,sign-method=PS512,priv-key=DIR/short.pem", "cannot sign with PS512"],
-])("%s does not start", (text, message) => {
+])("%s is rejected at startup", (text, message) => {
   expect(() => create(text)).toThrow(message);
 });
 
-test("options that are not known are named, and nothing of a key is logged", () => {
+test("unknown options are logged, and the secret is not", () => {
   create("jwt,sign-method=HS256,priv-key=DIR/secret,color=red");
   expect(lines.join("\n")).toContain("color");
   expect(lines.join("\n")).not.toContain("a secret");

@@ -1,6 +1,6 @@
 /**
- * `--auth-token`: `simple`, `jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=5m`, or nothing for no tokens at all.
- * Source: etcd server/auth/{store,options}.go; messages are etcd's where it has some.
+ * Parses `--auth-token`: `simple`, `jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=5m`, or empty for no tokens.
+ * Source: etcd server/auth/{store,options}.go; messages are etcd's where it has one.
  */
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
 import { fileBytesMax, FileTooLargeError } from "../../base/file-limits.ts";
@@ -46,7 +46,7 @@ function tokensOf(text: string, ttlSeconds: number, platform: Platform, log: Log
     case "jwt":
       return createJwt(options, platform, log);
     default: {
-      const error = refusal("internalInvalidAuthOptions");
+      const error = optionError("internalInvalidAuthOptions");
       log.warn("unknown token type", { type, error });
       throw error;
     }
@@ -58,7 +58,7 @@ function parseOptions(pairs: readonly string[]): ReadonlyMap<string, string> {
   const options = new Map<string, string>();
   for (const pair of pairs) {
     const [name, value, ...rest] = pair.split("=");
-    if (value === undefined || rest.length > 0 || options.has(name)) throw refusal("internalInvalidAuthOptions");
+    if (value === undefined || rest.length > 0 || options.has(name)) throw optionError("internalInvalidAuthOptions");
     options.set(name, value);
   }
   return options;
@@ -75,15 +75,20 @@ function createJwt(options: ReadonlyMap<string, string>, platform: Platform, log
     ttlMs = options.get("ttl") ? parseDuration(options.get("ttl") ?? "") : jwtTtlMsDefault;
     publicPem = readKey(platform, options.get("pub-key"));
     privatePem = readKey(platform, options.get("priv-key"));
-    if (method === undefined) throw refusal("internalInvalidAuthMethod");
+    if (method === undefined) throw optionError("internalInvalidAuthMethod");
   } catch (error) {
     log.error("problem loading JWT options", { error });
-    throw refusal("internalInvalidAuthOptions", error);
+    throw optionError("internalInvalidAuthOptions", error);
   }
   const { clock } = platform;
   const keys = chooseKeys(method, privatePem, publicPem);
-  const refused = (reason: string): void => log.warn("failed to parse a JWT token", { error: reason });
-  const tokens = new JwtTokens({ method, ttlMs, now: () => clock.now(), refused, ...keys });
+  const tokens = new JwtTokens({
+    method,
+    ttlMs,
+    now: () => clock.now(),
+    refused: (reason) => log.warn("failed to parse a JWT token", { error: reason }),
+    ...keys,
+  });
   if (keys.signingKey !== undefined) trySigning(tokens, method);
   return tokens;
 }
@@ -118,16 +123,16 @@ interface Keys {
 /** @throws {StartError} */
 function chooseKeys(method: SignMethod, privatePem: Uint8Array | undefined, publicPem: Uint8Array | undefined): Keys {
   if (method.family === "HS") {
-    if (privatePem === undefined) throw refusal("internalMissingKey");
+    if (privatePem === undefined) throw optionError("internalMissingKey");
     const secret = createSecretKey(privatePem);
     return { signingKey: secret, verifyingKey: secret };
   }
   const signingKey = privatePem && parsePem(() => createPrivateKey(pemText(privatePem)), method);
   const given = publicPem && parsePem(() => createPublicKey(pemText(publicPem)), method);
   const derived = signingKey && createPublicKey(signingKey);
-  if (given !== undefined && derived !== undefined && !derived.equals(given)) throw refusal("internalKeyMismatch");
+  if (given !== undefined && derived !== undefined && !derived.equals(given)) throw optionError("internalKeyMismatch");
   const verifyingKey = derived ?? given;
-  if (verifyingKey === undefined) throw refusal("internalMissingKey");
+  if (verifyingKey === undefined) throw optionError("internalMissingKey");
   return { signingKey, verifyingKey };
 }
 
@@ -138,12 +143,12 @@ function parsePem(parse: () => KeyObject, method: SignMethod): KeyObject {
   } catch (cause) {
     throw new StartError(`the key for ${method.name} in --auth-token is not a PEM key`, { cause });
   }
-  if (!fits(key, method)) throw new StartError(`the key in --auth-token is not valid for ${method.name}`);
+  if (!matchesMethod(key, method)) throw new StartError(`the key in --auth-token is not valid for ${method.name}`);
   return key;
 }
 
-/** A key of another kind, or on another curve, would start and then fail every request. */
-function fits({ asymmetricKeyType, asymmetricKeyDetails }: KeyObject, { family, hash }: SignMethod): boolean {
+/** With a key of another type or curve, the member would start and then fail every request. */
+function matchesMethod({ asymmetricKeyType, asymmetricKeyDetails }: KeyObject, { family, hash }: SignMethod): boolean {
   switch (family) {
     case "ES":
       return asymmetricKeyType === "ec" && asymmetricKeyDetails?.namedCurve === curves[hash];
@@ -154,6 +159,6 @@ function fits({ asymmetricKeyType, asymmetricKeyDetails }: KeyObject, { family, 
   }
 }
 
-function refusal(reason: ReasonName, cause?: unknown): StartError {
+function optionError(reason: ReasonName, cause?: unknown): StartError {
   return new StartError(reasons[reason].message, { cause });
 }

@@ -10,7 +10,7 @@ let clock: ManualClock;
 let revision: number;
 let isLeader: boolean;
 let compacted: number[];
-let answer: EtcdError | undefined;
+let compactError: EtcdError | undefined;
 let options: AutoCompactorOptions;
 
 beforeEach(() => {
@@ -18,7 +18,7 @@ beforeEach(() => {
   revision = 1;
   isLeader = true;
   compacted = [];
-  answer = undefined;
+  compactError = undefined;
   options = {
     clock,
     log: createStderrLogger("fatal"),
@@ -26,12 +26,12 @@ beforeEach(() => {
     isLeader: () => isLeader,
     compact: (at, callback) => {
       compacted.push(at);
-      callback(answer);
+      callback(compactError);
     },
   };
 });
 
-/** Time passes with one change a minute. */
+/** Advances the clock, with one new revision per minute. */
 function minutes(count: number): void {
   for (let minute = 0; minute < count; minute++) {
     clock.advance(MINUTE_MS);
@@ -40,7 +40,7 @@ function minutes(count: number): void {
 }
 
 describe("periodic", () => {
-  test("keeps the history of the retention, and compacts once in it", () => {
+  test("retains the history of the retention period and compacts once per period", () => {
     startAutoCompaction({ mode: "periodic", retentionMs: 10 * MINUTE_MS }, options);
     minutes(9);
     expect(compacted).toEqual([]);
@@ -61,19 +61,19 @@ describe("periodic", () => {
     expect(compacted).toEqual([1, 54]);
   });
 
-  test("tries again at the next sample after a failure, and takes 'compacted' for success", () => {
-    answer = new EtcdError("timeout");
+  test("retries at the next sample after a failure, and treats 'compacted' as success", () => {
+    compactError = new EtcdError("timeout");
     startAutoCompaction({ mode: "periodic", retentionMs: 10 * MINUTE_MS }, options);
     minutes(12);
     expect(compacted).toHaveLength(3);
-    answer = new EtcdError("compacted");
+    compactError = new EtcdError("compacted");
     minutes(1);
     expect(compacted).toHaveLength(4);
     minutes(9);
     expect(compacted).toHaveLength(4);
   });
 
-  test("nothing is compacted while nothing changes, or while another member leads", () => {
+  test("does not compact while the revision is unchanged or on a follower", () => {
     startAutoCompaction({ mode: "periodic", retentionMs: 10 * MINUTE_MS }, options);
     clock.advance(60 * MINUTE_MS);
     expect(compacted).toEqual([1]);
@@ -84,7 +84,7 @@ describe("periodic", () => {
 });
 
 describe("revision", () => {
-  test("keeps the last revisions, looked at every five minutes", () => {
+  test("retains the latest revisions and checks every five minutes", () => {
     startAutoCompaction({ mode: "revision", retentionRevisions: 100 }, options);
     revision = 100;
     clock.advance(5 * MINUTE_MS);
@@ -99,6 +99,6 @@ describe("revision", () => {
   });
 });
 
-test("off means off", () => {
+test("mode off starts no timer", () => {
   expect(startAutoCompaction({ mode: "off" }, options)).toBeUndefined();
 });

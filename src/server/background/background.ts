@@ -54,7 +54,7 @@ export class Background {
     });
     const root = (): Caller => ({ username: rootUser, revision: auth.revision });
     // Applying would reject the entry, but a 3.5 member that enforces only a later NOSPACE alarm would apply it.
-    const whileCorrupt: Veto = () => (alarms.isRaised(AlarmType.Corrupt) ? "corrupt" : undefined);
+    const vetoIfCorrupt: Veto = () => (alarms.isRaised(AlarmType.Corrupt) ? "corrupt" : undefined);
     this.leases = new LeaseExpiry({
       clock,
       log,
@@ -63,7 +63,7 @@ export class Background {
       checkpoints: config.leaseCheckpoint,
       unappliedGrants: new UnappliedGrants(consensus.node, applied),
       propose: (kind, request, callback, veto) => {
-        const vetoes = kind === "leaseRevoke" ? () => whileCorrupt() ?? veto?.() : veto;
+        const vetoes = kind === "leaseRevoke" ? () => vetoIfCorrupt() ?? veto?.() : veto;
         consensus.proposeAsLeader(kind, request, callback, auth.isEnabled ? root() : undefined, vetoes);
       },
       forward: (id, renewHere) => leaseRequests.renew(id, renewHere),
@@ -83,7 +83,7 @@ export class Background {
       currentRevision: () => store.currentRevision,
       compact: (revision, callback) => {
         const request = CompactionRequest.encode({ revision: BigInt(revision), physical: false }).finish();
-        consensus.proposeAsLeader("compaction", request, callback, undefined, whileCorrupt);
+        consensus.proposeAsLeader("compaction", request, callback, undefined, vetoIfCorrupt);
       },
     });
   }

@@ -18,11 +18,11 @@ const SLICE_MS = 1;
 const UNITS_PER_SLICE_MIN = 32;
 const UNITS_PER_SLICE_MAX = 2_000;
 /** If other work took longer than this since the last slice, the compaction pauses before the next slice. */
-const OTHERS_MS = 0.1;
+const OTHER_WORK_MS = 0.1;
 /** The pause, as a multiple of the slice's duration. */
-const REST_FACTOR = 2;
+const PAUSE_FACTOR = 2;
 /** A compaction does not pause until it has worked for this long. */
-const RESTLESS_MS = 5;
+const UNPAUSED_WORK_MS = 5;
 const BACKEND_POLL_MS = 20;
 
 export interface CompactionLoopOptions {
@@ -49,12 +49,12 @@ export class CompactionLoop {
   /** Total duration of this compaction's slices. */
   #workedMs = 0;
   /** Monotonic time at which the next slice began waiting. */
-  #waitsSinceMs = 0;
+  #scheduledAtMs = 0;
   /** Time yielded to other work since the last pause between batches. */
-  #restedMs = 0;
+  #pausedMs = 0;
   /** Monotonic time of the first slice; undefined while there is nothing to do. */
   #startedMs: number | undefined;
-  /** Rows that earlier compactions had removed. */
+  /** The store's count of compacted rows at the end of the previous compaction. */
   #rowsBefore = 0;
 
   constructor({ store, clock, log: logger, backend, pauseMs }: CompactionLoopOptions) {
@@ -70,7 +70,7 @@ export class CompactionLoop {
       const { size, sizeInUse } = backend;
       const rows = store.counters.compactedRows - this.#rowsBefore;
       this.#rowsBefore = store.counters.compactedRows;
-      const hash = store.compactionHashes.find((one) => one.revision === revision);
+      const hash = store.compactionHashes.find((candidate) => candidate.revision === revision);
       log.info("finished scheduled compaction", {
         "compact-revision": revision,
         took: formatDuration(clock.monotonic() - (this.#startedMs ?? clock.monotonic())),
@@ -103,18 +103,18 @@ export class CompactionLoop {
   #schedule(): void {
     if (this.#isScheduled || this.#isStopped) return;
     this.#isScheduled = true;
-    this.#waitsSinceMs = this.#clock.monotonic();
+    this.#scheduledAtMs = this.#clock.monotonic();
     this.#clock.nextTurn(this.#resume);
   }
 
   readonly #resume = (): void => {
-    const othersMs = this.#clock.monotonic() - this.#waitsSinceMs;
-    if (othersMs < OTHERS_MS || this.#workedMs < RESTLESS_MS) this.#step();
-    else this.#rest(this.#tookMs * REST_FACTOR);
+    const otherWorkMs = this.#clock.monotonic() - this.#scheduledAtMs;
+    if (otherWorkMs < OTHER_WORK_MS || this.#workedMs < UNPAUSED_WORK_MS) this.#step();
+    else this.#pause(this.#tookMs * PAUSE_FACTOR);
   };
 
-  #rest(ms: number): void {
-    this.#restedMs += ms;
+  #pause(ms: number): void {
+    this.#pausedMs += ms;
     this.#timer = this.#clock.setTimer(this.#step, ms);
   }
 
@@ -131,12 +131,12 @@ export class CompactionLoop {
     const result = this.#measuredStep();
     if (result === "idle") return;
     if (result instanceof Wait) return result.begin(() => this.#schedule());
-    if (result === "more" || this.#restedMs >= this.#pauseMs) this.#schedule();
+    if (result === "more" || this.#pausedMs >= this.#pauseMs) this.#schedule();
     else {
       this.#isScheduled = true;
-      this.#rest(this.#pauseMs - this.#restedMs);
+      this.#pause(this.#pauseMs - this.#pausedMs);
     }
-    if (result === "pause") this.#restedMs = 0;
+    if (result === "pause") this.#pausedMs = 0;
   };
 
   #measuredStep(): StepResult {

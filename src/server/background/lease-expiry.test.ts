@@ -20,17 +20,17 @@ interface Proposed {
 let clock: ManualClock;
 let lessor: Lessor;
 let proposed: Proposed[];
-let loop: LeaseExpiry;
+let expiry: LeaseExpiry;
 let isConfirmed: boolean;
-let isSure: boolean;
+let hasLease: boolean;
 let isCaughtUp: boolean;
 let isFast: boolean;
 let catchUps: (() => void)[];
-let asked: number;
+let confirmations: number;
 let regranted: Set<bigint>;
 let whileConfirming: () => void;
 let forwarded: bigint[];
-let answerForwarded: (renewHere: () => Promise<number>) => Promise<number>;
+let handleForwarded: (renewHere: () => Promise<number>) => Promise<number>;
 
 beforeEach(() => {
   clock = new ManualClock();
@@ -44,21 +44,21 @@ beforeEach(() => {
   Store.open(backend, lessor);
   proposed = [];
   isConfirmed = true;
-  isSure = false;
+  hasLease = false;
   isCaughtUp = true;
   isFast = true;
   catchUps = [];
-  asked = 0;
+  confirmations = 0;
   regranted = new Set();
   whileConfirming = () => undefined;
   forwarded = [];
-  answerForwarded = () => Promise.resolve(77);
+  handleForwarded = () => Promise.resolve(77);
   const confirm = (callback: ReadCallback): void => {
-    asked++;
+    confirmations++;
     whileConfirming();
     callback(isConfirmed ? undefined : new EtcdError("timeout"));
   };
-  loop = new LeaseExpiry({
+  expiry = new LeaseExpiry({
     lessor,
     clock,
     log: createStderrLogger("fatal"),
@@ -66,11 +66,11 @@ beforeEach(() => {
     failpoints: failpointsOff,
     forward: (id, renewHere) => {
       forwarded.push(id);
-      return answerForwarded(renewHere);
+      return handleForwarded(renewHere);
     },
     propose: (kind, request, callback) => void proposed.push({ kind, request, callback }),
     unappliedGrants: { has: (id) => regranted.has(id) },
-    isSureToLead: () => isSure,
+    isSureToLead: () => hasLease,
     get isFast() {
       return isFast;
     },
@@ -84,7 +84,7 @@ beforeEach(() => {
 const grant = (id: bigint, ttlSeconds: number): unknown => lessor.grant(id, ttlSeconds, clock.monotonic());
 const revoked = (): bigint[] => proposed.map(({ request }) => LeaseRevokeRequest.decode(request).ID);
 
-/** As if the entry had been applied. */
+/** Simulates applying the entry. */
 function applyRevoke(entry: Proposed): void {
   runAtOnce(lessor.revoke(LeaseRevokeRequest.decode(entry.request).ID));
   entry.callback(undefined, undefined);
@@ -92,24 +92,24 @@ function applyRevoke(entry: Proposed): void {
 
 function renew(id: bigint): { outcome: string | number | undefined } {
   const state: { outcome: string | number | undefined } = { outcome: undefined };
-  loop.renew(id, (error, ttl) => (state.outcome = error?.reason ?? ttl));
+  expiry.renew(id, (error, ttl) => (state.outcome = error?.reason ?? ttl));
   return state;
 }
 
-test("a lease that was over is not revoked when leadership was lost and won back while it was confirmed", () => {
+test("an expired lease is not revoked if leadership is lost and regained during the ReadIndex", () => {
   lessor.promote(0, clock.monotonic());
   grant(1n, 10);
   whileConfirming = () => {
     whileConfirming = () => undefined;
     lessor.demote();
-    lessor.promote(1_000, clock.monotonic()); // every lease has its time again, and clients are told so
+    lessor.promote(1_000, clock.monotonic()); // Resets every lease to its full TTL.
   };
   clock.advance(10_500);
   expect(revoked()).toEqual([]);
   expect(lessor.remainingSeconds(1n, clock.monotonic())).toBeGreaterThan(9);
 });
 
-test("only the primary revokes, and only after it has made sure that it leads", () => {
+test("only the primary revokes, and only after confirming its leadership", () => {
   grant(1n, 10);
   clock.advance(60_000);
   expect(proposed).toEqual([]);
@@ -121,11 +121,11 @@ test("only the primary revokes, and only after it has made sure that it leads", 
   clock.advance(7_500);
   expect(revoked()).toEqual([1n]);
   applyRevoke(proposed[0]);
-  expect(loop.expired).toBe(1);
+  expect(expiry.expired).toBe(1);
   expect(lessor.leaseCount).toBe(0);
 });
 
-test("revocations are limited by a window and not by time", () => {
+test("revocations are limited by a window, not by a rate", () => {
   const count = 5000;
   for (let id = 1n; id <= count; id++) grant(id, 2);
   lessor.promote(0, clock.monotonic());
@@ -136,9 +136,9 @@ test("revocations are limited by a window and not by time", () => {
     inFlightMax = Math.max(inFlightMax, proposed.length - done);
     applyRevoke(proposed[done]);
   }
-  expect([inFlightMax, loop.expired, lessor.leaseCount]).toEqual([512, count, 0]);
+  expect([inFlightMax, expiry.expired, lessor.leaseCount]).toEqual([512, count, 0]);
   // Leadership is confirmed before each batch.
-  expect(asked).toBe(3);
+  expect(confirmations).toBe(3);
 });
 
 test("fewer revocations are in flight when leases have many keys", () => {
@@ -163,7 +163,7 @@ test("due checkpoints are proposed one entry after another", () => {
   expect(sizes).toEqual([1000, 1000, 500]);
 });
 
-test("a revocation that fails is tried again after a while", () => {
+test("a failed revocation is retried after a delay", () => {
   lessor.promote(1_000, clock.monotonic());
   grant(1n, 2);
   clock.advance(2_500);
@@ -174,7 +174,7 @@ test("a revocation that fails is tried again after a while", () => {
   expect(revoked()).toEqual([1n, 1n]);
 });
 
-test("a renewal of a lease that is over waits for its revocation, and then finds nothing", () => {
+test("a renewal of an expired lease waits for its revocation, then fails with leaseNotFound", () => {
   lessor.promote(1_000, clock.monotonic());
   grant(1n, 2);
   clock.advance(2_500);
@@ -185,28 +185,28 @@ test("a renewal of a lease that is over waits for its revocation, and then finds
   expect(late.outcome).toBe("leaseNotFound");
 });
 
-test("without being the primary a renewal goes to the one who is, or comes back when that is this member", async () => {
+test("a non-primary forwards a renewal, and renews locally if it becomes the primary meanwhile", async () => {
   grant(1n, 10);
-  const elsewhere = renew(1n);
+  const remote = renew(1n);
   await Promise.resolve();
-  expect([elsewhere.outcome, forwarded]).toEqual([77, [1n]]);
-  answerForwarded = (renewHere) => {
+  expect([remote.outcome, forwarded]).toEqual([77, [1n]]);
+  handleForwarded = (renewHere) => {
     lessor.promote(1_000, clock.monotonic());
     return renewHere();
   };
-  const here = renew(1n);
+  const local = renew(1n);
   await new Promise(setImmediate);
-  expect(here.outcome).toBe(10);
+  expect(local.outcome).toBe(10);
   lessor.demote();
-  answerForwarded = () => Promise.reject(new EtcdError("noLeader"));
-  const nowhere = renew(1n);
+  handleForwarded = () => Promise.reject(new EtcdError("noLeader"));
+  const leaderless = renew(1n);
   await new Promise(setImmediate);
-  expect(nowhere.outcome).toBe("noLeader");
-  loop.stop();
+  expect(leaderless.outcome).toBe("noLeader");
+  expiry.stop();
   expect(renew(1n).outcome).toBe("stopped");
 });
 
-test("a primary that cannot make sure that it leads does not renew", async () => {
+test("a primary that cannot confirm its leadership does not renew", async () => {
   lessor.promote(1_000, clock.monotonic());
   grant(1n, 10);
   isConfirmed = false;
@@ -214,73 +214,73 @@ test("a primary that cannot make sure that it leads does not renew", async () =>
   expect(renew(1n).outcome).toBe("notPrimaryLessor");
   expect(lessor.remainingSeconds(1n, clock.monotonic())).toBe(6);
   whileConfirming = () => lessor.demote();
-  const passedOn = renew(1n);
+  const redirected = renew(1n);
   await Promise.resolve();
-  expect([passedOn.outcome, forwarded]).toEqual([77, [1n]]);
+  expect([redirected.outcome, forwarded]).toEqual([77, [1n]]);
 });
 
 test("a primary with a valid leader lease renews synchronously, without contacting a quorum", () => {
   grant(1n, 10);
-  isSure = true;
-  expect(loop.renewAtOnce(1n)).toBeUndefined();
+  hasLease = true;
+  expect(expiry.renewAtOnce(1n)).toBeUndefined();
   lessor.promote(1_000, clock.monotonic());
   clock.advance(4_000);
-  expect([loop.renewAtOnce(1n), loop.renewAtOnce(2n)]).toEqual([10, 0]);
+  expect([expiry.renewAtOnce(1n), expiry.renewAtOnce(2n)]).toEqual([10, 0]);
   expect(lessor.remainingSeconds(1n, clock.monotonic())).toBe(10);
-  loop.renewForOther(1n, (error, ttl) => expect(error?.reason ?? ttl).toBe(10));
-  expect(asked).toBe(0);
-  isSure = false;
-  expect(loop.renewAtOnce(1n)).toBeUndefined();
+  expiry.renewForOther(1n, (error, ttl) => expect(error?.reason ?? ttl).toBe(10));
+  expect(confirmations).toBe(0);
+  hasLease = false;
+  expect(expiry.renewAtOnce(1n)).toBeUndefined();
   expect(renew(1n).outcome).toBe(10);
-  expect(asked).toBe(1);
+  expect(confirmations).toBe(1);
 });
 
-test("while entries wait to be applied a known lease is renewed, and an unknown one looked for again after them", async () => {
+test("with unapplied entries, a known lease is renewed immediately and an unknown lease waits until they are applied", async () => {
   lessor.promote(0, clock.monotonic());
   grant(1n, 10);
-  isSure = true;
+  hasLease = true;
   isCaughtUp = false;
-  expect([loop.renewAtOnce(1n), loop.renewAtOnce(2n)]).toEqual([10, undefined]);
-  const [late, none] = [renew(2n), renew(3n)];
+  expect([expiry.renewAtOnce(1n), expiry.renewAtOnce(2n)]).toEqual([10, undefined]);
+  const [late, missing] = [renew(2n), renew(3n)];
   const caughtUp = catchUps.splice(0);
-  expect([late.outcome, none.outcome, caughtUp.length]).toEqual([undefined, undefined, 2]);
+  expect([late.outcome, missing.outcome, caughtUp.length]).toEqual([undefined, undefined, 2]);
   grant(2n, 20);
   isCaughtUp = true;
   for (const done of caughtUp) done();
   await new Promise(setImmediate);
-  expect([late.outcome, none.outcome]).toEqual([20, "leaseNotFound"]);
+  expect([late.outcome, missing.outcome]).toEqual([20, "leaseNotFound"]);
 });
 
-test("without FastLeaseKeepAlive every renewal waits until all is applied", async () => {
+test("without FastLeaseKeepAlive every renewal waits until all committed entries are applied", async () => {
   lessor.promote(0, clock.monotonic());
   grant(1n, 10);
-  [isSure, isFast, isCaughtUp] = [true, false, false];
-  expect(loop.renewAtOnce(1n)).toBeUndefined();
+  [hasLease, isFast, isCaughtUp] = [true, false, false];
+  expect(expiry.renewAtOnce(1n)).toBeUndefined();
   const waiting = renew(1n);
   expect(waiting.outcome).toBeUndefined();
   for (const done of catchUps) done();
   await new Promise(setImmediate);
   expect(waiting.outcome).toBe(10);
   isCaughtUp = true;
-  expect(loop.renewAtOnce(1n)).toBe(10);
+  expect(expiry.renewAtOnce(1n)).toBe(10);
 });
 
 test("a renewal that needs a proposal or waits for a revocation is not synchronous", () => {
   lessor.promote(0, clock.monotonic());
-  isSure = true;
+  hasLease = true;
   grant(1n, 1_000);
   lessor.checkpoint(1n, 700, clock.monotonic());
-  expect(loop.renewAtOnce(1n)).toBeUndefined();
+  expect(expiry.renewAtOnce(1n)).toBeUndefined();
   grant(2n, 2);
   clock.advance(2_500);
-  expect(loop.renewAtOnce(2n)).toBeUndefined();
-  loop.stop();
-  expect(loop.renewAtOnce(1n)).toBeUndefined();
+  expect(expiry.renewAtOnce(2n)).toBeUndefined();
+  expiry.stop();
+  expect(expiry.renewAtOnce(1n)).toBeUndefined();
 });
 
-test("for another member a renewal is made here or refused, and waits for a revocation as well", () => {
+test("a forwarded renewal is served locally or rejected, and also waits for a pending revocation", () => {
   const outcomes: (string | number)[] = [];
-  const renewForOther = (): void => loop.renewForOther(1n, (error, ttl) => outcomes.push(error?.reason ?? ttl));
+  const renewForOther = (): void => expiry.renewForOther(1n, (error, ttl) => outcomes.push(error?.reason ?? ttl));
   grant(1n, 2);
   renewForOther();
   lessor.promote(0, clock.monotonic());
@@ -293,7 +293,7 @@ test("for another member a renewal is made here or refused, and waits for a revo
   expect(outcomes).toEqual(["notPrimaryLessor", 2, "leaseNotFound"]);
 });
 
-test("long leases are checkpointed, and a renewal takes the checkpoint back first", () => {
+test("long leases are checkpointed, and a renewal clears the checkpoint first", () => {
   lessor.promote(0, clock.monotonic());
   grant(1n, 1_000);
   clock.advance(300_500);

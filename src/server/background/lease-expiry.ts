@@ -2,7 +2,7 @@
  * The primary lessor's work: revokes expired leases, checkpoints long ones and handles renewals. Expiry is decided here
  * and takes effect through Raft; renewals are local and need no log entry.
  *
- * A leader that was paused must not confirm a renewal of a lease that its successor revokes. It asks its peers only
+ * A leader that was paused must not confirm a renewal of a lease that its successor revokes. It contacts its peers only
  * when its leader lease (leader-lease.ts) has lapsed, as there may be hundreds of thousands of renewals a second.
  * Source: etcd server/lease/lessor.go and `revokeExpiredLeases`, `LeaseRenew` in server/etcdserver.
  */
@@ -24,7 +24,7 @@ interface Renewal {
   readonly id: bigint;
   readonly callback: RenewCallback;
   /** Called if another member is, or becomes, the primary. */
-  readonly elsewhere: () => void;
+  readonly onNotPrimary: () => void;
 }
 
 export interface LeaseExpiryParts extends LeaseRevokerParts {
@@ -36,7 +36,7 @@ export interface LeaseExpiryParts extends LeaseRevokerParts {
   readonly confirmLeader: (callback: ReadCallback) => void;
   /** Whether the leader lease is valid; if false, a quorum must confirm leadership. */
   readonly isSureToLead: () => boolean;
-  /** Feature gate `FastLeaseKeepAlive`. Without it each renewal waits until all that is committed is applied. */
+  /** Feature gate `FastLeaseKeepAlive`. Without it, each renewal waits until all committed entries are applied. */
   readonly isFast: boolean;
   readonly isCaughtUp: () => boolean;
   /** Rejects after a second. */
@@ -61,7 +61,7 @@ export class LeaseExpiry {
     this.#timer = parts.clock.setTicker(() => this.#check(), CHECK_INTERVAL_MS);
     parts.lessor.onRevoked = (id) => {
       this.#checkpointsInFlight.delete(id);
-      this.#wake(id);
+      this.#retryRenewals(id);
     };
   }
 
@@ -80,10 +80,10 @@ export class LeaseExpiry {
   demoted(): void {
     this.#revoker.dropBatch();
     this.#checkpointsInFlight.clear();
-    for (const id of this.#waitingForRevoke.keys()) this.#wake(id);
+    for (const id of this.#waitingForRevoke.keys()) this.#retryRenewals(id);
   }
 
-  /** The fast path: synchronous. @see Member.renewLeaseAtOnce */
+  /** The synchronous fast path. @see Member.tryRenewLease */
   renewAtOnce(id: bigint): number | undefined {
     const { lessor, clock, isSureToLead } = this.#parts;
     if (this.#isStopped || !lessor.isPrimary || !isSureToLead()) return undefined;
@@ -97,24 +97,24 @@ export class LeaseExpiry {
 
   /** @see Member.renewLease */
   renew(id: bigint, callback: RenewCallback): void {
-    this.#renew({ id, callback, elsewhere: () => void this.#forward(id, callback) });
+    this.#renew({ id, callback, onNotPrimary: () => void this.#forward(id, callback) });
   }
 
   /** Handles a renewal forwarded by a peer. Fails with `notPrimaryLessor` if the peer must find the current primary. */
   renewForOther(id: bigint, callback: RenewCallback): void {
-    this.#renew({ id, callback, elsewhere: () => callback(new EtcdError("notPrimaryLessor"), 0) });
+    this.#renew({ id, callback, onNotPrimary: () => callback(new EtcdError("notPrimaryLessor"), 0) });
   }
 
   #renew(renewal: Renewal): void {
     const { lessor, confirmLeader } = this.#parts;
-    const { callback, elsewhere } = renewal;
+    const { callback, onNotPrimary } = renewal;
     if (this.#isStopped) return callback(new EtcdError("stopped"), 0);
-    if (!lessor.isPrimary) return elsewhere();
+    if (!lessor.isPrimary) return onNotPrimary();
     if (this.#parts.isSureToLead()) return this.#renewAsLeader(renewal);
     // A primary that was partitioned or paused may not know yet that another member now manages its leases.
     confirmLeader((error) => {
       if (this.#isStopped) return callback(new EtcdError("stopped"), 0);
-      if (!lessor.isPrimary) return elsewhere();
+      if (!lessor.isPrimary) return onNotPrimary();
       if (error !== undefined) return callback(new EtcdError("notPrimaryLessor", { cause: error }), 0);
       this.#renewAsLeader(renewal);
     });
@@ -133,7 +133,7 @@ export class LeaseExpiry {
       return renewal.callback(error, 0);
     }
     if (this.#parts.lessor.isPrimary) this.#renewCaughtUp(renewal);
-    else renewal.elsewhere();
+    else renewal.onNotPrimary();
   }
 
   /** An unknown lease may be granted by a committed entry that is not applied yet. */
@@ -143,27 +143,27 @@ export class LeaseExpiry {
   }
 
   #renewCaughtUp(renewal: Renewal): void {
-    const { id, callback, elsewhere } = renewal;
+    const { id, callback, onNotPrimary } = renewal;
     const { lessor } = this.#parts;
-    const known = lessor.lookup(id);
-    if (known === undefined) return callback(new EtcdError("leaseNotFound"), 0);
+    const existing = lessor.lookup(id);
+    if (existing === undefined) return callback(new EtcdError("leaseNotFound"), 0);
     const held = this.#parts.failpoints.beforeCheckpointInLeaseRenew?.hold();
-    if (held === undefined) this.#renewKnown(known, renewal);
-    else void held.then(() => (lessor.isPrimary ? this.#renewKnown(known, renewal) : elsewhere()));
+    if (held === undefined) this.#renewExisting(existing, renewal);
+    else void held.then(() => (lessor.isPrimary ? this.#renewExisting(existing, renewal) : onNotPrimary()));
   }
 
-  #renewKnown(known: Lease, renewal: Renewal): void {
-    const { id, callback, elsewhere } = renewal;
-    if (!this.#hasCheckpoint(known)) return this.#renewInMemory(renewal);
+  #renewExisting(existing: Lease, renewal: Renewal): void {
+    const { id, callback, onNotPrimary } = renewal;
+    if (!this.#hasCheckpoint(existing)) return this.#renewInMemory(renewal);
     // A renewal restores only the TTL that remained at the last checkpoint. Clear the checkpoint first, so that the
     // lease gets its full TTL here and under the next leader.
     const cleared = this.#checkpointsInFlight.get(id);
     this.#proposeCheckpoints([{ ID: id, remainingTTL: 0n }], (error) => {
-      if (error?.reason === "notLeader") return elsewhere();
+      if (error?.reason === "notLeader") return onNotPrimary();
       if (error !== undefined) return callback(error, 0);
-      if (!this.#parts.lessor.isPrimary) return elsewhere();
+      if (!this.#parts.lessor.isPrimary) return onNotPrimary();
       const latest = this.#checkpointsInFlight.get(id);
-      if (latest !== undefined && latest !== cleared) return this.#renewKnown(known, renewal);
+      if (latest !== undefined && latest !== cleared) return this.#renewExisting(existing, renewal);
       this.#checkpointsInFlight.delete(id);
       this.#renewInMemory(renewal);
     });
@@ -197,7 +197,7 @@ export class LeaseExpiry {
     callback(failure, ttlSeconds);
   }
 
-  #wake(id: bigint): void {
+  #retryRenewals(id: bigint): void {
     const waiting = this.#waitingForRevoke.get(id);
     if (waiting === undefined) return;
     this.#waitingForRevoke.delete(id);

@@ -18,7 +18,7 @@ afterEach(() => {
   for (const directory of directories.splice(0)) removeDirectory(directory);
 });
 
-/** A snapshotter over a log whose entries share one piece of data, so that gigabytes of it cost nothing. */
+/** Creates a snapshotter whose log entries share one buffer, so that a log of gigabytes takes no memory. */
 function snapshotterOver(dataBytes: number, { holdsLog = false, memory = memoryBudget(undefined) } = {}) {
   const directory = temporaryDirectory();
   directories.push(directory);
@@ -69,7 +69,7 @@ function snapshotterOver(dataBytes: number, { holdsLog = false, memory = memoryB
   return { snapshotter, storage, apply, snapshots, snapDir: dirs.snapDir, purge: ticks[0], lines };
 }
 
-test("large entries leave memory, and get a snapshot on disk, long before their number asks for it", async () => {
+test("large entries trigger log compaction and a disk snapshot by size, long before the entry count does", async () => {
   const { snapshotter, storage, apply, snapshots } = snapshotterOver(1 << 20);
   apply(200);
   const held = storage.lastIndex() - storage.firstIndex() + 1;
@@ -83,13 +83,13 @@ test("large entries leave memory, and get a snapshot on disk, long before their 
   snapshotter.stop();
 });
 
-test("a snapshot that is asked for while another one is saved follows it, also when no entry does", async () => {
+test("a snapshot forced during another save is saved afterwards, even without a further entry", async () => {
   const { snapshotter, apply, snapshots } = snapshotterOver(1);
   for (let round = 0; round < 2; round++) {
     snapshotter.force();
     apply(1);
   }
-  await eventually("both are there", () => snapshots() === 2);
+  await eventually("both snapshots are saved", () => snapshots() === 2);
   await snapshotter.settled();
   expect(snapshotter.isDue).toBe(false);
   snapshotter.stop();
@@ -109,7 +109,7 @@ test("a forced snapshot is saved at an index at which the log was already compac
 });
 
 test("a log that is held for a follower's snapshot is bounded only under a memory limit", async () => {
-  const keptMiB = async (limitBytes: number | undefined): Promise<number> => {
+  const retainedMiB = async (limitBytes: number | undefined): Promise<number> => {
     const { snapshotter, storage, apply } = snapshotterOver(1 << 20, {
       holdsLog: true,
       memory: memoryBudget(limitBytes),
@@ -119,8 +119,8 @@ test("a log that is held for a follower's snapshot is bounded only under a memor
     snapshotter.stop();
     return storage.lastIndex() - storage.firstIndex() + 1;
   };
-  expect(await keptMiB(undefined)).toBe(200);
-  const limited = await keptMiB(256 << 20);
+  expect(await retainedMiB(undefined)).toBe(200);
+  const limited = await retainedMiB(256 << 20);
   expect(limited).toBeGreaterThan(40);
   expect(limited).toBeLessThan(60);
 });
@@ -138,7 +138,7 @@ test("the databases of snapshots that are not yet installed are not purged", asy
   snapshotter.stop();
 });
 
-test("small entries are kept by their number", async () => {
+test("small entries are retained by count", async () => {
   const { snapshotter, storage, apply, snapshots } = snapshotterOver(100);
   apply(9_999);
   expect(storage.firstIndex()).toBe(9_000 - 5_000 + 1);
@@ -146,7 +146,7 @@ test("small entries are kept by their number", async () => {
   snapshotter.stop();
 });
 
-test("one entry beyond the limit does not take the log's last applied entry", async () => {
+test("the last applied entry is retained even if it exceeds the byte limit", async () => {
   const { snapshotter, storage, apply } = snapshotterOver(200 << 20);
   apply(3);
   expect(storage.firstIndex()).toBe(storage.lastIndex());
@@ -154,9 +154,9 @@ test("one entry beyond the limit does not take the log's last applied entry", as
   snapshotter.stop();
 });
 
-test("files that cannot be removed are told, and the member goes on", async () => {
+test("a file that cannot be removed is logged and is not fatal", async () => {
   const { snapshotter, apply, snapshots, snapDir, purge, lines } = snapshotterOver(1);
-  // What no unlink removes, whoever asks for it.
+  // unlink fails on a directory, even for root.
   const names = [1, 2, 3, 4, 5, 6].map((index) => `${index.toString(16).padStart(16, "0")}.snap.db`);
   for (const name of names) mkdirSync(join(snapDir, name));
   apply(10);
@@ -164,11 +164,11 @@ test("files that cannot be removed are told, and the member goes on", async () =
   apply(1);
   await snapshotter.settled();
   expect(snapshots()).toBe(1);
-  const complaints = lines.filter((line) => line.includes("failed to remove a file")).length;
-  expect(complaints).toBe(names.length);
+  const failures = lines.filter((line) => line.includes("failed to remove a file")).length;
+  expect(failures).toBe(names.length);
   purge();
-  await eventually("it complains again", () => {
-    expect(lines.filter((line) => line.includes("failed to remove a file")).length).toBeGreaterThan(complaints);
+  await eventually("the failure is logged again", () => {
+    expect(lines.filter((line) => line.includes("failed to remove a file")).length).toBeGreaterThan(failures);
   });
   snapshotter.stop();
 });

@@ -37,10 +37,10 @@ import type { DataDir } from "../contract/bootstrapped.ts";
  * Entries applied between two compactions of the in-memory log. etcd uses 100; here each compaction copies the retained
  * entries.
  */
-const MEMORY_CUT_ENTRIES = 1_000;
-/** The in-memory log is also cut whenever this share of its budget was appended. */
-const MEMORY_CUT_SHARE = 1 / 4;
-/** When less than this was appended between two purges, load has ended, and the log shrinks to a share of its budget. */
+const LOG_COMPACTION_ENTRIES = 1_000;
+/** The in-memory log is also compacted whenever this fraction of its budget has been appended. */
+const LOG_COMPACTION_SHARE = 1 / 4;
+/** If less than this was appended between two purges, the member is idle and the log shrinks to a fraction of its budget. */
 const IDLE_BYTES = 1 << 20;
 const IDLE_SHARE = 1 / 4;
 const PURGE_INTERVAL_MS = 30_000;
@@ -122,17 +122,17 @@ export class Snapshotter {
       (appendedBytes - this.#diskBytes > config.memory.walReplayBytes && appliedIndex > this.#memoryIndex);
     const toDisk = (isDue || (this.#isForced && appliedIndex !== this.#diskIndex)) && this.#saving === undefined;
     const { raftLogBytes } = config.memory;
-    const isMuch =
-      appendedBytes - this.#memoryBytes > raftLogBytes * MEMORY_CUT_SHARE && appliedIndex > this.#memoryIndex;
-    if (!toDisk && !isMuch && appliedIndex - this.#memoryIndex < MEMORY_CUT_ENTRIES) return;
+    const isLogLarge =
+      appendedBytes - this.#memoryBytes > raftLogBytes * LOG_COMPACTION_SHARE && appliedIndex > this.#memoryIndex;
+    if (!toDisk && !isLogLarge && appliedIndex - this.#memoryIndex < LOG_COMPACTION_ENTRIES) return;
     this.#memoryBytes = appendedBytes;
     // The log may have been compacted at this index while the previous snapshot was being saved.
-    const isTaken = appliedIndex === this.#memoryIndex;
-    const snapshot = isTaken
+    const hasSnapshot = appliedIndex === this.#memoryIndex;
+    const snapshot = hasSnapshot
       ? storage.snapshot()
       : storage.createSnapshot(appliedIndex, applied.confState, membership.toOldStore());
     this.#memoryIndex = appliedIndex;
-    this.#cutMemory(appliedIndex, raftLogBytes);
+    this.#compactLog(appliedIndex, raftLogBytes);
     if (!toDisk) return;
     const isForced = this.#isForced;
     this.#isForced = false;
@@ -160,15 +160,15 @@ export class Snapshotter {
     const { storage, config, holdsLog } = this.#parts;
     const isIdle = storage.appendedBytes - this.#purgeBytes < IDLE_BYTES;
     this.#purgeBytes = storage.appendedBytes;
-    if (isIdle && !holdsLog()) this.#cutMemory(this.#memoryIndex, config.memory.raftLogBytes * IDLE_SHARE);
+    if (isIdle && !holdsLog()) this.#compactLog(this.#memoryIndex, config.memory.raftLogBytes * IDLE_SHARE);
   }
 
-  #cutMemory(appliedIndex: number, keptBytes: number): void {
+  #compactLog(appliedIndex: number, retainedBytes: number): void {
     const { storage, config, holdsLog, log } = this.#parts;
     const isHeld = holdsLog();
     const byCount = isHeld ? 0 : appliedIndex - Math.max(1, config.snapshotCatchUpEntries);
     const byBytes =
-      Math.min(storage.firstWithin(isHeld ? config.memory.heldRaftLogBytes : keptBytes), appliedIndex) - 1;
+      Math.min(storage.firstWithin(isHeld ? config.memory.heldRaftLogBytes : retainedBytes), appliedIndex) - 1;
     const index = Math.max(byCount, byBytes);
     if (isHeld && index < storage.firstIndex()) log.info("skip compaction since there is an inflight snapshot");
     if (index >= storage.firstIndex()) storage.compact(index);

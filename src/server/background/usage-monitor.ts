@@ -10,7 +10,7 @@ import type { SpaceUse } from "../contract/member.ts";
 
 const sampleIntervalMs = 10_000;
 /** Minimum interval between samples, so that frequent requests do not evict older samples. */
-const noteIntervalMinMs = sampleIntervalMs / 2;
+const sampleIntervalMinMs = sampleIntervalMs / 2;
 
 export interface UsageMonitorParts {
   readonly store: Pick<Store, "largestPrefixes">;
@@ -24,8 +24,8 @@ export class UsageMonitor implements SpaceUse {
   latest: UsageReport | undefined = undefined;
   readonly #parts: UsageMonitorParts;
   readonly #ticker: Timer;
-  #looking: Promise<UsageReport> | undefined;
-  #notedMs = -Infinity;
+  #measuring: Promise<UsageReport> | undefined;
+  #sampledMs = -Infinity;
 
   constructor(parts: UsageMonitorParts) {
     this.#parts = parts;
@@ -38,8 +38,8 @@ export class UsageMonitor implements SpaceUse {
   }
 
   look(): Promise<UsageReport> {
-    this.#looking ??= this.#look();
-    return this.#looking;
+    this.#measuring ??= this.#measure();
+    return this.#measuring;
   }
 
   whatFills(): UsageSummary | undefined {
@@ -48,19 +48,19 @@ export class UsageMonitor implements SpaceUse {
     return whatFills(this.latest, this.growth, { usedBytes: backend.sizeInUse, limitBytes });
   }
 
-  async #look(): Promise<UsageReport> {
+  async #measure(): Promise<UsageReport> {
     const { store, clock } = this.#parts;
     try {
       const report = await slicerOf(clock).run("usage report", store.largestPrefixes());
       this.latest = report;
       const nowMs = clock.monotonic();
-      if (nowMs - this.#notedMs >= noteIntervalMinMs) {
-        this.#notedMs = nowMs;
+      if (nowMs - this.#sampledMs >= sampleIntervalMinMs) {
+        this.#sampledMs = nowMs;
         this.growth.note(nowMs, report);
       }
       return report;
     } finally {
-      this.#looking = undefined;
+      this.#measuring = undefined;
     }
   }
 }

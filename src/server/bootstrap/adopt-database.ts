@@ -31,7 +31,7 @@ export interface Adoption {
   readonly config: MemberConfig;
   readonly platform: Platform;
   readonly log: Logger;
-  /** The new database, in the directory of the old one. */
+  /** The new database file, in the same directory as the current database. */
   readonly received: string;
   /** The path to which the old database is moved. */
   readonly aside: string;
@@ -62,19 +62,19 @@ export async function adoptDatabase(adoption: Adoption): Promise<{ index: number
   try {
     await checkLog?.(new LogHistory(memoryStorage(snapshot, hardState, entries), { index: 0, term: 0 }));
     const backend = await Backend.open(disk, clock, log, received, { readOnly: true });
-    const found = { snapshot, hardState, entries };
+    const stored = { snapshot, hardState, entries };
     let history;
     try {
       const membership = Membership.open(backend, config.maxLearners);
-      refuseForeign(membership, Metadata.decode(metadata).NodeID);
+      requireMember(membership, Metadata.decode(metadata).NodeID);
       const at = { index: readConsistentIndex(backend), term: readTerm(backend) };
-      history = behindDatabase({ ...found, entries: sharedEntries(entries, from, at) }, { backend, membership });
+      history = behindDatabase({ ...stored, entries: sharedEntries(entries, from, at) }, { backend, membership });
     } finally {
       await backend.close();
     }
     const { index } = history.snapshot.metadata;
     disk.rename(received, join(snapDir, snapshotDatabaseName(index)));
-    await saveForced({ disk, snapDir, wal }, found, { ...history, added: history.entries });
+    await saveForced({ disk, snapDir, wal }, stored, { ...history, added: history.entries });
     const path = join(snapDir, "db");
     if (disk.exists(path)) disk.rename(path, aside);
     await disk.syncDirectory(snapDir);
@@ -84,7 +84,7 @@ export async function adoptDatabase(adoption: Adoption): Promise<{ index: number
   }
 }
 
-function refuseForeign(membership: Membership, memberId: bigint): void {
+function requireMember(membership: Membership, memberId: bigint): void {
   if (membership.member(memberId) !== undefined) return;
   const reason = membership.isRemoved(memberId)
     ? "it has been removed from the cluster"

@@ -3,7 +3,7 @@ import { testPlatform } from "../../../test/support/member.ts";
 import type { Snapshot } from "../../wire/raft/types.ts";
 import { checkOldKeys, membersAt } from "./bootstrap-checks.ts";
 
-/** A snapshot whose old store has these children beside the members'. */
+/** A snapshot whose v2 store has these client keys in addition to the membership. */
 function snapshotWith(children: Record<string, unknown>): Snapshot {
   const node = (inner: unknown): unknown => ({ Path: "/", Value: "", Children: inner });
   const data = Buffer.from(JSON.stringify({ Root: node({ "0": node({}), "1": node(children) }) }));
@@ -13,7 +13,7 @@ function snapshotWith(children: Record<string, unknown>): Snapshot {
 
 const withKey = snapshotWith({ foo: { Path: "/1/foo", Value: "bar", Children: null } });
 
-test("keys of version 2 are refused in etcd's words, with the file and a way out", () => {
+test("v2 keys are rejected with etcd's message, the snapshot file and the key", () => {
   const lines: string[] = [];
   const { log } = testPlatform(lines);
   expect(() => checkOldKeys(withKey, { snapDir: "/data/snap", log, skips: false })).toThrow(
@@ -31,7 +31,7 @@ test("--v2-deprecation=write-only-skip-check discards them, with a warning", () 
   expect(membersAt(withKey, "/data/snap").list()).toEqual([]);
 });
 
-test("a store of members alone is nothing to speak of", () => {
+test("a v2 store that holds only the membership passes without a log message", () => {
   const lines: string[] = [];
   const { log } = testPlatform(lines);
   checkOldKeys(snapshotWith({}), { snapDir: "/data/snap", log, skips: false });

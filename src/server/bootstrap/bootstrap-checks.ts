@@ -20,7 +20,7 @@ import type { DataDir } from "../contract/bootstrapped.ts";
 import { MismatchedDataError, StartError } from "../contract/start-error.ts";
 import { storageVersion } from "../cluster/version-monitor.ts";
 
-/** Members as of a snapshot; none without one. @throws {CorruptionError} when its payload is not a v2 store. */
+/** The members as of a snapshot; empty without a snapshot. @throws {CorruptionError} if its payload is not a v2 store. */
 export function membersAt(snapshot: Snapshot | undefined, snapDir: string): MemberTable {
   return snapshot === undefined ? new MemberTable() : v2StoreOf(snapshot, snapDir).table;
 }
@@ -67,10 +67,13 @@ function snapshotPath({ metadata: { index, term } }: Snapshot, snapDir: string):
   return join(snapDir, `${hex16(term)}-${hex16(index)}.snap`);
 }
 
-/** @throws {StartError} when this program cannot serve what the database holds. */
+/**
+ * @throws {StartError} if this server does not support the database's storage version, cluster version or downgrade
+ * target.
+ */
 export function checkBackend(
   backend: Backend,
-  { membership, askedVersion, path }: { membership: Membership; askedVersion: Version; path: string },
+  { membership, requestedVersion, path }: { membership: Membership; requestedVersion: Version; path: string },
 ): void {
   const version = storageVersion(backend);
   if (version !== undefined && isOlderMinor(newestVersion, version)) {
@@ -79,16 +82,16 @@ export function checkBackend(
     );
   }
   if (membership.clusterVersion !== undefined) refuseNewerCluster(membership.clusterVersion);
-  refuseForeignDowngrade(membership, askedVersion);
+  checkDowngradeTarget(membership, requestedVersion);
 }
 
 /** Rejects a downgrade target that is more than one minor version below this server's. */
-function refuseForeignDowngrade({ downgrade }: Membership, askedVersion: Version): void {
+function checkDowngradeTarget({ downgrade }: Membership, requestedVersion: Version): void {
   const target = downgrade.enabled ? parseVersion(downgrade.targetVersion) : undefined;
-  if (target === undefined || target.minor >= askedVersion.minor - 1) return;
+  if (target === undefined || target.minor >= requestedVersion.minor - 1) return;
   throw new StartError(
     "invalid downgrade; server version is not allowed to join when downgrade is enabled: the server is " +
-      `${formatVersion(askedVersion)}, the target ${downgrade.targetVersion}; start the target version, or cancel the downgrade`,
+      `${formatVersion(requestedVersion)}, the target ${downgrade.targetVersion}; start the target version, or cancel the downgrade`,
   );
 }
 
@@ -127,7 +130,7 @@ export function checkLog(log: LogToCheck): void {
     entries.filter(({ index }) => index <= committed),
     log.maxLearners,
   );
-  refuseRemoved(table, log.memberId);
+  checkNotRemoved(table, log.memberId);
 }
 
 /** Applies the ConfChange entries to the table. */
@@ -140,7 +143,7 @@ export function applyChanges(table: MemberTable, entries: readonly Entry[], maxL
 }
 
 /** Only a committed removal is final; an uncommitted one may be overwritten. */
-function refuseRemoved(table: MemberTable, memberId: bigint): void {
+function checkNotRemoved(table: MemberTable, memberId: bigint): void {
   if (!table.isRemoved(memberId)) return;
   throw new StartError(
     `the member has been permanently removed from the cluster (${formatId(memberId)}); remove its data directory`,

@@ -50,7 +50,7 @@ import { writeForcedMarker } from "../cluster/forced-marker.ts";
 import { hasUsedIdMarker, removeUsedIdMarker } from "../cluster/used-id-marker.ts";
 import { checkV2Entries } from "./v2-wal-check.ts";
 
-/** Larger requests make elections and heartbeats late; etcd warns above this. */
+/** Larger requests can delay heartbeats and elections. etcd warns above this size. */
 const REQUEST_BYTES_RECOMMENDED_MAX = 10 * 1024 * 1024;
 
 interface Context {
@@ -64,8 +64,8 @@ interface Context {
 }
 
 /**
- * @param onFatal - the backend cannot write any more.
- * @throws {StartError} or {CorruptionError}: the member must not start; what was opened is closed again.
+ * @param onFatal - called if a backend write fails.
+ * @throws {StartError} or {CorruptionError}: the member must not start; all opened files are closed.
  */
 export async function bootstrap(
   config: MemberConfig,
@@ -92,11 +92,11 @@ export async function bootstrap(
 /** Starts a member that has never run. */
 async function startNew(context: Context): Promise<Bootstrapped> {
   const { config, platform, log, dirs } = context;
-  const cluster = await clusterToEnter(context);
+  const cluster = await resolveCluster(context);
   const backend = await openBackend(context);
   try {
     if (readConsistentIndex(backend) > 0) refuseWithoutWal(dirs.backendPath, dirs.walDir);
-    await defragmentIfWorthIt(backend, config.bootstrapDefragThresholdMegabytes, log);
+    await defragmentAboveThreshold(backend, config.bootstrapDefragThresholdMegabytes, log);
     const { memberId, clusterId, hardState, entries } = cluster;
     const metadata = Metadata.encode({ NodeID: memberId, ClusterID: clusterId }).finish();
     const wal = await Wal.create(platform.disk, dirs.walDir, metadata, walOptions(context));
@@ -121,12 +121,12 @@ async function startNew(context: Context): Promise<Bootstrapped> {
   }
 }
 
-interface ClusterToEnter extends InitialCluster {
+interface ResolvedCluster extends InitialCluster {
   readonly remotes: readonly ClusterMember[];
 }
 
 /** The cluster to bootstrap, or a running cluster that expects this member. */
-async function clusterToEnter({ config, platform, log }: Context): Promise<ClusterToEnter> {
+async function resolveCluster({ config, platform, log }: Context): Promise<ResolvedCluster> {
   const found = await lookUpMembers(config);
   if (found.initialClusterState === "existing") return joinCluster(found, platform);
   ownMember(found);
@@ -155,9 +155,9 @@ async function register(config: MemberConfig, log: Logger): Promise<MemberConfig
   if (discovery.version === 2) log.warn("V2 discovery is deprecated!");
   else log.info("Bootstrapping cluster using v3 discovery.");
   const { memberId } = initialCluster(config);
-  const founders = await discovery.join(memberId, ownMember(config));
-  refuseDuplicates(founders, "discovery");
-  const found = { ...config, initialCluster: founders };
+  const initialMembers = await discovery.join(memberId, ownMember(config));
+  refuseDuplicates(initialMembers, "discovery");
+  const found = { ...config, initialCluster: initialMembers };
   // Members with the same name would be merged into one with the URLs of both.
   if (initialCluster(found).memberId === memberId) return found;
   throw new StartError(`another member registered as ${JSON.stringify(config.name)}; give each a unique --name`);
@@ -179,10 +179,11 @@ async function restart(context: Context): Promise<Bootstrapped> {
   let wal: Wal | undefined;
   try {
     const membership = Membership.open(backend, config.maxLearners);
-    checkBackend(backend, { membership, askedVersion: config.askedVersion, path: dirs.backendPath });
-    // A forced new cluster needs no file of a snapshot whose state is in the database.
-    const isEnough = config.forceNewCluster && recorded !== undefined && recorded.index <= readConsistentIndex(backend);
-    const from = newest?.metadata ?? (isEnough ? recorded : { index: 0, term: 0 });
+    checkBackend(backend, { membership, requestedVersion: config.askedVersion, path: dirs.backendPath });
+    // A forced new cluster does not need the snapshot file if the database already covers that snapshot.
+    const databaseCoversSnapshot =
+      config.forceNewCluster && recorded !== undefined && recorded.index <= readConsistentIndex(backend);
+    const from = newest?.metadata ?? (databaseCoversSnapshot ? recorded : { index: 0, term: 0 });
     const opened = await Wal.open(platform.disk, dirs.walDir, from, walOptions(context), read);
     wal = opened.wal;
     const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(opened.metadata);
@@ -200,7 +201,7 @@ async function restart(context: Context): Promise<Bootstrapped> {
     for (const member of membership.promoteAsIn(promoted)) {
       log.warn("Syncing member in v3store", { member: memberToText(member) });
     }
-    logRecoveredMembership(log, { membership, askedVersion: config.askedVersion, ...ids });
+    logRecoveredMembership(log, { membership, requestedVersion: config.askedVersion, ...ids });
     if (forced === undefined) {
       log.info("restarting local member", { ...idFields(ids), "commit-index": hardState.commit });
     }
@@ -382,11 +383,11 @@ async function openBackendFor(context: Context, snapshot: Snapshot | undefined):
     "backend-size-in-use-bytes": sizeInUse,
     "backend-size-in-use": humanSize(sizeInUse),
   });
-  await defragmentIfWorthIt(backend, config.bootstrapDefragThresholdMegabytes, log);
+  await defragmentAboveThreshold(backend, config.bootstrapDefragThresholdMegabytes, log);
   return backend;
 }
 
-async function defragmentIfWorthIt(backend: Backend, thresholdMegabytes: number, log: Logger): Promise<void> {
+async function defragmentAboveThreshold(backend: Backend, thresholdMegabytes: number, log: Logger): Promise<void> {
   if (thresholdMegabytes === 0) return;
   const { size, sizeInUse } = backend;
   const thresholdBytes = thresholdMegabytes * 1024 * 1024;

@@ -61,7 +61,7 @@ test("a second process waits, logs why, and starts when the lock is released", a
   lock = await second;
 });
 
-test("a second process gives up after its timeout", async () => {
+test("a second process fails after its timeout", async () => {
   await expect(DataDirLock.acquire(platform, { dataDir }, 1)).rejects.toThrow(DataDirLockedError);
 });
 

@@ -17,7 +17,7 @@ import { listSegments, walExists } from "../../storage/wal/segment.ts";
 const RETRY_MS = 50;
 /** An exiting process keeps its lock for less than this. */
 const WARNING_AFTER_MS = 1_000;
-/** As upstream. */
+/** The same delay as in upstream etcd. */
 const HINT_AFTER_MS = 10_000;
 /** How long a retained file can occupy disk space after an operator has deleted it. */
 const SWEEP_MS = 5_000;
@@ -45,7 +45,7 @@ export class DataDirLock implements DatabaseLock {
   readonly #directory: DirectoryLock;
   #stopInheriting: (() => void) | undefined;
   #database: DiskFile | undefined;
-  /** Replaced databases that have no name left. */
+  /** Replaced database files that have been unlinked. */
   readonly #unlinked: DiskFile[] = [];
   /** Former databases that must stay intact. They stay locked instead. */
   readonly #retained = new Set<DiskFile>();

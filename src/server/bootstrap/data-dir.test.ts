@@ -6,11 +6,11 @@ import { testPlatform } from "../../../test/support/member.ts";
 import { memberConfig } from "../contract/config.ts";
 import { openDataDir } from "./data-dir.ts";
 
-test("remains that cannot be removed are told, and do not keep a member from starting", async () => {
+test("temporary files that cannot be removed are logged and do not prevent startup", async () => {
   const dataDir = temporaryDirectory();
   onTestFinished(() => removeDirectory(dataDir));
   const snapDir = join(dataDir, "member", "snap");
-  // What no unlink removes, whoever asks for it.
+  // unlink fails on a directory, even for root.
   for (const name of ["tmp012345", "db.tmp.0"]) mkdirSync(join(snapDir, name), { recursive: true });
   writeFileSync(join(snapDir, "tmp999999"), "half of a database");
   const lines: string[] = [];

@@ -35,8 +35,8 @@ export function lockDataDir(
 }
 
 /**
- * Creates what is missing in a locked data directory and removes the remains of interrupted copies.
- * @throws {StartError} when a directory cannot be used, or holds something else than one member.
+ * Creates the missing subdirectories of a locked data directory and removes temporary files left by interrupted copies.
+ * @throws {StartError} if a directory is unusable or does not hold a complete member.
  */
 export async function openDataDir(disk: Disk, log: Logger, config: MemberConfig): Promise<DataDir> {
   const memberDir = join(config.dataDir, "member");
@@ -65,9 +65,9 @@ export async function openDataDir(disk: Disk, log: Logger, config: MemberConfig)
  *
  * @throws {StartError} always.
  */
-export function refuseWithoutWal(remains: string, walDir: string): never {
+export function refuseWithoutWal(dataPath: string, walDir: string): never {
   throw new MismatchedDataError(
-    `${remains} holds data of a member but there is no WAL in ${walDir}; specify its location with ` +
+    `${dataPath} holds data of a member but there is no WAL in ${walDir}; specify its location with ` +
       "--wal-dir, restore the directory from a backup, or remove it to start an empty member",
   );
 }
@@ -77,7 +77,7 @@ export function isWalInDataDirRoot({ dataDir, walDir }: MemberConfig): boolean {
   return walDir !== undefined && relative(dataDir, walDir) === "";
 }
 
-/** The directories that have to be made for `path`, itself included. */
+/** The directories that must be created for `path`, including `path` itself. */
 export function missingLevels(disk: Disk, path: string): string[] {
   const missing: string[] = [];
   for (let at = path; !disk.exists(at); at = dirname(at)) missing.push(at);
@@ -96,7 +96,7 @@ export function syncNames(disk: Disk, directories: Iterable<string>): void {
   }
 }
 
-function prepare(disk: Disk, log: Logger, path: string, what: string): void {
+function prepare(disk: Disk, log: Logger, path: string, description: string): void {
   try {
     if (disk.exists(path)) {
       const { permissions } = disk.stat(path);
@@ -114,11 +114,11 @@ function prepare(disk: Disk, log: Logger, path: string, what: string): void {
     disk.remove(probe, { recursive: true });
   } catch (cause) {
     if (!(cause instanceof DiskError)) throw cause;
-    throw new StartError(`cannot access ${what}: ${cause.message}`, { cause });
+    throw new StartError(`cannot access ${description}: ${cause.message}`, { cause });
   }
 }
 
-/** `rwx------`, as Go writes modes: the special bits come before the others. */
+/** Formats a mode like Go's `os.FileMode`: `rwx------`, preceded by any special bits. */
 function modeText(permissions: number): string {
   const special = "ugt".replace(/./g, (letter, index: number) => (permissions & (0o4000 >> index) ? letter : ""));
   return (

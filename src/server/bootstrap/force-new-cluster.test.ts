@@ -14,7 +14,7 @@ const { AddLearnerNode, AddNode, RemoveNode } = ConfChangeType;
 const forceNewCluster = (log: LogToForce): ForcedHistory => new SurvivingLog(log).force();
 const hardState = { term: 3, vote: 2n, commit: 4 };
 
-test("what is not known to be committed stays, and everybody else is removed", () => {
+test("uncommitted entries are kept, and all other members are removed", () => {
   const entries = [change(1, AddNode, 1n), change(2, AddNode, 2n), change(3, AddNode, 3n), normal(4), normal(5)];
   const forced = forceNewCluster({ memberId: 2n, snapshot: undefined, entries, hardState, consistentIndex: 3 });
   expect(forced.entries.slice(0, 5)).toEqual(entries);
@@ -31,11 +31,11 @@ test("what is not known to be committed stays, and everybody else is removed", (
   expect(forced.hardState).toEqual({ term: 3, vote: 2n, commit: 7 });
 });
 
-test("its own uncommitted removal is dropped, and later entries are kept", () => {
+test("the member's own uncommitted removal is dropped, and later entries are kept", () => {
   const entries = [change(1, AddNode, 1n), change(2, AddNode, 2n), normal(3), normal(4), change(5, RemoveNode, 2n)];
   const log = { memberId: 2n, snapshot: undefined, entries: [...entries, normal(6)], hardState, consistentIndex: 3 };
   const forced = forceNewCluster(log);
-  // From the removal on the log is written again.
+  // The log is rewritten starting at the removal.
   expect(forced.added.map(({ index, type, data }) => [index, type, data.length > 0])).toEqual([
     [5, EntryType.Normal, false],
     [6, EntryType.Normal, true],
@@ -44,7 +44,7 @@ test("its own uncommitted removal is dropped, and later entries are kept", () =>
   expect(forced.entries).toEqual([...entries.slice(0, 4), ...forced.added]);
 });
 
-test("a learner becomes a voter before the others go", () => {
+test("a learner is promoted before the other members are removed", () => {
   const entries = [change(1, AddNode, 1n), change(2, AddLearnerNode, 2n), normal(3), normal(4)];
   const forced = forceNewCluster({ memberId: 2n, snapshot: undefined, entries, hardState, consistentIndex: 3 });
   const changes = forced.added.map((entry) => decodeConfChange(entry.data));
@@ -63,7 +63,7 @@ test("entries that were applied count as committed", () => {
   expect(forced.hardState.commit).toBe(6);
 });
 
-test("a member that was removed comes back, before the others go", () => {
+test("a member missing from the configuration is added before the other members are removed", () => {
   const confState = { voters: [1n, 2n], learners: [5n], votersOutgoing: [], learnersNext: [], autoLeave: false };
   const snapshot: Snapshot = { data: new Uint8Array(0), metadata: { confState, index: 4, term: 2 } };
   const forced = forceNewCluster({

@@ -114,8 +114,8 @@ export function historyBehind(
 ): History {
   const { from } = found;
   const index = readConsistentIndex(backend);
-  const isWhole = found.snapshot !== undefined || from.index === 0;
-  if (isWhole && index <= (found.entries.at(-1)?.index ?? from.index)) return found;
+  const hasBaseSnapshot = found.snapshot !== undefined || from.index === 0;
+  if (hasBaseSnapshot && index <= (found.entries.at(-1)?.index ?? from.index)) return found;
   if (membership.member(memberId) === undefined) {
     throw new MismatchedDataError(
       `the database is ahead of the WAL and does not list member ${formatId(memberId)}, which owns the WAL: it ` +
@@ -132,7 +132,7 @@ export function behindDatabase(
 ): History & { readonly snapshot: Snapshot } {
   const { hardState } = found;
   const index = readConsistentIndex(backend);
-  // Databases of before 3.5 do not store the term.
+  // Databases from before 3.5 do not store the term.
   const term = readTerm(backend) || hardState.term;
   // After a restore, the stored ConfState still describes the former cluster.
   const confState = { ...createConfState(), ...confStateOf(membership) };
@@ -155,7 +155,7 @@ function confStateOf(membership: Membership): Pick<ConfState, "voters" | "learne
   };
 }
 
-/** Writes what `forced` has and `before` had not. Durable when the promise resolves. */
+/** Writes the difference between `before` and the forced history. Durable when the promise resolves. */
 export async function saveForced(
   { disk, snapDir, wal }: { readonly disk: Disk; readonly snapDir: string; readonly wal: Wal },
   before: History,
@@ -191,9 +191,9 @@ function emptyEntry({ term, index }: Entry): Entry {
 /** Add or promote this member first, so that the configuration always has a voter. */
 function changesTo(memberId: bigint, members: ReadonlyMap<bigint, { readonly isLearner: boolean }>): ConfChange[] {
   const changes: ConfChange[] = [];
-  const itself = members.get(memberId);
-  if (itself === undefined) changes.push(addition(memberId));
-  else if (itself.isLearner) changes.push(promotion(memberId));
+  const self = members.get(memberId);
+  if (self === undefined) changes.push(addition(memberId));
+  else if (self.isLearner) changes.push(promotion(memberId));
   for (const nodeId of [...members.keys()].sort((a, b) => (a < b ? -1 : 1))) {
     if (nodeId === memberId) continue;
     changes.push({ id: 0n, type: ConfChangeType.RemoveNode, nodeId, context: new Uint8Array(0) });

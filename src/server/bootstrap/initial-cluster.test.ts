@@ -45,7 +45,7 @@ const resolver = new VirtualResolver({
   services: new Map(),
 });
 
-async function refusal(changes: Partial<MemberConfig>): Promise<string> {
+async function validate(changes: Partial<MemberConfig>): Promise<string> {
   const config = { ...three, ...changes };
   try {
     ownMember(config);
@@ -63,7 +63,7 @@ const m1 = (...peerUrls: string[]): Pick<MemberConfig, "initialCluster"> => ({
 });
 
 test.each<[string, Partial<MemberConfig>, string]>([
-  ["nothing", {}, "accepted"],
+  ["consistent flags", {}, "accepted"],
   ["an unknown name", { name: "q" }, `couldn't find local name "q" in the initial cluster configuration`],
   [
     "another advertised URL",
@@ -72,12 +72,12 @@ test.each<[string, Partial<MemberConfig>, string]>([
       `(resolved urls: "${url(1)}" != "${url(42011)}")`,
   ],
   [
-    "one advertised URL more",
+    "an extra advertised URL",
     { initialAdvertisePeerUrls: [url(42011), url(9)] },
     `--initial-advertise-peer-urls has ${url(9)} but missing from --initial-cluster=m1=${url(42011)},m1=${url(9)}`,
   ],
   [
-    "one advertised URL less",
+    "a missing advertised URL",
     m1(url(42011), url(9)),
     `--initial-cluster has m1=${url(9)} but missing from --initial-advertise-peer-urls=${url(42011)} ` +
       `(len(["${url(42011)}"]) != len(["${url(42011)}" "${url(9)}"]))`,
@@ -89,7 +89,7 @@ test.each<[string, Partial<MemberConfig>, string]>([
   ],
   ["a host name for the address", m1("http://m1.example.com:42011"), "accepted"],
   [
-    "a host name of another port",
+    "a host name with another port",
     m1("http://m1.example.com:1"),
     `--initial-cluster has m1=http://m1.example.com:1 but missing from --initial-advertise-peer-urls=${url(42011)} ` +
       `(resolved urls: "${url(42011)}" != "${url(1)}")`,
@@ -104,6 +104,6 @@ test.each<[string, Partial<MemberConfig>, string]>([
     m1(url(42011), url(42011)),
     `initial cluster m1=${url(42011)},m1=${url(42011)},m2=${url(42012)},m3=${url(42013)} has duplicate url`,
   ],
-])("what the flags say of the cluster, with %s", async (_case, changes, text) => {
-  expect(await refusal(changes)).toBe(text);
+])("validates the cluster flags: %s", async (_case, changes, text) => {
+  expect(await validate(changes)).toBe(text);
 });

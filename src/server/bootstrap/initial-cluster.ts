@@ -31,7 +31,7 @@ export function initialCluster(config: MemberConfig): InitialCluster {
   return {
     memberId: toMember(own, config.initialClusterToken).id,
     clusterId: deriveClusterId(ids),
-    entries: members.map((member, index) => foundingEntry(member, index + 1)),
+    entries: members.map((member, index) => bootstrapEntry(member, index + 1)),
     hardState: { term: 1, vote: NONE, commit: members.length },
   };
 }
@@ -41,16 +41,16 @@ function toMember({ name, peerUrls }: NamedUrls, token: string): ClusterMember {
   return { id: deriveMemberId(sorted, token), peerUrls: sorted, isLearner: false, name, clientUrls: [] };
 }
 
-function foundingEntry(member: ClusterMember, index: number): Entry {
+function bootstrapEntry(member: ClusterMember, index: number): Entry {
   const context = new Uint8Array(Buffer.from(memberToJson(member), "utf8"));
   const data = encodeConfChange({ id: 0n, type: ConfChangeType.AddNode, nodeId: member.id, context });
   return { type: EntryType.ConfChange, term: 1, index, data };
 }
 
 /**
- * This member's part of `--initial-cluster`.
+ * This member's entry in `--initial-cluster`.
  *
- * @throws {StartError} when it is not there, or when a URL appears twice.
+ * @throws {StartError} if it is missing, or if a URL appears twice.
  */
 export function ownMember({ name, initialCluster: cluster }: MemberConfig): NamedUrls {
   const own = cluster.find((member) => member.name === name);
@@ -78,7 +78,7 @@ export async function checkAdvertised(
   parts: UrlEqualityParts,
 ): Promise<void> {
   const { name, initialAdvertisePeerUrls } = config;
-  // A name that is not there is found by `ownMember`, in etcd's order.
+  // `ownMember` reports a missing name, which keeps etcd's order of errors.
   const own = config.initialCluster.find((member) => member.name === name);
   if (own === undefined) return;
   const advertised = [...initialAdvertisePeerUrls].sort();

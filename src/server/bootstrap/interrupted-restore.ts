@@ -27,7 +27,7 @@ export async function nameRestoredLog(disk: Disk, walDir: string): Promise<void>
   await disk.syncDirectory(dirname(walDir));
 }
 
-/** @throws {StartError} when a restore into `dataDir` has not made a member. */
+/** @throws {StartError} if a restore into `dataDir` was interrupted before it created the member directory. */
 export function refuseUnfinishedRestore(disk: Disk, dataDir: string): void {
   const path = join(dataDir, unfinishedMember);
   if (!disk.exists(path) || disk.exists(join(dataDir, "member"))) return;

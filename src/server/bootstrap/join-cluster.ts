@@ -1,6 +1,6 @@
 /**
  * Joins a running cluster. MemberAdd has already assigned this member's ID, so it fetches the member list from its
- * peers and checks it against the flags. A member with an empty directory also asks whether it has run before;
+ * peers and checks it against the flags. A member with an empty directory also checks whether it has run before;
  * if so, its data is lost and it must not vote again.
  *
  * Source: etcd server/etcdserver/bootstrap.go, cluster_util.go, api/membership/cluster.go
@@ -34,7 +34,7 @@ import { areSameTexts, UrlEquality } from "./url-equality.ts";
 const BOOTSTRAP_CHECK_TIMEOUT_MS = 1_000;
 const MEMBERS_TIMEOUT_MS = 10_000;
 
-interface Asking {
+interface JoinContext {
   readonly config: MemberConfig;
   readonly platform: Platform;
   readonly client: PeerClient;
@@ -47,13 +47,13 @@ export async function joinCluster(
   platform: Platform,
 ): Promise<InitialCluster & { readonly remotes: readonly ClusterMember[] }> {
   ownMember(config);
-  const asking = askingFor(config, platform);
-  const { clusterId, members } = await fetchCluster(asking);
-  const own = await matchMembers(asking, { clusterId, members });
+  const context = createContext(config, platform);
+  const { clusterId, members } = await fetchCluster(context);
+  const own = await matchMembers(context, { clusterId, members });
   if (isPublished(own)) throw new UsedIdError(formatId(own.id), config);
   await refuseBootstrapped(config, platform, own.id);
-  const others = members.filter((member) => member.id !== own.id);
-  if (!(await isCompatible(asking, others))) throw new StartError("incompatible with current running cluster");
+  const peers = members.filter((member) => member.id !== own.id);
+  if (!(await isCompatible(context, peers))) throw new StartError("incompatible with current running cluster");
   const learners = members.filter((member) => member.isLearner).length;
   if (learners > config.maxLearners) {
     throw new StartError(
@@ -65,13 +65,13 @@ export async function joinCluster(
     clusterId,
     entries: [],
     hardState: { term: 0, vote: NONE, commit: 0 },
-    remotes: others,
+    remotes: peers,
   };
 }
 
-/** @throws {StartError} when any peer knows this member as one that has run; the others may lag. */
+/** @throws {StartError} if any peer lists this member as started. One peer is enough, because the other peers may lag. */
 export async function refuseBootstrapped(config: MemberConfig, platform: Platform, memberId: bigint): Promise<void> {
-  const { client } = askingFor(config, platform);
+  const { client } = createContext(config, platform);
   // Ask concurrently: initial members that start together accept each other's connections but respond later.
   const responses = remotePeerUrls(config).map((url) =>
     client.members(url, BOOTSTRAP_CHECK_TIMEOUT_MS).catch(() => undefined),
@@ -82,7 +82,7 @@ export async function refuseBootstrapped(config: MemberConfig, platform: Platfor
   }
 }
 
-function askingFor(config: MemberConfig, platform: Platform): Asking {
+function createContext(config: MemberConfig, platform: Platform): JoinContext {
   const client = new PeerClient({
     platform,
     dialTimeoutMs: peerDialTimeoutMs(config),
@@ -99,8 +99,8 @@ function remotePeerUrls(config: MemberConfig): string[] {
 }
 
 /** Uses the first response. */
-async function fetchCluster({ config, client, log }: Asking): Promise<ClusterMembers> {
-  const refuse = (text: string): StartError => new StartError(`cannot fetch cluster info from peer urls: ${text}`);
+async function fetchCluster({ config, client, log }: JoinContext): Promise<ClusterMembers> {
+  const failure = (text: string): StartError => new StartError(`cannot fetch cluster info from peer urls: ${text}`);
   for (const url of remotePeerUrls(config)) {
     try {
       const cluster = await client.members(url, MEMBERS_TIMEOUT_MS);
@@ -109,22 +109,22 @@ async function fetchCluster({ config, client, log }: Asking): Promise<ClusterMem
       log.warn("failed to get cluster response", { address: `${url}/members`, error });
       continue;
     }
-    throw refuse("failed to get raft cluster member(s) from the given URLs");
+    throw failure("failed to get raft cluster member(s) from the given URLs");
   }
-  throw refuse("could not retrieve cluster information from the given URLs");
+  throw failure("could not retrieve cluster information from the given URLs");
 }
 
 /**
- * Finds for each member of the running cluster the one on the command line with the same URLs: by their texts first, as
- * resolving a name that is of no use here may take long.
+ * Matches each member of the running cluster to the `--initial-cluster` entry with the same URLs. It compares the URL
+ * strings first, because resolving an irrelevant host name may be slow.
  *
  * @returns this member. @throws {StartError} by rejection.
  */
-async function matchMembers({ config, platform, log }: Asking, cluster: ClusterMembers): Promise<ClusterMember> {
+async function matchMembers({ config, platform, log }: JoinContext, cluster: ClusterMembers): Promise<ClusterMember> {
   const { members } = cluster;
-  const refuse = (text: string): StartError =>
+  const failure = (text: string): StartError =>
     new StartError(`error validating peerURLs ${describeCluster(cluster)}: ${text}`);
-  if (members.length !== config.initialCluster.length) throw refuse("member count is unequal");
+  if (members.length !== config.initialCluster.length) throw failure("member count is unequal");
   const equality = new UrlEquality({ resolver: platform.resolver, clock: platform.clock, log });
   // Sort by ID, as etcd does, because the error message for a mismatch depends on the order.
   const configured = sortById(config.initialCluster, ({ peerUrls }) =>
@@ -134,14 +134,14 @@ async function matchMembers({ config, platform, log }: Asking, cluster: ClusterM
   for (const member of sortById(members, ({ id }) => id)) {
     const { match, reason } = await matchOf(member, configured, equality);
     if (match === undefined) {
-      throw refuse(
+      throw failure(
         `PeerURLs: no match found for existing member (${formatId(member.id)}, [${member.peerUrls.join(" ")}]), ` +
           `last resolver error (${reason})`,
       );
     }
     if (match.name === config.name) own = member;
   }
-  if (own === undefined) throw refuse(`no member has the peer URLs of ${JSON.stringify(config.name)}`);
+  if (own === undefined) throw failure(`no member has the peer URLs of ${JSON.stringify(config.name)}`);
   return own;
 }
 
@@ -164,7 +164,7 @@ function sortById<T>(items: readonly T[], idOf: (item: T) => bigint): T[] {
   return [...items].sort((a, b) => (idOf(a) < idOf(b) ? -1 : 1));
 }
 
-/** As Go prints the cluster. */
+/** Formats the cluster as upstream etcd does. */
 function describeCluster({ clusterId, members }: ClusterMembers): string {
   const texts = members.map(
     ({ id, peerUrls, isLearner, name, clientUrls }) =>
@@ -174,13 +174,13 @@ function describeCluster({ clusterId, members }: ClusterMembers): string {
   return `{ClusterID:${formatId(clusterId)} Members:[${texts.join(" ")}] RemovedMemberIDs:[]}`;
 }
 
-/** No cluster version that is known may be out of range, and one must be known. */
-async function isCompatible(asking: Asking, others: readonly ClusterMember[]): Promise<boolean> {
-  const { log } = asking;
-  const range = await allowedRange(asking, others);
+/** Requires that at least one peer reports a cluster version, and that every reported version is in the allowed range. */
+async function isCompatible(context: JoinContext, peers: readonly ClusterMember[]): Promise<boolean> {
+  const { log } = context;
+  const range = await allowedRange(context, peers);
   let isKnown = false;
-  for (const member of others) {
-    const text = await clusterVersionOf(asking, member);
+  for (const member of peers) {
+    const text = await clusterVersionOf(context, member);
     const version = text === undefined ? undefined : parseVersion(text);
     if (version === undefined) continue;
     const isLow = compareVersions(version, range.lowest) < 0;
@@ -196,17 +196,17 @@ async function isCompatible(asking: Asking, others: readonly ClusterMember[]): P
   return isKnown;
 }
 
-/** During a downgrade the cluster has its old version, or already the one below. */
+/** During a downgrade the cluster has either its old version or the previous minor version. */
 async function allowedRange(
-  asking: Asking,
-  others: readonly ClusterMember[],
+  context: JoinContext,
+  peers: readonly ClusterMember[],
 ): Promise<{ lowest: Version; highest: Version }> {
-  const isDowngraded = await isDowngrading(asking, others);
+  const isDowngraded = await isDowngrading(context, peers);
   return { lowest: isDowngraded ? toMinor(usualVersion) : minClusterVersion, highest: toMinor(newestVersion) };
 }
 
-async function isDowngrading({ config, client, log }: Asking, others: readonly ClusterMember[]): Promise<boolean> {
-  for (const member of others) {
+async function isDowngrading({ config, client, log }: JoinContext, peers: readonly ClusterMember[]): Promise<boolean> {
+  for (const member of peers) {
     for (const url of member.peerUrls) {
       try {
         return await client.downgradeEnabled(url, requestTimeoutMs(config));
@@ -218,7 +218,10 @@ async function isDowngrading({ config, client, log }: Asking, others: readonly C
   return false;
 }
 
-async function clusterVersionOf({ config, client, log }: Asking, member: ClusterMember): Promise<string | undefined> {
+async function clusterVersionOf(
+  { config, client, log }: JoinContext,
+  member: ClusterMember,
+): Promise<string | undefined> {
   for (const url of member.peerUrls) {
     try {
       return (await client.versions(url, requestTimeoutMs(config))).cluster;

@@ -13,7 +13,7 @@ import { peerDialTimeoutMs } from "../cluster/peers.ts";
 import { deriveClusterId, deriveMemberId } from "../consensus/ids.ts";
 import type { MemberConfig } from "../contract/config.ts";
 
-const ASK_TIMEOUT_MS = 5_000;
+const REQUEST_TIMEOUT_MS = 5_000;
 
 export interface Identity {
   readonly memberId: bigint;
@@ -23,7 +23,7 @@ export interface Identity {
 /** @throws {Error} by rejection, with advice, if the identity cannot be determined. */
 export async function lostIdentity(config: MemberConfig, platform: Platform, table: MemberTable): Promise<Identity> {
   const members = table.list();
-  const own = ownAmong(members, config);
+  const own = findLocalMember(members, config);
   if (own === undefined) {
     const known = members.map(({ id, name, peerUrls }) => `${formatId(id)} ${name} ${peerUrls.join(",")}`).join("; ");
     throw new Error(
@@ -32,12 +32,12 @@ export async function lostIdentity(config: MemberConfig, platform: Platform, tab
     );
   }
   const clusterId =
-    derivedClusterId(config, members, table.removedIds()) ?? (await askedClusterId(config, platform, own, members));
+    derivedClusterId(config, members, table.removedIds()) ?? (await fetchClusterId(config, platform, own, members));
   return { memberId: own.id, clusterId };
 }
 
 /** Peer URLs are unique in a cluster. */
-function ownAmong(members: readonly ClusterMember[], config: MemberConfig): ClusterMember | undefined {
+function findLocalMember(members: readonly ClusterMember[], config: MemberConfig): ClusterMember | undefined {
   const { name, initialAdvertisePeerUrls: urls } = config;
   const found = members.filter(({ peerUrls }) => peerUrls.some((url) => urls.includes(url)));
   const candidates = found.length > 0 ? found : members.filter((member) => member.name === name);
@@ -57,7 +57,7 @@ function derivedClusterId(
   return all.every((id) => initialIds.has(id)) ? deriveClusterId(all) : undefined;
 }
 
-async function askedClusterId(
+async function fetchClusterId(
   config: MemberConfig,
   platform: Platform,
   own: ClusterMember,
@@ -72,7 +72,7 @@ async function askedClusterId(
   try {
     for (const url of members.filter(({ id }) => id !== own.id).flatMap(({ peerUrls }) => peerUrls)) {
       try {
-        const cluster = await client.members(url, ASK_TIMEOUT_MS);
+        const cluster = await client.members(url, REQUEST_TIMEOUT_MS);
         if (cluster.members.some(({ id }) => id === own.id)) return cluster.clusterId;
         reasons.push(`${url} does not list this member`);
       } catch (error) {

@@ -19,15 +19,21 @@ const entries = [1, 2, 3, 4, 5].map((index) => ({
 
 afterEach(() => setVerify("all"));
 
-interface Left {
+interface StoredState {
   readonly index: number;
   readonly term: number;
-  /** Of a snapshot that the log tells of. */
+  /** The index of a snapshot recorded in the WAL. */
   readonly snapshot?: number;
 }
 
-/** A member's directory with a log of five entries, four of them committed, and a database that is this far. */
-async function leave({ disk, clock, log }: Platform, { index, term, snapshot = 0 }: Left): Promise<void> {
+/**
+ * Creates a data directory with a WAL of five entries, four of them committed, and a database at the given index and
+ * term.
+ */
+async function createDataDir(
+  { disk, clock, log }: Platform,
+  { index, term, snapshot = 0 }: StoredState,
+): Promise<void> {
   disk.makeDirectory(`${dataDir}/member/snap`);
   const backend = await Backend.open(disk, clock, log, `${dataDir}/member/snap/db`);
   writeConsistentIndex(backend, index, term);
@@ -47,29 +53,29 @@ async function leave({ disk, clock, log }: Platform, { index, term, snapshot = 0
   await wal.close();
 }
 
-async function verdict(left: Left, isExact = false): Promise<string> {
+async function verdict(stored: StoredState, isExact = false): Promise<string> {
   const machine = new VirtualMachine(1);
   const platform = machine.boot();
-  await machine.scheduler.run(leave(platform, left));
+  await machine.scheduler.run(createDataDir(platform, stored));
   try {
     verifyPersistedState({ disk: platform.disk, log: platform.log, dataDir, isExact });
-    return "sound";
+    return "valid";
   } catch (error) {
     return (error as Error).message;
   }
 }
 
-test.each<[Left, boolean, string]>([
-  [{ index: 4, term: 2 }, true, "sound"],
-  [{ index: 3, term: 1 }, false, "sound"],
+test.each<[StoredState, boolean, string]>([
+  [{ index: 4, term: 2 }, true, "valid"],
+  [{ index: 3, term: 1 }, false, "valid"],
   [{ index: 3, term: 2 }, true, "backend.ConsistentIndex (3) expected == WAL.HardState.commit (4)"],
   [{ index: 4, term: 1 }, true, "backend.Term (1) expected == WAL.HardState.term (2)"],
   [{ index: 5, term: 2 }, false, "backend.ConsistentIndex (5) must be <= WAL.HardState.commit (4)"],
   [{ index: 4, term: 3 }, false, "backend.Term (3) must be <= WAL.HardState.term (2)"],
-  [{ index: 4, term: 2, snapshot: 4 }, false, "sound"],
+  [{ index: 4, term: 2, snapshot: 4 }, false, "valid"],
   [{ index: 2, term: 2, snapshot: 3 }, false, "backend.ConsistentIndex (2) must be >= last snapshot index (3)"],
-])("%j, exact: %s: %s", async (left, isExact, expected) => {
-  expect(await verdict(left, isExact)).toContain(expected);
+])("%j, exact: %s: %s", async (stored, isExact, expected) => {
+  expect(await verdict(stored, isExact)).toContain(expected);
 });
 
 test.each([
@@ -79,5 +85,5 @@ test.each([
   ["", true],
 ])("ETCD_VERIFY=%s", async (value, isSilent) => {
   setVerify(value);
-  expect((await verdict({ index: 5, term: 2 })) === "sound").toBe(isSilent);
+  expect((await verdict({ index: 5, term: 2 })) === "valid").toBe(isSilent);
 });

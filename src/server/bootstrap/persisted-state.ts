@@ -19,7 +19,7 @@ export interface PersistedState {
   readonly log: Logger;
   readonly dataDir: string;
   readonly walDir?: string | undefined;
-  /** True: the database holds all that is committed, as after a restore. Default: no more than that. */
+  /** Requires the database to be exactly at the commit index, as after a restore. By default it may be older. */
   readonly isExact?: boolean;
 }
 
@@ -47,28 +47,28 @@ export function verifyPersistedState(state: PersistedState): void {
 
 function check({ disk, log, dataDir, walDir = join(dataDir, "member", "wal"), isExact = false }: PersistedState): void {
   const snapDir = join(dataDir, "member", "snap");
-  const { index, term, faults } = lookAtDatabase(disk, join(snapDir, "db"));
+  const { index, term, faults: problems } = inspectDatabase(disk, join(snapDir, "db"));
   const snapshot = readValidSnapshots(disk, walDir, log).at(-1) ?? { index: 0, term: 0 };
   const hardState = verifyWal(disk, walDir, snapshot, log);
-  const refuse = (name: string, value: number, rule: string, than: string, limit: number): never => {
-    throw new Error(`backend.${name} (${value}) ${rule} ${than} (${limit})`);
+  const fail = (name: string, value: number, rule: string, limitName: string, limit: number): never => {
+    throw new Error(`backend.${name} (${value}) ${rule} ${limitName} (${limit})`);
   };
-  const [commit, ofLog] = ["WAL.HardState.commit", "WAL.HardState.term"];
-  if (isExact && index !== hardState.commit) refuse("ConsistentIndex", index, "expected ==", commit, hardState.commit);
-  if (isExact && term !== hardState.term) refuse("Term", term, "expected ==", ofLog, hardState.term);
-  if (index > hardState.commit) refuse("ConsistentIndex", index, "must be <=", commit, hardState.commit);
-  if (term > hardState.term) refuse("Term", term, "must be <=", ofLog, hardState.term);
+  const [commit, walTerm] = ["WAL.HardState.commit", "WAL.HardState.term"];
+  if (isExact && index !== hardState.commit) fail("ConsistentIndex", index, "expected ==", commit, hardState.commit);
+  if (isExact && term !== hardState.term) fail("Term", term, "expected ==", walTerm, hardState.term);
+  if (index > hardState.commit) fail("ConsistentIndex", index, "must be <=", commit, hardState.commit);
+  if (term > hardState.term) fail("Term", term, "must be <=", walTerm, hardState.term);
   // A database received from the leader stays in a separate file until it is installed.
   if (index < snapshot.index && !disk.exists(join(snapDir, snapshotDatabaseName(snapshot.index))))
-    refuse("ConsistentIndex", index, "must be >=", "last snapshot index", snapshot.index);
-  if (faults.length > 0) throw new Error(`the database is corrupt: ${faults.join("; ")}`);
+    fail("ConsistentIndex", index, "must be >=", "last snapshot index", snapshot.index);
+  if (problems.length > 0) throw new Error(`the database is corrupt: ${problems.join("; ")}`);
   log.info("verification: consistentIndex OK", {
     "backend-consistent-index": index,
     "hardstate-commit": hardState.commit,
   });
 }
 
-function lookAtDatabase(disk: Disk, path: string): { index: number; term: number; faults: readonly string[] } {
+function inspectDatabase(disk: Disk, path: string): { index: number; term: number; faults: readonly string[] } {
   const db = BoltDb.open(disk, path, { readOnly: true });
   try {
     const tx = db.begin(false);

@@ -6,20 +6,20 @@ import type { Logger } from "../../platform/logger.ts";
 
 export interface RecoveredMembership {
   readonly membership: Membership;
-  readonly askedVersion: Version;
+  readonly requestedVersion: Version;
   readonly clusterId: bigint;
   readonly memberId: bigint;
 }
 
 export function logRecoveredMembership(
   log: Logger,
-  { membership, askedVersion, clusterId, memberId }: RecoveredMembership,
+  { membership, requestedVersion, clusterId, memberId }: RecoveredMembership,
 ): void {
   const { clusterVersion, downgrade } = membership;
   if (downgrade.enabled) {
     log.info("cluster is downgrading to target version", {
       "target-cluster-version": downgrade.targetVersion,
-      "current-server-version": formatVersion(releaseFor([askedVersion, clusterVersion])),
+      "current-server-version": formatVersion(releaseFor([requestedVersion, clusterVersion])),
     });
   }
   for (const { id, peerUrls, isLearner } of membership.members()) {

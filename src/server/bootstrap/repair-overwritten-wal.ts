@@ -63,19 +63,19 @@ class CannotRepairError extends Error {
 async function repairWal(repair: Repair, backend: Backend): Promise<void> {
   const { platform, log, dirs } = repair;
   const { disk } = platform;
-  const damaged = overwrittenSegments(disk, dirs.walDir);
-  const whole = wholePart(repair);
+  const overwritten = overwrittenSegments(disk, dirs.walDir);
+  const intact = findIntactSegments(repair);
   // A newer database from the leader is waiting to be installed at this start. The next start completes the repair.
-  if (whole !== undefined && readConsistentIndex(backend) < whole.snapshotIndex) return;
-  const first = whole?.first ?? (await rewriteWal(repair, backend));
-  const quarantined = await quarantineSegmentsBefore(disk, dirs.walDir, first, damaged);
+  if (intact !== undefined && readConsistentIndex(backend) < intact.snapshotIndex) return;
+  const first = intact?.first ?? (await rewriteWal(repair, backend));
+  const quarantined = await quarantineSegmentsBefore(disk, dirs.walDir, first, overwritten);
   log.warn(
     "repaired a WAL that an earlier version had partly overwritten; nothing is lost, and the old files may be removed",
     { "set-aside": quarantined },
   );
 }
 
-interface WholePart {
+interface IntactSegments {
   readonly first: SegmentName;
   readonly snapshotIndex: number;
 }
@@ -84,7 +84,7 @@ interface WholePart {
  * The segments needed to start from the newest snapshot, if they are intact: the corruption is older, or a repair was
  * interrupted.
  */
-function wholePart({ platform: { disk }, log, dirs }: Repair): WholePart | undefined {
+function findIntactSegments({ platform: { disk }, log, dirs }: Repair): IntactSegments | undefined {
   const newest = newestSnapshotName(disk, dirs.snapDir);
   if (newest === undefined || newest.index === 0) return undefined;
   const tail = tryReadWal(disk, dirs.walDir, newest)?.tail;

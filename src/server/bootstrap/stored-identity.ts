@@ -21,10 +21,10 @@ export function storedIdentity(disk: Disk, dataDir: string, walDir?: string): St
   if (!hasWal(disk, dataDir, walDir)) return undefined;
   const directory = walDir ?? join(dataDir, "member", "wal");
   const { NodeID: id, ClusterID: clusterId } =
-    unlessDamaged(() => Metadata.decode(readMetadata(disk, directory))) ?? {};
+    unlessCorrupt(() => Metadata.decode(readMetadata(disk, directory))) ?? {};
   if (id === undefined || clusterId === undefined) return undefined;
   const path = join(dataDir, "member", "snap", "db");
-  const member = disk.exists(path) ? unlessDamaged(() => readMember(disk, path, id)) : undefined;
+  const member = disk.exists(path) ? unlessCorrupt(() => readMember(disk, path, id)) : undefined;
   return { id, clusterId, member: member?.name === "" ? undefined : member };
 }
 
@@ -45,7 +45,7 @@ function readMember(disk: Disk, path: string, id: bigint): ClusterMember | undef
   }
 }
 
-function unlessDamaged<T>(read: () => T): T | undefined {
+function unlessCorrupt<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {

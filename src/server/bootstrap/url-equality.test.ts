@@ -27,17 +27,22 @@ test.each([
   ["a name and its IPv6 address", ["https://six.example.com:2"], ["https://[fd00::1]:2"], undefined],
   ["an IPv6 address with and without zeros", ["http://[FD00:0:0::1]:1"], ["http://[fd00::1]:1"], undefined],
   ["IPv4 written as IPv6", ["http://[::ffff:10.0.0.1]:1"], ["http://10.0.0.1:1"], undefined],
-  ["a port with a zero", ["http://10.0.0.1:02380"], ["http://10.0.0.1:2380"], undefined],
+  ["a port with a leading zero", ["http://10.0.0.1:02380"], ["http://10.0.0.1:2380"], undefined],
   ["a name and its second address", ["http://both.example.com:1"], ["http://[fd00::3]:1"], undefined],
   [
-    "a name whose first address another URL takes",
+    "a name whose first address matches another URL",
     ["http://both.example.com:1", "http://10.0.0.3:1"],
     ["http://[fd00::3]:1", "http://10.0.0.3:1"],
     undefined,
   ],
-  ["several of them", [one, "http://10.0.0.2:7"], ["http://m2.example.com:7", "http://10.0.0.1:2380"], undefined],
+  [
+    "several names and addresses",
+    [one, "http://10.0.0.2:7"],
+    ["http://m2.example.com:7", "http://10.0.0.1:2380"],
+    undefined,
+  ],
   ["a socket", ["unix://a:1"], ["unix://a:1"], undefined],
-  ["another count", [one], [one, "http://b:1"], `len(["${one}"]) != len(["${one}" "http://b:1"])`],
+  ["lists of different length", [one], [one, "http://b:1"], `len(["${one}"]) != len(["${one}" "http://b:1"])`],
   [
     "another address",
     [one],
@@ -52,7 +57,7 @@ test.each([
     'resolved urls: "http://10.0.0.1:2380" != "https://10.0.0.1:2380"',
   ],
   [
-    "localhost stays",
+    "localhost is not resolved",
     ["http://localhost:1"],
     ["http://127.0.0.1:1"],
     'resolved urls: "http://localhost:1" != "http://127.0.0.1:1"',
@@ -61,19 +66,19 @@ test.each([
   expect(await equality().difference(a, b)).toBe(difference);
 });
 
-test("a name that is not known is tried again for thirty seconds", async () => {
+test("a name that does not resolve is retried for thirty seconds", async () => {
   const clock = new ManualClock();
-  const answer = equality(clock).difference(["http://late.example.com:1"], ["http://10.0.0.1:1"]);
+  const result = equality(clock).difference(["http://late.example.com:1"], ["http://10.0.0.1:1"]);
   for (let second = 0; second < 31; second++) await clock.advanceAsync(1_000);
-  expect(await answer).toBe('failed to resolve "http://late.example.com:1" (lookup late.example.com: no such host)');
+  expect(await result).toBe('failed to resolve "http://late.example.com:1" (lookup late.example.com: no such host)');
 });
 
-test("a name that becomes known in time is taken", async () => {
+test("a name that starts to resolve before the timeout is accepted", async () => {
   const clock = new ManualClock();
   const known = { addresses: new Map<string, readonly string[]>(), services: new Map() };
-  const answer = equality(clock, known).difference(["http://late.example.com:1"], ["http://10.0.0.1:1"]);
+  const result = equality(clock, known).difference(["http://late.example.com:1"], ["http://10.0.0.1:1"]);
   await clock.advanceAsync(5_000);
   known.addresses.set("late.example.com", ["10.0.0.1"]);
   await clock.advanceAsync(1_000);
-  expect(await answer).toBeUndefined();
+  expect(await result).toBeUndefined();
 });

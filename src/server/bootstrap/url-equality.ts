@@ -1,8 +1,8 @@
 /**
- * Whether two lists refer to the same endpoints: `http://m1.example.com:2380` and `http://10.0.0.1:2380` do when the
- * name resolves to the address, and `http://[fd00:0::1]:2380` is `http://[fd00::1]:2380`. Of a name with several
- * addresses any one counts: which of them a resolver gives first changes. A name that does not resolve (yet) is tried
- * again for a while, since DNS is often set up at the moment in which members start.
+ * Compares two URL lists by the endpoints that they refer to. `http://m1.example.com:2380` equals
+ * `http://10.0.0.1:2380` if the name resolves to that address, and `http://[fd00:0::1]:2380` equals
+ * `http://[fd00::1]:2380`. Any address of a name matches, because resolvers vary the order. A name that does not
+ * resolve is retried for a while, because DNS records are often created as members start.
  *
  * Source: etcd pkg/netutil/netutil.go (`URLStringsEqual`).
  */
@@ -15,7 +15,7 @@ import type { Logger } from "../../platform/logger.ts";
 import type { Resolver } from "../../platform/resolver.ts";
 
 const RETRY_MS = 1_000;
-/** For all names of one check together. */
+/** Shared by all names of one check. */
 const RESOLVE_TIMEOUT_MS = 30_000;
 
 export interface UrlEqualityParts {
@@ -24,37 +24,37 @@ export interface UrlEqualityParts {
   readonly log: Logger;
 }
 
-/** Every spelling of a URL with an address in place of its host name; messages show the first. */
-type Places = readonly string[];
+/** One URL for each address that the host name resolves to. Messages show the first. */
+type ResolvedUrls = readonly string[];
 
-/** One check of several lists; its names are resolved once, in one span of time. */
+/** Compares several pairs of lists. Each URL is resolved once, and all lookups share one deadline. */
 export class UrlEquality {
   readonly #parts: UrlEqualityParts;
   readonly #deadlineMs: number;
-  readonly #resolved = new Map<string, Promise<Places>>();
+  readonly #resolved = new Map<string, Promise<ResolvedUrls>>();
 
   constructor(parts: UrlEqualityParts) {
     this.#parts = parts;
     this.#deadlineMs = parts.clock.monotonic() + RESOLVE_TIMEOUT_MS;
   }
 
-  /** @returns undefined when they are equal, else why they are not, with etcd's message. */
+  /** @returns undefined if the lists are equal, otherwise etcd's message for the difference. */
   async difference(a: readonly string[], b: readonly string[]): Promise<string | undefined> {
     if (a.length !== b.length) return `len(${quoteList(a)}) != len(${quoteList(b)})`;
     if (areSameTexts(a, b)) return undefined;
-    let resolved: [Places[], Places[]];
+    let resolved: [ResolvedUrls[], ResolvedUrls[]];
     try {
       resolved = await Promise.all([this.#resolveAll(a), this.#resolveAll(b)]);
     } catch (error) {
       return messageOf(error);
     }
-    if (areSamePlaces(...resolved)) return undefined;
+    if (haveSameEndpoints(...resolved)) return undefined;
     const [left, right] = resolved.map((urls) => urls.map(([first]) => first).sort());
     const unequal = left.findIndex((url, index) => url !== right[index]);
     return `resolved urls: ${JSON.stringify(left[unequal])} != ${JSON.stringify(right[unequal])}`;
   }
 
-  async #resolveAll(urls: readonly string[]): Promise<Places[]> {
+  async #resolveAll(urls: readonly string[]): Promise<ResolvedUrls[]> {
     // Resolve concurrently, so that one slow name does not use up the shared timeout.
     return Promise.all(
       urls.map((url) => {
@@ -65,7 +65,7 @@ export class UrlEquality {
     );
   }
 
-  async #resolve(url: string): Promise<Places> {
+  async #resolve(url: string): Promise<ResolvedUrls> {
     const parsed = Url.parse(url);
     const { scheme, host, hostname, port } = parsed;
     if (scheme.startsWith("unix") || hostname === "localhost") return [url];
@@ -95,13 +95,13 @@ export class UrlEquality {
 }
 
 /** Whether the URLs can be paired one to one. URLs with fewer addresses are matched first. */
-function areSamePlaces(left: readonly Places[], right: readonly Places[]): boolean {
-  const free = [...right];
+function haveSameEndpoints(left: readonly ResolvedUrls[], right: readonly ResolvedUrls[]): boolean {
+  const unmatched = [...right];
   return [...left]
     .sort((a, b) => a.length - b.length)
-    .every((places) => {
-      const found = free.findIndex((other) => other.some((place) => places.includes(place)));
-      if (found >= 0) free.splice(found, 1);
+    .every((candidates) => {
+      const found = unmatched.findIndex((other) => other.some((candidate) => candidates.includes(candidate)));
+      if (found >= 0) unmatched.splice(found, 1);
       return found >= 0;
     });
 }

@@ -15,8 +15,13 @@ export function checkV2Entries(entries: readonly Entry[], { log, skips }: { log:
   for (const { type, data } of entries) {
     if (type !== EntryType.Normal || data.length === 0) continue;
     const request = decodeEntryRequest(data);
-    if (request.kind !== "old" || request.old.Method === "QGET" || !clientKeysPath.test(request.old.Path)) continue;
-    const { Method, Path } = request.old;
+    if (
+      request.kind !== "v2Request" ||
+      request.v2Request.Method === "QGET" ||
+      !clientKeysPath.test(request.v2Request.Path)
+    )
+      continue;
+    const { Method, Path } = request.v2Request;
     if (skips) return log.warn("discarding v2 API writes in the WAL", { "first-key": Path });
     throw new StartError(
       `detected disallowed v2 WAL for stage --v2-deprecation=write-only: the WAL holds a ${Method} of ${JSON.stringify(Path)}; ` +

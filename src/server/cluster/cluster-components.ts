@@ -97,7 +97,7 @@ export class ClusterComponents {
     });
     this.peers = peers;
     this.ownVersion = new OwnVersion({
-      asked: config.askedVersion,
+      requested: config.askedVersion,
       storage: storageVersion(backend),
       membership,
       foreignVersion: (id) => peers.foreignVersion(id),
@@ -173,7 +173,7 @@ export class ClusterComponents {
     });
   }
 
-  /** Dials the members, and those of the cluster that is being joined; starts the corruption checks. */
+  /** Dials the peers, including the members of a cluster that is being joined, and starts the corruption checks. */
   start(): void {
     const { config, bootstrapped, consensus } = this.#parts.base;
     const { state } = this.#parts;
@@ -182,7 +182,7 @@ export class ClusterComponents {
     this.peers.addRemotes(bootstrapped.remotes);
     this.#verifier.start();
     this.history.start();
-    this.corruption.watch({
+    this.corruption.startPeriodic({
       intervalMs: config.corruptCheckTimeMs,
       compactionIntervalMs: config.compactHashCheckTimeMs,
       isLeader: () => consensus.node.isLeader,
@@ -191,7 +191,7 @@ export class ClusterComponents {
     });
   }
 
-  /** Serves the peer port. */
+  /** Registers the handlers of the peer listener. */
   register(server: PeerServer, leases: LeaseExpiry): void {
     const { bootstrapped, log, platform, consensus, config } = this.#parts.base;
     const { state } = this.#parts;

@@ -1,4 +1,7 @@
-/** Members that hold the same must never be told apart, whatever each has compacted; one that holds something else must be. */
+/**
+ * Members with equal data must never be reported as corrupt, whatever each has compacted. A member with different data
+ * must be.
+ */
 import { expect, test } from "vitest";
 import { runAtOnce } from "../../base/steps.ts";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
@@ -13,7 +16,7 @@ import { hashKv } from "./peer-hashes.ts";
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, "latin1"));
 
-/** One member's keys, and how far it has applied what all of them were told. */
+/** One member's MVCC store. */
 class Replica {
   backend = new MemoryBackend();
   store = Store.open(this.backend, undefined, { compactionBatchRows: 1 });
@@ -29,33 +32,33 @@ class Replica {
     return this;
   }
 
-  /** Makes older revisions unreadable; their rows are still there. */
-  order(revision: number): this {
+  /** Schedules a compaction: older revisions become unreadable, but their rows remain. */
+  scheduleCompaction(revision: number): this {
     this.store.compact(revision);
     return this;
   }
 
-  work(): this {
+  finishCompaction(): this {
     while (this.store.stepCompaction(100) !== "idle");
     return this;
   }
 
   compact(revision: number): this {
-    return this.order(revision).work();
+    return this.scheduleCompaction(revision).finishCompaction();
   }
 
-  /** Forgets what compactions have hashed. */
+  /** Reopens the store, which discards the cached compaction hashes. */
   restart(): this {
     this.store = Store.open(this.backend, undefined, { compactionBatchRows: 1 });
     return this;
   }
 }
 
-class Lines implements Logger {
+class RecordingLogger implements Logger {
   readonly messages: string[] = [];
   readonly #waiters = new Map<string, () => void>();
 
-  /** Resolves with the next line of this message. */
+  /** Resolves when this message is next logged. */
   next(message: string): Promise<void> {
     return new Promise((resolve) => this.#waiters.set(message, resolve));
   }
@@ -73,14 +76,14 @@ class Lines implements Logger {
   withCaller = (): Logger => this;
 }
 
-/** Three members; the first leads, and looks at the others through what their peer page answers. */
-class Group {
+/** Three members. The first is the leader and requests HashKV from the other two. */
+class TestCluster {
   readonly members = [new Replica(), new Replica(), new Replica()];
   readonly clock = new ManualClock();
-  readonly log = new Lines();
+  readonly log = new RecordingLogger();
   readonly alarms: bigint[] = [];
-  /** Runs before a peer answers. */
-  onAsked: (peer: Replica, revision: number) => void = () => undefined;
+  /** Runs before a peer responds. */
+  onRequest: (peer: Replica, revision: number) => void = () => undefined;
 
   all(action: (member: Replica) => void): void {
     this.members.forEach(action);
@@ -99,7 +102,7 @@ class Group {
       client: {
         hashKv: (url, _clusterId, revision) => {
           const peer = members[Number(url)];
-          this.onAsked(peer, revision);
+          this.onRequest(peer, revision);
           return hashKv({ store: peer.store, clock }, revision);
         },
       },
@@ -110,10 +113,13 @@ class Group {
     });
   }
 
-  /** One round of the periodic check, or of that of compactions. @returns for whom the alarm was raised. */
-  async look(kind: "all" | "compactions"): Promise<bigint[]> {
+  /**
+   * Runs one round of the periodic check or the compaction hash check. @returns the member IDs for which the alarm was
+   * raised.
+   */
+  async runCheck(kind: "all" | "compactions"): Promise<bigint[]> {
     const check = this.check();
-    check.watch({
+    check.startPeriodic({
       intervalMs: kind === "all" ? 10 : 0,
       compactionIntervalMs: kind === "all" ? 0 : 10,
       isLeader: () => true,
@@ -133,106 +139,107 @@ class Group {
   }
 }
 
-function filled(): Group {
-  const group = new Group();
-  group.all((member) => member.put("a", "1").put("a", "2").put("b", "1").compact(3).put("b", "2").put("a", "3"));
-  return group;
+function populatedCluster(): TestCluster {
+  const cluster = new TestCluster();
+  cluster.all((member) => member.put("a", "1").put("a", "2").put("b", "1").compact(3).put("b", "2").put("a", "3"));
+  return cluster;
 }
 
-test("members compacted at the newest revision agree, also when one has started again since", async () => {
-  const group = filled();
-  group.all((member) => member.compact(member.store.currentRevision));
-  expect(await group.look("all")).toEqual([]);
-  group.members[1].restart();
-  expect(await group.look("all")).toEqual([]);
-  expect(await group.look("compactions")).toEqual([]);
-  await group.check().beforeStart();
+test("members compacted at the current revision agree, even if one has restarted since", async () => {
+  const cluster = populatedCluster();
+  cluster.all((member) => member.compact(member.store.currentRevision));
+  expect(await cluster.runCheck("all")).toEqual([]);
+  cluster.members[1].restart();
+  expect(await cluster.runCheck("all")).toEqual([]);
+  expect(await cluster.runCheck("compactions")).toEqual([]);
+  await cluster.check().beforeStart();
 });
 
-test("members agree while some are compacting, are behind, or are ahead", async () => {
-  const group = filled();
-  const [leader, second, third] = group.members;
-  second.order(5);
-  expect(await group.look("all")).toEqual([2n]); // a follower that has compacted what the leader never was told
-  leader.order(5);
+test("members agree while some are compacting, lagging or ahead", async () => {
+  const cluster = populatedCluster();
+  const [leader, second, third] = cluster.members;
+  second.scheduleCompaction(5);
+  expect(await cluster.runCheck("all")).toEqual([2n]); // This follower has a compaction that the leader lacks.
+  leader.scheduleCompaction(5);
   third.compact(5);
-  expect(await group.look("all")).toEqual([]);
-  expect(await group.look("compactions")).toEqual([]);
+  expect(await cluster.runCheck("all")).toEqual([]);
+  expect(await cluster.runCheck("compactions")).toEqual([]);
   second.store.stepCompaction(1);
-  leader.work();
-  expect(await group.look("all")).toEqual([]);
+  leader.finishCompaction();
+  expect(await cluster.runCheck("all")).toEqual([]);
   leader.put("c", "1");
-  expect(await group.look("all")).toEqual([]);
-  expect(await group.look("compactions")).toEqual([]);
-  await group.check().beforeStart();
+  expect(await cluster.runCheck("all")).toEqual([]);
+  expect(await cluster.runCheck("compactions")).toEqual([]);
+  await cluster.check().beforeStart();
 });
 
-test("members that have deleted every key agree, whatever their compactions have left to do", async () => {
-  const group = filled();
-  group.all((member) => member.delete("a").delete("b"));
-  const [leader, second, third] = group.members;
-  leader.order(8);
+test("members that have deleted every key agree, regardless of compaction progress", async () => {
+  const cluster = populatedCluster();
+  cluster.all((member) => member.delete("a").delete("b"));
+  const [leader, second, third] = cluster.members;
+  leader.scheduleCompaction(8);
   second.compact(8);
-  third.order(8).store.stepCompaction(1);
-  expect(await group.look("all")).toEqual([]);
-  leader.work();
-  third.work().restart();
-  expect(await group.look("all")).toEqual([]);
-  expect(await group.look("compactions")).toEqual([]);
+  third.scheduleCompaction(8).store.stepCompaction(1);
+  expect(await cluster.runCheck("all")).toEqual([]);
+  leader.finishCompaction();
+  third.finishCompaction().restart();
+  expect(await cluster.runCheck("all")).toEqual([]);
+  expect(await cluster.runCheck("compactions")).toEqual([]);
 });
 
-test("a compaction that followers have done between the questions of the leader is no mismatch", async () => {
-  const group = filled();
-  // The last key went with the newest revision: there a compaction remembers another hash than is computed.
-  group.all((member) => member.delete("a").delete("b"));
+test("a compaction on the followers between the leader's requests is not a mismatch", async () => {
+  const cluster = populatedCluster();
+  // The newest revision deletes the last key. At such a revision, a compaction's cached hash differs from a computed
+  // hash.
+  cluster.all((member) => member.delete("a").delete("b"));
   let isDone = false;
-  group.onAsked = () => {
+  cluster.onRequest = () => {
     if (isDone) return;
     isDone = true;
-    group.members[1].compact(8);
-    group.members[2].compact(8);
-    group.members[0].order(8);
+    cluster.members[1].compact(8);
+    cluster.members[2].compact(8);
+    cluster.members[0].scheduleCompaction(8);
   };
-  expect(await group.look("all")).toEqual([]);
+  expect(await cluster.runCheck("all")).toEqual([]);
 });
 
-test("a follower that has yet to compact is not taken for a corrupted one", async () => {
-  const group = filled();
-  group.all((member) => member.delete("a").delete("b"));
-  const [leader, second] = group.members;
+test("a follower that has not compacted yet is not reported as corrupt", async () => {
+  const cluster = populatedCluster();
+  cluster.all((member) => member.delete("a").delete("b"));
+  const [leader, second] = cluster.members;
   leader.compact(8);
   second.compact(8);
-  expect(await group.look("compactions")).toEqual([]);
-  expect(group.log.messages).toContain("skipped revision in compaction hash check; was not able to check all peers");
+  expect(await cluster.runCheck("compactions")).toEqual([]);
+  expect(cluster.log.messages).toContain("skipped revision in compaction hash check; was not able to check all peers");
 });
 
-test("a member that was away while the last key went and history was compacted may start", async () => {
-  const group = filled();
-  group.all((member) => member.delete("a").delete("b"));
-  group.members[1].compact(8);
-  group.members[2].compact(8);
-  await group.check().beforeStart();
+test("a member that was down while the last key was deleted and compacted can start", async () => {
+  const cluster = populatedCluster();
+  cluster.all((member) => member.delete("a").delete("b"));
+  cluster.members[1].compact(8);
+  cluster.members[2].compact(8);
+  await cluster.check().beforeStart();
 });
 
-test("a member with other data is found by each check", async () => {
-  const group = filled();
-  const [leader, second, third] = group.members;
+test("every check detects a member with different data", async () => {
+  const cluster = populatedCluster();
+  const [leader, second, third] = cluster.members;
   leader.put("c", "1");
   second.put("c", "2");
   third.put("c", "1");
-  expect(await group.look("all")).toEqual([2n]);
-  await group.check().beforeStart();
-  expect(group.log.messages).toContain("a majority confirms the data of this member; other members are corrupt");
-  group.all((member) => member.compact(7));
-  expect(await group.look("compactions")).toEqual([2n]);
+  expect(await cluster.runCheck("all")).toEqual([2n]);
+  await cluster.check().beforeStart();
+  expect(cluster.log.messages).toContain("a majority confirms the data of this member; other members are corrupt");
+  cluster.all((member) => member.compact(7));
+  expect(await cluster.runCheck("compactions")).toEqual([2n]);
 });
 
 test("a leader that differs from the majority raises the alarm for itself and cannot start", async () => {
-  const group = filled();
-  group.members.forEach((member, position) => member.put("c", position === 0 ? "2" : "1"));
-  expect(await group.look("all")).toEqual([1n]);
-  await expect(group.check().beforeStart()).rejects.toThrow("1 found data inconsistency with peers");
+  const cluster = populatedCluster();
+  cluster.members.forEach((member, position) => member.put("c", position === 0 ? "2" : "1"));
+  expect(await cluster.runCheck("all")).toEqual([1n]);
+  await expect(cluster.check().beforeStart()).rejects.toThrow("1 found data inconsistency with peers");
   // An idle cluster that is compacted at its current revision is compared too.
-  group.all((member) => member.compact(7));
-  expect(await group.look("all")).toEqual([1n]);
+  cluster.all((member) => member.compact(7));
+  expect(await cluster.runCheck("all")).toEqual([1n]);
 });

@@ -37,7 +37,7 @@ export interface CorruptionCheckParts extends PeerHashesParts {
   readonly isVerified: () => boolean;
 }
 
-/** What the checks of a leader need besides. */
+/** Settings and dependencies of the leader's periodic checks. */
 export interface LeaderChecks {
   /** 0: never. */
   readonly intervalMs: number;
@@ -55,7 +55,7 @@ interface Mismatch {
   readonly fields: Record<string, unknown>;
 }
 
-/** Who has which hash of one compaction. The local member comes first. */
+/** The members grouped by their hash for one compaction. The local member comes first. */
 interface CompactionVote {
   readonly members: ReadonlyMap<number, readonly bigint[]>;
   readonly peersCompared: number;
@@ -69,7 +69,7 @@ interface Parts extends CorruptionCheckParts {
 export class CorruptionCheck {
   readonly #parts: Parts;
   readonly #timers: Timer[] = [];
-  /** Newest compaction whose hash all members have shown. */
+  /** The newest compaction whose hash all members have confirmed. */
   #checkedRevision = 0;
 
   constructor(parts: Parts) {
@@ -102,8 +102,8 @@ export class CorruptionCheck {
       }
       if (hash.hash === own.hash) continue;
       const isComparable = hash.compactRevision === own.compactRevision;
-      const what = isComparable ? "hash values" : "compact revision values";
-      log.warn(`found different ${what} from remote peer`, {
+      const subject = isComparable ? "hash values" : "compact revision values";
+      log.warn(`found different ${subject} from remote peer`, {
         ...fields,
         "remote-peer-revision": hash.currentRevision,
         "remote-peer-compact-revision": hash.compactRevision,
@@ -124,8 +124,8 @@ export class CorruptionCheck {
     });
   }
 
-  /** Checks again and again while this member leads. */
-  watch(checks: LeaderChecks): void {
+  /** Starts the periodic checks, which run only while this member is the leader. */
+  startPeriodic(checks: LeaderChecks): void {
     const { log, memberId } = this.#parts;
     if (checks.intervalMs > 0) {
       const fields = { "local-member-id": formatId(memberId), interval: formatDuration(checks.intervalMs) };
@@ -139,7 +139,7 @@ export class CorruptionCheck {
     for (const timer of this.#timers) timer.cancel();
   }
 
-  /** One that takes longer than its interval is not started again meanwhile; the two kinds do not wait for each other. */
+  /** Skips a run while the previous run of the same check is in progress. The two kinds of check are independent. */
   #every(ms: number, checks: LeaderChecks, check: () => Promise<void>): void {
     if (ms <= 0) return;
     let isRunning = false;
@@ -168,12 +168,12 @@ export class CorruptionCheck {
     if (found.mismatches.length > 0) found = await this.#compareAll(checks);
     const { mismatches, peersChecked } = found;
     for (const { message, fields } of mismatches) this.#parts.log.warn(message, fields);
-    // One alarm is enough to stop writes; the lines above name everybody.
+    // One alarm is enough to stop writes. The warnings above name all affected members.
     if (mismatches.length > 0) raiseAlarm(checks, mismatches[0].id);
     this.#parts.log.info("finished peer corruption check", { "number-of-peers-checked": peersChecked });
   }
 
-  /** A follower is never ahead of what the leader has after a linearizable read. */
+  /** After a linearizable read on the leader, no follower's earlier response can be ahead of the leader. */
   async #compareAll(checks: LeaderChecks): Promise<{ mismatches: Mismatch[]; peersChecked: number }> {
     const before = await hashKv(this.#parts, PRESENT);
     const peers = await this.#counterparts(before);
@@ -219,7 +219,7 @@ export class CorruptionCheck {
     return [{ id: this.#parts.memberId, message: "found hash mismatch", fields }];
   }
 
-  /** Newest first: one that all have shown makes the older ones needless. */
+  /** Checks the newest compaction first. Once all members confirm a compaction, older compactions need no check. */
   async #checkCompactions(checks: LeaderChecks): Promise<void> {
     const { log, memberId, requestTimeoutMs, store } = this.#parts;
     log.info("starting compact hash check", {
@@ -241,7 +241,7 @@ export class CorruptionCheck {
     const peers = await this.#peerHashes(own.revision);
     if (peers.length === 0) return false;
     let vote = this.#vote(own, peers);
-    // Who has not compacted yet has computed the hash, by slightly other rules.
+    // A peer that has not compacted yet computed its hash by slightly different rules.
     if (vote.members.size > 1) vote = this.#vote(own, await this.#hashesOfCompacted(own.revision));
     if (vote.members.size > 1) {
       this.#reportMinority(checks, own, vote.members);
@@ -288,11 +288,11 @@ export class CorruptionCheck {
     return { members, peersCompared };
   }
 
-  /** The hashes at `revision` of those members that have compacted up to there before they were asked. */
+  /** The hashes at `revision`, only from the peers that had compacted to that revision before the request. */
   async #hashesOfCompacted(revision: number): Promise<PeerHash[]> {
     const present = await this.#peerHashes(PRESENT);
-    const asked = await this.#peerHashes(revision);
-    return asked.map((peer) => {
+    const responses = await this.#peerHashes(revision);
+    return responses.map((peer) => {
       const compacted = present.find(({ id }) => id === peer.id)?.hash?.compactRevision ?? -1;
       return compacted >= revision ? peer : { ...peer, hash: undefined };
     });
@@ -303,26 +303,26 @@ export class CorruptionCheck {
     const [local, ...differing] = members.values();
     const [largest] = differing.toSorted((a, b) => b.length - a.length);
     const majority = majorityOf(this.#parts, { agreeing: local.slice(1), differing });
-    const right = { local, peers: largest, none: undefined }[majority];
+    const majorityIds = { local, peers: largest, none: undefined }[majority];
     const leader = {
       "leader-id": formatId(this.#parts.memberId),
       "leader-revision": own.revision,
       "leader-compact-revision": own.compactRevision,
       "leader-hash": own.hash,
     };
-    if (right === undefined) {
+    if (majorityIds === undefined) {
       const message = "Detected compaction hash mismatch but cannot identify the corrupted members";
       this.#parts.log.error(`${message}, so intentionally set the memberID as 0`, leader);
       raiseAlarm(checks, 0n);
     }
     for (const [hash, ids] of members) {
-      if (ids === right) continue;
-      if (right !== undefined) for (const id of ids) raiseAlarm(checks, id);
+      if (ids === majorityIds) continue;
+      if (majorityIds !== undefined) for (const id of ids) raiseAlarm(checks, id);
       this.#parts.log.error("Detected compaction hash mismatch", {
         ...leader,
         "peer-hash": hash,
         "peer-ids": ids.map(formatId).join(","),
-        "quorum-exist": right !== undefined,
+        "quorum-exist": majorityIds !== undefined,
       });
     }
   }

@@ -67,7 +67,7 @@ export class FirstPublication {
     }
   }
 
-  /** @param errors - receives the reasons for which comparisons were impossible. */
+  /** @param errors - collects the errors that prevented a comparison. */
   async #isConfirmed(errors: unknown[]): Promise<boolean> {
     const { base, membership, history } = this.#parts;
     if (!history.startedNew && isPublished(this.#own)) return true;

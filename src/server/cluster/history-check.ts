@@ -112,7 +112,7 @@ export class HistoryCheck {
     return { ...this.log.report(index), directories, initialState };
   }
 
-  /** Whether an incoming message may be stepped now. Otherwise it belongs to {@link PeerGate.hold}. */
+  /** Whether an incoming message may be stepped now. Otherwise pass it to {@link PeerGate.hold}. */
   admits(message: Message): boolean {
     const { from, term } = message;
     // A peer that knew nothing of this ID may have caught up since, so every election repeats the check.

@@ -13,7 +13,7 @@ function change(index: number, type: ConfChangeType, nodeId: bigint, peerUrls = 
   return { type: EntryType.ConfChange, term: 1, index, data: encodeConfChange({ id: 0n, type, nodeId, context }) };
 }
 
-test("the others are those that committed entries add and do not remove again", () => {
+test("the peers are the members that committed entries add and do not remove", () => {
   const storage = new MemoryStorage();
   storage.append([
     change(1, ConfChangeType.AddNode, 1n),

@@ -8,7 +8,7 @@ import type { MemoryStorage } from "../../raft/memory-storage.ts";
 import { decodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import { ConfChangeType, EntryType } from "../../wire/raft/types.ts";
 
-/** @param storage - of a member whose state has no members yet. */
+/** @param storage - the Raft log of a member whose membership is still empty. */
 export function membersOfLog(storage: MemoryStorage, memberId: bigint): ClusterMember[] {
   const { commit } = storage.initialState().hardState;
   const entries = storage.entries(storage.firstIndex(), Math.min(commit, storage.lastIndex()) + 1, Infinity) ?? [];

@@ -15,19 +15,19 @@ export interface LeaderRequestsParts {
   readonly membership: Membership;
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
-  /** How long one request may take in all. */
+  /** Total timeout of one request, including retries. */
   readonly timeoutMs: number;
   readonly leaderId: () => bigint;
   readonly isStopping: () => boolean;
 }
 
 export interface LeaderRequest<T> {
-  /** Asks the leader at one of its peer URLs. */
-  readonly ask: (url: string) => Promise<T>;
+  /** Sends the request to one of the leader's peer URLs. */
+  readonly forward: (url: string) => Promise<T>;
   /** Whether an error is the leader's final response; any other error is retried. */
-  readonly isAnswer: (error: EtcdError) => boolean;
+  readonly isFinal: (error: EtcdError) => boolean;
   /** Serves the request locally if this member has become the leader; otherwise returns undefined. `notLeader` is retried. */
-  readonly answerHere: () => Promise<T> | undefined;
+  readonly serveLocally: () => Promise<T> | undefined;
 }
 
 export class LeaderRequests {
@@ -38,21 +38,21 @@ export class LeaderRequests {
   }
 
   /** @throws {EtcdError} by rejection: the leader's error, or `noLeader`, `timeout`, `stopped`. */
-  async send<T>({ ask, isAnswer, answerHere }: LeaderRequest<T>): Promise<T> {
+  async send<T>({ forward, isFinal, serveLocally }: LeaderRequest<T>): Promise<T> {
     const { clock, timeoutMs } = this.#parts;
     const deadlineMs = clock.monotonic() + timeoutMs;
     for (;;) {
       try {
-        const here = answerHere();
-        if (here !== undefined) return await here;
+        const local = serveLocally();
+        if (local !== undefined) return await local;
       } catch (error) {
         if (!(error instanceof EtcdError) || error.reason !== "notLeader") throw error;
       }
       for (const url of await this.#leaderUrls(deadlineMs)) {
         try {
-          return await ask(url);
+          return await forward(url);
         } catch (error) {
-          if (error instanceof EtcdError && isAnswer(error)) throw error;
+          if (error instanceof EtcdError && isFinal(error)) throw error;
         }
       }
       if (this.#parts.isStopping()) throw new EtcdError("stopped");
@@ -61,7 +61,7 @@ export class LeaderRequests {
     }
   }
 
-  /** The peer URLs of the leader, when there is one: it is waited for. */
+  /** Waits until there is a leader and returns its peer URLs. */
   async #leaderUrls(deadlineMs: number): Promise<readonly string[]> {
     const { membership, clock, electionTimeoutMs, leaderId, isStopping } = this.#parts;
     for (;;) {

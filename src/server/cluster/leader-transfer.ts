@@ -1,6 +1,6 @@
 /**
- * Hands leadership over: because a client asks for it, or because the leader stops, so that the cluster need not wait for
- * an election timeout. Source: etcd server/etcdserver/server.go (`MoveLeader`, `TryTransferLeadershipOnShutdown`).
+ * Transfers leadership on a client's request, or at shutdown so that the cluster need not wait for an election timeout.
+ * Source: etcd server/etcdserver/server.go (`MoveLeader`, `TryTransferLeadershipOnShutdown`).
  */
 import { formatDuration } from "../../base/duration.ts";
 import { formatId } from "../../membership/member.ts";
@@ -18,7 +18,7 @@ export interface LeaderTransferParts {
   readonly clock: Clock;
   readonly log: Logger;
   readonly heartbeatIntervalMs: number;
-  /** Sees to it that the core's messages go out. */
+  /** Schedules a turn of the Raft loop, which sends the pending messages. */
   readonly schedule: () => void;
   readonly isStopping: () => boolean;
 }
@@ -31,11 +31,12 @@ export class LeaderTransfer {
   }
 
   /**
-   * @param timeoutMs - how long the transferee may take to win.
-   * @param isHopeless - it will not win.
-   * @throws {EtcdError} by rejection: `notLeader`, `badLeaderTransferee`, `timeoutLeaderTransfer`; `unhealthy` when hopeless.
+   * @param timeoutMs - how long the transferee may take to win the election.
+   * @param shouldAbort - returns true if the transferee cannot win.
+   * @throws {EtcdError} by rejection: `notLeader`, `badLeaderTransferee`, `timeoutLeaderTransfer`; `unhealthy` if
+   * aborted.
    */
-  async move(target: bigint, timeoutMs: number, isHopeless: () => boolean = () => false): Promise<void> {
+  async move(target: bigint, timeoutMs: number, shouldAbort: () => boolean = () => false): Promise<void> {
     const { node, membership, clock, log, heartbeatIntervalMs, schedule, isStopping } = this.#parts;
     if (!node.isLeader) throw new EtcdError("notLeader");
     const member = membership.member(target);
@@ -52,7 +53,7 @@ export class LeaderTransfer {
     schedule();
     while (node.lead !== target) {
       if (clock.monotonic() - startedMs >= timeoutMs || isStopping()) throw new EtcdError("timeoutLeaderTransfer");
-      if (isHopeless()) throw new EtcdError("unhealthy");
+      if (shouldAbort()) throw new EtcdError("unhealthy");
       await new Promise<void>((resolve) => void clock.setTimer(resolve, heartbeatIntervalMs));
     }
     log.info("leadership transfer finished", {

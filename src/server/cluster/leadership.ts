@@ -17,7 +17,7 @@ export interface LeadershipParts {
 }
 
 export class Leadership {
-  /** Times that another leader was found. */
+  /** Counter of leader changes. */
   changes = 0;
   readonly #parts: LeadershipParts;
   readonly #callbacks = new Set<() => void>();
@@ -34,8 +34,8 @@ export class Leadership {
     return () => this.#callbacks.delete(callback);
   }
 
-  /** Notifies the listeners for changes of leader or readiness. */
-  tell(): void {
+  /** Call when the leader or the readiness changes. */
+  notifyListeners(): void {
     for (const callback of this.#callbacks) callback();
   }
 
@@ -51,15 +51,15 @@ export class Leadership {
       lessor.demote();
       leases.demoted();
     }
-    // A leader that is lost may be found again: reads wait for it, or for the next one.
+    // After the leader is lost, reads keep waiting: for the same leader to return, or for the next leader.
     if (leaderId !== NONE) {
       this.changes++;
       consensus.reads.leaderChanged(platform.clock.monotonic());
     }
-    this.tell();
+    this.notifyListeners();
   }
 
-  /** An empty entry of `term` is applied here. */
+  /** Call when an empty entry of `term` has been applied. */
   termStarted(term: number): void {
     const { lessor, versions, base } = this.#parts;
     const { config, platform, consensus, lifecycle } = base;
@@ -71,7 +71,7 @@ export class Leadership {
     lifecycle.nextTurn(() => versions.check());
   }
 
-  /** A proposal made shortly before the present leader was elected was probably lost with the one before. */
+  /** A proposal made shortly before the current leader was elected was probably lost with the previous leader. */
   timeoutReason(startedMs: number): ReasonName {
     const lostMs = this.#electedMs - 2 * this.#parts.base.config.electionTimeoutMs;
     if (startedMs > lostMs && startedMs < this.#electedMs) return "timeoutDueToLeaderFail";

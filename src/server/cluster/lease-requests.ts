@@ -26,32 +26,32 @@ export class LeaseRequests {
     this.#parts = parts;
   }
 
-  /** Renews a lease at the leader. @param renewHere - once this member is the primary. */
+  /** Renews a lease on the leader. @param renewHere - called if this member becomes the primary. */
   renew(id: bigint, renewHere: () => Promise<number>): Promise<number> {
     const { lessor, client, leaderRequests, timeoutMs } = this.#parts;
     return leaderRequests.send({
-      answerHere: () => (lessor.isPrimary ? renewHere() : undefined),
-      ask: (url) => client.renewLease(url, id, timeoutMs),
-      isAnswer: ({ reason }) => reason === "leaseNotFound",
+      serveLocally: () => (lessor.isPrimary ? renewHere() : undefined),
+      forward: (url) => client.renewLease(url, id, timeoutMs),
+      isFinal: ({ reason }) => reason === "leaseNotFound",
     });
   }
 
-  /** What is left of a lease. @throws {EtcdError} by rejection: `leaseNotFound` and reasons of waiting. */
+  /** The remaining TTL of a lease. @throws {EtcdError} by rejection: `leaseNotFound`, `noLeader`, `timeout`, `stopped`. */
   timeToLive(id: bigint, withKeys: boolean): Promise<LeaseRemaining> {
     const { lessor, client, leaderRequests, timeoutMs, failpoints } = this.#parts;
     return leaderRequests.send({
-      answerHere: () => {
+      serveLocally: () => {
         if (!lessor.isPrimary) return undefined;
-        return this.#timeToLiveHere(id, withKeys, failpoints.beforeLookupWhenLeaseTimeToLive, "notLeader");
+        return this.#localTimeToLive(id, withKeys, failpoints.beforeLookupWhenLeaseTimeToLive, "notLeader");
       },
-      ask: (url) => client.leaseTimeToLive(url, id, withKeys, timeoutMs),
-      isAnswer: ({ reason }) => reason === "leaseNotFound",
+      forward: (url) => client.leaseTimeToLive(url, id, withKeys, timeoutMs),
+      isFinal: ({ reason }) => reason === "leaseNotFound",
     });
   }
 
-  /** For another member, which takes this one for the leader. Also `notPrimaryLessor`. */
-  timeToLiveForOther(id: bigint, withKeys: boolean): Promise<LeaseRemaining> {
-    return this.#timeToLiveHere(
+  /** Serves a query forwarded by a peer. Fails with `notPrimaryLessor` if this member is not the primary. */
+  timeToLiveForPeer(id: bigint, withKeys: boolean): Promise<LeaseRemaining> {
+    return this.#localTimeToLive(
       id,
       withKeys,
       this.#parts.failpoints.beforeLookupWhenForwardLeaseTimeToLive,
@@ -60,7 +60,7 @@ export class LeaseRequests {
   }
 
   /** @param demoted - the error if this member is not the primary. */
-  async #timeToLiveHere(
+  async #localTimeToLive(
     id: bigint,
     withKeys: boolean,
     point: Failpoint | undefined,

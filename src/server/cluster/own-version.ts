@@ -2,9 +2,9 @@
  * The etcd version that this member reports to clients and peers, and in its logs and metrics. The cluster version is
  * derived from the versions of all members, so this decides whether a quorate cluster runs as 3.6 or 3.7.
  *
- *     asked for with --quorate-etcd-version                                           ─┐
+ *     requested with --quorate-etcd-version                                           ─┐
  *     the cluster version                                                              │
- *     unless the cluster is on its way down (`etcdctl downgrade enable`):              ├─► the newest of them
+ *     unless a downgrade is in progress (`etcdctl downgrade enable`):                  ├─► the newest of them
  *       its own storage when it started (a restored snapshot, `etcdutl migrate`)       │
  *       the versions of upstream voting members                                       ─┘
  *
@@ -16,7 +16,7 @@ import type { Membership } from "../../membership/membership.ts";
 
 export interface OwnVersionParts {
   /** `--quorate-etcd-version`. */
-  readonly asked: Version;
+  readonly requested: Version;
   /** The storage version of the database when it was opened. */
   readonly storage: Version | undefined;
   readonly membership: Pick<Membership, "clusterVersion" | "downgrade" | "members">;
@@ -36,25 +36,28 @@ export class OwnVersion {
     this.noteDowngrade();
   }
 
-  /** To be called when a downgrade may have begun: what the storage once was no longer counts, not even when it is over. */
+  /**
+   * Call when a downgrade may have begun. From then on the storage version at startup is ignored, even after the
+   * downgrade.
+   */
   noteDowngrade(): void {
     if (this.#parts.membership.downgrade.enabled) this.#storage = undefined;
   }
 
   get current(): Version {
-    const { asked, membership, foreignVersion } = this.#parts;
-    const wanted = [asked, membership.clusterVersion];
+    const { requested, membership, foreignVersion } = this.#parts;
+    const candidates = [requested, membership.clusterVersion];
     if (!membership.downgrade.enabled) {
-      wanted.push(this.#storage);
-      for (const { id, isLearner } of membership.members()) if (!isLearner) wanted.push(foreignVersion(id));
+      candidates.push(this.#storage);
+      for (const { id, isLearner } of membership.members()) if (!isLearner) candidates.push(foreignVersion(id));
     }
-    return releaseFor(wanted);
+    return releaseFor(candidates);
   }
 
   /** True when the member stays newer than the target of the downgrade because of `--quorate-etcd-version`. */
-  get holdsUpDowngrade(): boolean {
-    const { asked, membership } = this.#parts;
-    const { clusterVersion = asked, downgrade } = membership;
-    return downgrade.enabled && isOlderMinor(usualVersion, asked) && isOlderMinor(clusterVersion, asked);
+  get blocksDowngrade(): boolean {
+    const { requested, membership } = this.#parts;
+    const { clusterVersion = requested, downgrade } = membership;
+    return downgrade.enabled && isOlderMinor(usualVersion, requested) && isOlderMinor(clusterVersion, requested);
   }
 }

@@ -1,4 +1,4 @@
-/** How members are reached: plain at http URLs, under TLS at https URLs. */
+/** Dials peers: in plaintext for http URLs, with TLS for https URLs. */
 import type { Dial } from "../../http1/client.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { MemberConfig } from "../contract/config.ts";
@@ -6,7 +6,7 @@ import type { MemberConfig } from "../contract/config.ts";
 /** Upstream's timeout. On a busy machine a handshake takes longer than detecting that a host is down. */
 const handshakeTimeoutMs = 10_000;
 
-/** @throws nothing itself; the dial rejects when an https URL is dialled and no TLS is set up. */
+/** The returned function rejects for an https URL if peer TLS is not configured. */
 export function peerDial(
   { peerTls, peerServerName, peerLocalAddress: localAddress }: MemberConfig,
   { network }: Platform,

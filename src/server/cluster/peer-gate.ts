@@ -33,7 +33,7 @@ export interface PeerGateParts {
   readonly after: (ms: number, action: () => void) => void;
   /** Never rejects. */
   readonly check: (request: GateCheck) => Promise<Admission>;
-  /** Takes a queued message, incoming or outgoing, and tells whether it was admitted. */
+  /** Receives each queued message, incoming or outgoing, and whether it was admitted. */
   readonly release: (message: Message, isIncoming: boolean, isAdmitted: boolean) => void;
 }
 

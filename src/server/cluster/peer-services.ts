@@ -29,7 +29,7 @@ export interface PeerServicesParts {
   readonly changes: Reconfiguration;
   readonly leaseRequests: LeaseRequests;
   readonly leases: LeaseExpiry;
-  /** As in the settings of the member. */
+  /** @see MemberConfig.promotesOnRequest */
   readonly promotesOnRequest: boolean;
 }
 
@@ -55,10 +55,10 @@ export function peerServices(parts: PeerServicesParts): PeerServices {
       const isAllowed = token === undefined && promotesOnRequest;
       if (auth.isEnabled && !isAllowed)
         auth.requireAdmin(token === undefined ? nobody : auth.callerOf(bareToken(token)));
-      return await changes.promoteHere(id);
+      return await changes.promoteAsLeader(id);
     },
     renewLease: (id) => promised<number>((done) => leases.renewForOther(id, done)),
-    leaseTimeToLive: (id, withKeys) => leaseRequests.timeToLiveForOther(id, withKeys),
+    leaseTimeToLive: (id, withKeys) => leaseRequests.timeToLiveForPeer(id, withKeys),
     hashKv: (revision) => hashForPeer(parts, revision),
     downgradeEnabled: async () => {
       await consensus.confirmRead();

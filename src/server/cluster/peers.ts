@@ -1,10 +1,9 @@
 /**
- * The other members, as this one reaches them: who they are follows the membership, messages go out through the
- * transport, and snapshots on their way out are put together here.
+ * This member's connections to its peers. Keeps the transport in sync with the membership, and routes outgoing messages
+ * and snapshots.
  *
- * How long a peer has been reachable decides some questions of safety: whether a change of the group may be made now, and
- * whether a request that timed out may have been lost on the way. Source: etcd server/etcdserver/cluster_util.go,
- * server/etcdserver/server.go.
+ * How long a peer has been connected decides whether a reconfiguration is safe, and whether a request that timed out
+ * may have been lost in transit. Source: etcd server/etcdserver/cluster_util.go, server/etcdserver/server.go.
  */
 import type { ClusterMember } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
@@ -20,7 +19,7 @@ import type { PeerGate } from "./peer-gate.ts";
 import { peerDial } from "./peer-dial.ts";
 import type { SnapshotSource } from "./snapshot-source.ts";
 
-/** Longest time beyond the election timeout that a connection to a peer may take to open; etcd's. */
+/** The dial timeout is the election timeout plus this margin, as in etcd. */
 const DIAL_MARGIN_MS = 1_000;
 
 /** Decides which messages pass; see history-check.ts. */
@@ -89,8 +88,8 @@ export class Peers {
     return this.#transport.metrics;
   }
 
-  /** Dials all members. @param members - default: those that the state knows. */
-  start(members: readonly ClusterMember[] = this.#others()): void {
+  /** Dials all peers. @param members - default: the peers in the membership. */
+  start(members: readonly ClusterMember[] = this.#remoteMembers()): void {
     for (const member of members) this.#transport.addPeer(member.id, member.peerUrls);
   }
 
@@ -102,7 +101,7 @@ export class Peers {
     for (const member of members) this.#transport.addRemote(member.id, member.peerUrls);
   }
 
-  /** A change of the group took effect. @param member - as it is now; undefined when it was removed. */
+  /** Call when a ConfChange has taken effect. @param member - the new state; undefined if the member was removed. */
   changed({ type, nodeId }: ConfChange, member: ClusterMember | undefined): void {
     if (nodeId === this.#parts.memberId) return;
     if (member === undefined) this.#transport.removePeer(nodeId);
@@ -110,7 +109,7 @@ export class Peers {
     else this.#transport.addPeer(nodeId, member.peerUrls);
   }
 
-  /** The membership was read again, from a snapshot. */
+  /** Call when the membership has been reloaded from a snapshot. */
   reset(): void {
     this.#transport.removeAllPeers();
     this.start();
@@ -167,13 +166,13 @@ export class Peers {
     return activeSinceMs !== undefined && activeSinceMs < sinceMs;
   }
 
-  /** How many of `members` were reachable all the time since then; this member always is. */
+  /** Counts the `members` that have been connected continuously since `sinceMs`. The local member always counts. */
   countConnectedSince(members: readonly ClusterMember[], sinceMs: number): number {
     const { memberId } = this.#parts;
     return members.filter(({ id }) => id === memberId || this.isConnectedSince(id, sinceMs)).length;
   }
 
-  /** The one of `members` that has been reachable for the longest time; never this one. */
+  /** The peer among `members` that has been connected the longest. */
   longestConnected(members: readonly ClusterMember[]): bigint | undefined {
     let longest: bigint | undefined;
     let oldestMs = Infinity;
@@ -203,7 +202,7 @@ export class Peers {
   #receive(message: Message): boolean {
     const { filter, memberId } = this.#parts;
     const { from } = message;
-    // A forwarded request names the member that made it, which may be this one.
+    // The sender of a forwarded request is the member that originated it, which may be the local member.
     if (from !== memberId) {
       if (!filter.gate.isOpen(from) && this.urlsOf(from).length === 0) return false;
       if (!filter.admits(message)) return filter.gate.hold(from, message, true) || filter.gate.isIsolated(from);
@@ -213,7 +212,7 @@ export class Peers {
     return this.#parts.handlers.receive(message);
   }
 
-  #others(): ClusterMember[] {
+  #remoteMembers(): ClusterMember[] {
     return this.#parts.membership.members().filter(({ id }) => id !== this.#parts.memberId);
   }
 }

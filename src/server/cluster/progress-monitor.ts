@@ -62,9 +62,9 @@ export class ProgressMonitor {
     const { lead } = status.softState;
     const { index } = base.applied;
     const link = peers.link(lead);
-    const isBehind = index < Math.max(status.lastIndex, peers.reportedCommit);
+    const isLagging = index < Math.max(status.lastIndex, peers.reportedCommit);
     // Heartbeats do not tell a follower that it lags, so a missing connection from the leader counts as well.
-    const isWaiting = isBehind || lead === NONE || !base.lifecycle.isReady || link?.hasInbound === false;
+    const isWaiting = isLagging || lead === NONE || !base.lifecycle.isReady || link?.hasInbound === false;
     const stalledFor = this.#observe(status.id, index, isWaiting);
     if (stalledFor === undefined) return;
     this.#log.warn("local member is making no progress", {

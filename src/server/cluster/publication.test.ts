@@ -10,7 +10,7 @@ import { Publication } from "./publication.ts";
 
 const own = { name: "m4", clientUrls: ["http://10.0.0.4:2379"] };
 
-/** @param name - by which the cluster knows the member at its start. */
+/** @param name - the member's name in the membership at startup; empty for a new member. */
 function begin(name: string) {
   const clock = new ManualClock();
   const log = createStderrLogger("fatal");
@@ -30,7 +30,7 @@ function begin(name: string) {
   return { clock, table, proposals, publication, count: () => count };
 }
 
-test("it is tried again until it is applied", () => {
+test("the publication is retried until it is applied", () => {
   const { clock, proposals, count } = begin("m4");
   proposals[0](new EtcdError("timeout"), undefined);
   clock.advance(1_000);
@@ -39,7 +39,7 @@ test("it is tried again until it is applied", () => {
   expect(count()).toBe(1);
 });
 
-test("a new member is done when it comes back to it in a snapshot; one that was known before waits for its own entry", () => {
+test("a snapshot that contains the attributes completes the publication of a new member, but not of a restarted member", () => {
   const fresh = begin("");
   fresh.publication.snapshotInstalled();
   expect(fresh.count()).toBe(0);

@@ -21,8 +21,8 @@ export interface PublicationParts {
 export class Publication {
   readonly #parts: PublicationParts;
   #onPublished: (() => void) | undefined;
-  /** The cluster knew all that when it began. */
-  #wasKnown = false;
+  /** The membership already had these attributes when the publication began. */
+  #wasPublished = false;
   #attempts = 0;
 
   constructor(parts: PublicationParts) {
@@ -35,17 +35,17 @@ export class Publication {
    */
   begin(onPublished: () => void): void {
     this.#onPublished = onPublished;
-    this.#wasKnown = this.#isKnown();
+    this.#wasPublished = this.#isPublished();
     this.#propose();
   }
 
   /** The snapshot may contain the proposal, whose callback would then only report a timeout. */
   snapshotInstalled(): void {
-    if (!this.#wasKnown && this.#isKnown()) this.#end();
-    else if (this.#wasKnown && this.#onPublished !== undefined) this.#propose();
+    if (!this.#wasPublished && this.#isPublished()) this.#complete();
+    else if (this.#wasPublished && this.#onPublished !== undefined) this.#propose();
   }
 
-  #isKnown(): boolean {
+  #isPublished(): boolean {
     const { config, memberId, membership } = this.#parts;
     const own = membership.member(memberId);
     return own?.name === config.name && own.clientUrls.join() === config.advertiseClientUrls.join();
@@ -59,7 +59,7 @@ export class Publication {
     const attempt = ++this.#attempts;
     consensus.submit("clusterMemberAttrSet", request, (error) => {
       if (lifecycle.isStopping || this.#onPublished === undefined) return;
-      if (error === undefined) return this.#end();
+      if (error === undefined) return this.#complete();
       if (attempt < this.#attempts) return;
       log.warn("failed to publish local member to cluster through raft", { ...this.#fields(), error });
       // Never retry immediately: the rejection may have been synchronous and would repeat.
@@ -67,7 +67,7 @@ export class Publication {
     });
   }
 
-  #end(): void {
+  #complete(): void {
     const onPublished = this.#onPublished;
     if (onPublished === undefined) return;
     this.#onPublished = undefined;

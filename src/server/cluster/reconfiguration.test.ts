@@ -1,9 +1,9 @@
 /**
- * The guard of a cluster's quorum, as a table. A row's members are letters, the first one is the member that is asked:
+ * A table test of the strict reconfiguration check. Each member is one letter, and the first member receives the request:
  *
- *     M, +   a voter that runs and has been reachable for long      o   one that runs and became reachable a moment ago
- *     -      a voter that has run and is down now                   ?   one that was added and never started
- *     l      a learner that is up to date                           z   a learner that is behind
+ *     M, +   a voter that has been connected for a long time        o   a voter that connected less than 5 s ago
+ *     -      a voter that has started and is now down               ?   a voter that was added and never started
+ *     l      a learner that is up to date                           z   a lagging learner
  *
  * Source of the rules: etcd server/etcdserver/server.go (`mayAddMember`, `mayRemoveMember`, `mayPromoteMember`).
  */
@@ -19,16 +19,16 @@ import { Reconfiguration } from "./reconfiguration.ts";
 const nowMs = 100_000;
 const leaderMatch = 1_000;
 
-/** Outcomes, as short as the columns. */
+/** Maps the table's abbreviations to outcomes. */
 const reasons: Record<string, string> = {
   ok: "proposed",
   started: "notEnoughStartedMembers",
   unhealthy: "unhealthy",
-  behind: "learnerNotReady",
+  lagging: "learnerNotReady",
   unknown: "memberNotFound",
 };
 
-/** The cluster of a row, asked at its first member. */
+/** Builds the cluster of a table row, as seen by its first member. */
 function clusterOf(letters: string, { strict = true, isLeader = true } = {}) {
   const ids = Array.from(letters, (_, at) => BigInt(at + 1));
   const letterOf = (id: bigint): string => letters[Number(id) - 1] ?? "";
@@ -72,7 +72,7 @@ function clusterOf(letters: string, { strict = true, isLeader = true } = {}) {
         among.filter(({ id }) => id === 1n || (activeSince(id) ?? Infinity) < sinceMs).length,
     },
     client: { promoteMember: () => Promise.reject(new EtcdError("noLeader")) },
-    leaderRequests: { send: ({ answerHere }) => answerHere() ?? Promise.reject(new EtcdError("noLeader")) },
+    leaderRequests: { send: ({ serveLocally }) => serveLocally() ?? Promise.reject(new EtcdError("noLeader")) },
     clock,
     log: createStderrLogger("warn", (line) => void warnings.push(JSON.parse(line))),
     requestTimeoutMs: 7_000,
@@ -82,7 +82,7 @@ function clusterOf(letters: string, { strict = true, isLeader = true } = {}) {
       callback(undefined, { kind: "confChange" });
     },
   });
-  /** What became of a request: it went into the log, or why it did not. */
+  /** Returns "proposed", or the reason for which the request was rejected. */
   const outcome = async (request: Promise<unknown>): Promise<string> => {
     try {
       await request;
@@ -98,28 +98,28 @@ function clusterOf(letters: string, { strict = true, isLeader = true } = {}) {
 
 type Cluster = ReturnType<typeof clusterOf>;
 
-/** `add`, `learner`, `remove 2`, `promote 2`: the number is the place of a member in its row. */
+/** Sends `add`, `learner`, `remove 2` or `promote 2`. The number is the member's position in its row. */
 function request({ member }: Cluster, text: string): Promise<unknown> {
-  const [verb, place] = text.split(" ");
-  if (verb === "remove") return member.remove(BigInt(place));
-  if (verb === "promote") return member.promote(BigInt(place), undefined);
+  const [verb, position] = text.split(" ");
+  if (verb === "remove") return member.remove(BigInt(position));
+  if (verb === "promote") return member.promote(BigInt(position), undefined);
   return member.add(["http://127.0.0.1:2380"], verb === "learner");
 }
 
-/** Each row once with strict checks, and without. */
+/** Each row runs with and without `--strict-reconfig-check`. */
 const table = `
   members   request     strict      not strict
 
-  M         add         ok          ok          a group of one may always grow
+  M         add         ok          ok          a one-member cluster may always grow
   M         learner     ok          ok
-  M?        add         started     ok          one of two has run, and three need two
+  M?        add         started     ok          one of two has started, and the quorum of three is two
   M?        learner     unhealthy   ok
   M+        add         ok          ok
   Mo        add         unhealthy   ok          reachable for less than five seconds
   M-        add         unhealthy   ok
   M-        learner     unhealthy   ok
   M++       add         ok          ok
-  M+-       add         unhealthy   ok          the new one is down too at first: two of four
+  M+-       add         unhealthy   ok          the new member counts as down: two of four
   M+o       add         unhealthy   ok
   M+-       learner     unhealthy   ok
   M+?       add         started     ok
@@ -129,7 +129,7 @@ const table = `
   M++?      add         ok          ok
   M++?      learner     ok          ok
   M+--      add         unhealthy   ok
-  M++??     add         started     ok          three have run, and six need four
+  M++??     add         started     ok          three have started, and the quorum of six is four
   M++??     learner     unhealthy   ok
   M+++-     add         ok          ok
   M++--     add         unhealthy   ok
@@ -138,21 +138,21 @@ const table = `
   M+l       add         ok          ok
   M-l       add         unhealthy   ok
 
-  M         remove 1    started     ok          nobody would be left
+  M         remove 1    started     ok          no voter would remain
   M?        remove 1    started     ok
   M?        remove 2    ok          ok
   M+        remove 1    ok          ok
   M+        remove 2    ok          ok
   Mo        remove 2    unhealthy   ok
   M-        remove 1    unhealthy   ok
-  M-        remove 2    ok          ok          who is down may go
+  M-        remove 2    ok          ok          a member that is down may be removed
   M++       remove 1    ok          ok
   M++       remove 2    ok          ok
   M+o       remove 2    unhealthy   ok
   M+-       remove 1    unhealthy   ok
   M+-       remove 2    unhealthy   ok
   M+-       remove 3    ok          ok
-  M+?       remove 2    started     ok          one of two has run
+  M+?       remove 2    started     ok          one of two has started
   M+?       remove 3    ok          ok
   M+++      remove 2    ok          ok
   M++-      remove 2    ok          ok          two of three are left
@@ -162,21 +162,21 @@ const table = `
   M++??     remove 5    ok          ok
   M+++-     remove 2    ok          ok
   M++--     remove 2    unhealthy   ok
-  M-l       remove 3    ok          ok          a learner may always go
+  M-l       remove 3    ok          ok          a learner may always be removed
   M-z       remove 3    ok          ok
-  M+        remove 9    ok          ok          an unknown one is refused when the change is applied
+  M+        remove 9    ok          ok          an unknown member is rejected when the change is applied
   M?        remove 9    started     ok
 
   Ml        promote 2   ok          ok
-  Mz        promote 2   behind      behind      never a matter of strictness
+  Mz        promote 2   lagging     lagging      checked even without strict checks
   Ml        promote 9   unknown     unknown
-  M?l       promote 3   ok          ok          it counts as one that has run: two of three
-  M-l       promote 3   ok          ok          who is down does not matter here
+  M?l       promote 3   ok          ok          the learner counts as started: two of three
+  M-l       promote 3   ok          ok          connectivity is not checked here
   M??l      promote 4   started     ok
   M+?l      promote 4   ok          ok
   M+??l     promote 5   ok          ok
   M???l     promote 5   started     ok
-  M???z     promote 5   behind      behind      what is behind is said first
+  M???z     promote 5   lagging     lagging      the lag is reported first
 `;
 
 const rows = table

@@ -24,9 +24,9 @@ import type { Peers } from "./peers.ts";
 /** A peer counts as connected once it has been reachable for this long. */
 const HEALTHY_MS = 5_000;
 /** A learner may be promoted once it has this fraction of the leader's log. */
-const LEARNER_READY_PART = 0.9;
+const LEARNER_READY_RATIO = 0.9;
 
-/** What raft knows of the members. */
+/** The Raft state that the checks need. */
 export interface RaftMembers {
   readonly id: bigint;
   readonly isLeader: boolean;
@@ -46,13 +46,13 @@ export interface ReconfigurationParts {
   readonly clock: Clock;
   readonly log: Logger;
   readonly requestTimeoutMs: number;
-  /** Resolves when everything that is committed now is applied here. */
+  /** Resolves when the current commit index is applied locally. */
   readonly waitApplied: () => Promise<void>;
   /** @param asLeader - the change fails with `notLeader` instead of being forwarded. */
   readonly propose: (change: Omit<ConfChange, "id">, callback: ProposalCallback, asLeader: boolean) => void;
 }
 
-/** All reject with an EtcdError; the reasons of applying are those of `ConfChangeRefusal`. */
+/** Every method rejects with an EtcdError on failure. See `ConfChangeRefusal` for the errors at apply time. */
 export class Reconfiguration implements MembershipChanges {
   /** Number of learners that this member promoted as the leader. */
   promoted = 0;
@@ -64,7 +64,10 @@ export class Reconfiguration implements MembershipChanges {
     this.#parts = parts;
   }
 
-  /** @returns the new member. Reasons: `memberBadUrls`, `notEnoughStartedMembers`, `unhealthy`, and those of applying. */
+  /**
+   * @returns the new member. Reasons: `memberBadUrls`, `notEnoughStartedMembers`, `unhealthy`, and the errors at apply
+   * time.
+   */
   async add(urls: readonly string[], isLearner: boolean, authorize?: Authorize): Promise<ClusterMember> {
     const peerUrls = parsePeerUrls(urls);
     if (peerUrls === undefined) throw new EtcdError("memberBadUrls");
@@ -77,13 +80,13 @@ export class Reconfiguration implements MembershipChanges {
     return member;
   }
 
-  /** Reasons: `notEnoughStartedMembers`, `unhealthy`, and those of applying. */
+  /** Reasons: `notEnoughStartedMembers`, `unhealthy`, and the errors at apply time. */
   async remove(id: bigint, authorize?: Authorize): Promise<void> {
     await this.#checkTwice(() => this.#checkRemoval(id), authorize);
     await this.#configure(ConfChangeType.RemoveNode, id, "");
   }
 
-  /** Replaces the peer URLs. Reasons: those of applying. */
+  /** Replaces the peer URLs. Reasons: the errors at apply time. */
   async update(id: bigint, peerUrls: readonly string[], authorize?: Authorize): Promise<void> {
     await authorize?.();
     // etcd before 3.5.31 and 3.6.12 stores this flag along with the URLs.
@@ -99,15 +102,15 @@ export class Reconfiguration implements MembershipChanges {
   promote(id: bigint, token: string | undefined): Promise<readonly ClusterMember[]> {
     const { node, client, leaderRequests, requestTimeoutMs } = this.#parts;
     return leaderRequests.send({
-      answerHere: () => (node.isLeader ? this.promoteHere(id) : undefined),
-      ask: (url) => client.promoteMember(url, id, token, requestTimeoutMs),
-      isAnswer: ({ reason }) =>
+      serveLocally: () => (node.isLeader ? this.promoteAsLeader(id) : undefined),
+      forward: (url) => client.promoteMember(url, id, token, requestTimeoutMs),
+      isFinal: ({ reason }) =>
         reason === "learnerNotReady" || reason === "memberNotFound" || reason === "memberNotLearner",
     });
   }
 
-  /** As {@link promote}, on the leader. Also `notLeader`. */
-  async promoteHere(id: bigint): Promise<readonly ClusterMember[]> {
+  /** The leader's part of {@link promote}. Also fails with `notLeader`. */
+  async promoteAsLeader(id: bigint): Promise<readonly ClusterMember[]> {
     try {
       await this.#promote(id);
       this.promoted++;
@@ -148,7 +151,7 @@ export class Reconfiguration implements MembershipChanges {
       log.warn("rejecting member add request; not enough healthy members", fields);
       throw new EtcdError("notEnoughStartedMembers");
     }
-    // The new member counts as one that is down.
+    // The new member counts as down.
     const connected = peers.countConnectedSince(voters, this.#healthySince());
     if (voters.length > 1 && connected < quorumSize(voters.length + 1)) {
       log.warn(
@@ -188,11 +191,11 @@ export class Reconfiguration implements MembershipChanges {
     const { progress } = node.status();
     const learner = progress.get(id);
     if (learner === undefined) throw new EtcdError("memberNotFound");
-    const readyPart = learner.match / (progress.get(node.id)?.match ?? 1);
-    if (readyPart < LEARNER_READY_PART) {
+    const readyRatio = learner.match / (progress.get(node.id)?.match ?? 1);
+    if (readyRatio < LEARNER_READY_RATIO) {
       log.error("rejecting promote learner: learner is not ready", {
-        "learner-ready-percent": readyPart,
-        "ready-percent-threshold": LEARNER_READY_PART,
+        "learner-ready-percent": readyRatio,
+        "ready-percent-threshold": LEARNER_READY_RATIO,
       });
       throw new EtcdError("learnerNotReady");
     }
@@ -243,7 +246,7 @@ export class Reconfiguration implements MembershipChanges {
 
 const typeNames = ["ConfChangeAddNode", "ConfChangeRemoveNode", "ConfChangeUpdateNode", "ConfChangeAddLearnerNode"];
 
-/** A member has a name from its first start on. */
+/** Counts the members that have started. A member has no name until its first start. */
 function started(members: readonly ClusterMember[]): number {
   return members.filter((member) => member.name !== "").length;
 }

@@ -6,7 +6,10 @@ import { join } from "node:path";
 import type { MemberContext } from "../consensus/member-context.ts";
 import { BOOTSTRAP_TERM } from "./log-history.ts";
 
-/** Call at startup. Writes the marker on the first start after a restore. */
+/**
+ * Whether a restore created this data directory. Call at startup: it writes the marker on the first start after a
+ * restore.
+ */
 export function recallRestore({ platform: { disk }, bootstrapped, log }: MemberContext): boolean {
   const { memberDir } = bootstrapped.dirs;
   const path = join(memberDir, "restored");

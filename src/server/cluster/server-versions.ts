@@ -1,4 +1,4 @@
-/** Which version each of the other members runs: they are asked, over any of their peer URLs. */
+/** Fetches the server version of every peer, trying each of its peer URLs. */
 import { formatId, type ClusterMember } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
 import { parseVersion, type Version } from "../../membership/version.ts";
@@ -13,10 +13,10 @@ export interface ServerVersionsParts {
   readonly timeoutMs: number;
 }
 
-/** Undefined stands for one that cannot be asked. */
+/** The entry of an unreachable peer is undefined. */
 export function serverVersionsOf(parts: ServerVersionsParts): Promise<(Version | undefined)[]> {
-  const others = parts.membership.members().filter(({ id }) => id !== parts.memberId);
-  return Promise.all(others.map((member) => serverVersionOf(parts, member)));
+  const peers = parts.membership.members().filter(({ id }) => id !== parts.memberId);
+  return Promise.all(peers.map((member) => serverVersionOf(parts, member)));
 }
 
 async function serverVersionOf({ client, log, timeoutMs }: ServerVersionsParts, member: ClusterMember) {

@@ -3,11 +3,11 @@
  * directory. It is persisted as a Raft snapshot and then replaces the running member's state.
  *
  *     database opened ──► leases, keys: index built concurrently ───────┬─► leases, keys, alarms, users, members
- *                         a step a turn of the loop                     └─► watches catch up, peers are redialed
- *                                                                           all in one turn
+ *                         one step per event loop iteration             └─► watches catch up, peers are redialed
+ *                                                                           all in one iteration
  *
  * While the new index is built the old state serves reads, and ticks, probes and peers are served. Both indexes are in
- * memory then. The change itself takes one turn of the event loop, so that no read sees half of it. Source: etcd
+ * memory then. The switch itself takes one event loop iteration, so that no read sees half of it. Source: etcd
  * server/etcdserver/server.go, `applySnapshot`.
  */
 import { join } from "node:path";
@@ -51,7 +51,6 @@ interface Prepared {
 }
 
 export class SnapshotInstall {
-  /** A snapshot is being taken into use. */
   isInstalling = false;
   readonly #parts: SnapshotInstallParts;
 
@@ -73,7 +72,7 @@ export class SnapshotInstall {
     await failpoints.raftAfterSaveSnap?.pass();
   }
 
-  /** @throws {CorruptionError} by rejection: the database is not there, or not of this snapshot. */
+  /** @throws {CorruptionError} by rejection, if the database file is missing or older than the snapshot. */
   async install(snapshot: Snapshot): Promise<void> {
     this.isInstalling = true;
     try {
@@ -135,18 +134,18 @@ export class SnapshotInstall {
   async #prepare(reader: BackendReader, path: string, index: number): Promise<Prepared> {
     const { state, base } = this.#parts;
     const { log, platform } = base;
-    const held = readConsistentIndex(reader);
-    log.info("applySnapshot: opened snapshot backend", { "consistent-index": held, "snapshot-index": index });
-    if (held < index) {
-      throw new CorruptionError({ path }, `is at index ${held}, but its snapshot is at index ${index}`);
+    const databaseIndex = readConsistentIndex(reader);
+    log.info("applySnapshot: opened snapshot backend", { "consistent-index": databaseIndex, "snapshot-index": index });
+    if (databaseIndex < index) {
+      throw new CorruptionError({ path }, `is at index ${databaseIndex}, but its snapshot is at index ${index}`);
     }
     log.info("restoring mvcc store");
     const { clock, failpoints } = platform;
     const roles = await slicerOf(clock).run("snapshot installation", state.auth.prepare(reader));
     const leases = await slicerOf(clock).run("snapshot installation", state.lessor.prepare(reader));
     const store = await slicerOf(clock).run("snapshot installation", state.store.prepare(reader, leases));
-    log.info("restored mvcc store", { "consistent-index": held });
-    // The change itself is one piece of work.
+    log.info("restored mvcc store", { "consistent-index": databaseIndex });
+    // The switch itself is synchronous, so its failpoint is evaluated in advance.
     await failpoints?.applyAfterOpenSnapshot?.ahead();
     return { leases, roles, store };
   }

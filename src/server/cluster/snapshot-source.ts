@@ -19,9 +19,9 @@ import type { Backend, SnapshotImage } from "../../storage/backend/backend.ts";
 import { readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
 import { type ConfState, createConfState, type Message } from "../../wire/raft/types.ts";
 
-/** As many as etcd queues; each pins the pages of its image. */
+/** The same limit as in etcd. Each transfer pins the pages of its image. */
 const SENDING_MAX = 16;
-/** How long a receiver has to fetch what came after the snapshot. */
+/** How long the log is retained after a transfer, so that the receiver can fetch the later entries. */
 const RELEASE_DELAY_MS = 30_000;
 /** Every commit frees a few pages, so an image that holds less is not the cause of a shortage. */
 const HARMLESS_BYTES_MAX = 1 << 20;
@@ -49,7 +49,7 @@ export class SnapshotSource {
     return this.#holds > 0;
   }
 
-  /** @returns false when too many are on their way; else the transport reports the end. */
+  /** @returns false if too many transfers are in flight. Otherwise the transport reports the result. */
   send(message: Message, transport: PeerTransport): boolean {
     if (this.#sending >= SENDING_MAX) return false;
     this.#sending++;

@@ -10,7 +10,7 @@
  *
  * The local database is evidence too, for the revisions that it shares with the copy. If the newest all differ, the copy has
  * another history and is rejected. If the peers have only one independent copy, the local database votes. If it differs and is replaced
- * nevertheless, its file is kept. So is the file of a member that cannot tell lag from a cluster that formed without a peer.
+ * nevertheless, its file is kept. So is the file of a member that cannot distinguish lag from a cluster that formed without a peer.
  */
 import { join } from "node:path";
 import { snapshotVerdict, type SnapshotVerdict as Verdict } from "../../base/corruption-verdicts.ts";
@@ -76,12 +76,12 @@ export class SnapshotVerifier {
     const copy = await Backend.open(disk, clock, log, path, { readOnly: true, pageCacheBytes: PAGE_CACHE_BYTES });
     let verdict: Verdict;
     try {
-      const held = readConsistentIndex(copy);
-      if (held < index)
-        throw new CorruptionError({ path }, `is at index ${held}, but its snapshot is at index ${index}`);
+      const databaseIndex = readConsistentIndex(copy);
+      if (databaseIndex < index)
+        throw new CorruptionError({ path }, `is at index ${databaseIndex}, but its snapshot is at index ${index}`);
       const isDoubtful = this.#mayPrecedeLocalCluster(copy);
       const newest = await this.#compareLocal(copy, isDoubtful ? "restored" : "newest");
-      this.#refuseOtherHistory(copy, newest, senderId);
+      this.#rejectOtherHistory(copy, newest, senderId);
       verdict = await this.#judgeCopy(copy, senderId);
       if (verdict !== "disputed") {
         if (newest.differing.size > 0) this.#keepLocalFile(senderId, "error", "contradicts the local database");
@@ -98,11 +98,11 @@ export class SnapshotVerifier {
   }
 
   /** A newer state of the same history includes this member's publication and revisions. No witness overrules that. */
-  #refuseOtherHistory(copy: Backend, newest: SharedRevisions, senderId: bigint): void {
+  #rejectOtherHistory(copy: Backend, newest: SharedRevisions, senderId: bigint): void {
     const { base, state, isolate } = this.#parts;
     const { memberId } = base.bootstrapped;
     if (!this.#isNewer(copy)) return;
-    const refuse = (reason: string): never => {
+    const reject = (reason: string): never => {
       const difference = `the snapshot of ${formatId(senderId)} ${reason}`;
       isolate(senderId, difference);
       throw new Error(difference);
@@ -110,10 +110,10 @@ export class SnapshotVerifier {
     const copied = Membership.open(copy, Infinity);
     const isListed = isPublished(copied.member(memberId)) || copied.isRemoved(memberId);
     if (!isListed && isPublished(state.membership.member(memberId))) {
-      refuse("belongs to a cluster that formed without this member");
+      reject("belongs to a cluster that formed without this member");
     }
     if (!newest.hasEqual && newest.differing.size >= REVISIONS_OF_ANOTHER_HISTORY) {
-      refuse("contradicts the newest revisions of this member");
+      reject("contradicts the newest revisions of this member");
     }
   }
 
@@ -137,9 +137,9 @@ export class SnapshotVerifier {
 
   async #compareLocal(copy: Backend, scope: "newest" | "all" | "restored"): Promise<SharedRevisions> {
     const { base, state } = this.#parts;
-    const nothing = { hasEqual: false, differing: new Set<number>() };
+    const noEvidence = { hasEqual: false, differing: new Set<number>() };
     if (base.lifecycle.isStopping) throw new EtcdError("stopped");
-    if (!this.#isNewer(copy)) return nothing;
+    if (!this.#isNewer(copy)) return noEvidence;
     const slicer = slicerOf(base.platform.clock);
     const local = state.backend.pin();
     try {
@@ -152,7 +152,7 @@ export class SnapshotVerifier {
     } catch (error) {
       // A snapshot must be able to replace a local file that cannot be read.
       if (!(error instanceof CorruptionError || error instanceof WireError)) throw error;
-      return nothing;
+      return noEvidence;
     } finally {
       local.release();
     }
@@ -162,11 +162,11 @@ export class SnapshotVerifier {
   #keepLocalFile(senderId: bigint, level: "warn" | "error", reason: string): void {
     const { platform, log, bootstrapped } = this.#parts.base;
     const path = join(bootstrapped.dirs.snapDir, "db");
-    const aside = `${path}.${this.#parts.state.consistentIndex.index}.replaced`;
-    const fields = { "remote-snapshot-sender-id": formatId(senderId), "set-aside": aside };
+    const quarantinePath = `${path}.${this.#parts.state.consistentIndex.index}.replaced`;
+    const fields = { "remote-snapshot-sender-id": formatId(senderId), "set-aside": quarantinePath };
     try {
       // The installation syncs the directory.
-      if (!platform.disk.exists(aside)) platform.disk.link(path, aside);
+      if (!platform.disk.exists(quarantinePath)) platform.disk.link(path, quarantinePath);
       log[level](`accepted a snapshot that ${reason}; the old file is kept`, fields);
     } catch (error) {
       log.error(`accepted a snapshot that ${reason}; failed to keep the old file`, {

@@ -4,8 +4,8 @@ import { parseVersion, usualVersion } from "../../membership/version.ts";
 import { createStderrLogger } from "../../platform/node/stderr-logger.ts";
 import { VersionMonitor, type VersionMonitorParts } from "./version-monitor.ts";
 
-/** What a leader of 3.6 proposes within some seconds, in a cluster of version `target` whose downgrade has not ended. */
-async function proposedWith(target: string, others: readonly string[]): Promise<string[]> {
+/** The requests that a 3.6 leader proposes within ten seconds, during a downgrade of the cluster to `target`. */
+async function proposedWith(target: string, peerVersions: readonly string[]): Promise<string[]> {
   const clock = new ManualClock();
   const proposed: string[] = [];
   const monitor = new VersionMonitor({
@@ -18,10 +18,10 @@ async function proposedWith(target: string, others: readonly string[]): Promise<
     backend: { get: () => undefined, put: () => undefined },
     clock,
     log: createStderrLogger("fatal"),
-    own: { current: usualVersion, holdsUpDowngrade: false },
+    own: { current: usualVersion, blocksDowngrade: false },
     downgradeCheckTimeMs: 1_000,
     isLeader: () => true,
-    serverVersions: () => Promise.resolve(others.map(parseVersion)),
+    serverVersions: () => Promise.resolve(peerVersions.map(parseVersion)),
     propose: (kind: string) => proposed.push(kind),
   } as unknown as VersionMonitorParts);
   for (let second = 0; second < 10; second++) {
@@ -34,11 +34,11 @@ async function proposedWith(target: string, others: readonly string[]): Promise<
 
 test.each([
   ["two of three run the older version", ["3.5.30", "3.5.30"]],
-  ["one does", ["3.5.30", "3.6.17"]],
-  ["all are back at the newer one", ["3.6.17", "3.6.17"]],
-  ["one cannot be asked", ["3.5.30", ""]],
-])("a downgrade that was begun stays, and the cluster version with it, when %s", async (_what, others) => {
-  expect(await proposedWith("3.5.0", others)).toEqual([]);
+  ["one member runs the older version", ["3.5.30", "3.6.17"]],
+  ["all members run the newer version again", ["3.6.17", "3.6.17"]],
+  ["one member is unreachable", ["3.5.30", ""]],
+])("a downgrade stays enabled and the cluster version is unchanged when %s", async (_what, peerVersions) => {
+  expect(await proposedWith("3.5.0", peerVersions)).toEqual([]);
 });
 
 test("a downgrade ends when every member runs the older version", async () => {
@@ -46,7 +46,7 @@ test("a downgrade ends when every member runs the older version", async () => {
   expect(await proposedWith("3.6.0", ["3.6.17", "3.7.0"])).toEqual([]);
 });
 
-test("storage has the older version when etcd of that version can read the log, and not before", () => {
+test("the storage version is lowered only once the older etcd can read the WAL", () => {
   let written: string | undefined = "3.6.0";
   const monitor = new VersionMonitor({
     memberId: 1n,
@@ -58,7 +58,7 @@ test("storage has the older version when etcd of that version can read the log, 
     },
     clock: new ManualClock(),
     log: createStderrLogger("fatal"),
-    own: { current: usualVersion, holdsUpDowngrade: false },
+    own: { current: usualVersion, blocksDowngrade: false },
     downgradeCheckTimeMs: 0,
     isLeader: () => false,
   } as unknown as VersionMonitorParts);

@@ -1,7 +1,8 @@
 /**
- * Versions that the cluster agrees on. The leader raises the cluster version to the lowest server version of all
- * members, or lowers it to the target of a downgrade; every member then brings its own storage to the version of the
- * cluster. Both are looked at when the cause may have changed, and every 4 s. Source: etcd server/etcdserver/version/monitor.go and server/storage/schema.
+ * Maintains the cluster and storage versions. The leader raises the cluster version to the lowest server version of all
+ * members, or lowers it to the target of a downgrade. Every member then migrates its storage to the cluster version.
+ * Both are checked every 4 s and after relevant events. Source: etcd server/etcdserver/version/monitor.go and
+ * server/storage/schema.
  */
 import type { Membership } from "../../membership/membership.ts";
 import {
@@ -23,7 +24,7 @@ import type { ProposalCallback } from "../contract/member.ts";
 import type { OwnVersion } from "./own-version.ts";
 
 const MONITOR_INTERVAL_MS = 4_000;
-/** Storage of 3.5: no version row, and the first one with a `term` row. */
+/** The 3.5 schema has no version row, and is the first with a `term` row. */
 const unmarkedStorageVersion: Version = { major: 3, minor: 5, patch: 0 };
 const firstMarkedVersion: Version = { major: 3, minor: 6, patch: 0 };
 
@@ -33,16 +34,16 @@ export interface VersionMonitorParts {
   readonly backend: Backend;
   readonly clock: Clock;
   readonly log: Logger;
-  readonly own: Pick<OwnVersion, "current" | "holdsUpDowngrade">;
+  readonly own: Pick<OwnVersion, "current" | "blocksDowngrade">;
   /** 0 disables the check. */
   readonly downgradeCheckTimeMs: number;
   readonly isLeader: () => boolean;
-  /** Server versions of the other members; undefined for one that cannot be asked. */
+  /** Server versions of the peers; undefined for an unreachable peer. */
   readonly serverVersions: () => Promise<readonly (Version | undefined)[]>;
   readonly propose: (kind: RequestKind, request: Uint8Array, callback: ProposalCallback) => void;
 }
 
-/** The row that a database of `version` has: 3.6 is the first to have one. */
+/** The storage version row for `version`; undefined before 3.6, which introduced it. */
 export function storageVersionRow(version: Version): string | undefined {
   return compareVersions(version, firstMarkedVersion) < 0 ? undefined : formatVersion(toMinor(version));
 }
@@ -55,12 +56,12 @@ export function storageVersion(backend: Backend): Version | undefined {
 }
 
 export class VersionMonitor {
-  /** False while a snapshot is on its way to the disk that etcd of the older version needs: it cannot read all entries before it. */
+  /** False until the snapshot that a downgrade requires is on disk. The older etcd cannot read all entries before it. */
   isLogReady: () => boolean = () => true;
   readonly #parts: VersionMonitorParts;
   readonly #timers: Timer[];
   #isProposing = false;
-  #isAsking = false;
+  #isFetching = false;
   #isStopped = false;
 
   constructor(parts: VersionMonitorParts) {
@@ -102,7 +103,7 @@ export class VersionMonitor {
     });
   }
 
-  /** The cluster version that should be, or undefined to leave it. */
+  /** Returns the new cluster version, or undefined for no change. */
   #decide(lowest: Version | undefined): Version | undefined {
     const { clusterVersion, downgrade } = this.#parts.membership;
     if (clusterVersion === undefined) return lowest ?? minClusterVersion;
@@ -114,22 +115,25 @@ export class VersionMonitor {
     return compareVersions(clusterVersion, lowest) < 0 ? lowest : undefined;
   }
 
-  /** On the leader: minor versions of all members, itself first. Undefined as long as there is one that cannot be asked. */
+  /** On the leader, calls `use` with the minor versions of all members, or with undefined if any member is unreachable. */
   #withServerVersions(use: (versions: readonly Version[] | undefined) => void): void {
     const { membership, memberId, own, isLeader, serverVersions } = this.#parts;
     if (!isLeader()) return;
     if (membership.members().every((member) => member.id === memberId)) return use([toMinor(own.current)]);
-    if (this.#isAsking) return;
-    this.#isAsking = true;
+    if (this.#isFetching) return;
+    this.#isFetching = true;
     void serverVersions().then((versions) => {
-      this.#isAsking = false;
+      this.#isFetching = false;
       if (this.#isStopped || !isLeader()) return;
       const known = versions.filter((version) => version !== undefined);
       use(known.length < versions.length ? undefined : [own.current, ...known].map(toMinor));
     });
   }
 
-  /** A downgrade is over when every member runs the target version; one that went back to the newer one keeps it going. */
+  /**
+   * A downgrade is complete when every member runs the target version. A member that returned to the newer version
+   * keeps it open.
+   */
   #endDowngrade(): void {
     if (this.#parts.membership.downgrade.enabled) {
       this.#withServerVersions((versions) => this.#endDowngradeAt(versions));
@@ -149,23 +153,23 @@ export class VersionMonitor {
 
   #checkStorage(): void {
     const { membership, backend, log, own } = this.#parts;
-    const wanted = membership.clusterVersion;
-    if (wanted === undefined || compareVersions(wanted, minClusterVersion) === 0) return;
-    // A database without any mark gets that of 3.5, the term, with the next commit.
+    const desired = membership.clusterVersion;
+    if (desired === undefined || compareVersions(desired, minClusterVersion) === 0) return;
+    // A database without a version or term row becomes a 3.5 database when the next commit writes the term.
     const current = storageVersion(backend) ?? unmarkedStorageVersion;
-    const order = compareVersions(current, toMinor(wanted));
+    const order = compareVersions(current, toMinor(desired));
     if (order === 0 || (order > 0 && !this.isLogReady())) return;
     log.info("cluster version differs from storage version.", {
-      "cluster-version": formatVersion(wanted),
+      "cluster-version": formatVersion(desired),
       "storage-version": formatVersion(current),
     });
-    writeStorageVersion(backend, storageVersionRow(wanted));
-    log.info("updated storage version", { "new-storage-version": formatVersion(toMinor(wanted)) });
+    writeStorageVersion(backend, storageVersionRow(desired));
+    log.info("updated storage version", { "new-storage-version": formatVersion(toMinor(desired)) });
     const { enabled, targetVersion } = membership.downgrade;
     if (!enabled) return;
     const versions = { "target-version": targetVersion, "server-version": formatVersion(own.current) };
     log.info("The server is ready to downgrade", versions);
-    if (!own.holdsUpDowngrade) return;
+    if (!own.blocksDowngrade) return;
     log.warn("the downgrade waits until this member restarts without --quorate-etcd-version", versions);
   }
 }

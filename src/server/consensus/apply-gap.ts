@@ -9,8 +9,8 @@ const gapMax = 5_000;
 /** The higher limit for requests that reduce load, with the `PriorityRequest` feature gate. */
 const priorityGapMax = 10_000;
 
-/** @param waiting - entries that are committed and not applied. */
-export function isTooFarBehind(waiting: number, kind: RequestKind, hasPriorities: boolean): boolean {
-  const isFirst = hasPriorities && kind === "leaseRevoke";
-  return waiting > (isFirst ? priorityGapMax : gapMax);
+/** @param unapplied - entries that are committed and not applied. */
+export function isTooFarBehind(unapplied: number, kind: RequestKind, hasPriorities: boolean): boolean {
+  const isPriority = hasPriorities && kind === "leaseRevoke";
+  return unapplied > (isPriority ? priorityGapMax : gapMax);
 }

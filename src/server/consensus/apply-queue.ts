@@ -52,9 +52,9 @@ export class ApplyQueue {
   readonly #slicer: Slicer;
   /** The slicer is applying an entry. */
   #isInEntry = false;
-  /** What that entry has waited for last. */
+  /** The entry's most recent wait. */
   #wait: Wait | undefined;
-  #waitsForRoom = false;
+  #waitsForCapacity = false;
   #failure: Error | undefined;
   /** Time spent since the queue last yielded. The Raft loop may call {@link applySlice} many times in one iteration. */
   #spentMs = 0;
@@ -65,7 +65,7 @@ export class ApplyQueue {
   }
 
   get waitsForDisk(): boolean {
-    return this.#waitsForRoom || this.#wait?.isOver === false;
+    return this.#waitsForCapacity || this.#wait?.isOver === false;
   }
 
   push(message: Message): void {
@@ -78,7 +78,7 @@ export class ApplyQueue {
    */
   applySlice(): boolean {
     if (this.#failure !== undefined) throw this.#failure;
-    if (this.#applying.length === 0 || this.#isHeld || this.#isInEntry || this.#waitsForRoom) return true;
+    if (this.#applying.length === 0 || this.#isHeld || this.#isInEntry || this.#waitsForCapacity) return true;
     const spentBeforeMs = this.#spentMs;
     this.#applyEntries();
     this.#slicer.onStep?.("apply", this.#spentMs - spentBeforeMs);
@@ -94,7 +94,7 @@ export class ApplyQueue {
       const { entries } = applying.message;
       while (applying.next < entries.length) {
         const entry = entries[applying.next];
-        if (this.#spentMs >= APPLY_SLICE_MS || this.#lacksRoom() || this.#isHeldBefore(entry)) return;
+        if (this.#spentMs >= APPLY_SLICE_MS || this.#waitIfOverloaded() || this.#isHeldBefore(entry)) return;
         applying.next++;
         if (entry.index <= this.installedIndex) continue;
         const startedMs = nowMs;
@@ -144,12 +144,12 @@ export class ApplyQueue {
     for (const wait of steps) yield (this.#wait = wait);
   }
 
-  #lacksRoom(): boolean {
+  #waitIfOverloaded(): boolean {
     const { backend, turns } = this.#parts;
     if (!backend.overloaded) return false;
-    this.#waitsForRoom = true;
+    this.#waitsForCapacity = true;
     const resume = (): void => {
-      this.#waitsForRoom = false;
+      this.#waitsForCapacity = false;
       turns.ask();
     };
     // A backend failure stops the member.

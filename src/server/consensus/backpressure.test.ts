@@ -10,7 +10,10 @@ const limitBytes = 256 << 10;
 const valueBytes = 32 << 10;
 const memory = { ...memoryBudget(undefined), writeBufferBytes: limitBytes, raftLogBytes: limitBytes };
 
-/** Writes many times the limits through `via`. @returns the most that `observed` had buffered, and that any member had not applied. */
+/**
+ * Writes many times the limits through `via`. @returns the peak write buffer size of `observed` and the peak unapplied
+ * bytes of any member.
+ */
 async function write({ cluster }: ServedCluster, via: ServedMember, observed: ServedMember) {
   const peak = { bufferedBytes: 0, backlogBytes: 0 };
   const undo = wrap(MemoryStorage.prototype, "append", function (this: MemoryStorage, append, entries) {
@@ -40,7 +43,7 @@ async function expectEqualData({ cluster, members }: ServedCluster): Promise<voi
 }
 
 test.each(["follower", "leader"] as const)(
-  "a %s stays within its budget, and the others keep writing",
+  "a stalled %s stays within its memory budget while its peers keep writing",
   async (role) => {
     const served = await startServedCluster({ memory });
     const stalled = served[role];
@@ -54,7 +57,7 @@ test.each(["follower", "leader"] as const)(
   },
 );
 
-test("a long defragmentation neither fills the buffer nor stops the member, and its copy misses nothing", async () => {
+test("a long defragmentation neither overfills the buffer nor stops the member, and loses no write", async () => {
   const served = await startServedCluster({ memory });
   const { leader, follower, cluster } = served;
   await leader.call(methods.leaseGrant, { ID: 1n, TTL: 1_000n });

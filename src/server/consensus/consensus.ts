@@ -93,8 +93,8 @@ export class Consensus {
       timeoutMs,
       requestBytesMax: config.maxRequestBytes,
       queuedBytesMax: Math.max(config.memory.proposalBytes, 2 * config.maxRequestBytes),
-      room: () => (this.backlog.isFull ? 0 : backend.room),
-      onceRoom: () => this.#scheduleFlushRetry(),
+      capacity: () => (this.backlog.isFull ? 0 : backend.room),
+      waitForCapacity: () => this.#scheduleFlushRetry(),
     });
     const { node } = this;
     const { heartbeatIntervalMs, electionTimeoutMs } = config;
@@ -104,7 +104,7 @@ export class Consensus {
       ids: this.ids,
       log,
       timeoutMs,
-      ask: (context) => node.readIndex(context),
+      requestIndex: (context) => node.readIndex(context),
       beginRound: () => this.#leaderLease.beginRound(),
       roundConfirmed: (round) => this.#leaderLease.confirmed(round),
     });
@@ -164,8 +164,8 @@ export class Consensus {
   #rejectionOf(kind: RequestKind): ReasonName | undefined {
     const { lifecycle, applied, config } = this.#parts;
     if (lifecycle.isStopping) return "stopped";
-    const isBehind = isTooFarBehind(this.node.committed - applied.index, kind, config.priorityRequest);
-    return isBehind ? "tooManyRequests" : undefined;
+    const isLagging = isTooFarBehind(this.node.committed - applied.index, kind, config.priorityRequest);
+    return isLagging ? "tooManyRequests" : undefined;
   }
 
   #queue(callback: ProposalCallback, add: (nowMs: number) => void): void {
@@ -211,9 +211,9 @@ export class Consensus {
   receive(message: Message): boolean {
     const { lifecycle } = this.#parts;
     if (this.turns.isOver) return false;
-    const mustWait = message.type === MessageType.Prop && (!this.#takesProposals || this.#heldProposals.count > 0);
+    const mustWait = message.type === MessageType.Prop && (!this.#acceptsProposals || this.#heldProposals.count > 0);
     if (mustWait) return this.#heldProposals.hold(message);
-    if (message.type === MessageType.App && message.term === this.node.term && this.backlog.refusesAppends)
+    if (message.type === MessageType.App && message.term === this.node.term && this.backlog.rejectsAppends)
       return false;
     try {
       this.node.step(message);
@@ -238,7 +238,7 @@ export class Consensus {
   /** Passes queued proposals and reads to the Raft core. */
   beginTurn(nowMs: number): void {
     this.proposals.timeline.nowMs = nowMs;
-    if (this.#heldProposals.count > 0 && this.#takesProposals) this.#releaseHeldProposals();
+    if (this.#heldProposals.count > 0 && this.#acceptsProposals) this.#releaseHeldProposals();
     this.campaignIfAlone();
     this.proposals.flush();
     this.#reportCongestion();
@@ -289,7 +289,7 @@ export class Consensus {
     this.reads.failAll(reason);
   }
 
-  get #takesProposals(): boolean {
+  get #acceptsProposals(): boolean {
     return this.node.lead !== NONE && !this.node.isHandingOver && !(this.node.isLeader && this.backlog.isFull);
   }
 
@@ -316,12 +316,12 @@ export class Consensus {
    */
   #scheduleFlushRetry(): void {
     const { backend, platform } = this.#parts;
-    const again = (): void => {
-      this.proposals.roomMayBeThere();
+    const retry = (): void => {
+      this.proposals.resumeFlush();
       this.turns.ask();
     };
-    if (backend.room > 0) platform.clock.setTimer(again, FLUSH_RETRY_MS);
+    if (backend.room > 0) platform.clock.setTimer(retry, FLUSH_RETRY_MS);
     // A backend failure stops the member, so the error needs no handling here.
-    else backend.drained().then(again, again);
+    else backend.drained().then(retry, retry);
   }
 }

@@ -9,7 +9,7 @@
  *            └─ all peers have been tried: step down, so that they elect a leader
  *
  * The same happens, a few election timeouts later, if the database keeps entries from being applied and they have filled the log
- * backlog, since a leader then takes no proposals.
+ * backlog, since a leader then accepts no proposals.
  *
  * If the peers cannot form a quorum, the member remains the leader: no other leader could commit, and this one still
  * serves reads. Safety is unaffected, because the leader counts itself toward a quorum only for durable entries.
@@ -43,7 +43,7 @@ export interface DiskStallParts {
 export class DiskStall {
   readonly #parts: DiskStallParts;
   readonly #counters = { stalls: 0, handovers: 0, resignations: 0 };
-  #finished = 0;
+  #lastSavesFinished = 0;
   /** Ticks with pending writes since the last write completed. */
   #ticks = 0;
   #blockedAt: number | undefined;
@@ -66,13 +66,13 @@ export class DiskStall {
   /** Call once per tick, before the Raft core's tick. */
   tick(): void {
     const { saves, electionTicks } = this.#parts;
-    const isWalWaiting = saves.savesInFlight > 0 && saves.savesFinished === this.#finished;
-    this.#finished = saves.savesFinished;
-    if (!this.#isDatabaseStalled() && !isWalWaiting) return this.#wrote();
+    const isWalWaiting = saves.savesInFlight > 0 && saves.savesFinished === this.#lastSavesFinished;
+    this.#lastSavesFinished = saves.savesFinished;
+    if (!this.#isDatabaseStalled() && !isWalWaiting) return this.#onProgress();
     this.#ticks++;
     if (this.#ticks % electionTicks !== 0) return;
     if (this.#ticks === electionTicks) this.#begin(isWalWaiting);
-    this.#giveUpLeading();
+    this.#relinquishLeadership();
   }
 
   #isDatabaseStalled(): boolean {
@@ -82,7 +82,7 @@ export class DiskStall {
     return this.#blockedTicks > blockedTimeoutsMax * this.#parts.electionTicks;
   }
 
-  #wrote(): void {
+  #onProgress(): void {
     const { node, log } = this.#parts;
     if (this.isStalled) {
       node.holdCampaigns(false);
@@ -99,8 +99,8 @@ export class DiskStall {
     const { node, saves, log, electionTicks } = this.#parts;
     this.#counters.stalls++;
     node.holdCampaigns(true);
-    const what = isWal ? "no write of the log has ended for an election timeout" : "applying waits for the database";
-    log.warn(`${what}; the disk is stalled`, {
+    const cause = isWal ? "no WAL write has completed for an election timeout" : "apply is blocked by the database";
+    log.warn(`${cause}; the disk is stalled`, {
       "local-member-id": formatId(node.id),
       "is-leader": node.isLeader,
       "waiting-writes": saves.savesInFlight,
@@ -108,16 +108,16 @@ export class DiskStall {
     });
   }
 
-  #giveUpLeading(): void {
+  #relinquishLeadership(): void {
     const { node, log, voters, isConnected } = this.#parts;
     if (!node.isLeader) return;
     const all = voters();
-    const others = all.filter(({ id }) => id !== node.id && isConnected(id));
-    const fields = { "local-member-id": formatId(node.id), "connected-voters": others.length };
-    if (others.length <= all.length / 2) {
-      return log.warn("goes on leading with a stalled disk; the others are no majority without this member", fields);
+    const peers = all.filter(({ id }) => id !== node.id && isConnected(id));
+    const fields = { "local-member-id": formatId(node.id), "connected-voters": peers.length };
+    if (peers.length <= all.length / 2) {
+      return log.warn("disk is stalled; keeping leadership because the peers cannot form a quorum", fields);
     }
-    const target = this.#mostCaughtUp(others);
+    const target = this.#mostCaughtUp(peers);
     if (target === undefined) {
       this.#counters.resignations++;
       log.warn("disk is stalled; stepping down because no peer accepted the leadership transfer", fields);

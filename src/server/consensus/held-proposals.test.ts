@@ -7,7 +7,7 @@ function proposal(bytes: number): Message {
   return { ...createMessage(MessageType.Prop, 1n), from: 2n, entries: [entry] };
 }
 
-test("they come back in order, once", () => {
+test("held proposals are returned once, in arrival order", () => {
   const held = new HeldProposals();
   const messages = [proposal(1), proposal(2), proposal(3)];
   for (const message of messages) expect(held.hold(message)).toBe(true);
@@ -16,15 +16,15 @@ test("they come back in order, once", () => {
   expect(held.take()).toEqual([]);
 });
 
-test("neither many nor large ones take memory without end", () => {
+test("the buffer is bounded by count and by size", () => {
   const held = new HeldProposals();
-  let kept = 0;
-  while (held.hold(proposal(10))) kept += 1;
-  expect(kept).toBe(4_096);
+  let accepted = 0;
+  while (held.hold(proposal(10))) accepted += 1;
+  expect(accepted).toBe(4_096);
   held.take();
-  kept = 0;
-  while (held.hold(proposal(1 << 20))) kept += 1;
-  expect(kept).toBe(64);
+  accepted = 0;
+  while (held.hold(proposal(1 << 20))) accepted += 1;
+  expect(accepted).toBe(64);
   held.take();
   expect(held.hold(proposal(1))).toBe(true);
 });

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { deriveClusterId, deriveMemberId, RequestIds } from "./ids.ts";
 
-test("ids at bootstrap are those that etcd 3.5.30 gave for the same URLs and token", () => {
+test("bootstrap IDs equal those of etcd 3.5.30 for the same URLs and token", () => {
   const urls = [42011, 42012, 42013].map((port) => `http://127.0.0.1:${port}`);
   const ids = urls.map((url) => deriveMemberId([url], "tok1"));
   expect(ids).toEqual([0xc23c7b205e0a015bn, 0xb8566d766c1e8ea1n, 0xcec45e4e9180249en]);
@@ -17,7 +17,7 @@ test("IDs from the clock count up from the member's low bits and the millisecond
   expect(ids.toBigInt(1)).toBe(0xdeff_2345_6789_ab02n);
 });
 
-test("a sequence is found by the halves of its id, and ids of others are not", () => {
+test("the two halves of an ID map back to its sequence, and foreign IDs do not", () => {
   fc.assert(
     fc.property(
       fc.bigInt(0n, 2n ** 64n - 1n),
@@ -25,7 +25,7 @@ test("a sequence is found by the halves of its id, and ids of others are not", (
       fc.integer({ min: 1, max: 300 }),
       (member, first, count) => {
         const ids = new RequestIds(member, first);
-        for (let made = 0; made < count; made++) ids.next();
+        for (let generated = 0; generated < count; generated++) ids.next();
         const last = count - 1;
         expect(ids.sequenceOf(ids.high(last), ids.low(last))).toBe(last);
         expect((ids.toBigInt(last) >> 32n) & 0xffff_ffffn).toBe(BigInt(ids.high(last)));

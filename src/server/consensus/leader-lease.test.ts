@@ -33,7 +33,7 @@ function confirmAfter(ms: number): void {
   lease.confirmed(round);
 }
 
-test("a leader is sure for three heartbeats from the beginning of a confirmed read, however late that was confirmed", () => {
+test("the lease lasts three heartbeats from the start of a confirmed round, however late the confirmation", () => {
   expect(lease.isSure()).toBe(false);
   confirmAfter(200);
   expect(lease.isSure()).toBe(true);
@@ -45,7 +45,7 @@ test("a leader is sure for three heartbeats from the beginning of a confirmed re
   expect(lease.isSure()).toBe(false);
 });
 
-test("it is sure for half an election timeout at most", () => {
+test("the lease lasts at most half an election timeout", () => {
   lease = leaseWith({ heartbeatIntervalMs: 100, electionTimeoutMs: 500 });
   confirmAfter(0);
   clock.advance(249);
@@ -54,7 +54,7 @@ test("it is sure for half an election timeout at most", () => {
   expect(lease.isSure()).toBe(false);
 });
 
-test("an older read that is confirmed later takes nothing away", () => {
+test("a late confirmation of an older round does not shorten the lease", () => {
   const older = lease.beginRound();
   clock.advance(100);
   confirmAfter(0);
@@ -63,7 +63,7 @@ test("an older read that is confirmed later takes nothing away", () => {
   expect(lease.isSure()).toBe(true);
 });
 
-test("being asked begins one read at a time, before the time is over", () => {
+test("checking the lease starts one refresh at a time, before it expires", () => {
   confirmAfter(0);
   clock.advance(99);
   lease.isSure();
@@ -76,7 +76,7 @@ test("being asked begins one read at a time, before the time is over", () => {
   expect(reads).toHaveLength(2);
 });
 
-test("a read proves nothing about another term, nor when this member did not lead as it began", () => {
+test("a round is ignored in another term, or if this member was not the leader when it began", () => {
   confirmAfter(0);
   node.term = 8;
   expect(lease.isSure()).toBe(false);
@@ -94,7 +94,7 @@ test("a read proves nothing about another term, nor when this member did not lea
   expect(lease.isSure()).toBe(false);
 });
 
-test("a changed configuration takes a read that began after it", () => {
+test("a configuration change invalidates the lease until a later round is confirmed", () => {
   confirmAfter(0);
   const before = lease.beginRound();
   lease.configurationChanged();
@@ -106,7 +106,7 @@ test("a changed configuration takes a read that began after it", () => {
   expect(lease.isSure()).toBe(true);
 });
 
-test("once another member was told to take over, nothing is sure for the rest of the term", () => {
+test("after MsgTimeoutNow the lease is invalid for the rest of the term", () => {
   confirmAfter(0);
   const timeoutNow = createMessage(MessageType.TimeoutNow, 2n);
   timeoutNow.term = 7;
@@ -123,7 +123,7 @@ test("once another member was told to take over, nothing is sure for the rest of
   expect(lease.isSure()).toBe(true);
 });
 
-test("a machine that slept, and whose monotonic clock with it, is not sure", () => {
+test("the lease expires by the wall clock if a suspend has stopped the monotonic clock", () => {
   confirmAfter(0);
   wallAheadMs = 300;
   expect(lease.isSure()).toBe(false);

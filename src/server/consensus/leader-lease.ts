@@ -49,12 +49,12 @@ export interface LeaderLeaseParts {
   readonly confirm: (callback: () => void) => void;
 }
 
-const never: LeadershipRound = { term: 0, monotonicMs: -Infinity, wallMs: -Infinity };
+const noRound: LeadershipRound = { term: 0, monotonicMs: -Infinity, wallMs: -Infinity };
 
 export class LeaderLease {
   readonly #parts: LeaderLeaseParts;
-  readonly #lastsMs: number;
-  #confirmed = never;
+  readonly #durationMs: number;
+  #confirmed = noRound;
   /** Rounds that began at or before this time are ignored. */
   #changedMs = -Infinity;
   /** The last term in which MsgTimeoutNow was sent. */
@@ -64,7 +64,7 @@ export class LeaderLease {
   constructor(parts: LeaderLeaseParts) {
     this.#parts = parts;
     const { heartbeatIntervalMs, electionTimeoutMs } = parts;
-    this.#lastsMs = Math.min(HEARTBEATS * heartbeatIntervalMs, ELECTION_TIMEOUT_SHARE * electionTimeoutMs);
+    this.#durationMs = Math.min(HEARTBEATS * heartbeatIntervalMs, ELECTION_TIMEOUT_SHARE * electionTimeoutMs);
   }
 
   /** Call before sending MsgReadIndex. */
@@ -84,7 +84,7 @@ export class LeaderLease {
   /** Invalidates the leader lease, because the quorum that confirmed it may no longer be one. */
   configurationChanged(): void {
     this.#changedMs = this.#parts.clock.monotonic();
-    this.#confirmed = never;
+    this.#confirmed = noRound;
   }
 
   /** Call before the messages are sent to peers. */
@@ -100,8 +100,8 @@ export class LeaderLease {
     const { term, monotonicMs, wallMs } = this.#confirmed;
     if (!node.isLeader || term !== node.term || term === this.#transferTerm) return false;
     const ageMs = Math.max(clock.monotonic() - monotonicMs, clock.now() - wallMs);
-    if (ageMs >= this.#lastsMs) return false;
-    if (ageMs >= REFRESH_SHARE * this.#lastsMs) this.#refresh();
+    if (ageMs >= this.#durationMs) return false;
+    if (ageMs >= REFRESH_SHARE * this.#durationMs) this.#refresh();
     return true;
   }
 

@@ -1,6 +1,6 @@
 /**
- * The entries that are in memory because they are not yet in the WAL or not yet applied. When they fill their budget, the member
- * takes no more: a leader holds proposals back, and a follower drops appends, which the leader repeats later.
+ * Tracks the entries that are in memory because they are not yet in the WAL or not yet applied. When they fill their
+ * budget, a leader holds proposals back, and a follower drops appends, which the leader resends later.
  */
 import { entryMemory, type MemoryStorage } from "../../raft/memory-storage.ts";
 import type { Entry } from "../../wire/raft/types.ts";
@@ -24,8 +24,8 @@ export class LogBacklog {
     return this.#unsavedBytes + this.#parts.storage.unarchivedBytes >= this.#parts.bytesMax;
   }
 
-  /** A backlog of uncommitted entries must not refuse appends, because it may take a further entry to commit them. */
-  get refusesAppends(): boolean {
+  /** A backlog of uncommitted entries must not reject appends, because it may take a further entry to commit them. */
+  get rejectsAppends(): boolean {
     return this.isFull && (this.#unsavedBytes > 0 || this.#parts.isApplying());
   }
 

@@ -1,4 +1,7 @@
-/** Raft gets no more proposals than there is room for; the rest waits, in order, and is refused only beyond a limit. */
+/**
+ * Raft receives only as many proposals as there is capacity for. The rest wait in order, and are rejected only beyond a
+ * limit.
+ */
 import { expect, test } from "vitest";
 import { RaftError } from "../../raft/errors.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
@@ -10,15 +13,15 @@ import { Proposals } from "./proposals.ts";
 
 const kibibyte = 1024;
 
-function fixture(room: number) {
-  const handed: Uint8Array[] = [];
+function fixture(capacity: number) {
+  const submitted: Uint8Array[] = [];
   const node = {
     lead: 1n,
     term: 2,
     isLeader: true,
-    proposeBatch: (entries: readonly Uint8Array[]) => void handed.push(...entries),
+    proposeBatch: (entries: readonly Uint8Array[]) => void submitted.push(...entries),
   };
-  const state = { room, wanted: 0, nowMs: 0 };
+  const state = { capacity, waits: 0, nowMs: 0 };
   const ids = new RequestIds(1n, 0);
   const proposals = new Proposals({
     ids,
@@ -27,59 +30,60 @@ function fixture(room: number) {
     timeoutMs: 7_000,
     requestBytesMax: 2 << 20,
     queuedBytesMax: 256 << 20,
-    room: () => state.room,
-    onceRoom: () => state.wanted++,
+    capacity: () => state.capacity,
+    waitForCapacity: () => state.waits++,
   });
-  const answers: (string | undefined)[] = [];
+  const outcomes: (string | undefined)[] = [];
   const propose = (size: number, nowMs = 0): void =>
-    proposals.propose("put", new Uint8Array(size), (error) => void answers.push(error?.reason), nowMs);
-  return { ids, proposals, node, handed, state, answers, propose };
+    proposals.propose("put", new Uint8Array(size), (error) => void outcomes.push(error?.reason), nowMs);
+  return { ids, proposals, node, submitted, state, outcomes, propose };
 }
 
-test("what there is no room for waits until there is", () => {
-  const { proposals, handed, state, propose } = fixture(10 * kibibyte);
+test("proposals that exceed the capacity wait until it is available", () => {
+  const { proposals, submitted, state, propose } = fixture(10 * kibibyte);
   for (let index = 0; index < 8; index++) propose(3 * kibibyte);
   proposals.flush();
-  // The one that does not fit whole goes still: with less room than for one there would never be progress.
-  expect(handed.length).toBe(4);
+  // The proposal that fits only partly is submitted too. Otherwise a proposal larger than the capacity would never
+  // progress.
+  expect(submitted.length).toBe(4);
   expect(proposals.queuedBytes).toBeGreaterThan(12 * kibibyte);
   proposals.flush();
-  expect([handed.length, state.wanted]).toEqual([4, 1]);
-  state.room = 100 * kibibyte;
-  proposals.roomMayBeThere();
+  expect([submitted.length, state.waits]).toEqual([4, 1]);
+  state.capacity = 100 * kibibyte;
+  proposals.resumeFlush();
   proposals.flush();
-  expect([handed.length, proposals.queuedBytes]).toEqual([8, 0]);
+  expect([submitted.length, proposals.queuedBytes]).toEqual([8, 0]);
 });
 
-test("no room at all holds everything back, and too much of it is refused", () => {
-  const { proposals, handed, propose } = fixture(-1);
+test("without capacity all proposals stay queued, and those beyond the queue limit are rejected", () => {
+  const { proposals, submitted, propose } = fixture(-1);
   for (let index = 0; index < 255; index++) propose(1 << 20);
   proposals.flush();
-  expect(handed.length).toBe(0);
+  expect(submitted.length).toBe(0);
   expect(() => propose(2 << 20)).toThrow("etcdserver: request is too large");
   expect(() => {
     for (;;) propose(1 << 20);
   }).toThrow("etcdserver: too many requests");
 });
 
-test("one that waited too long for room ends as one that waited too long for its entry", () => {
-  const { proposals, node, answers, propose } = fixture(0);
+test("a queued proposal fails with timeout, or with a deadline error if there is no leader", () => {
+  const { proposals, node, outcomes, propose } = fixture(0);
   propose(kibibyte);
   proposals.expire(7_000, () => "timeout");
-  expect([answers, proposals.queuedBytes]).toEqual([["timeout"], 0]);
+  expect([outcomes, proposals.queuedBytes]).toEqual([["timeout"], 0]);
   node.lead = NONE;
   propose(kibibyte);
   proposals.expire(7_000, () => "timeout");
-  expect(answers).toEqual(["timeout", "contextDeadlineExceeded"]);
+  expect(outcomes).toEqual(["timeout", "contextDeadlineExceeded"]);
 });
 
-test("what was answered counts as a success, what ran out of time does not", () => {
-  const { ids, proposals, handed, state, propose } = fixture(10 * kibibyte);
+test("the latency histogram counts applied proposals as successes and timeouts as failures", () => {
+  const { ids, proposals, submitted, state, propose } = fixture(10 * kibibyte);
   propose(0);
   propose(0);
   proposals.flush();
   state.nowMs = 3_000;
-  const { id } = decodeRaftRequest(handed[0]);
+  const { id } = decodeRaftRequest(submitted[0]);
   proposals.settle(ids.sequenceOfId(id), undefined, undefined);
   state.nowMs = 7_000;
   proposals.expire(7_000, () => "timeout");
@@ -91,10 +95,10 @@ test("what was answered counts as a success, what ran out of time does not", () 
 });
 
 test("an entry with a pending ID has a waiter only if its bytes are the proposal's", () => {
-  const { ids, proposals, handed, propose } = fixture(1 << 20);
+  const { ids, proposals, submitted, propose } = fixture(1 << 20);
   propose(10);
   proposals.flush();
-  const [own] = handed;
+  const [own] = submitted;
   const header = { id: ids.toBigInt(0), username: "", authRevision: 0n };
   const { id } = header;
   const sequence = proposals.waiterOf(id, Uint8Array.from(own));
@@ -110,11 +114,11 @@ test("an entry with a pending ID has a waiter only if its bytes are the proposal
 });
 
 test("a leader's decision does not wait for the write buffer", () => {
-  const { proposals, handed, propose } = fixture(0);
+  const { proposals, submitted, propose } = fixture(0);
   propose(kibibyte);
   proposals.proposeAsLeader("leaseRevoke", new Uint8Array(0), () => undefined, 0);
   proposals.flush();
-  expect(handed.map((entry) => decodeRaftRequest(entry).kind)).toEqual(["leaseRevoke"]);
+  expect(submitted.map((entry) => decodeRaftRequest(entry).kind)).toEqual(["leaseRevoke"]);
 });
 
 test.each([
@@ -122,29 +126,34 @@ test.each([
   ["steps down within the term", { lead: NONE, isLeader: false }],
   ["is elected again", { term: 4 }],
 ])("decisions that a leadership transfer delayed fail when the member %s", (_, later) => {
-  const { proposals, node, handed, answers } = fixture(1 << 20);
+  const { proposals, node, submitted, outcomes } = fixture(1 << 20);
   const { proposeBatch } = node;
   node.proposeBatch = () => {
     throw new RaftError("proposalDropped");
   };
-  const note = (error: EtcdError | undefined): void => void answers.push(error?.reason);
-  proposals.proposeAsLeader("leaseRevoke", new Uint8Array(0), note, 0);
-  proposals.proposeConfChange({ type: ConfChangeType.AddNode, nodeId: 5n, context: new Uint8Array(0) }, note, 0, true);
+  const record = (error: EtcdError | undefined): void => void outcomes.push(error?.reason);
+  proposals.proposeAsLeader("leaseRevoke", new Uint8Array(0), record, 0);
+  proposals.proposeConfChange(
+    { type: ConfChangeType.AddNode, nodeId: 5n, context: new Uint8Array(0) },
+    record,
+    0,
+    true,
+  );
   proposals.flush();
-  expect(answers).toEqual([]);
+  expect(outcomes).toEqual([]);
   Object.assign(node, later, { proposeBatch });
   proposals.flush();
-  expect([answers, handed, proposals.count]).toEqual([["notLeader", "notLeader"], [], 0]);
+  expect([outcomes, submitted, proposals.count]).toEqual([["notLeader", "notLeader"], [], 0]);
 });
 
-test("the proposal of a cancelled call leaves the queue, unless Raft has it", () => {
-  const { proposals, handed, state, answers, propose } = fixture(1);
+test("the proposal of a cancelled call leaves the queue, unless it was already submitted to Raft", () => {
+  const { proposals, submitted, state, outcomes, propose } = fixture(1);
   const owner = { cancelled: false };
   for (let index = 0; index < 2; index++) {
     proposals.propose(
       "put",
       new Uint8Array(kibibyte),
-      (error) => void answers.push(error?.reason),
+      (error) => void outcomes.push(error?.reason),
       0,
       undefined,
       owner,
@@ -154,8 +163,8 @@ test("the proposal of a cancelled call leaves the queue, unless Raft has it", ()
   proposals.flush();
   owner.cancelled = true;
   proposals.expire(1, () => "timeout");
-  expect([answers, proposals.count]).toEqual([["contextCanceled"], 2]);
-  state.room = 100 * kibibyte;
+  expect([outcomes, proposals.count]).toEqual([["contextCanceled"], 2]);
+  state.capacity = 100 * kibibyte;
   proposals.flush();
-  expect([handed.length, proposals.queuedBytes]).toEqual([2, 0]);
+  expect([submitted.length, proposals.queuedBytes]).toEqual([2, 0]);
 });

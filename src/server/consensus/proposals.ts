@@ -68,10 +68,10 @@ export interface ProposalsOptions {
   readonly requestBytesMax: number;
   /** Limit on the entries that wait for a leader or for the write buffer. Backpressure begins much earlier. */
   readonly queuedBytesMax: number;
-  /** Maximum bytes of unapplied entries that Raft may hold now. If 0 or less, wait for {@link onceRoom}. */
-  readonly room: () => number;
+  /** Maximum bytes of unapplied entries that Raft may hold now. If 0 or less, wait for {@link waitForCapacity}. */
+  readonly capacity: () => number;
   /** Schedules a {@link Proposals.flush} for when capacity may be available. Not called again until then. */
-  readonly onceRoom: () => void;
+  readonly waitForCapacity: () => void;
 }
 
 export class Proposals {
@@ -209,9 +209,9 @@ export class Proposals {
     try {
       while (this.#urgent.length > 0) this.#flushUrgent();
       if (this.#queued.length === 0) return;
-      const room = this.#options.room() - (this.#pendingBytes - this.#queuedBytes);
-      if (this.#queuedBytes <= room) this.#flushAll();
-      else this.#flushSome(room);
+      const capacity = this.#options.capacity() - (this.#pendingBytes - this.#queuedBytes);
+      if (this.#queuedBytes <= capacity) this.#flushAll();
+      else this.#flushSome(capacity);
     } catch (error) {
       // The proposals stay queued until leadership is stable or they time out.
       if (!(error instanceof RaftError)) throw error;
@@ -227,9 +227,9 @@ export class Proposals {
   }
 
   /** Flushes proposals until the capacity is used up. The last one may exceed it. */
-  #flushSome(room: number): void {
+  #flushSome(capacity: number): void {
     let [count, bytes] = [0, 0];
-    while (bytes < room) bytes += this.#queued[count++].length;
+    while (bytes < capacity) bytes += this.#queued[count++].length;
     if (count > 0) {
       this.#options.node.proposeBatch(this.#queued.slice(0, count));
       this.timeline.submitted.reach(this.#queuedSequences[count - 1], this.timeline.nowMs);
@@ -239,11 +239,11 @@ export class Proposals {
     }
     if (this.#queued.length === 0 || this.#isHeldBack) return;
     this.#isHeldBack = true;
-    this.#options.onceRoom();
+    this.#options.waitForCapacity();
   }
 
-  /** Call when the wait started by `onceRoom` ends. */
-  roomMayBeThere(): void {
+  /** Call when the wait started by `waitForCapacity` ends. */
+  resumeFlush(): void {
     this.#isHeldBack = false;
   }
 
@@ -329,7 +329,7 @@ export class Proposals {
       this.#queuedSequences.filter((sequence) => this.#pending.get(sequence)?.owner?.cancelled),
     );
     if (cancelled.size === 0) return;
-    this.#queued = this.#queued.filter((_, place) => !cancelled.has(this.#queuedSequences[place]));
+    this.#queued = this.#queued.filter((_, position) => !cancelled.has(this.#queuedSequences[position]));
     this.#queuedSequences = this.#queuedSequences.filter((sequence) => !cancelled.has(sequence));
     this.#queuedBytes = this.#queued.reduce((bytes, entry) => bytes + entry.length, 0);
     const error = new EtcdError("contextCanceled");
@@ -350,11 +350,11 @@ export class Proposals {
 
   /** @returns true if the proposal was still queued. */
   #unqueue(sequence: number): boolean {
-    const place = this.#queuedSequences.indexOf(sequence);
-    if (place >= 0) {
-      this.#queuedBytes -= this.#queued[place].length;
-      this.#queued.splice(place, 1);
-      this.#queuedSequences.splice(place, 1);
+    const position = this.#queuedSequences.indexOf(sequence);
+    if (position >= 0) {
+      this.#queuedBytes -= this.#queued[position].length;
+      this.#queued.splice(position, 1);
+      this.#queuedSequences.splice(position, 1);
       return true;
     }
     const urgent = this.#urgent.findIndex((queued) => queued.sequence === sequence);

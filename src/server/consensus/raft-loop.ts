@@ -81,7 +81,7 @@ export interface RaftLoopParts {
   readonly snapshotter: { afterApply(): void };
 }
 
-const none: Message[] = [];
+const noMessages: Message[] = [];
 
 export class RaftLoop {
   readonly diskStall: DiskStall;
@@ -209,14 +209,14 @@ export class RaftLoop {
     if (ready.softState !== undefined && ready.softState.lead !== this.#leaderId) this.#setLeader(ready.softState.lead);
     if (ready.readStates.length > 0) this.#confirmReads(ready.readStates);
     this.#consensus.backlog.saving(ready.entries);
-    let voteRequests: Message[] = none;
+    let voteRequests: Message[] = noMessages;
     for (const message of ready.messages) {
       if (message.to === LOCAL_APPEND_THREAD) this.#append(withResponses(message, voteRequests), ready);
       else if (message.to === LOCAL_APPLY_THREAD) this.#beginApply(message);
       else if (message.type === MessageType.Vote) voteRequests = [...voteRequests, message];
       else this.#sendWithoutSync(message);
     }
-    assert(voteRequests.length === 0 || ready.hardState !== undefined, "a campaign begins a term");
+    assert(voteRequests.length === 0 || ready.hardState !== undefined, "a campaign starts a new term");
     this.#path?.pass(this.#node.isLeader ? "raftBeforeLeaderSend" : "raftBeforeFollowerSend", () => undefined);
     // etcd passes this failpoint for every Ready, so a sleep also stops the heartbeats of an idle leader.
     if (ready.entries.length === 0 && ready.hardState === undefined)
@@ -281,17 +281,17 @@ export class RaftLoop {
       if (error !== undefined) this.#fail(error);
       if (this.#isStopped) return this.#checkSaved();
       if (this.#path === undefined) {
-        this.#keep(ready);
+        this.#storeInMemory(ready);
         this.#advance(responses);
       } else {
-        this.#path.pass("raftAfterSave", () => this.#keep(ready));
+        this.#path.pass("raftAfterSave", () => this.#storeInMemory(ready));
         this.#path.pass("raftBeforeAdvance", () => this.#advance(responses));
       }
     });
   }
 
   /** Copies the entries and HardState, which are now in the WAL, to the in-memory storage. */
-  #keep({ entries, hardState }: Ready): void {
+  #storeInMemory({ entries, hardState }: Ready): void {
     this.#storage.append(entries);
     this.#consensus.backlog.saved(entries);
     if (hardState !== undefined) this.#storage.setHardState(hardState);
@@ -334,7 +334,7 @@ export class RaftLoop {
     await this.#passed("raftBeforeApplySnap");
     this.#storage.applySnapshot(snapshot);
     await this.#passed("raftAfterApplySnap");
-    this.#keep(ready);
+    this.#storeInMemory(ready);
   }
 
   #passed(point: FailpointName): Promise<void> | undefined {

@@ -41,7 +41,7 @@ export function createRaftNode({ config, memberId, storage, random, log }: RaftN
 }
 
 /** Demoted from info to debug: with asynchronous storage, several responses routinely acknowledge the same entry. */
-const CHATTER = "missing from unstable log; ignoring";
+const NOISY_MESSAGE_SUFFIX = "missing from unstable log; ignoring";
 
 const loggerFields = { logger: "raft" };
 
@@ -49,7 +49,8 @@ function raftLogger(log: Logger): RaftLogger {
   const fields = loggerFields;
   return {
     debug: (message) => log.debug(message, fields),
-    info: (message) => (message.endsWith(CHATTER) ? log.debug(message, fields) : log.info(message, fields)),
+    info: (message) =>
+      message.endsWith(NOISY_MESSAGE_SUFFIX) ? log.debug(message, fields) : log.info(message, fields),
     warn: (message) => log.warn(message, fields),
     error: (message) => log.error(message, fields),
   };

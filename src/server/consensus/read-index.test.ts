@@ -5,19 +5,19 @@ import { ReadIndex } from "./read-index.ts";
 
 function setup(): {
   reads: ReadIndex;
-  asked: Uint8Array[];
+  requests: Uint8Array[];
   confirmedRounds: number[];
   read: () => { outcome: string | undefined };
 } {
-  const asked: Uint8Array[] = [];
+  const requests: Uint8Array[] = [];
   const confirmedRounds: number[] = [];
-  let begun = 0;
+  let rounds = 0;
   const reads = new ReadIndex({
     ids: new RequestIds(1n, 1_000),
     log: createStderrLogger("fatal"),
     timeoutMs: 7_000,
-    ask: (context) => asked.push(context),
-    beginRound: () => ({ term: 1, monotonicMs: ++begun, wallMs: 0 }),
+    requestIndex: (context) => requests.push(context),
+    beginRound: () => ({ term: 1, monotonicMs: ++rounds, wallMs: 0 }),
     roundConfirmed: ({ monotonicMs }) => confirmedRounds.push(monotonicMs),
   });
   const read = (): { outcome: string | undefined } => {
@@ -25,90 +25,90 @@ function setup(): {
     reads.add((error) => (state.outcome = error?.reason ?? "served"));
     return state;
   };
-  return { reads, asked, confirmedRounds, read };
+  return { reads, requests, confirmedRounds, read };
 }
 
 test("reads of one turn share one request, and are served when their index is applied", () => {
-  const { reads, asked, read } = setup();
+  const { reads, requests, read } = setup();
   const first = read();
   const second = read();
   reads.start(0);
-  expect(asked).toHaveLength(1);
-  reads.confirm(asked[0], 5);
+  expect(requests).toHaveLength(1);
+  reads.confirm(requests[0], 5);
   reads.release(4);
   expect(first.outcome).toBeUndefined();
   reads.release(5);
   expect([first.outcome, second.outcome]).toEqual(["served", "served"]);
 });
 
-test("who asks only for the leader does not wait for the state, and hears of failures too", () => {
-  const { reads, asked } = setup();
-  const heard: string[] = [];
-  const check = (): void => reads.addCheck((error) => heard.push(error?.reason ?? "leads"));
+test("a leadership check does not wait for the applied index, and is notified of failures", () => {
+  const { reads, requests } = setup();
+  const results: string[] = [];
+  const check = (): void => reads.addCheck((error) => results.push(error?.reason ?? "leads"));
   check();
   reads.start(0);
-  expect(heard).toEqual([]);
-  reads.confirm(asked[0], 5);
-  expect(heard).toEqual(["leads"]);
+  expect(results).toEqual([]);
+  reads.confirm(requests[0], 5);
+  expect(results).toEqual(["leads"]);
   check();
   reads.start(0);
   check();
   reads.leaderChanged(0);
   reads.failAll("stopped");
-  expect(heard).toEqual(["leads", "leaderChanged", "stopped"]);
+  expect(results).toEqual(["leads", "leaderChanged", "stopped"]);
 });
 
-test("a read that comes while a request is under way is not served by its answer", () => {
-  const { reads, asked, read } = setup();
+test("a read that arrives while a request is in flight is not served by that request's response", () => {
+  const { reads, requests, read } = setup();
   const early = read();
   reads.start(0);
   const late = read();
   reads.start(0);
-  expect(asked).toHaveLength(1);
-  reads.confirm(asked[0], 1);
+  expect(requests).toHaveLength(1);
+  reads.confirm(requests[0], 1);
   reads.release(1);
   expect([early.outcome, late.outcome]).toEqual(["served", undefined]);
   reads.start(1);
-  reads.confirm(asked[1], 2);
+  reads.confirm(requests[1], 2);
   reads.release(2);
   expect(late.outcome).toBe("served");
 });
 
-test("a request without answer is asked again under a new id, and any of its answers counts", () => {
-  const { reads, asked, confirmedRounds, read } = setup();
+test("a request without a response is retried with a new ID, and a response to either completes it", () => {
+  const { reads, requests, confirmedRounds, read } = setup();
   const state = read();
   reads.start(0);
   reads.tick(499);
-  expect(asked).toHaveLength(1);
+  expect(requests).toHaveLength(1);
   reads.tick(500);
-  expect(asked).toHaveLength(2);
-  expect(asked[0]).not.toEqual(asked[1]);
-  reads.confirm(asked[0], 3);
+  expect(requests).toHaveLength(2);
+  expect(requests[0]).not.toEqual(requests[1]);
+  reads.confirm(requests[0], 3);
   reads.release(3);
   expect(state.outcome).toBe("served");
-  reads.confirm(asked[1], 9);
+  reads.confirm(requests[1], 9);
   expect(reads.slow).toBe(1);
-  // It proves that this member led when it was asked first, and no more.
+  // The response only proves leadership as of the first request.
   expect(confirmedRounds).toEqual([1]);
 });
 
-test("after a change of leader the new one is asked, and the answer of the old one serves nobody", () => {
-  const { reads, asked, confirmedRounds, read } = setup();
+test("after a leader change the request is repeated, and the old leader's response is ignored", () => {
+  const { reads, requests, confirmedRounds, read } = setup();
   const state = read();
   reads.start(0);
   reads.leaderChanged(100);
-  expect(asked).toHaveLength(2);
-  reads.confirm(asked[0], 1);
+  expect(requests).toHaveLength(2);
+  reads.confirm(requests[0], 1);
   reads.release(1);
   expect(state.outcome).toBeUndefined();
-  reads.confirm(asked[1], 2);
+  reads.confirm(requests[1], 2);
   reads.release(2);
   expect(state.outcome).toBe("served");
-  // The old round says nothing about the new leader.
+  // The old round proves nothing about the new leader.
   expect(confirmedRounds).toEqual([2]);
 });
 
-test("changes of leader give a read no more time", () => {
+test("a leader change does not extend the timeout of a read", () => {
   const { reads, read } = setup();
   const state = read();
   reads.start(0);
@@ -117,7 +117,7 @@ test("changes of leader give a read no more time", () => {
   expect(state.outcome).toBe("timeout");
 });
 
-test("a read ends with a reason when it takes too long or the member stops", () => {
+test("a read fails with the matching reason on timeout and at shutdown", () => {
   const { reads, read } = setup();
   const tooLong = read();
   reads.start(0);
@@ -131,7 +131,7 @@ test("a read ends with a reason when it takes too long or the member stops", () 
   expect(reads.failed).toBe(2);
 });
 
-test("an unknown answer serves nobody", () => {
+test("a response with an unknown ID completes no read", () => {
   const { reads, read } = setup();
   const state = read();
   reads.start(0);
@@ -141,14 +141,14 @@ test("an unknown answer serves nobody", () => {
 });
 
 test("a tick drops the reads of cancelled calls, wherever they wait", () => {
-  const { reads, asked, read } = setup();
+  const { reads, requests, read } = setup();
   const owner = { cancelled: false };
   const outcomes: (string | undefined)[] = [];
   const add = (): void => reads.add((error) => outcomes.push(error?.reason), owner);
   add();
   const other = read();
   reads.start(0);
-  reads.confirm(asked[0], 5);
+  reads.confirm(requests[0], 5);
   add();
   reads.start(0);
   add();

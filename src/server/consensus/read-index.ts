@@ -30,7 +30,7 @@ interface Attempt {
   readonly sequences: Set<number>;
   readonly startedMs: number;
   round: LeadershipRound;
-  askedMs: number;
+  sentMs: number;
 }
 
 interface Confirmed {
@@ -43,7 +43,7 @@ export interface ReadIndexOptions {
   readonly log: Logger;
   readonly timeoutMs: number;
   /** Steps MsgReadIndex; `context` is 8 bytes. */
-  readonly ask: (context: Uint8Array) => void;
+  readonly requestIndex: (context: Uint8Array) => void;
   /** Hooks for the leader lease, which depends on the term and time at which a round began. */
   readonly beginRound: () => LeadershipRound;
   readonly roundConfirmed: (round: LeadershipRound) => void;
@@ -80,10 +80,10 @@ export class ReadIndex {
     const [reads, checks] = [this.#waiting, this.#waitingChecks];
     if (this.#attempt !== undefined || reads.length + checks.length === 0) return;
     const round = this.#options.beginRound();
-    this.#attempt = { reads, checks, sequences: new Set(), startedMs: nowMs, round, askedMs: nowMs };
+    this.#attempt = { reads, checks, sequences: new Set(), startedMs: nowMs, round, sentMs: nowMs };
     this.#waiting = [];
     this.#waitingChecks = [];
-    this.#ask(this.#attempt, nowMs);
+    this.#send(this.#attempt, nowMs);
   }
 
   /** Handles a ReadState from Raft. */
@@ -125,13 +125,13 @@ export class ReadIndex {
     attempt.checks = [];
     attempt.sequences.clear();
     attempt.round = this.#options.beginRound();
-    this.#ask(attempt, nowMs);
+    this.#send(attempt, nowMs);
     for (const callback of checks) callback(new EtcdError("leaderChanged"));
   }
 
   /** Retries, because a new leader cannot serve ReadIndex until it has committed an entry in its term. */
   firstCommitInTerm(nowMs: number): void {
-    if (this.#attempt !== undefined) this.#ask(this.#attempt, nowMs);
+    if (this.#attempt !== undefined) this.#send(this.#attempt, nowMs);
   }
 
   tick(nowMs: number): void {
@@ -144,18 +144,18 @@ export class ReadIndex {
         timeout: formatDuration(this.#options.timeoutMs),
       });
       this.#failAttempt("timeout");
-    } else if (nowMs - attempt.askedMs >= RETRY_MS) {
+    } else if (nowMs - attempt.sentMs >= RETRY_MS) {
       this.#options.log.warn("waiting for ReadIndex response took too long, retrying", {
         "retry-timeout": formatDuration(RETRY_MS),
       });
-      this.#ask(attempt, nowMs);
+      this.#send(attempt, nowMs);
     }
   }
 
   /** Fails all pending reads at shutdown. */
   failAll(reason: ReasonName): void {
     this.#failAttempt(reason);
-    const confirmed = this.#confirmed.flatMap((one) => one.reads);
+    const confirmed = this.#confirmed.flatMap((batch) => batch.reads);
     const callbacks = [...callbacksOf(confirmed), ...callbacksOf(this.#waiting), ...this.#waitingChecks];
     this.#confirmed = [];
     this.#waiting = [];
@@ -188,16 +188,16 @@ export class ReadIndex {
     for (const callback of [...callbacksOf(attempt.reads), ...attempt.checks]) callback(new EtcdError(reason));
   }
 
-  #ask(attempt: Attempt, nowMs: number): void {
+  #send(attempt: Attempt, nowMs: number): void {
     const { ids } = this.#options;
     const sequence = ids.next();
     attempt.sequences.add(sequence);
-    attempt.askedMs = nowMs;
+    attempt.sentMs = nowMs;
     const context = new Uint8Array(8);
     const view = new DataView(context.buffer);
     view.setUint32(0, ids.high(sequence));
     view.setUint32(4, ids.low(sequence));
-    this.#options.ask(context);
+    this.#options.requestIndex(context);
   }
 }
 

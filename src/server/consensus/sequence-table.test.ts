@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { SequenceTable } from "./sequence-table.ts";
 
-test("whatever comes and goes, it holds what a map holds, and knows the oldest", () => {
+test("behaves like a Map under any sequence of additions and removals, and tracks the oldest key", () => {
   const steps = fc.array(fc.record({ skip: fc.nat({ max: 600 }), takes: fc.array(fc.nat(), { maxLength: 3 }) }), {
     maxLength: 1500,
     size: "max",
@@ -13,7 +13,7 @@ test("whatever comes and goes, it holds what a map holds, and knows the oldest",
       const model = new Map<number, string>();
       let next = first;
       for (const { skip, takes } of list) {
-        // Mostly dense; now and then far apart, so that places collide.
+        // Mostly consecutive, with occasional gaps so that slots collide.
         next += skip > 580 ? skip - 324 : 1;
         table.add(next, `v${next}`);
         model.set(next, `v${next}`);

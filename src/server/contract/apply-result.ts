@@ -44,7 +44,7 @@ export interface TxnResult {
 export interface CompactionResult {
   readonly kind: "compaction";
   readonly revision: number;
-  /** Calls back once the rows are gone from the backend and that is durable; `physical` requests respond then. */
+  /** Calls back once the rows are durably deleted from the backend. `physical` requests respond at that point. */
   whenPhysicallyDone(callback: () => void): void;
 }
 
@@ -52,7 +52,7 @@ export interface LeaseGrantResult {
   readonly kind: "leaseGrant";
   readonly revision: number;
   readonly leaseId: bigint;
-  /** As stored: raised to the minimum. */
+  /** The granted TTL, which is at least the minimum. */
   readonly ttlSeconds: number;
 }
 
@@ -63,7 +63,7 @@ export interface LeaseResult {
 
 export interface AlarmResult {
   readonly kind: "alarm";
-  /** The alarms asked for, or the one that was raised or taken back. */
+  /** The listed alarms, or the alarm that was activated or deactivated. */
   readonly alarms: readonly AlarmMember[];
 }
 

@@ -1,4 +1,4 @@
-/** What a member's backups report. Times are milliseconds since 1970; 0 means never. */
+/** Backup metrics of a member. Times are milliseconds since 1970; 0 means never. */
 export interface BackupCounters {
   readonly scheduled: ScheduledBackupCounters | undefined;
   readonly continuous: ContinuousBackupCounters | undefined;
@@ -33,7 +33,7 @@ export interface ScheduledBackupCounters {
   readonly lastSize: number;
   readonly successes: number;
   readonly failures: number;
-  /** Due while another was still running. */
+  /** Backups skipped because the previous backup was still running. */
   readonly skipped: number;
   readonly drillLastSuccessAt: number;
 }

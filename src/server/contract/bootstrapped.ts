@@ -1,4 +1,4 @@
-/** What a start finds or makes, and everything else is built on. */
+/** The result of bootstrap: the identity and open files from which a member is constructed. */
 import type { MemberTable } from "../../membership/member-table.ts";
 import type { ClusterMember } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";

@@ -1,4 +1,4 @@
-/** How long compactions hold the loop, and take as a whole, in milliseconds as etcd measures them. */
+/** Compaction pause and total durations, in milliseconds as in etcd. */
 import { exponentialBounds, Histogram } from "../../base/histogram.ts";
 
 export class CompactionMetrics {

@@ -11,7 +11,7 @@ import type { ClientTls } from "../../platform/tls.ts";
 import { type SpaceConfig, spaceConfigDefaults } from "./space.ts";
 import { type MemoryBudget, memoryBudget } from "./memory-budget.ts";
 
-/** How old revisions are compacted away without being asked: never, by age, or by count. */
+/** Automatic compaction: disabled, by age, or by revision count. */
 export type AutoCompaction =
   | { readonly mode: "off" }
   | { readonly mode: "periodic"; readonly retentionMs: number }
@@ -19,7 +19,7 @@ export type AutoCompaction =
 
 /** How a new member discovers the other initial members. */
 export type Discovery =
-  /** All of them are known beforehand, this one too. @throws {Error} by rejection, with etcd's text. */
+  /** All members, including the local member, are known in advance. @throws {Error} by rejection, with etcd's text. */
   | { readonly kind: "lookup"; readonly members: () => Promise<readonly NamedUrls[]> }
   /**
    * The member registers and waits for the other initial members.
@@ -32,13 +32,16 @@ export type Discovery =
       readonly join: (memberId: bigint, own: NamedUrls) => Promise<readonly NamedUrls[]>;
     };
 
-/** Durations are milliseconds, sizes bytes. The flag's etcd name stands in front of each field's meaning. */
+/** Durations are in milliseconds and sizes in bytes. Each comment starts with the corresponding flag. */
 export interface MemberConfig {
   /** `--name`: human-readable name, published to the cluster. */
   readonly name: string;
   /** `--data-dir`: holds `member/snap` and, unless {@link walDir} is set, `member/wal`. */
   readonly dataDir: string;
-  /** `--wal-dir`: the WAL's own directory, as `normalizeFilePath` spells it; undefined puts it into the data directory. */
+  /**
+   * `--wal-dir`: a dedicated WAL directory, normalized by `normalizeFilePath`; undefined for the default in the data
+   * directory.
+   */
   readonly walDir: string | undefined;
 
   /** `--snapshot-count`: applied entries between two raft snapshots on disk. */
@@ -75,14 +78,14 @@ export interface MemberConfig {
 
   /** `--max-request-bytes`: largest proposal, as InternalRaftRequest bytes. */
   readonly maxRequestBytes: number;
-  /** `--max-txn-ops`: most operations of one list of a transaction. */
+  /** `--max-txn-ops`: maximum number of operations in one list of a transaction. */
   readonly maxTxnOps: number;
 
   /** `--initial-advertise-peer-urls`, in the form Go prints them, sorted. */
   readonly initialAdvertisePeerUrls: readonly string[];
   /** `--advertise-client-urls`: published to the cluster, sorted. */
   readonly advertiseClientUrls: readonly string[];
-  /** `--initial-cluster`, used only while the data directory is new. With {@link discovery} this member alone. */
+  /** `--initial-cluster`, used only with a new data directory. With {@link discovery} it lists only this member. */
   readonly initialCluster: readonly NamedUrls[];
   /** `--discovery-srv`, `--discovery-endpoints`, `--discovery`. */
   readonly discovery?: Discovery | undefined;
@@ -96,10 +99,10 @@ export interface MemberConfig {
   readonly maxLearners: number;
   /** `--force-new-cluster`. */
   readonly forceNewCluster: boolean;
-  /** Keys of the old (v2) store may be lost: `--v2-deprecation=write-only-skip-check`. */
+  /** `--v2-deprecation=write-only-skip-check`: start even if v2 store keys would be lost. */
   readonly skipsOldKeysCheck: boolean;
 
-  /** `--auth-token`: kind of the tokens and its options; see auth/token-options.ts. */
+  /** `--auth-token`: the token type and its options; see auth/token-options.ts. */
   readonly authToken: string;
   /** `--auth-token-ttl`: how long a simple token lives after its last use. */
   readonly authTokenTtlSeconds: number;
@@ -110,16 +113,16 @@ export interface MemberConfig {
 
   /** `--auto-compaction-mode` with `--auto-compaction-retention`. */
   readonly autoCompaction: AutoCompaction;
-  /** `--compaction-batch-limit`: rows looked at between two pauses of a compaction. */
+  /** `--compaction-batch-limit`: rows scanned between two pauses of a compaction. */
   readonly compactionBatchLimit: number;
-  /** `--compaction-sleep-interval`: the pause. */
+  /** `--compaction-sleep-interval`: the pause between two batches. */
   readonly compactionSleepIntervalMs: number;
 
   /** Feature gate `LeaseCheckpoint`: the leader replicates remaining TTLs every 5 minutes. */
   readonly leaseCheckpoint: boolean;
   /** Feature gate `LeaseCheckpointPersist`: remaining TTLs survive a restart also below cluster version 3.6. */
   readonly leaseCheckpointPersist: boolean;
-  /** Feature gate `FastLeaseKeepAlive`: a lease that is known is renewed while entries still wait to be applied. */
+  /** Feature gate `FastLeaseKeepAlive`: an existing lease is renewed without waiting for unapplied entries. */
   readonly fastLeaseKeepAlive: boolean;
   /**
    * Feature gate `PriorityRequest`: revocations of leases are accepted for longer than other writes when the applied
@@ -127,11 +130,11 @@ export interface MemberConfig {
    */
   readonly priorityRequest: boolean;
 
-  /** How members at https URLs are dialled, but for the name of the server: `--peer-cert-file` and so on. */
+  /** TLS settings for dialing https peer URLs, except the server name: `--peer-cert-file` and related flags. */
   readonly peerTls?: Omit<ClientTls, "serverName"> | undefined;
-  /** For which name all members' certificates are valid; undefined: each for its host. */
+  /** The server name to verify in all peer certificates; undefined verifies each peer's host. */
   readonly peerServerName?: string | undefined;
-  /** IP address that members are dialled from; undefined: the system's choice. */
+  /** Local IP address for dialing peers; undefined lets the system choose. */
   readonly peerLocalAddress?: string | undefined;
 
   /** `--warning-apply-duration`: a slower apply is logged. */
@@ -146,13 +149,19 @@ export interface MemberConfig {
   readonly corruptPeerIds?: readonly bigint[];
   /** `--corrupt-check-time`: how often the leader compares all data with the other members; 0 never. */
   readonly corruptCheckTimeMs: number;
-  /** `--compact-hash-check-time` with feature gate `CompactHashCheck`: the same with hashes of compactions; 0 never. */
+  /**
+   * `--compact-hash-check-time` with feature gate `CompactHashCheck`: how often the leader compares compaction hashes;
+   * 0 never.
+   */
   readonly compactHashCheckTimeMs: number;
   /** `--downgrade-check-time`: how often the leader checks whether a downgrade has finished. */
   readonly downgradeCheckTimeMs: number;
-  /** `--quorate-auto-promote`, `--quorate-repair`: while it leads, a learner that asks for its own vote needs no token. */
+  /**
+   * `--quorate-auto-promote`, `--quorate-repair`: as the leader, accept a learner's request for its own promotion
+   * without a token.
+   */
   readonly promotesOnRequest: boolean;
-  /** `--quorate-etcd-version`: the member is of this minor version of etcd, or of a newer one. */
+  /** `--quorate-etcd-version`: the lowest etcd minor version that the member reports. */
   readonly askedVersion: Version;
 }
 
@@ -209,19 +218,19 @@ export const memberConfigDefaults = {
   askedVersion: toMinor(usualVersion),
 } as const satisfies MemberConfig;
 
-/** The defaults with `changes` on top. */
+/** Returns the defaults, overridden by `changes`. */
 export function memberConfig(changes: Partial<MemberConfig> = {}): MemberConfig {
   return { ...memberConfigDefaults, ...changes };
 }
 
 const REQUEST_TIMEOUT_BASE_MS = 5_000;
 
-/** How long a request may take inside the member: time for the disk, and for two elections on the way. */
+/** The server-side request timeout, which allows for disk latency and two elections. */
 export function requestTimeoutMs(config: MemberConfig): number {
   return REQUEST_TIMEOUT_BASE_MS + 2 * config.electionTimeoutMs;
 }
 
-/** Ticks of the raft core in an election timeout; there is one each heartbeat interval. */
+/** The election timeout in Raft ticks. One tick is one heartbeat interval. */
 export function electionTicksOf({ electionTimeoutMs, heartbeatIntervalMs }: MemberConfig): number {
   return Math.round(electionTimeoutMs / heartbeatIntervalMs);
 }

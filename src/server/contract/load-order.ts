@@ -13,6 +13,6 @@ export function isLoadOrder(name: string): name is keyof typeof loadOrders {
 }
 
 /** Sorts the heaviest first. Streams have no time, so bytes break ties. */
-export function compareLoad(order: keyof typeof loadOrders, one: Totals, other: Totals): number {
-  return loadOrders[order](other) - loadOrders[order](one) || loadOrders.bytes(other) - loadOrders.bytes(one);
+export function compareLoad(order: keyof typeof loadOrders, a: Totals, b: Totals): number {
+  return loadOrders[order](b) - loadOrders[order](a) || loadOrders.bytes(b) - loadOrders.bytes(a);
 }

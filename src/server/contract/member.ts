@@ -37,7 +37,7 @@ import type { RequestKind } from "../../wire/hot/raft-request.ts";
 
 /**
  * Receives the outcome of a proposal, exactly once. If the proposal is rejected up front, this may be before `propose`
- * returns. A committed entry is applied even if its client has gone. `error` is set if the request was rejected, if its
+ * returns. A committed entry is applied even if its client has disconnected. `error` is set if the request was rejected, if its
  * outcome is unknown (`timeout`, `stopped`), or if applying it failed; otherwise `result` is set.
  */
 export type ProposalCallback = (error: EtcdError | undefined, result: ApplyResult | undefined) => void;
@@ -53,10 +53,10 @@ export interface RequestOwner {
   readonly cancelled: boolean;
 }
 
-/** What raft knows on this member right now. */
+/** This member's current Raft state. */
 export interface RaftState {
   readonly term: number;
-  /** 0n while there is none. */
+  /** 0n while there is no leader. */
   readonly leaderId: bigint;
   readonly isLeader: boolean;
   readonly isLearner: boolean;
@@ -76,17 +76,17 @@ export interface MemberCounters {
   readonly proposalsPending: number;
   readonly proposalsFailed: number;
   readonly slowApplies: number;
-  /** Heartbeats that left later than twice their interval after the last. */
+  /** Heartbeats sent more than two intervals after the previous heartbeat. */
   readonly heartbeatsLate: number;
-  /** Gauge: longest time between two heartbeats to one member since this one leads; 0 when it does not. */
+  /** Gauge: longest gap between two heartbeats to one follower since this member became the leader; 0 on a follower. */
   readonly heartbeatGapMs: number;
   readonly slowReadIndexes: number;
   readonly readIndexesFailed: number;
   readonly leaseExpired: number;
   readonly snapshotsSaved: number;
-  /** Gauge: 1 while a snapshot that the leader sent is taken into use. */
+  /** Gauge: 1 while a snapshot from the leader is being installed. */
   readonly snapshotsInstalling: number;
-  /** Learners made voters by this member as the leader. */
+  /** Learners that this member promoted as the leader. */
   readonly learnersPromoted: number;
   /** Promotions that this member rejected as the leader, or that failed, by error message. */
   readonly learnerPromotionFailures: ReadonlyMap<string, number>;
@@ -94,9 +94,9 @@ export interface MemberCounters {
 
 /** Counters of WAL stalls and of the leader's reactions. */
 export interface DiskStallCounters {
-  /** Stalls noticed, whatever this member was. */
+  /** Stalls detected, in any role. */
   readonly stalls: number;
-  /** Handovers begun because of one. */
+  /** Leadership transfers started because of a stall. */
   readonly handovers: number;
   readonly resignations: number;
 }
@@ -108,43 +108,42 @@ export type RenewCallback = (error: EtcdError | undefined, ttlSeconds: number) =
 export interface PasswordWork {
   /** @throws {EtcdError} by rejection: `passwordTooLong`, `tooManyRequests`, `stopped`. */
   hash(password: string): Promise<string>;
-  /** @param hash - as stored; undefined takes the same time and is never right. @param name - whose it is. */
+  /** @param hash - as stored; undefined takes the same time and never matches. @param name - the user name. */
   matches(password: string, hash: string | undefined, name: string): Promise<boolean>;
-  /** Ends it, and whatever waits for it. */
+  /** Stops the hashing thread and fails all pending calls. */
   close(): Promise<void>;
 }
 
-/** The space that the database may take. */
+/** The backend quota. */
 export interface SpaceQuota {
-  /** Infinity when there is none. */
+  /** Infinity if the quota is disabled. */
   readonly limitBytes: number;
 }
 
-/** What fills the database, by prefix; looked at every ten seconds. */
+/** Database usage by key prefix, sampled every ten seconds. */
 export interface SpaceUse {
   readonly growth: Growth;
-  /** Undefined in the first moments. */
+  /** Undefined until the first sample. */
   readonly latest: UsageReport | undefined;
   /** Measures current usage, over several event loop iterations. */
   look(): Promise<UsageReport>;
   /**
-   * The largest prefix, its growth, and the time until the quota is reached, for messages (`describeUsage`); undefined
-   * as `latest`.
+   * The largest prefix, its growth, and the time until the quota is reached, for messages (`describeUsage`). Undefined
+   * until the first sample.
    */
   whatFills(): UsageSummary | undefined;
 }
 
-/** Changes of the cluster's members. All reject with an EtcdError. */
 /** Awaited after the local checks of a change and before its proposal. It rejects the change by throwing. */
 export type Authorize = () => Promise<void>;
 
-export interface MembershipChanges {
+/** Cluster reconfiguration. Every method rejects with an EtcdError on failure. */ export interface MembershipChanges {
   /** @returns the new member. */
   add(urls: readonly string[], isLearner: boolean, authorize?: Authorize): Promise<ClusterMember>;
   remove(id: bigint, authorize?: Authorize): Promise<void>;
   /** Replaces the peer URLs. */
   update(id: bigint, peerUrls: readonly string[], authorize?: Authorize): Promise<void>;
-  /** Makes a learner a voter. @param token - of the caller, for the leader to check. @returns all members, as the leader knows them. */
+  /** Promotes a learner. @param token - the caller's token, which the leader checks. @returns the leader's member list. */
   promote(id: bigint, token: string | undefined): Promise<readonly ClusterMember[]>;
 }
 
@@ -164,7 +163,7 @@ export interface Member {
   readonly membership: Membership;
   readonly quota: SpaceQuota;
   readonly spaceUse: SpaceUse;
-  /** Asked in front of {@link propose} about everything that stores data. */
+  /** Consulted before {@link propose} for every request that stores data. */
   readonly spaceGate: SpaceGate;
   readonly spaceCounters: SpaceCounters;
   readonly counters: MemberCounters;
@@ -172,19 +171,19 @@ export interface Member {
   readonly diskStalls: DiskStallCounters;
   readonly snapMetrics: SnapMetrics;
   readonly compactionMetrics: CompactionMetrics;
-  /** Time of applying, in seconds: the key is etcd's operation, a blank, and `true` or `false` for its success. */
+  /** Apply latency in seconds, keyed by etcd's operation name, a space, and `true` or `false` for success. */
   readonly applyDurations: ReadonlyMap<string, Histogram>;
   readonly requestDurations: RequestDurations;
   readonly writeTimeline: WriteTimeline;
 
-  /** Everything raft knows, copied; for reports. */
+  /** A copy of the full Raft status, for reports. */
   raftStatus(): RaftStatus;
 
   /** The etcd version that this member reports; it changes with the cluster, see cluster/own-version.ts. */
   readonly serverVersion: string;
   /** Text of the storage version ("3.6.0"), or undefined if the database has none. */
   readonly storageVersion: string | undefined;
-  /** True once attributes are published: client requests are served from here on. Never goes back except on stop. */
+  /** True once the attributes are published, from when client requests are served. Becomes false only at shutdown. */
   readonly isReady: boolean;
   /** Settles when {@link isReady} becomes true; rejects when the member stops before. */
   whenReady(): Promise<void>;
@@ -200,9 +199,9 @@ export interface Member {
    * @param kind - which field of InternalRaftRequest the request is.
    * @param request - canonical bytes of that field's message; borrowed until the call returns (copied once, into the
    *   log entry).
-   * @param caller - the authenticated caller; anonymous if absent. Applying it checks what the caller may do.
+   * @param caller - the authenticated caller; anonymous if absent. Permissions are checked when it is applied.
    * @param callback - see {@link ProposalCallback}. Etcd's reasons: `requestTooLarge`, `tooManyRequests`, `timeout`,
-   *   `noLeader`, `stopped`, and whatever applying the request gives.
+   *   `noLeader`, `stopped`, and any error from applying the request.
    */
   propose(
     kind: RequestKind,
@@ -232,8 +231,9 @@ export interface Member {
   readonly requestTimeoutMs: number;
 
   /**
-   * Renews a lease if that can be done within the call: this member leads for sure. @returns its TTL in seconds, 0 when there is
-   * none with this id; undefined when it takes {@link renewLease}.
+   * Renews a lease synchronously if this member holds a valid leader lease.
+   *
+   * @returns the TTL in seconds, 0 if the lease does not exist, or undefined if the caller must use {@link renewLease}.
    */
   renewLeaseAtOnce(leaseId: bigint): number | undefined;
 
@@ -243,31 +243,33 @@ export interface Member {
    */
   renewLease(leaseId: bigint, callback: RenewCallback): void;
 
-  /** What is left of a lease, as the leader knows it. Rejects with `leaseNotFound`, `noLeader`, `timeout`, `stopped`. */
+  /**
+   * The remaining TTL of a lease according to the leader. Rejects with `leaseNotFound`, `noLeader`, `timeout`,
+   * `stopped`.
+   */
   leaseTimeToLive(leaseId: bigint, withKeys: boolean): Promise<LeaseRemaining>;
 
-  /** Changes of the cluster's members. */
   readonly changes: MembershipChanges;
 
-  /** Counts of what goes to the other members and comes from them. */
+  /** Metrics of the traffic to and from peers. */
   readonly peerMetrics: PeerTransport["metrics"];
 
   /**
-   * Hands leadership to a voter and resolves when it leads.
-   * Rejects with `notLeader`, `badLeaderTransferee`, `timeoutLeaderTransfer`.
+   * Transfers leadership to a voter and resolves when that member is the leader. Rejects with `notLeader`,
+   * `badLeaderTransferee`, `timeoutLeaderTransfer`.
    */
   moveLeader(target: bigint): Promise<void>;
 
-  /** Stands for election now, not only when its election timeout is over. */
+  /** Starts an election without waiting for the election timeout. */
   campaign(): void;
 
   /**
-   * For a program that runs several members and knows that the leader's process has ended: requests wait for the next leader
-   * from now on, where they would go to the dead one until the election timeout and be lost.
+   * For a program that runs several members and has seen the leader's process exit. Requests then wait for the next
+   * leader, instead of being forwarded to the dead leader and lost until the election timeout.
    */
   forgetLeader(): void;
 
-  /** Puts the endpoints for other members on the peer port. Once. */
+  /** Registers the peer endpoints on the peer listener. Call it once. */
   registerPeerEndpoints(server: PeerServer): void;
 
   /** The lifecycle state and callbacks. */
@@ -277,8 +279,8 @@ export interface Member {
   onLeadershipChange(callback: () => void): () => void;
 
   /**
-   * Gives leadership to another voter, if this member leads. Call it on the way down, while clients are still served: those who
-   * are sent away afterwards find a leader. {@link stop} does it too. Never fails.
+   * Transfers leadership to another voter if this member is the leader. Call it at shutdown before draining clients, so
+   * that they find a leader when they reconnect. {@link stop} also calls it. Never rejects.
    */
   handOver(): Promise<void>;
 

@@ -27,7 +27,7 @@ const shares = {
 
 export type MemoryBudget = { readonly [Part in keyof typeof shares]: number };
 
-/** What the parts leave of the limit is for the key index, leases and watchers, which follow the data. */
+/** The rest of the limit is left for the key index, leases and watchers, whose size depends on the data. */
 export function memoryBudget(limitBytes: number | undefined): MemoryBudget {
   const parts = Object.entries(shares).map(([name, { divisor, min, max, unlimited }]) => {
     const share = limitBytes === undefined ? unlimited : Math.floor((limitBytes - runtimeBytes) / divisor / MiB);

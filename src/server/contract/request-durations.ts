@@ -15,7 +15,7 @@ interface Outcomes {
 export class RequestDurations {
   readonly #byType = new Map<RequestType, Outcomes>();
 
-  /** @param weight - how many requests this one stands for. */
+  /** @param weight - the number of requests that this sample represents. */
   observe(type: RequestType, tookMs: number, isOk: boolean, weight = 1): void {
     let outcomes = this.#byType.get(type);
     if (outcomes === undefined) {
@@ -25,18 +25,18 @@ export class RequestDurations {
     (isOk ? outcomes.succeeded : outcomes.failed).observe(tookMs / 1000, weight);
   }
 
-  /** What was seen so far, as metrics show it. */
+  /** The non-empty histograms with their labels, in exposition order. */
   distributions(): { readonly labels: Record<string, string>; readonly histogram: Histogram }[] {
-    const shown = [...this.#byType].flatMap(([type, { succeeded, failed }]) => {
+    const all = [...this.#byType].flatMap(([type, { succeeded, failed }]) => {
       const name = type[0].toUpperCase() + type.slice(1);
       return [
         { labels: { success: "false", type: name }, histogram: failed },
         { labels: { success: "true", type: name }, histogram: succeeded },
       ];
     });
-    const seen = shown.filter(({ histogram }) => histogram.count > 0);
-    return seen.sort((one, other) =>
-      `${one.labels.type} ${one.labels.success}` < `${other.labels.type} ${other.labels.success}` ? -1 : 1,
+    const nonEmpty = all.filter(({ histogram }) => histogram.count > 0);
+    return nonEmpty.sort((a, b) =>
+      `${a.labels.type} ${a.labels.success}` < `${b.labels.type} ${b.labels.success}` ? -1 : 1,
     );
   }
 }

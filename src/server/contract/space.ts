@@ -1,14 +1,14 @@
-/** Space for the database, as members, services and settings speak of it. */
+/** Space management types shared by the member, the services and the settings. */
 import type { EtcdError } from "../../wire/errors.ts";
 import type { PutRequest, TxnRequest } from "../../wire/hot/types.ts";
 
 /** Automatic space management; each field corresponds to a `--quorate-space-…` flag. */
 export interface SpaceConfig {
-  /** `reclaim`: free pages go back to the file system from 80 % of the quota on, and while the alarm is raised. */
+  /** `reclaim`: return free pages to the file system from 80 % of the quota on, and while the alarm is raised. */
   readonly reclaims: boolean;
   /** `compact`: old revisions are compacted when the quota is near and no client has compacted. */
   readonly compacts: boolean;
-  /** `history`: the time whose revisions such a compaction leaves alone. */
+  /** `history`: such a compaction retains the revisions of this period. */
   readonly historyMs: number;
   /** `disarm`: the alarm is disarmed when every member has free space again. */
   readonly disarms: boolean;
@@ -17,7 +17,7 @@ export interface SpaceConfig {
    * disables it.
    */
   readonly reserveBytes: number;
-  /** `volume-reserve-bytes`: what stays free on the file system of the data; 0 is the usual size, negative none. */
+  /** `volume-reserve-bytes`: space to keep free on the data volume; 0 is the default size, negative disables it. */
   readonly volumeReserveBytes: number;
 }
 
@@ -71,11 +71,11 @@ export interface RefusedWrite {
 export interface SpaceShortage {
   readonly cause: "history" | "live-data" | "free-pages" | "alarm" | "volume";
   readonly reason: string;
-  /** The event that ends it. */
+  /** The event that will end the shortage. */
   readonly until: string;
-  /** Until the automatic compaction that frees enough, if one is scheduled. */
+  /** Seconds until the automatic compaction that frees enough space, if one is scheduled. */
   readonly secondsLeft?: number;
-  /** Ends it now. */
+  /** A command that ends the shortage immediately. */
   readonly command: string;
 }
 
@@ -99,6 +99,6 @@ export interface SpaceCounters {
   readonly reclaimedBytes: number;
   readonly compactions: number;
   readonly disarmed: number;
-  /** Gauge: undefined when the system does not report it. */
+  /** Gauge: undefined if the system does not report it. */
   readonly volumeFreeBytes: number | undefined;
 }

@@ -35,7 +35,7 @@ export class DifferentDataError extends StartError {
   }
 }
 
-/** The cluster has known this member with another data directory, so its votes and acknowledged entries are lost. */
+/** This member ID was used with another data directory before, so its votes and acknowledged entries are lost. */
 export class UsedIdError extends StartError {
   override readonly name = "UsedIdError";
   readonly advice: string;

@@ -2,12 +2,12 @@
 import type { StreamCall } from "../../grpc/calls.ts";
 import type { WatchCreateRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 
-/** Ends a span. Those still open when their call is over end with it. */
+/** Ends a span. Spans that are still open end with their call. */
 export type EndSpan = () => void;
 
-/** Both give undefined for a call whose trace is not kept. */
+/** Both methods return undefined if the call is not sampled. */
 export interface StreamTracer {
-  /** @param key - that is watched; `request.key` may be empty. */
+  /** @param key - the watched key; `request.key` may be empty. */
   watch(call: StreamCall, key: Uint8Array, request: WatchCreateRequest): EndSpan | undefined;
   renewal(call: StreamCall, leaseId: bigint): EndSpan | undefined;
 }

@@ -1,4 +1,4 @@
-/** What the WAL does, for the metrics endpoint. */
+/** WAL latency and throughput metrics. */
 import { exponentialBounds, Histogram } from "../../base/histogram.ts";
 import type { WalObserver } from "../../storage/wal/wal.ts";
 

@@ -1,6 +1,6 @@
 /**
  * `etcdserverpb.Auth`: users and roles. Every request goes through Raft, including reads. Passwords are never proposed:
- * an entry contains a bcrypt hash, or the name of a user whose password was right.
+ * an entry contains a bcrypt hash, or the name of a user whose password was verified.
  */
 import { isUtf8 } from "node:buffer";
 import { checkNameLength } from "../../auth/auth-rows.ts";
@@ -42,7 +42,7 @@ export class AuthService {
   register(server: MethodRegistry): void {
     this.#registerPasswords(server);
     this.#registerChanges(server);
-    this.#registerQuestions(server);
+    this.#registerQueries(server);
   }
 
   #registerPasswords(server: MethodRegistry): void {
@@ -113,7 +113,7 @@ export class AuthService {
     );
   }
 
-  #registerQuestions(server: MethodRegistry): void {
+  #registerQueries(server: MethodRegistry): void {
     const unary = this.#unary.bind(this);
     const header = ({ revision }: AuthResult): rpc.ResponseHeader => this.#context.coldHeader(revision);
     server.unary(
@@ -158,11 +158,19 @@ export class AuthService {
     );
   }
 
-  /** A handler whose messages keep names that are not UTF-8. etcd 3.7 rejects those, and cannot decode such an entry. */
+  /**
+   * Creates a handler that preserves names that are not UTF-8. etcd 3.7 rejects such names, and cannot decode an entry
+   * with one.
+   */
   #unary<Request, Response>(
     request: GeneratedCodec<Request>,
     response: GeneratedCodec<Response>,
-    handle: (request: Request, reply: (answer: Response) => void, call: UnaryCall, bytes: Uint8Array) => Promise<void>,
+    handle: (
+      request: Request,
+      reply: (response: Response) => void,
+      call: UnaryCall,
+      bytes: Uint8Array,
+    ) => Promise<void>,
   ): (call: UnaryCall, bytes: Uint8Array) => void {
     const decodeString = (bytes: Uint8Array): string => {
       if (isUtf8(bytes) || !isNew(this.#context.member.membership.clusterVersion)) return decodeName(bytes);
@@ -207,18 +215,18 @@ export class AuthService {
   async #checkPassword(name: string, password: string): Promise<void> {
     const { auth, passwords, platform } = this.#context.member;
     let stored: string | undefined;
-    let refusal = new EtcdError("authFailed");
+    let rejection = new EtcdError("authFailed");
     try {
       stored = auth.passwordOf(name);
     } catch (error) {
       if (!(error instanceof EtcdError) || error.reason === "authNotEnabled") throw error;
-      refusal = error;
+      rejection = error;
     }
     if (await passwords.matches(passwordText(password), stored, name)) return;
     const log = platform.log.withCaller("server/services/auth.ts");
-    if (refusal.reason === "authFailed") log.info("invalid password", { "user-name": name });
-    log.warn("invalid authentication was requested", { user: name, error: refusal });
-    throw refusal;
+    if (rejection.reason === "authFailed") log.info("invalid password", { "user-name": name });
+    log.warn("invalid authentication was requested", { user: name, error: rejection });
+    throw rejection;
   }
 
   async #hash(request: { password: string; hashedPassword: string }): Promise<void> {
@@ -245,7 +253,7 @@ export class AuthService {
         assert(result?.kind === outcome, "result of another kind of proposal");
         resolve(result as Extract<ApplyResult, { readonly kind: Kind }>);
       };
-      // Who asks for a token has none yet.
+      // An Authenticate request has no token yet.
       if (kind === "authenticate") member.propose(kind, request, settle);
       else proposer.propose(call, kind, request, settle);
     });

@@ -1,6 +1,6 @@
 /**
  * Identifies the caller: the user of the token in the call's metadata, or else of the client's certificate. With
- * authentication disabled, every caller is the anonymous `nobody`, except in a proposal.
+ * authentication disabled, every caller is `anonymous`, except in a proposal.
  *
  * @see etcd server/auth/store.go, `AuthInfoFromCtx`, `AuthInfoFromTLS`.
  */
@@ -29,7 +29,7 @@ export class Callers {
     this.#member = member;
   }
 
-  /** @throws {EtcdError} `invalidAuthToken`. Without credentials the caller is `nobody`. */
+  /** @throws {EtcdError} `invalidAuthToken`. Without credentials the caller is `anonymous`. */
   of(call: IdentifiedCall): Caller {
     const { auth } = this.#member;
     if (!auth.isEnabled) return nobody;
@@ -73,7 +73,7 @@ export class Callers {
     if (auth.isEnabled) auth.requireAdmin(this.of(call));
   }
 
-  /** The log entry that must be applied here before the call's token can be known; 0 when there is none to wait for. */
+  /** The log index that must be applied before the call's token can be validated; 0 if no wait is needed. */
   awaitedIndex(call: IdentifiedCall): number {
     const { auth, raft } = this.#member;
     if (!auth.isEnabled) return 0;

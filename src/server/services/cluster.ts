@@ -1,4 +1,4 @@
-/** `etcdserverpb.Cluster`: who the members are, and changes of that. */
+/** `etcdserverpb.Cluster`: the member list and reconfiguration. */
 import type { UnaryCall } from "../../grpc/calls.ts";
 import type { ClusterMember } from "../../membership/member.ts";
 import { parsePeerUrls } from "../../membership/peer-urls.ts";
@@ -73,10 +73,13 @@ export class ClusterService {
     );
   }
 
-  #list({ linearizable }: MemberListRequest, reply: (answer: MemberListResponse) => void, call: UnaryCall): void {
-    const answer = (): void => reply({ header: this.#context.coldHeader(0), members: this.#members() });
-    if (!linearizable) return answer();
-    this.#context.member.readIndex((error) => (error === undefined ? answer() : this.#context.fail(call, error)), call);
+  #list({ linearizable }: MemberListRequest, reply: (response: MemberListResponse) => void, call: UnaryCall): void {
+    const respond = (): void => reply({ header: this.#context.coldHeader(0), members: this.#members() });
+    if (!linearizable) return respond();
+    this.#context.member.readIndex(
+      (error) => (error === undefined ? respond() : this.#context.fail(call, error)),
+      call,
+    );
   }
 
   #members(): MemberMessage[] {

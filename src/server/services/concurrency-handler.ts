@@ -1,9 +1,12 @@
-/** Handlers of the Lock and Election services: promises, and errors whose code is lost, as in etcd. */
+/**
+ * Wraps the async handlers of the Lock and Election services (the "recipes"). As in etcd, their errors lose their gRPC
+ * code.
+ */
 import { copyBytes } from "../../base/bytes.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
 import { Code } from "../../wire/errors.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
-import { CallerGone, recipeMessage } from "./local-client.ts";
+import { CallCancelledError, recipeMessage } from "./local-client.ts";
 import type { MessageCodec, ServiceContext } from "./service-context.ts";
 
 /** @param run - owns the request. */
@@ -28,9 +31,9 @@ export function recipe<Request, Response>(
   };
 }
 
-/** Errors of the inner requests come out as `Unknown`; a caller that is gone gets nothing. @throws what is neither. */
+/** Fails the call with `Unknown` for an EtcdError, and does nothing if the call was cancelled. @throws any other error. */
 export function failRecipe(call: Pick<UnaryCall, "fail">, error: unknown): void {
-  if (error instanceof CallerGone) return;
+  if (error instanceof CallCancelledError) return;
   const message = recipeMessage(error);
   if (message === undefined) throw error;
   call.fail(Code.Unknown, message);

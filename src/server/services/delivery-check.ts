@@ -1,8 +1,8 @@
-/** What every delivery to a watch must fulfil; costly, as it decodes the events. */
+/** Asserts that events are delivered to a watcher in revision order. Expensive, because it decodes the events. */
 import { assert } from "../../base/assert.ts";
 import { WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 
-/** @param watch.nextRevision - the first that it has not been given. @param events - encoded, as in a response. */
+/** @param watch.nextRevision - the first revision not yet delivered. @param events - encoded as in a response. */
 export function checkDelivery(
   watch: { readonly startRevision: number; readonly nextRevision: number },
   events: readonly Uint8Array[],
@@ -10,7 +10,7 @@ export function checkDelivery(
   let last = Math.max(watch.startRevision, watch.nextRevision);
   for (const { kv } of WatchResponse.decode(Buffer.concat(events)).events) {
     const revision = Number(kv?.modRevision);
-    assert(revision >= last, "a watch is told of revisions in order, from its start on");
+    assert(revision >= last, "a watcher receives revisions in order, beginning at its start revision");
     last = revision;
   }
 }

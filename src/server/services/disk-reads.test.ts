@@ -11,7 +11,7 @@ const hangMs = 20_000;
 const text = (value: string): Buffer => Buffer.from(value);
 const everything = { key: text("\0"), rangeEnd: text("\0") };
 
-class Subject {
+class TestMember {
   readonly served: ServiceMember;
   readonly client: GrpcClient;
   reads = 0;
@@ -22,9 +22,9 @@ class Subject {
     served.platform.disk.onBlockingRead = (path) => expect.unreachable(`a read of ${path} blocked`);
   }
 
-  static async start(pageCacheBytes: number): Promise<Subject> {
+  static async start(pageCacheBytes: number): Promise<TestMember> {
     const memory = { ...memoryBudget(undefined), pageCacheBytes };
-    return new Subject(await ServiceMember.start({ memory }));
+    return new TestMember(await ServiceMember.start({ memory }));
   }
 
   call<Request extends object, Response>(method: Method<Request, Response>, fields: object): Promise<Response> {
@@ -92,18 +92,18 @@ test.each([0, 64 << 10])(
   "responses and events do not depend on what is in memory (cache of %i bytes)",
   async (cacheBytes) => {
     const random = new SeededRandom(cacheBytes + 1);
-    const subjects = [await Subject.start(64 << 20), await Subject.start(cacheBytes)];
-    const cold = subjects[1];
+    const nodes = [await TestMember.start(64 << 20), await TestMember.start(cacheBytes)];
+    const cold = nodes[1];
     cold.delayReads(() => random.float() * 30);
-    const watches = await Promise.all(subjects.map((subject) => subject.watch({ ...everything, prevKv: true })));
+    const watches = await Promise.all(nodes.map((node) => node.watch({ ...everything, prevKv: true })));
     const events: unknown[][] = [[], []];
     const both = async (method: Method<object, unknown>, fields: object): Promise<void> => {
       const results: unknown[] = [];
-      for (const [at, subject] of subjects.entries()) {
-        const before = subject.served.member.store.currentRevision;
-        const result = await subject.call(method, fields).catch((error: Error) => error.message);
-        if (subject.served.member.store.currentRevision > before)
-          events[at].push((await subject.served.run(watches[at].next())).events);
+      for (const [at, node] of nodes.entries()) {
+        const before = node.served.member.store.currentRevision;
+        const result = await node.call(method, fields).catch((error: Error) => error.message);
+        if (node.served.member.store.currentRevision > before)
+          events[at].push((await node.served.run(watches[at].next())).events);
         results.push([result, events[at].pop()]);
       }
       expect(digest(results[1]), digest(fields)).toBe(digest(results[0]));
@@ -128,22 +128,22 @@ function digest(value: unknown): string {
 describe("while the read of one page hangs", () => {
   const stuck = { key: text("stuck") };
   /** The page of the key `stuck` is in the middle of the file, far from that of `other`. */
-  async function start(): Promise<Subject> {
-    const subject = await Subject.start(64 << 10);
+  async function start(): Promise<TestMember> {
+    const node = await TestMember.start(64 << 10);
     for (let at = 0; at < 300; at++) {
       const key = { 100: "stuck", 280: "other" }[at] ?? `filler${at}`;
-      await subject.served.run(put(subject.client, key, (key === "stuck" ? "HANG" : "fine").repeat(250)));
+      await node.served.run(put(node.client, key, (key === "stuck" ? "HANG" : "fine").repeat(250)));
     }
-    await subject.served.scheduler.runFor(500);
-    subject.delayReads((bytes) => (bytes.includes("HANG") ? hangMs : 1));
-    return subject;
+    await node.served.scheduler.runFor(500);
+    node.delayReads((bytes) => (bytes.includes("HANG") ? hangMs : 1));
+    return node;
   }
 
-  async function expectOthersServed(subject: Subject): Promise<void> {
-    await subject.served.scheduler.runFor(50);
-    const tookMs = await subject.time(async () => {
-      await put(subject.client, "new", "value");
-      expect((await call(subject.client, methods.range, { key: text("other") })).count).toBe(1n);
+  async function expectOthersServed(node: TestMember): Promise<void> {
+    await node.served.scheduler.runFor(50);
+    const tookMs = await node.time(async () => {
+      await put(node.client, "new", "value");
+      expect((await call(node.client, methods.range, { key: text("other") })).count).toBe(1n);
     });
     expect(tookMs).toBeLessThan(50);
   }
@@ -162,70 +162,70 @@ describe("while the read of one page hangs", () => {
     ["HashKV", methods.hashKv, {}],
     ["physical compaction", methods.compact, { revision: 250n, physical: true }],
     ["defragmentation", methods.defragment, {}],
-  ])("only the %s that needs it waits", async (_, method, fields) => {
-    const subject = await start();
-    const waiting = call(subject.client, method, fields);
-    await expectOthersServed(subject);
-    expect(await subject.time(() => waiting)).toBeGreaterThan(hangMs / 2);
+  ])("only the %s that needs the page waits", async (_, method, fields) => {
+    const node = await start();
+    const waiting = call(node.client, method, fields);
+    await expectOthersServed(node);
+    expect(await node.time(() => waiting)).toBeGreaterThan(hangMs / 2);
   });
 
   test("a compare of its value delays later writes, which stay in order, but no serializable read", async () => {
-    const subject = await start();
+    const node = await start();
     const compare = [{ ...stuck, target: 3, result: 3, value: text("x") }];
-    void call(subject.client, methods.txn, {
+    void call(node.client, methods.txn, {
       compare,
       success: [{ requestPut: { key: text("x"), value: text("1") } }],
     }).catch(() => undefined);
-    void put(subject.client, "x", "2").catch(() => undefined);
-    await subject.served.scheduler.runFor(1_000);
-    expect((await subject.call(methods.range, { key: text("x"), serializable: true })).count).toBe(0n);
-    await subject.served.scheduler.runFor(hangMs);
-    expect((await subject.call(methods.range, { key: text("x") })).kvs).toMatchObject([
+    void put(node.client, "x", "2").catch(() => undefined);
+    await node.served.scheduler.runFor(1_000);
+    expect((await node.call(methods.range, { key: text("x"), serializable: true })).count).toBe(0n);
+    await node.served.scheduler.runFor(hangMs);
+    expect((await node.call(methods.range, { key: text("x") })).kvs).toMatchObject([
       { version: 2n, value: Uint8Array.of(50) },
     ]);
   });
 
-  test("only the watches that need it wait, and they miss nothing", async () => {
-    const subject = await start();
-    const needing = [
-      await subject.watch({ ...everything, prevKv: true }),
-      await subject.watch({ ...stuck, startRevision: 100n }),
+  test("only the watches that need the page wait, and they miss no event", async () => {
+    const node = await start();
+    const blocked = [
+      await node.watch({ ...everything, prevKv: true }),
+      await node.watch({ ...stuck, startRevision: 100n }),
     ];
     // The timeouts of many groups must not add up.
-    for (let at = 0; at < 20; at++) await subject.watch({ ...stuck, rangeEnd: text(`stuck${at}`), prevKv: true });
-    const recent = await subject.watch({ key: text("other"), startRevision: 270n });
-    const others = [await subject.watch(everything), await subject.watch({ key: text("other"), prevKv: true })];
+    for (let at = 0; at < 20; at++) await node.watch({ ...stuck, rangeEnd: text(`stuck${at}`), prevKv: true });
+    const recent = await node.watch({ key: text("other"), startRevision: 270n });
+    const others = [await node.watch(everything), await node.watch({ key: text("other"), prevKv: true })];
     const revisions = async (watch: (typeof others)[number], count: number): Promise<number[]> => {
       const seen: number[] = [];
       while (seen.length < count) seen.push(...(await watch.next()).events.map(({ kv }) => Number(kv?.modRevision)));
       return seen;
     };
-    const tookMs = await subject.time(async () => {
-      await put(subject.client, "stuck", "new");
-      await put(subject.client, "other", "new");
+    const tookMs = await node.time(async () => {
+      await put(node.client, "stuck", "new");
+      await put(node.client, "other", "new");
       expect(await revisions(others[0], 2)).toEqual([302, 303]);
       expect(await revisions(others[1], 1)).toEqual([303]);
       expect(await revisions(recent, 2)).toEqual([282, 303]);
     });
     expect(tookMs).toBeLessThan(1_000);
-    const lateMs = await subject.time(async () => {
-      expect(await revisions(needing[0], 2)).toEqual([302, 303]);
-      expect(await revisions(needing[1], 2)).toEqual([102, 302]);
+    const lateMs = await node.time(async () => {
+      expect(await revisions(blocked[0], 2)).toEqual([302, 303]);
+      expect(await revisions(blocked[1], 2)).toEqual([102, 302]);
     });
     expect(lateMs).toBeGreaterThan(hangMs / 2);
   });
 });
 
 test("a cold list reads its pages in parallel", async () => {
-  const subject = await Subject.start(1 << 20);
+  const node = await TestMember.start(1 << 20);
   for (let batch = 0; batch < 30; batch++) {
     const keys = Array.from({ length: 100 }, (_, at) => text(`k${((batch * 100 + at) * 7_919) % 3_000}`));
-    await subject.call(methods.txn, {
+    await node.call(methods.txn, {
       success: keys.map((key) => ({ requestPut: { key, value: Buffer.alloc(1_500) } })),
     });
   }
-  await subject.served.scheduler.runFor(500);
-  subject.delayReads(() => 10);
-  const tookMs = await subject.time(() => call(subject.client, methods.range, everything));
-  expect(tookMs).toBeLessThan(subject.reads);
+  await node.served.scheduler.runFor(500);
+  node.delayReads(() => 10);
+  const tookMs = await node.time(() => call(node.client, methods.range, everything));
+  expect(tookMs).toBeLessThan(node.reads);
 });

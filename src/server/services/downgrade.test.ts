@@ -11,31 +11,34 @@ beforeAll(async () => {
   await running.scheduler.runUntil(() => running.member.membership.clusterVersion?.minor === 6);
 });
 
-function ask(action: Action, version = ""): Promise<DowngradeResponse> {
+function downgrade(action: Action, version = ""): Promise<DowngradeResponse> {
   return running.run(call(running.connect().client, methods.downgrade, { action, version }));
 }
 
 test.each(["3.5", "3.5.0", "3.5.99", "3.5.0-rc.1", "3.5.0-rc.1+build.7", "3.5.0+a-b", "3.5.0-", "03.5.0"])(
-  "%j is a version to go to",
+  "%j is a valid target version",
   async (version) => {
-    expect((await ask(Action.VALIDATE, version)).version).toBe("3.6");
+    expect((await downgrade(Action.VALIDATE, version)).version).toBe("3.6");
   },
 );
 
 test.each(["", "3", "3.", "v3.5", "3.5-rc.1", "3.5.0-rc..1", "3.5.0-rc_1", "3.5.0.1", " 3.5", "3.5.0\n"])(
-  "%j is no version",
+  "%j is a malformed version",
   async (version) => {
-    await expect(ask(Action.VALIDATE, version)).rejects.toThrow("wrong downgrade target version format");
+    await expect(downgrade(Action.VALIDATE, version)).rejects.toThrow("wrong downgrade target version format");
   },
 );
 
-test.each(["3.6", "3.4.0", "2.5", "4.5", "3.7.0-rc.1"])("%j is not the version before this one", async (version) => {
-  await expect(ask(Action.ENABLE, version)).rejects.toThrow("invalid downgrade target version");
-});
+test.each(["3.6", "3.4.0", "2.5", "4.5", "3.7.0-rc.1"])(
+  "%j is rejected because it is not the previous minor version",
+  async (version) => {
+    await expect(downgrade(Action.ENABLE, version)).rejects.toThrow("invalid downgrade target version");
+  },
+);
 
-test("to cancel without a downgrade writes nothing", async () => {
+test("cancelling when no downgrade is enabled proposes nothing", async () => {
   const { lastIndex } = running.member.raftStatus();
-  expect((await ask(Action.CANCEL)).version).toBe("3.6");
+  expect((await downgrade(Action.CANCEL)).version).toBe("3.6");
   expect(running.member.raftStatus().lastIndex).toBe(lastIndex);
 });
 
@@ -44,15 +47,15 @@ test("without a quorum no action succeeds", async () => {
   const readIndex = member.readIndex.bind(member);
   member.readIndex = (callback) => callback(new EtcdError("timeout"));
   for (const action of [Action.VALIDATE, Action.ENABLE, Action.CANCEL]) {
-    await expect(ask(action, "3.5")).rejects.toThrow("request timed out");
+    await expect(downgrade(action, "3.5")).rejects.toThrow("request timed out");
   }
   member.readIndex = readIndex;
 });
 
-test("a downgrade begins once, and can be cancelled", async () => {
-  await ask(Action.ENABLE, "3.5.0-rc.1");
+test("a downgrade can be enabled only once, and can be cancelled", async () => {
+  await downgrade(Action.ENABLE, "3.5.0-rc.1");
   expect(running.member.membership.downgrade).toEqual({ enabled: true, targetVersion: "3.5.0" });
-  await expect(ask(Action.VALIDATE, "3.5")).rejects.toThrow(/downgrade job in progress|invalid downgrade target/);
-  await ask(Action.CANCEL);
+  await expect(downgrade(Action.VALIDATE, "3.5")).rejects.toThrow(/downgrade job in progress|invalid downgrade target/);
+  await downgrade(Action.CANCEL);
   expect(running.member.membership.downgrade.enabled).toBe(false);
 });

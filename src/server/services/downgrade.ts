@@ -20,7 +20,7 @@ const targetPattern = /^(\d+)\.(\d+)(\.\d+(-([\da-z-]+(\.[\da-z-]+)*)?)?(\+([\da
 export async function downgrade(
   context: ServiceContext,
   { action, version }: DowngradeRequest,
-  reply: (answer: DowngradeResponse) => void,
+  reply: (response: DowngradeResponse) => void,
   call: UnaryCall,
 ): Promise<void> {
   const { member } = context;
@@ -30,21 +30,21 @@ export async function downgrade(
   const target = action === CANCEL ? undefined : parseTarget(version);
   const { clusterVersion } = membership;
   if (clusterVersion === undefined) throw new EtcdError("clusterVersionUnavailable");
-  const answer = (): void => reply({ header: context.coldHeader(), version: formatMinor(clusterVersion) });
+  const respond = (): void => reply({ header: context.coldHeader(), version: formatMinor(clusterVersion) });
   const set = (info: DowngradeInfoSetRequest): void => {
     const request = DowngradeInfoSetRequest.encode(info).finish();
-    member.propose("downgradeInfoSet", request, context.settle(call, "downgradeInfoSet", answer));
+    member.propose("downgradeInfoSet", request, context.settle(call, "downgradeInfoSet", respond));
   };
   await context.proposer.confirmAdmin(call);
   if (target === undefined) {
     // Nothing to cancel: succeed without a proposal.
-    if (!membership.downgrade.enabled) return answer();
+    if (!membership.downgrade.enabled) return respond();
     return set({ enabled: false, ver: "" });
   }
   const { major, minor } = membership.clusterVersion ?? clusterVersion;
   if (target.major !== major || target.minor !== minor - 1) throw new EtcdError("invalidDowngradeTargetVersion");
   if (membership.downgrade.enabled) throw new EtcdError("downgradeInProcess");
-  if (action === VALIDATE) return answer();
+  if (action === VALIDATE) return respond();
   set({ enabled: true, ver: `${target.major}.${target.minor}.0` });
 }
 

@@ -29,7 +29,7 @@ const resign = {
 };
 
 test.each([2n ** 56n, 2n ** 63n - 1n, -(2n ** 63n)])(
-  "a leader key with the revision %s is not the leader's",
+  "a leader key with the out-of-range revision %s does not match the leader",
   async (rev) => {
     const running = await ServiceMember.start();
     const { client } = running.connect();

@@ -71,18 +71,18 @@ export class ElectionService {
     const prefix = queuePrefix(request.name);
     const { value } = request;
     const lease = request.lease === 0n ? await client.grant(sessionTtlSeconds) : request.lease;
-    const place = await enter(client, prefix, { lease, value });
+    const waiter = await enter(client, prefix, { lease, value });
     const leader: LeaderKey = {
       name: request.name,
-      key: place.key,
-      rev: BigInt(place.createRevision),
+      key: waiter.key,
+      rev: BigInt(waiter.createRevision),
       lease,
     };
-    if (place.existing !== undefined && !equalBytes(place.existing.value, value)) {
+    if (waiter.existing !== undefined && !equalBytes(waiter.existing.value, value)) {
       await this.#proclaimAs(client, leader, value);
     }
-    if ((await waitForTurn(client, prefix, place, call)) === undefined) throw new EtcdError("electionNotLeader");
-    return { header: this.#context.coldHeader(place.revision), leader };
+    if ((await waitForTurn(client, prefix, waiter, call)) === undefined) throw new EtcdError("electionNotLeader");
+    return { header: this.#context.coldHeader(waiter.revision), leader };
   }
 
   async #proclaim({ leader, value }: ProclaimRequest, call: UnaryCall): Promise<ProclaimResponse> {
@@ -109,22 +109,22 @@ export class ElectionService {
     return { header: this.#context.coldHeader(revision) };
   }
 
-  /** The leader of now (or the first one to come), then every change of leader or value. */
+  /** Streams the current leader, or the first to be elected, and then every change of leader or value. */
   async #observe(prefix: Uint8Array, call: StreamCall): Promise<void> {
     const client = this.#clientOf(call);
-    const over = recipeCall(call, (callback) => call.onClose(callback));
+    const observer = recipeCall(call, (callback) => call.onClose(callback));
     const all = { key: prefix, rangeEnd: prefixEnd(prefix) };
-    let shown: KeyValue | undefined;
+    let lastSent: KeyValue | undefined;
     try {
-      while (!over.cancelled) {
+      while (!observer.cancelled) {
         const { kvs, revision } = await client.range(firstOf(prefix));
         const leader = kvs[0] as KeyValue | undefined;
-        if (leader !== undefined && leader.modRevision !== shown?.modRevision) {
-          shown = leader;
-          const answer = { header: this.#context.coldHeader(revision), kv: toMessage(leader) };
-          call.send(LeaderResponse.encode(answer).finish());
+        if (leader !== undefined && leader.modRevision !== lastSent?.modRevision) {
+          lastSent = leader;
+          const response = { header: this.#context.coldHeader(revision), kv: toMessage(leader) };
+          call.send(LeaderResponse.encode(response).finish());
         }
-        await client.waitForChange(all, revision + 1, over);
+        await client.waitForChange(all, revision + 1, observer);
       }
     } catch (error) {
       failRecipe(call, error);

@@ -1,4 +1,4 @@
-/** Clients that stop reading or sending, beside a healthy client. */
+/** Clients that stop reading or sending, running concurrently with a healthy client. */
 import { expect, test, vi } from "vitest";
 import { call, put, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
 import { StalledClient } from "../../../test/support/stalled-client.ts";
@@ -11,7 +11,7 @@ import { memoryBudget } from "../contract/memory-budget.ts";
 const MiB = 1 << 20;
 const start = (clientBytes: number, quotaBackendBytes = 0): Promise<ServiceMember> =>
   ServiceMember.start({ quotaBackendBytes, memory: { ...memoryBudget(undefined), clientBytes } });
-const pass = (running: ServiceMember, ms: number): Promise<void> =>
+const sleep = (running: ServiceMember, ms: number): Promise<void> =>
   running.run(new Promise((resolve) => running.platform.clock.setTimer(resolve, ms)));
 const watchOf = (key: string, startRevision = 0n): object => ({
   createRequest: { key: Buffer.from(key), startRevision },
@@ -46,7 +46,7 @@ test.each([
   for (let n = 0; n < 8; n++) await running.run(call(client, methods.txn, { success }));
   expect(await eventDelay(10)).toBeLessThan(10);
   expect(await eventDelay(200_000)).toBeLessThan(10);
-  await pass(running, 10_000);
+  await sleep(running, 10_000);
   expect(running.server.budget.evictions.memory).toBe(0);
 });
 
@@ -62,23 +62,23 @@ test.each([
   const stalled = new StalledClient(running, 100);
   const ids = Array.from({ length: 20 }, (_, n) => stalled.open(methods.watch, watchOf(`k${n}`, 1n)));
   if (granted > 0) running.platform.clock.setTicker(() => ids.forEach((id) => stalled.grant(id, granted)), 250);
-  await pass(running, 50);
+  await sleep(running, 50);
   expect(budget.bytes).toBeGreaterThan(1.75 * MiB);
   expect(await eventDelay(10)).toBeLessThan(10);
   const delayMs = await eventDelay(100_000);
   expect(delayMs).toBeGreaterThan(500);
   expect(delayMs).toBeLessThan(1500);
-  await pass(running, 5000);
+  await sleep(running, 5000);
   const statuses = ids.map((id) => stalled.status(id));
   expect(new Set(statuses)).toEqual(new Set([Code.Unavailable, undefined]));
   expect(budget.evictions.memory).toBe(statuses.filter((status) => status !== undefined).length);
   expect(stalled.far.destroyed).toBe(false);
   stalled.far.destroy();
-  await pass(running, 200);
+  await sleep(running, 200);
   expect(budget.bytes).toBe(0);
 });
 
-test("a connection that takes nothing is closed when its socket buffer is needed, after its streams", async () => {
+test("a connection that reads nothing is closed, after its streams, when its socket buffer is needed", async () => {
   const running = await start(2 * MiB);
   const { client } = running.connect();
   await running.run(put(client, "k", Buffer.alloc(400_000)));
@@ -89,9 +89,9 @@ test("a connection that takes nothing is closed when its socket buffer is needed
     stalled.far.stalled = true;
     stalled.open(methods.watch, watchOf("k"));
   }
-  await pass(running, 10);
+  await sleep(running, 10);
   await running.run(put(client, "k", Buffer.alloc(400_000)));
-  await pass(running, 1500);
+  await sleep(running, 1500);
   expect(evicted[0]).toBe(methods.watch.path);
   expect(evicted.at(-1)).toBeUndefined();
   expect(new Set(clients.map(({ far }) => far.destroyed))).toEqual(new Set([true, false]));
@@ -107,7 +107,7 @@ test("unread watches stop neither the other watches nor the requests of their co
   await running.run(put(client, "large", Buffer.alloc(MiB)));
   await running.run(put(client, "small", Buffer.alloc(100_000)));
   const late = stalled.open(methods.range, { key: Buffer.from("none") });
-  await pass(running, 100);
+  await sleep(running, 100);
   expect([running.services.hub.eventsDelivered, stalled.status(late)]).toEqual([71, Code.OK]);
   expect(running.server.budget.evictions.memory).toBe(0);
 });
@@ -118,7 +118,7 @@ test("half-sent requests are evicted for a watcher that needs their memory", asy
   const stalled = new StalledClient(running);
   const request = { key: Buffer.from("k"), value: Buffer.alloc(250_000) };
   const ids = Array.from({ length: 10 }, () => stalled.open(methods.put, request, 0.9));
-  await pass(running, 50);
+  await sleep(running, 50);
   expect(await eventDelay(100_000)).toBeLessThan(1500);
   expect(new Set(ids.map((id) => stalled.status(id)))).toEqual(new Set([Code.Unavailable, undefined]));
 });
@@ -127,7 +127,7 @@ test("the request of a server stream is charged until its client has ended it", 
   const running = await start(32 * MiB);
   const stream = new TypedStream(running.connect().client, methods.rangeStream);
   stream.send({ key: Buffer.alloc(MiB, 1) });
-  await pass(running, 500);
+  await sleep(running, 500);
   expect(running.server.budget.bytes).toBeGreaterThanOrEqual(MiB);
 });
 
@@ -139,7 +139,7 @@ test("leaked streams are evicted before the watches of the connection that has t
     const leaking = running.connect().client;
     for (let streams = 0; streams < 20; streams++) leaking.stream(methods.put.path);
   }
-  await pass(running, 3_000);
+  await sleep(running, 3_000);
   expect(running.server.budget.evictions.streams).toBeGreaterThan(100);
   expect(running.services.hub.streamCount).toBe(60);
 });
@@ -150,7 +150,7 @@ test("a client that leaks watches does not evict the incomplete request of anoth
   const id = uploading.open(methods.put, { key: Buffer.from("k"), value: Buffer.alloc(1000) }, 0.5);
   const { client } = running.connect();
   for (let count = 0; count < 150; count++) new TypedStream(client, methods.watch).send(watchOf("leaked"));
-  await pass(running, 3_000);
+  await sleep(running, 3_000);
   expect([uploading.status(id), running.services.hub.streamCount]).toEqual([undefined, 99]);
 });
 
@@ -165,7 +165,7 @@ async function overwrite(running: ServiceMember, client: GrpcClient, pauseMs = 0
     const { header } = await running.run(call(client, methods.put, { key: Buffer.from(`k${n}`), value }));
     if (n % 5 < 4) continue;
     await running.run(call(client, methods.compact, { revision: header?.revision, physical: true }));
-    await pass(running, pauseMs);
+    await sleep(running, pauseMs);
   }
 }
 
@@ -191,7 +191,7 @@ test.each(pinningRequests)("an unread %s is evicted before its view fills the qu
   await overwrite(running, client);
   const stalled = new StalledClient(running);
   const id = open(stalled);
-  await pass(running, 60_000);
+  await sleep(running, 60_000);
   expect(stalled.status(id)).toBeUndefined();
   await overwrite(running, client, 150);
   expect(stalled.status(id)).toBe(Code.Unavailable);
@@ -210,7 +210,7 @@ test("fast writes evict a view even before its client counts as stalled", async 
   expect(stalled.status(id)).toBe(Code.Unavailable);
 });
 
-test("a view is evicted for a write that only its pages keep out", async () => {
+test("a view is evicted when only its pinned pages prevent a write from fitting", async () => {
   const space = { ...memberConfig({ dataDir: "/data" }).space, reserveBytes: 2 * MiB };
   const running = await ServiceMember.start({ quotaBackendBytes: 9_000_000, space });
   const { client } = running.connect();
@@ -221,13 +221,13 @@ test("a view is evicted for a write that only its pages keep out", async () => {
         () => false,
       ),
     );
-  for (let n = 0; await add(n); n++) await pass(running, 100);
+  for (let n = 0; await add(n); n++) await sleep(running, 100);
   const stalled = new StalledClient(running);
   const id = stalled.open(methods.range, all);
   running.platform.clock.setTicker(() => stalled.grant(id, 10_000), 100);
   const { header } = await running.run(call(client, methods.deleteRange, all));
   await running.run(call(client, methods.compact, { revision: header?.revision, physical: true }));
-  await pass(running, 2000);
+  await sleep(running, 2000);
   expect(stalled.status(id)).toBeUndefined();
   expect(await add(0)).toBe(true);
   expect(stalled.status(id)).toBe(Code.Unavailable);
@@ -241,9 +241,9 @@ test("far from the quota, a slow reader keeps its view and a stalled one keeps i
   const [slow, unread] = [stalled.open(methods.range, all), stalled.open(methods.range, all)];
   running.platform.clock.setTicker(() => stalled.grant(slow, 50_000), 500);
   await overwrite(running, client);
-  await pass(running, 25_000);
+  await sleep(running, 25_000);
   expect(stalled.status(unread)).toBeUndefined();
-  await pass(running, 30_000);
+  await sleep(running, 30_000);
   expect([stalled.status(slow), stalled.status(unread)]).toEqual([Code.OK, Code.Unavailable]);
 });
 
@@ -253,13 +253,13 @@ test("a stalled reader does not keep the file that a defragmentation has replace
   await overwrite(running, client);
   const stalled = new StalledClient(running);
   const id = stalled.open(methods.snapshot, {});
-  await pass(running, 200);
+  await sleep(running, 200);
   await running.run(call(client, methods.defragment, {}));
-  await pass(running, 31_000);
+  await sleep(running, 31_000);
   expect(stalled.status(id)).toBe(Code.Unavailable);
 });
 
-test("cancelling many reads leaves the connection and its other requests alone", async () => {
+test("cancelling many reads does not affect the connection or its other requests", async () => {
   const running = await start(512 * MiB);
   const { client } = running.connect();
   const request = methods.range.request.encode(methods.range.request.fromPartial(all)).finish();
@@ -285,7 +285,7 @@ test.each<[string, (client: GrpcClient) => Promise<unknown>]>([
   },
 );
 
-test("concurrent reads of a value that is sent in pieces wait for their connection and are not evicted", async () => {
+test("concurrent reads of a value that is sent in chunks wait for their connection and are not evicted", async () => {
   const running = await start(16 * MiB);
   const { client } = running.connect();
   await running.run(put(client, "k", Buffer.alloc(MiB)));
@@ -312,11 +312,11 @@ test("the waiting reads of a frozen connection do not replace its evicted respon
     stalled.far.stalled = true;
     return Array.from({ length: 100 }, () => stalled.open(methods.range, all));
   });
-  await pass(running, 20_000);
+  await sleep(running, 20_000);
   expect(running.server.budget.evictions.memory).toBeGreaterThan(0);
   expect(running.server.sentBytes).toBeLessThan(4 * MiB);
   const survivor = clients.findIndex(({ far }) => !far.destroyed);
   clients[survivor].far.flow();
-  await pass(running, 500);
+  await sleep(running, 500);
   expect(clients[survivor].status(ids[survivor][99])).toBe(Code.OK);
 });

@@ -17,7 +17,7 @@ function fill({ member }: ServiceMember, count: number, valueBytes: number, leas
   for (let index = 0; index < count; index++) member.store.applyPut({ key: keyAt(index), ...rest });
 }
 
-const pass = (running: ServiceMember, ms: number): Promise<void> =>
+const sleep = (running: ServiceMember, ms: number): Promise<void> =>
   running.run(new Promise((resolve) => running.platform.clock.setTimer(resolve, ms)));
 
 async function take(stream: TypedStream<unknown, WatchResponse>, count: number): Promise<WatchResponse[]> {
@@ -62,7 +62,7 @@ test("watchers are created, notified and removed in slices", async () => {
   expect(new Set(responses.filter((each) => each.events.length === 1).map((each) => each.watchId)).size).toBe(count);
 
   far.destroy();
-  await pass(running, 10);
+  await sleep(running, 10);
   expect(hub.watcherCount).toBe(0);
   for (const largest of [watchers, events, notifications]) expect(largest()).toBeLessThan(5000);
 });
@@ -73,11 +73,11 @@ test("the streams of a lost connection are closed in slices", async () => {
   const { client, far } = running.connect();
   slicerOf(running.platform.clock).stepsPerIteration = 1;
   for (let index = 0; index < 2000; index++) new TypedStream(client, methods.watch).send({ createRequest: all });
-  await pass(running, 10);
+  await sleep(running, 10);
   expect(hub.watcherCount).toBe(2000);
   const streams = largestChange(running, () => hub.streamCount);
   far.destroy();
-  await pass(running, 10);
+  await sleep(running, 10);
   expect([hub.streamCount, hub.watcherCount]).toEqual([0, 0]);
   expect(streams()).toBeLessThan(600);
 });
@@ -111,7 +111,7 @@ test.each([
   expect(work.max).toBeLessThan(iterationUnitsMax);
 });
 
-test("a large revision is not read ahead of its client, who cannot pin compacted rows indefinitely", async ({
+test("a large revision is not read ahead of its client, which cannot pin compacted rows indefinitely", async ({
   onTestFinished,
 }) => {
   const running = await ServiceMember.start();
@@ -125,13 +125,13 @@ test("a large revision is not read ahead of its client, who cannot pin compacted
   onTestFinished(() => reads.mockRestore());
   slow.far.stalled = true;
   await running.run(call(client, methods.deleteRange, all));
-  await pass(running, 35_000);
+  await sleep(running, 35_000);
   expect(reads.mock.calls.length).toBeGreaterThan(0);
   expect(reads.mock.calls.length).toBeLessThan(40);
   expect(running.services.hub.streamCount).toBe(1);
 
   await running.run(call(client, methods.compact, { revision: 202n, physical: true }));
-  await pass(running, 30_000);
+  await sleep(running, 30_000);
   expect(running.services.hub.streamCount).toBe(0);
   slow.far.flow();
   await expect(running.run(stream.next())).rejects.toMatchObject({ code: 14 });
@@ -144,7 +144,7 @@ test("leases and the keys of a lease are listed in slices", async () => {
   const { lessor } = running.member;
   for (let id = 1; id <= count; id++) lessor.grant(BigInt(id), 100_000 - id, 0);
   fill(running, count, 0, 1n);
-  await pass(running, 500);
+  await sleep(running, 500);
   const work = countIterationWork(running.platform.clock);
   const { leases } = await running.run(call(client, methods.leaseList, {}));
   expect(work.total).toBeGreaterThan(3 * count);

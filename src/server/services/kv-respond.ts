@@ -1,6 +1,7 @@
 /**
- * Sends the responses of Range, Put, DeleteRange and Txn: a small one in one piece, a large one under flow control, reading its
- * pairs as the client receives them. Each function takes its own reference to the answer's pin.
+ * Sends the responses of Range, Put, DeleteRange and Txn. A small response is sent in one write. A large response is
+ * sent under flow control, and its pairs are read as the client receives them. Each function takes its own reference to
+ * the result's pin.
  */
 import { copyBytes, emptyBytes } from "../../base/bytes.ts";
 import { Wait } from "../../base/waits.ts";
@@ -25,9 +26,9 @@ import type { ServiceContext } from "./service-context.ts";
 /** Upstream's limit for a message that the server sends. */
 const responseBytesMax = 2 ** 31 - 1;
 
-export function respondRange(context: ServiceContext, call: UnaryCall, answer: Answer<RangeResponse>): void {
-  const { response, pin } = answer;
-  const header = context.header(answer.revision);
+export function respondRange(context: ServiceContext, call: UnaryCall, result: Answer<RangeResponse>): void {
+  const { response, pin } = result;
+  const header = context.header(result.revision);
   call.response = response.count;
   if (pin === undefined) {
     const size = sizeOfRangeResponse(response, header);
@@ -39,9 +40,9 @@ export function respondRange(context: ServiceContext, call: UnaryCall, answer: A
   send(context, call, parts, pin);
 }
 
-export function respondPut(context: ServiceContext, call: UnaryCall, answer: Answer<PutResponse>): void {
-  const { response, pin } = answer;
-  const header = context.header(answer.revision);
+export function respondPut(context: ServiceContext, call: UnaryCall, result: Answer<PutResponse>): void {
+  const { response, pin } = result;
+  const header = context.header(result.revision);
   if (pin === undefined) {
     const size = sizeOfPutResponse(response, header);
     return call.respondWith(size, (target, offset) => writePutResponse(response, header, target, offset));
@@ -55,10 +56,10 @@ export function respondPut(context: ServiceContext, call: UnaryCall, answer: Ans
 export function respondDeleteRange(
   context: ServiceContext,
   call: UnaryCall,
-  answer: Answer<DeleteRangeResponse>,
+  result: Answer<DeleteRangeResponse>,
 ): void {
-  const { response, pin } = answer;
-  const header = context.header(answer.revision);
+  const { response, pin } = result;
+  const header = context.header(result.revision);
   call.response = response.deleted;
   if (pin === undefined) {
     const size = sizeOfDeleteRangeResponse(response, header);
@@ -70,9 +71,9 @@ export function respondDeleteRange(
   send(context, call, parts, pin);
 }
 
-export function respondTxn(context: ServiceContext, call: UnaryCall, answer: Answer<TxnResponse>): void {
-  const { response, pin } = answer;
-  const header = context.header(answer.revision);
+export function respondTxn(context: ServiceContext, call: UnaryCall, result: Answer<TxnResponse>): void {
+  const { response, pin } = result;
+  const header = context.header(result.revision);
   call.response = response.succeeded;
   if (pin === undefined) {
     const size = sizeOfTxnResponse(response, header);
@@ -86,7 +87,7 @@ export function respondTxn(context: ServiceContext, call: UnaryCall, answer: Ans
   );
 }
 
-/** Releases `pin` when the call is over. */
+/** Releases `pin` when the call ends. */
 function send(context: ServiceContext, call: UnaryCall, parts: ResponseParts, pin: RowPin): void {
   const { size } = parts;
   if (size > responseBytesMax) {
@@ -96,18 +97,18 @@ function send(context: ServiceContext, call: UnaryCall, parts: ResponseParts, pi
       `grpc: trying to send message larger than max (${size} vs. ${responseBytesMax})`,
     );
   }
-  const ended = context.pinnedViews.add(call, alwaysPinned);
+  const untrack = context.pinnedViews.add(call, alwaysPinned);
   call.hold(parts.heldBytes);
   const chunks = parts.chunks();
-  call.respondChunked(size, pieceReader(call, chunks, slicerOf(context.member.platform.clock)), () => {
+  call.respondChunked(size, chunkReader(call, chunks, slicerOf(context.member.platform.clock)), () => {
     chunks.return(undefined);
-    ended();
+    untrack();
     pin.release();
   });
 }
 
 /** Splits chunks to the sizes that flow control allows. */
-function pieceReader(call: UnaryCall, chunks: Iterator<Uint8Array | Wait, undefined>, slicer: Slicer): PieceReader {
+function chunkReader(call: UnaryCall, chunks: Iterator<Uint8Array | Wait, undefined>, slicer: Slicer): PieceReader {
   let rest: Uint8Array = emptyBytes;
   let chunkBytes = 0;
   return (maxBytes, resume) => {
@@ -121,8 +122,8 @@ function pieceReader(call: UnaryCall, chunks: Iterator<Uint8Array | Wait, undefi
       call.hold(rest.length - chunkBytes);
       chunkBytes = rest.length;
     }
-    const piece = rest.subarray(0, maxBytes);
-    rest = rest.subarray(piece.length);
-    return piece.length === 0 ? undefined : piece;
+    const slice = rest.subarray(0, maxBytes);
+    rest = rest.subarray(slice.length);
+    return slice.length === 0 ? undefined : slice;
   };
 }

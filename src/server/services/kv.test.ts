@@ -7,7 +7,7 @@ const keyCount = 200;
 const noSpace = "etcdserver: mvcc: database space exceeded";
 const everything = { key: Buffer.from([0]), rangeEnd: Buffer.from([0]) };
 
-test("a big range that is read slowly holds little of its answer, and the others go on meanwhile", async () => {
+test("a large range that is read slowly buffers little of its response and does not block other requests", async () => {
   const running = await ServiceMember.start();
   const { client } = running.connect();
   for (let index = 0; index < keyCount; index++) {
@@ -21,7 +21,7 @@ test("a big range that is read slowly holds little of its answer, and the others
   expect(slow.far.waitingBytes).toBeGreaterThan(0);
   expect(slow.far.waitingBytes).toBeLessThan(1 << 20);
 
-  // It shows the state of when it was asked.
+  // The response shows the state at the time of the request.
   await running.run(put(client, "key-0", "changed"));
   await running.run(call(client, methods.compact, { revision: BigInt(keyCount + 2), physical: true }));
   slow.far.flow();
@@ -31,7 +31,7 @@ test("a big range that is read slowly holds little of its answer, and the others
   expect(header?.revision).toBe(BigInt(keyCount + 1));
 });
 
-test("a client that goes away in the middle of a big range releases what it held", async () => {
+test("a client that disconnects during a large range releases its database view", async () => {
   const running = await ServiceMember.start();
   const { client } = running.connect();
   for (let index = 0; index < 20; index++) await running.run(put(client, `key-${index}`, Buffer.alloc(valueBytes)));
@@ -47,7 +47,7 @@ test("a client that goes away in the middle of a big range releases what it held
   expect(running.member.backend.openReaders).toBe(0);
 });
 
-test("a physical compaction of what is compacted answers when the compaction that runs is done", async () => {
+test("a physical compaction of an already compacted revision responds when the running compaction is done", async () => {
   const running = await ServiceMember.start({ compactionBatchLimit: 10, compactionSleepIntervalMs: 10 });
   const { client } = running.connect();
   for (let index = 0; index < 100; index++) await running.run(put(client, "key", `${index}`));
@@ -62,7 +62,7 @@ test("a physical compaction of what is compacted answers when the compaction tha
   expect(store.pendingCompactions).toBe(0);
 });
 
-test("what refuses a transaction as a whole is told before a fault of one of its ranges", async () => {
+test("errors that reject the whole transaction take precedence over an error in one of its ranges", async () => {
   const running = await ServiceMember.start({ maxRequestBytes: 1000 });
   const { client } = running.connect();
   for (let index = 0; index < 3; index++) await running.run(put(client, "key", `${index}`));

@@ -1,4 +1,7 @@
-/** `etcdserverpb.KV`: the hot path. Requests are views of the socket's bytes; what goes on later is copied first. */
+/**
+ * `etcdserverpb.KV`: the hot path. Requests are views of the socket's buffer, so anything used after the handler
+ * returns is copied.
+ */
 import type { RowPin } from "../../mvcc/read-view.ts";
 import { copyBriefly, copyBytes } from "../../base/bytes.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
@@ -33,7 +36,7 @@ import { WideTxnQueue } from "./wide-txn-queue.ts";
 /**
  * Transactions up to this size are copied and kept until the response, so that they can be logged if they are slow.
  */
-const ownBytesMax = 4096;
+const retainedTxnBytesMax = 4096;
 
 export class KvService {
   readonly #context: ServiceContext;
@@ -58,7 +61,7 @@ export class KvService {
     );
     server.serverStream("/etcdserverpb.KV/RangeStream", (call, bytes) => {
       if (!this.#context.admit(call, "stream")) return;
-      this.#guard.watch(call);
+      this.#guard.track(call);
       this.#context.attempt(call, () => streamRange(this.#context, call, bytes));
     });
     server.unary(
@@ -89,58 +92,58 @@ export class KvService {
     this.#statistics.noteRange(call, request);
     const { member, metrics } = this.#context;
     const startedMs = metrics.ranges.begin(member.platform.clock);
-    if (request.serializable) return this.#answerRange(call, request, startedMs);
+    if (request.serializable) return this.#serveRange(call, request, startedMs);
     let isConfirmed = false;
     member.readIndex((error) => {
       isConfirmed = true;
       if (error === undefined) this.#statistics.noteReadIndex(call);
-      if (error === undefined) return this.#context.attempt(call, () => this.#answerRange(call, request, startedMs));
+      if (error === undefined) return this.#context.attempt(call, () => this.#serveRange(call, request, startedMs));
       this.#rangeEnded(startedMs, false);
       this.#context.fail(call, error);
     }, call);
     if (isConfirmed) return;
-    // The socket's bytes are gone when this returns.
+    // The socket's buffer is invalid once this returns.
     request.key = copyBytes(request.key);
     request.rangeEnd = copyBytes(request.rangeEnd);
   }
 
-  /** @param startedMs - -1: this one is not timed. */
-  #answerRange(call: UnaryCall, request: RangeRequest, startedMs: number, hasWaited = false): void {
+  /** @param startedMs - -1 if this request is not sampled. */
+  #serveRange(call: UnaryCall, request: RangeRequest, startedMs: number, hasWaited = false): void {
     if (call.cancelled) return;
     if (this.#waitsForConnection(call, request, startedMs)) return;
-    const outcome = request.rangeEnd.length === 0 && this.#answerKey(call, request, startedMs);
+    const outcome = request.rangeEnd.length === 0 && this.#serveSingleKey(call, request, startedMs);
     if (outcome === true) return;
     request.key = copyBytes(request.key);
     request.rangeEnd = copyBytes(request.rangeEnd);
     const context = this.#context;
     if (outcome === false || hasWaited)
-      return context.attemptInSlices(call, "range", this.#answerInSteps(call, request, startedMs));
-    // One read is nearly always enough, and this costs less than the steps.
+      return context.attemptInSlices(call, "range", this.#serveInSteps(call, request, startedMs));
+    // One disk read is nearly always enough, and retrying costs less than running in steps.
     call.onCancel(() => outcome.release());
     slicerOf(context.member.platform.clock).after("range", outcome, () => {
-      context.attempt(call, () => this.#answerRange(call, request, startedMs, true));
+      context.attempt(call, () => this.#serveRange(call, request, startedMs, true));
       outcome.release();
     });
   }
 
   #waitsForConnection(call: UnaryCall, request: RangeRequest, startedMs: number): boolean {
-    const retry = (): void => this.#context.attempt(call, () => this.#answerRange(call, request, startedMs));
+    const retry = (): void => this.#context.attempt(call, () => this.#serveRange(call, request, startedMs));
     if (!call.waitForConnection(retry)) return false;
     request.key = copyBytes(request.key);
     request.rangeEnd = copyBytes(request.rangeEnd);
     return true;
   }
 
-  /** The fast path. @returns a wait for the row, or false if the request needs {@link #answerInSteps}. */
-  #answerKey(call: UnaryCall, request: RangeRequest, startedMs: number): boolean | Wait {
+  /** The fast path. @returns a wait for the row, or false if the request needs {@link #serveInSteps}. */
+  #serveSingleKey(call: UnaryCall, request: RangeRequest, startedMs: number): boolean | Wait {
     const context = this.#context;
     let readMs = -1;
     try {
       context.requireRead(context.callers.of(call), request.key, request.rangeEnd);
       if (startedMs >= 0) readMs = context.member.platform.clock.monotonic();
-      const answer = context.member.store.readKey(request);
-      if (answer === undefined || answer instanceof Wait) return answer ?? false;
-      respondRange(context, call, answer);
+      const result = context.member.store.readKey(request);
+      if (result === undefined || result instanceof Wait) return result ?? false;
+      respondRange(context, call, result);
     } catch (error) {
       this.#rangeEnded(startedMs, false, readMs);
       throw error;
@@ -149,8 +152,8 @@ export class KvService {
     return true;
   }
 
-  *#answerInSteps(call: UnaryCall, request: RangeRequest, startedMs: number): Steps<void> {
-    // The jobs before this one may have filled the connection.
+  *#serveInSteps(call: UnaryCall, request: RangeRequest, startedMs: number): Steps<void> {
+    // Earlier jobs may have filled the connection's send buffer.
     if (this.#waitsForConnection(call, request, startedMs)) return;
     const context = this.#context;
     let readMs = -1;
@@ -160,10 +163,10 @@ export class KvService {
       const caller = context.callers.of(call);
       yield* context.requireRange(caller, request);
       if (startedMs >= 0) readMs = context.member.platform.clock.monotonic();
-      const answer = yield* context.member.store.rangeInSteps(request);
-      ({ pin } = answer);
+      const result = yield* context.member.store.rangeInSteps(request);
+      ({ pin } = result);
       context.requireCurrent(caller);
-      respondRange(context, call, answer);
+      respondRange(context, call, result);
       isOk = true;
     } finally {
       pin?.release();
@@ -185,17 +188,17 @@ export class KvService {
     const request = decodeRequest(decodePutRequest, bytes);
     this.#statistics.noteKey(call, request.key);
     this.#context.pinnedViews.beforeWrite();
-    const refusal = member.spaceGate.refusalOfPut(request);
-    if (refusal !== undefined) {
-      return this.#context.refuseForSpace(call, refusal, bytes, (copy) => this.#put(call, copy));
+    const rejection = member.spaceGate.refusalOfPut(request);
+    if (rejection !== undefined) {
+      return this.#context.refuseForSpace(call, rejection, bytes, (copy) => this.#put(call, copy));
     }
     checkPut(request);
     call.request = summaryOf(request);
-    const answer: ProposalCallback = (error, result) => {
+    const respond: ProposalCallback = (error, result) => {
       if (error !== undefined) return this.#context.fail(call, error);
       respondPut(this.#context, call, result as PutResult);
     };
-    this.#context.proposer.propose(call, "put", canonicalPutRequest(bytes, request), answer, call);
+    this.#context.proposer.propose(call, "put", canonicalPutRequest(bytes, request), respond, call);
   }
 
   #deleteRange(call: UnaryCall, bytes: Uint8Array): void {
@@ -203,38 +206,38 @@ export class KvService {
     this.#statistics.noteKey(call, request.key);
     checkDeleteRange(request);
     call.request = { ...request, key: copyBytes(request.key), rangeEnd: copyBytes(request.rangeEnd) };
-    const answer: ProposalCallback = (error, result) => {
+    const respond: ProposalCallback = (error, result) => {
       if (error !== undefined) return this.#context.fail(call, error);
       respondDeleteRange(this.#context, call, result as DeleteRangeResult);
     };
     const canonical = canonicalDeleteRangeRequest(bytes, request);
-    this.#context.proposer.propose(call, "deleteRange", canonical, answer, call);
+    this.#context.proposer.propose(call, "deleteRange", canonical, respond, call);
   }
 
   #txn(call: UnaryCall, bytes: Uint8Array): void {
     const { member } = this.#context;
     if (isWideTxn(bytes)) return this.#wideTxns.add(call, bytes);
-    const own = bytes.length <= ownBytesMax ? copyBriefly(bytes) : undefined;
-    const request = decodeRequest(decodeTxnRequest, own ?? bytes);
+    const ownedBytes = bytes.length <= retainedTxnBytesMax ? copyBriefly(bytes) : undefined;
+    const request = decodeRequest(decodeTxnRequest, ownedBytes ?? bytes);
     this.#statistics.noteTxn(call, request);
     this.#context.pinnedViews.beforeWrite();
-    const refusal = member.spaceGate.refusalOfTxn(request);
-    if (refusal !== undefined) {
-      return this.#context.refuseForSpace(call, refusal, bytes, (copy) => this.#txn(call, copy));
+    const rejection = member.spaceGate.refusalOfTxn(request);
+    if (rejection !== undefined) {
+      return this.#context.refuseForSpace(call, rejection, bytes, (copy) => this.#txn(call, copy));
     }
     checkTxn(request, member.config.maxTxnOps);
-    call.request = own;
+    call.request = ownedBytes;
     if (isReadOnly(request))
-      return this.#readTxn(call, own === undefined ? decodeTxnRequest(copyBytes(bytes)) : request);
+      return this.#readTxn(call, ownedBytes === undefined ? decodeTxnRequest(copyBytes(bytes)) : request);
     const { proposer } = this.#context;
     const canonical = canonicalTxnRequest(bytes, request);
     if (!proposer.mustPrepare(request)) return proposer.propose(call, "txn", canonical, this.#txnResponder(call), call);
-    const isOwn = own !== undefined && canonical === bytes;
-    const kept = isOwn ? own : copyBytes(canonical);
+    const isOwned = ownedBytes !== undefined && canonical === bytes;
+    const retained = isOwned ? ownedBytes : copyBytes(canonical);
     const steps = proposer.proposeTxn(
       call,
-      kept,
-      isOwn ? request : decodeTxnRequest(kept),
+      retained,
+      isOwned ? request : decodeTxnRequest(retained),
       this.#txnResponder(call),
       call,
     );
@@ -243,9 +246,9 @@ export class KvService {
 
   *#wideTxn(call: UnaryCall, request: TxnRequest, canonical: Uint8Array): Steps<void> {
     this.#statistics.noteTxn(call, request);
-    const refusal = this.#context.member.spaceGate.refusalOfTxn(request);
-    if (refusal !== undefined) {
-      return this.#context.refuseForSpace(call, refusal, canonical, (copy) => this.#txn(call, copy));
+    const rejection = this.#context.member.spaceGate.refusalOfTxn(request);
+    if (rejection !== undefined) {
+      return this.#context.refuseForSpace(call, rejection, canonical, (copy) => this.#txn(call, copy));
     }
     if (isReadOnly(request)) return this.#readTxn(call, request);
     yield* this.#context.proposer.proposeTxn(call, canonical, request, this.#txnResponder(call), call);
@@ -266,27 +269,21 @@ export class KvService {
     const startedMs = clock.monotonic();
     const ended = (isOk: boolean): void =>
       member.requestDurations.observe("readonlyTxn", clock.monotonic() - startedMs, isOk);
-    const answer = (): void => {
-      if (!call.cancelled)
-        this.#context.attemptInSlices(call, "txn", this.#answerReadTxn(call, request, ended, answer));
+    const serve = (): void => {
+      if (!call.cancelled) this.#context.attemptInSlices(call, "txn", this.#serveReadTxn(call, request, ended, serve));
     };
     const isLinearizable = !isSerializable(request);
     this.#statistics.noteReadOnlyTxn(call, isLinearizable);
-    if (!isLinearizable) return answer();
+    if (!isLinearizable) return serve();
     member.readIndex((error) => {
       if (error === undefined) this.#statistics.noteReadIndex(call);
-      if (error === undefined) return answer();
+      if (error === undefined) return serve();
       ended(false);
       this.#context.fail(call, error);
     }, call);
   }
 
-  *#answerReadTxn(
-    call: UnaryCall,
-    request: TxnRequest,
-    ended: (isOk: boolean) => void,
-    retry: () => void,
-  ): Steps<void> {
+  *#serveReadTxn(call: UnaryCall, request: TxnRequest, ended: (isOk: boolean) => void, retry: () => void): Steps<void> {
     if (call.waitForConnection(retry)) return;
     const context = this.#context;
     let isOk = false;
@@ -295,10 +292,10 @@ export class KvService {
       const caller = context.callers.of(call);
       yield* context.requireTxn(caller, request);
       context.requireCurrent(caller);
-      const answer = yield* context.member.store.readTxn(request);
-      ({ pin } = answer);
+      const result = yield* context.member.store.readTxn(request);
+      ({ pin } = result);
       context.requireCurrent(caller);
-      respondTxn(context, call, answer);
+      respondTxn(context, call, result);
       isOk = true;
     } finally {
       pin?.release();
@@ -308,13 +305,13 @@ export class KvService {
 
   async #compact(
     request: CompactionRequest,
-    reply: (answer: CompactionResponse) => void,
+    reply: (response: CompactionResponse) => void,
     call: UnaryCall,
   ): Promise<void> {
     const { member } = this.#context;
     call.request = request;
     await this.#context.proposer.confirmAdmin(call);
-    const answer = this.#context.settle(call, "compaction", (result) => {
+    const respond = this.#context.settle(call, "compaction", (result) => {
       const done = (): void => reply({ header: this.#context.coldHeader(result.revision) });
       if (request.physical) result.whenPhysicallyDone(done);
       else done();
@@ -322,8 +319,8 @@ export class KvService {
     this.#context.proposer.propose(call, "compaction", CompactionRequest.encode(request).finish(), (error, result) => {
       // A physical compaction reports `compacted` only after a compaction in progress has finished.
       const mayBeInProgress = request.physical && error?.reason === "compacted";
-      if (mayBeInProgress) member.store.whenCompacted(() => answer(error, result));
-      else answer(error, result);
+      if (mayBeInProgress) member.store.whenCompacted(() => respond(error, result));
+      else respond(error, result);
     });
   }
 }

@@ -15,11 +15,11 @@ function setUp() {
     onLeadershipChange: (callback: () => void) => (changed = callback),
   } as unknown as Member;
   const guard = new LeaderGuard(member);
-  const lead = (leaderId: bigint): void => {
+  const setLeader = (leaderId: bigint): void => {
     raft.leaderId = leaderId;
     changed();
   };
-  return { clock, guard, lead };
+  return { clock, guard, lead: setLeader };
 }
 
 function stream(hasLeader: string | undefined) {
@@ -33,27 +33,27 @@ function stream(hasLeader: string | undefined) {
   return { call, failures, close: () => close() };
 }
 
-test("streams that asked for a leader end when there was none for three election timeouts, others go on", () => {
-  const { clock, guard, lead } = setUp();
-  const [asking, other, gone] = [stream("true"), stream(undefined), stream("true")];
-  for (const { call } of [asking, other, gone]) guard.watch(call);
-  gone.close();
-  lead(0n);
+test("streams with `hasleader` fail after three election timeouts without a leader, and other streams continue", () => {
+  const { clock, guard, lead: setLeader } = setUp();
+  const [requiring, other, closed] = [stream("true"), stream(undefined), stream("true")];
+  for (const { call } of [requiring, other, closed]) guard.track(call);
+  closed.close();
+  setLeader(0n);
   clock.advance(2999);
-  expect(asking.failures).toEqual([]);
+  expect(requiring.failures).toEqual([]);
   clock.advance(1);
-  expect(asking.failures).toEqual([[14, "etcdserver: no leader"]]);
+  expect(requiring.failures).toEqual([[14, "etcdserver: no leader"]]);
   expect(other.failures).toEqual([]);
-  expect(gone.failures).toEqual([]);
+  expect(closed.failures).toEqual([]);
 });
 
-test("a leader that comes back in time ends nothing", () => {
-  const { clock, guard, lead } = setUp();
+test("no stream fails if a leader is elected in time", () => {
+  const { clock, guard, lead: setLeader } = setUp();
   const { call, failures } = stream("true");
-  guard.watch(call);
-  lead(0n);
+  guard.track(call);
+  setLeader(0n);
   clock.advance(2000);
-  lead(2n);
+  setLeader(2n);
   clock.advance(10_000);
   expect(failures).toEqual([]);
 });

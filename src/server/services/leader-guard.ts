@@ -1,6 +1,6 @@
 /**
- * Streams whose client asked for a leader (`hasleader` metadata) end when the member has had none for three election
- * timeouts, so that the client goes to another member.
+ * Fails the streams that require a leader (`hasleader` metadata) after three election timeouts without a leader, so
+ * that the client switches to another member.
  *
  * @see etcd server/etcdserver/api/v3rpc/interceptor.go, `monitorLeader`.
  */
@@ -23,7 +23,7 @@ export class LeaderGuard {
     member.onLeadershipChange(() => this.#check());
   }
 
-  watch(call: StreamCall): void {
+  track(call: StreamCall): void {
     if (call.metadata("hasleader") !== "true") return;
     this.#calls.add(call);
     call.onClose(() => this.#calls.delete(call));
@@ -34,9 +34,9 @@ export class LeaderGuard {
     this.#timer = undefined;
     if (this.#member.raft.leaderId !== 0n) return;
     const { config, platform } = this.#member;
-    const patienceMs = electionTimeoutsWithoutLeader * config.electionTimeoutMs;
+    const timeoutMs = electionTimeoutsWithoutLeader * config.electionTimeoutMs;
     const end = (): unknown => slicerOf(platform.clock).start("stream teardown", this.#endStreams(), () => undefined);
-    this.#timer = platform.clock.setTimer(end, patienceMs);
+    this.#timer = platform.clock.setTimer(end, timeoutMs);
   }
 
   *#endStreams(): Steps<void> {

@@ -2,24 +2,24 @@ import { expect, test } from "vitest";
 import { call, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
 import { methods } from "../../client/methods.ts";
 
-test("keep-alives are answered one by one in the order in which they came, unknown leases with a TTL of 0", async () => {
+test("keep-alives get responses in request order, with a TTL of 0 for unknown leases", async () => {
   const running = await ServiceMember.start();
   const { client } = running.connect();
   for (const id of [1n, 2n, 3n]) await running.run(call(client, methods.leaseGrant, { ID: id, TTL: 10n * id }));
   const stream = new TypedStream(client, methods.leaseKeepAlive);
-  const asked = [3n, 99n, 1n, 1n, 98n, 2n, 3n];
-  for (const ID of asked) stream.send({ ID });
+  const ids = [3n, 99n, 1n, 1n, 98n, 2n, 3n];
+  for (const ID of ids) stream.send({ ID });
   stream.stream.halfClose();
-  const answers: [bigint, bigint][] = [];
-  for (let each = 0; each < asked.length; each++) {
+  const responses: [bigint, bigint][] = [];
+  for (let count = 0; count < ids.length; count++) {
     const { ID, TTL } = await running.run(stream.next());
-    answers.push([ID, TTL]);
+    responses.push([ID, TTL]);
   }
-  expect(answers).toEqual(asked.map((id) => [id, id < 10n ? 10n * id : 0n]));
+  expect(responses).toEqual(ids.map((id) => [id, id < 10n ? 10n * id : 0n]));
   await expect(running.run(stream.next())).rejects.toThrow("the stream is over");
 });
 
-test("a lease that is kept alive outlives its TTL, and expires when that ends", async () => {
+test("a lease that is kept alive outlives its TTL, and expires when the keep-alives stop", async () => {
   const running = await ServiceMember.start();
   const { client } = running.connect();
   await running.run(call(client, methods.leaseGrant, { ID: 1n, TTL: 5n }));
@@ -33,7 +33,7 @@ test("a lease that is kept alive outlives its TTL, and expires when that ends", 
   expect((await running.run(call(client, methods.leaseTimeToLive, { ID: 1n }))).TTL).toBe(-1n);
 });
 
-test("leases are listed by how soon they end, to the millisecond, as etcd lists them", async () => {
+test("leases are listed in order of expiry, to the millisecond, as in etcd", async () => {
   const running = await ServiceMember.start();
   const { client } = running.connect();
   for (const ID of [3n, 1n, 2n]) {

@@ -73,11 +73,11 @@ export class LeaseService {
     });
   }
 
-  #grant(request: LeaseGrantRequest, reply: (answer: LeaseGrantResponse) => void, call: UnaryCall): void {
+  #grant(request: LeaseGrantRequest, reply: (response: LeaseGrantResponse) => void, call: UnaryCall): void {
     const { member } = this.#context;
-    const refusal = member.spaceGate.refusalOfLease();
-    if (refusal !== undefined) {
-      return this.#context.refuseForSpace(call, refusal, new Uint8Array(), () => this.#grant(request, reply, call));
+    const rejection = member.spaceGate.refusalOfLease();
+    if (rejection !== undefined) {
+      return this.#context.refuseForSpace(call, rejection, new Uint8Array(), () => this.#grant(request, reply, call));
     }
     call.request = request;
     this.#context.proposer.grantLease(
@@ -89,7 +89,7 @@ export class LeaseService {
     );
   }
 
-  #revoke(request: LeaseRevokeRequest, reply: (answer: LeaseRevokeResponse) => void, call: UnaryCall): void {
+  #revoke(request: LeaseRevokeRequest, reply: (response: LeaseRevokeResponse) => void, call: UnaryCall): void {
     call.request = request;
     this.#context.proposer.propose(
       call,
@@ -105,30 +105,30 @@ export class LeaseService {
   async #timeToLivePermitted(request: LeaseTimeToLiveRequest, call: UnaryCall): Promise<TimeToLive> {
     const { callers, member } = this.#context;
     const { auth } = member;
-    const answer = await this.#timeToLive(request);
-    if (!request.keys) return answer;
+    const response = await this.#timeToLive(request);
+    if (!request.keys) return response;
     // The permissions, and whether authentication is enabled, must be at least as recent as the keys.
     await promised((done) => member.readIndex(done));
-    if (!auth.isEnabled) return answer;
+    if (!auth.isEnabled) return response;
     callers.require(call);
     const { revision } = auth;
     const caller = callers.of(call);
-    const check = requireLeaseRead(auth, { keysOf: () => answer.keys }, caller, request.ID);
+    const check = requireLeaseRead(auth, { keysOf: () => response.keys }, caller, request.ID);
     await slicerOf(member.platform.clock).run("permission check", check);
     if (auth.isEnabled && revision !== auth.revision) throw new EtcdError("authOldRevision");
-    return answer;
+    return response;
   }
 
   /** A missing lease is a valid response, not an error. */
   async #timeToLive({ ID, keys }: LeaseTimeToLiveRequest): Promise<TimeToLive> {
     try {
-      const left = await this.#context.member.leaseTimeToLive(ID, keys);
+      const remaining = await this.#context.member.leaseTimeToLive(ID, keys);
       return {
         header: this.#context.coldHeader(),
         ID,
-        TTL: BigInt(left.ttlSeconds),
-        grantedTTL: BigInt(left.grantedTtlSeconds),
-        keys: left.keys,
+        TTL: BigInt(remaining.ttlSeconds),
+        grantedTTL: BigInt(remaining.grantedTtlSeconds),
+        keys: remaining.keys,
       };
     } catch (error) {
       if (!(error instanceof EtcdError) || error.reason !== "leaseNotFound") throw error;
@@ -153,7 +153,7 @@ export class LeaseService {
 
   #keepAlive(call: StreamCall): void {
     if (!this.#context.admit(call, "stream")) return;
-    this.#guard.watch(call);
+    this.#guard.track(call);
     const renewals = new Renewals(this.#context, call);
     const gate = new MessageGate(this.#context.member, this.#context.callers, call);
     call.onMessage((bytes) =>
@@ -245,28 +245,28 @@ class Renewals {
   }
 
   #renewPermitted(id: bigint): void {
-    // As in etcd the header is made before the renewal.
+    // As in etcd, the header is encoded before the renewal.
     const header = this.#context.header(this.#context.member.store.currentRevision);
-    const ttlAtOnce = this.#context.member.renewLeaseAtOnce(id);
-    if (ttlAtOnce !== undefined) return this.#answer(id, ttlAtOnce, header);
-    const kept = copyBytes(header);
+    const renewedTtl = this.#context.member.renewLeaseAtOnce(id);
+    if (renewedTtl !== undefined) return this.#respond(id, renewedTtl, header);
+    const ownedHeader = copyBytes(header);
     this.#isBusy = true;
-    let isAtOnce = true;
+    let isSynchronous = true;
     this.#context.member.renewLease(id, (error, ttlSeconds) => {
       this.#isBusy = false;
       if (this.#isClosed) return;
       if (error !== undefined && error.reason !== "leaseNotFound") return this.#context.fail(this.#call, error);
-      this.#answer(id, error === undefined ? ttlSeconds : 0, kept);
-      if (!isAtOnce) this.#next();
+      this.#respond(id, error === undefined ? ttlSeconds : 0, ownedHeader);
+      if (!isSynchronous) this.#next();
     });
-    isAtOnce = false;
+    isSynchronous = false;
   }
 
-  #answer(id: bigint, ttlSeconds: number, header: Uint8Array): void {
+  #respond(id: bigint, ttlSeconds: number, header: Uint8Array): void {
     this.#endSpan?.();
-    const answer = new Uint8Array(sizeOfLeaseKeepAliveResponse(id, ttlSeconds, header));
-    writeLeaseKeepAliveResponse(id, ttlSeconds, header, answer, 0);
-    this.#call.send(answer);
+    const response = new Uint8Array(sizeOfLeaseKeepAliveResponse(id, ttlSeconds, header));
+    writeLeaseKeepAliveResponse(id, ttlSeconds, header, response, 0);
+    this.#call.send(response);
   }
 }
 

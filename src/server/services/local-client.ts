@@ -1,6 +1,6 @@
 /**
  * An in-process, promise-based key-value client for the Lock and Election services. Its requests take the same path as
- * an external client's. Errors keep etcd's text and lose their code: those services answer `Unknown`, because in etcd
+ * an external client's. Errors keep etcd's text and lose their code: those services return `Unknown`, because in etcd
  * the inner client's error is not mapped.
  */
 import type { Steps } from "../../base/steps.ts";
@@ -31,29 +31,29 @@ import type { Member, ProposalCallback, RequestOwner } from "../contract/member.
 import type { IdentifiedCall } from "./callers.ts";
 import type { ServiceContext } from "./service-context.ts";
 
-/** The caller of a recipe; ends its waiting when it goes away. */
-export type RecipeCall = Pick<UnaryCall | StreamCall, "cancelled"> & { onOver(callback: () => void): void };
+/** The call of a Lock or Election request. Its wait is aborted when the call ends. */
+export type RecipeCall = Pick<UnaryCall | StreamCall, "cancelled"> & { onEnd(callback: () => void): void };
 
 /**
  * @param register - subscribes to the end of the call. It is called once, however often the recipe waits, so that a long
  *   wait accumulates no callbacks.
  */
 export function recipeCall(call: RequestOwner, register: (callback: () => void) => void): RecipeCall {
-  let onOver: (() => void) | undefined;
-  register(() => onOver?.());
+  let onEnd: (() => void) | undefined;
+  register(() => onEnd?.());
   return {
     get cancelled() {
       return call.cancelled;
     },
-    onOver(callback) {
-      onOver = callback;
+    onEnd(callback) {
+      onEnd = callback;
     },
   };
 }
 
-/** The caller went away while a recipe waited. */
-export class CallerGone extends Error {
-  override readonly name = "CallerGone";
+/** The call was cancelled while a Lock or Election request was waiting. */
+export class CallCancelledError extends Error {
+  override readonly name = "CallCancelledError";
 }
 
 export interface TxnOutcome {
@@ -113,7 +113,7 @@ export class LocalClient {
     return leaseId;
   }
 
-  /** A linearizable read; owned pairs and the store's revision. */
+  /** A linearizable read. Returns copies of the pairs, and the store's revision. */
   async range(request: RangeRequest): Promise<{ kvs: KeyValue[]; revision: number }> {
     await promised((done) => this.#member.readIndex(done, this.#call));
     this.#member.auth.requireRead(this.#context.callers.of(this.#call), request.key, request.rangeEnd);
@@ -123,9 +123,9 @@ export class LocalClient {
   }
 
   /**
-   * Resolves when something happens in the range at `startRevision` or later.
+   * Resolves at the first event in the range at `startRevision` or later.
    *
-   * @throws {CallerGone} when the caller goes away first. @throws {EtcdError} when it may not read the range.
+   * @throws {CallCancelledError} if the call ends first. @throws {EtcdError} if the caller may not read the range.
    */
   waitForChange(
     range: { key: Uint8Array; rangeEnd: Uint8Array },
@@ -133,12 +133,12 @@ export class LocalClient {
     call: RecipeCall,
   ): Promise<void> {
     return new Promise((resolve, reject) => {
-      if (call.cancelled) return reject(new CallerGone());
+      if (call.cancelled) return reject(new CallCancelledError());
       this.#member.auth.requireRead(this.#context.callers.of(this.#call), range.key, range.rangeEnd);
       const sink: WatchSink = {
         hasRoom: true,
         deliver: () => settle(resolve),
-        // What was waited for lies in compacted history: it has happened.
+        // The start revision is compacted, so the awaited event may already have happened.
         compacted: () => settle(resolve),
       };
       const stream = this.#hub.openStream(sink);
@@ -146,7 +146,7 @@ export class LocalClient {
         stream.close();
         action();
       };
-      call.onOver(() => settle(() => reject(new CallerGone())));
+      call.onEnd(() => settle(() => reject(new CallCancelledError())));
       stream.watch(0n, { ...range, startRevision, prevKv: false, noPut: false, noDelete: false });
     });
   }
@@ -222,7 +222,7 @@ export function put(key: Uint8Array, value: Uint8Array, lease: bigint): RequestO
   return { kind: "put", put: { key, value, lease, prevKv: false, ignoreValue: false, ignoreLease: false } };
 }
 
-/** Leaves a key alone that was deleted and created again. */
+/** A transaction that deletes the key, unless it has since been deleted and created again. */
 export function deleteIfCreatedAt(key: Uint8Array, createRevision: number): TxnRequest {
   const remove: RequestOp = { kind: "deleteRange", deleteRange: { key, rangeEnd: emptyBytes, prevKv: false } };
   return { compare: [createRevisionIs(key, createRevision)], success: [remove], failure: [] };
@@ -233,7 +233,7 @@ export function pairsOf(op: ResponseOp | undefined): KeyValue[] {
   return op?.kind === "range" ? op.range.kvs.map(decodeKeyValue) : [];
 }
 
-/** Why a recipe failed, as these services report it. */
+/** The message that these services return for an error; undefined if it is not an EtcdError. */
 export function recipeMessage(error: unknown): string | undefined {
   return error instanceof EtcdError ? error.message : undefined;
 }

@@ -37,10 +37,10 @@ export class LockService {
     const client = new LocalClient(this.#context, this.#hub, call);
     const prefix = queuePrefix(name);
     const session = lease === 0n ? await client.grant(sessionTtlSeconds) : lease;
-    const place = await enter(client, prefix, { lease: session, value: emptyBytes });
-    const revision = await waitForTurn(client, prefix, place, call);
+    const waiter = await enter(client, prefix, { lease: session, value: emptyBytes });
+    const revision = await waitForTurn(client, prefix, waiter, call);
     if (revision === undefined) throw new EtcdError("mutexSessionExpired");
-    return { header: this.#context.coldHeader(revision), key: place.key };
+    return { header: this.#context.coldHeader(revision), key: waiter.key };
   }
 
   async #unlock({ key }: UnlockRequest, call: UnaryCall): Promise<UnlockResponse> {

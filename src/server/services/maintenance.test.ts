@@ -5,7 +5,7 @@ import { methods } from "../../client/methods.ts";
 import { DiskError } from "../../platform/disk.ts";
 import type { SnapshotResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 
-async function filled(): Promise<ServiceMember> {
+async function startWithData(): Promise<ServiceMember> {
   const running = await ServiceMember.start();
   const { client } = running.connect();
   for (let index = 0; index < 40; index++) {
@@ -14,8 +14,8 @@ async function filled(): Promise<ServiceMember> {
   return running;
 }
 
-test("a snapshot is the whole database and its SHA-256, with what remains told in every message", async () => {
-  const running = await filled();
+test("a snapshot is the whole database followed by its SHA-256, and every message reports the remaining bytes", async () => {
+  const running = await startWithData();
   const stream = new TypedStream(running.connect().client, methods.snapshot);
   stream.send({});
   stream.stream.halfClose();
@@ -37,8 +37,8 @@ test("a snapshot is the whole database and its SHA-256, with what remains told i
   await expect(running.run(stream.next())).rejects.toThrow("the stream is over");
 });
 
-test("a snapshot that its client gives up releases the database", async () => {
-  const running = await filled();
+test("a cancelled snapshot releases the database", async () => {
+  const running = await startWithData();
   const stream = new TypedStream(running.connect().client, methods.snapshot);
   stream.send({});
   stream.stream.halfClose();
@@ -49,7 +49,7 @@ test("a snapshot that its client gives up releases the database", async () => {
   expect(running.member.backend.openReaders).toBe(0);
 });
 
-test("a defragmentation is announced, and what the disk refuses to it is told to the client only", async () => {
+test("a defragmentation calls onDefragment, and a disk error fails only the client's call", async () => {
   const states: boolean[] = [];
   const running = await ServiceMember.start({}, { onDefragment: (isActive) => states.push(isActive) });
   const { client } = running.connect();

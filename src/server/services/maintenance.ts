@@ -116,7 +116,7 @@ export class MaintenanceService {
     this.#log.info("finished defragment");
   }
 
-  async #alarm(request: AlarmRequest, reply: (answer: AlarmResponse) => void, call: UnaryCall): Promise<void> {
+  async #alarm(request: AlarmRequest, reply: (response: AlarmResponse) => void, call: UnaryCall): Promise<void> {
     const { member } = this.#context;
     const { action } = request;
     if (action < AlarmRequest_AlarmAction.GET || action > AlarmRequest_AlarmAction.DEACTIVATE) {
@@ -165,15 +165,15 @@ export class MaintenanceService {
     };
   }
 
-  async #hashKv(request: HashKVRequest, reply: (answer: HashKVResponse) => void, call: UnaryCall): Promise<void> {
+  async #hashKv(request: HashKVRequest, reply: (response: HashKVResponse) => void, call: UnaryCall): Promise<void> {
     const { member } = this.#context;
     const revision = Number(request.revision);
     const { clock } = member.platform;
     const startedMs = clock.monotonic();
-    // The revision of the header is the one at which hashing began, whatever is written meanwhile.
+    // The header has the revision at which hashing began, regardless of concurrent writes.
     const header = this.#context.coldHeader();
     const slicer = slicerOf(clock);
-    const steps = whileWanted(member.store.hashKv(revision).run(slicer.meter), call);
+    const steps = untilCancelled(member.store.hashKv(revision).run(slicer.meter), call);
     const result = await slicer.run("hash", steps);
     if (result === undefined) return;
     this.#context.metrics.hashRevisionSeconds.observe((clock.monotonic() - startedMs) / 1000);
@@ -181,7 +181,7 @@ export class MaintenanceService {
     reply({ header, hash, compactRevision: BigInt(compactRevision), hashRevision: BigInt(hashRevision) });
   }
 
-  /** The database file as it is now, then its SHA-256 as one more blob. Waits for the client after every chunk it does not take. */
+  /** Streams the current database file, then its SHA-256 as a final blob. Waits whenever the client applies backpressure. */
   async #snapshot(call: StreamCall): Promise<void> {
     const { member } = this.#context;
     const log = this.#log;
@@ -191,15 +191,15 @@ export class MaintenanceService {
     const size = { "total-bytes": image.size, size: humanSize(image.size) };
     const version = { "storage-version": member.storageVersion ?? "" };
     log.info("sending database snapshot to client", { ...size, ...version });
-    let isOver = false;
+    let isClosed = false;
     let wake: (() => void) | undefined;
     call.onClose(() => {
-      isOver = true;
+      isClosed = true;
       wake?.();
     });
     call.onDrain(() => wake?.());
     call.hold(snapshotBufferBytes);
-    const ended = this.#context.pinnedViews.add(call, alwaysPinned);
+    const untrack = this.#context.pinnedViews.add(call, alwaysPinned);
     try {
       await sendSnapshot(
         image,
@@ -207,36 +207,36 @@ export class MaintenanceService {
         {
           async send(parts) {
             const size = parts.reduce((sum, part) => sum + part.length, 0);
-            if (call.sendParts(parts, size) || isOver) return;
+            if (call.sendParts(parts, size) || isClosed) return;
             await new Promise<void>((resolve) => (wake = resolve));
           },
-          get isOver() {
-            return isOver;
+          get isClosed() {
+            return isClosed;
           },
         },
         this.#snapshotReads,
       );
-      if (isOver) return;
+      if (isClosed) return;
       call.end();
       const tookMs = member.platform.clock.monotonic() - started;
       member.backend.metrics.snapshotSeconds.observe(tookMs / 1000);
       log.info("sending database sha256 checksum to client", { ...size, "checksum-size": 32 });
       log.info("successfully sent database snapshot to client", { ...size, took: formatDuration(tookMs), ...version });
     } finally {
-      ended();
+      untrack();
       image.close();
     }
   }
 }
 
-/** One alarm in the text form of protobuf, as Go prints it in `Status.errors`, with the trailing space of 3.6. */
+/** One alarm in protobuf text format, as upstream etcd prints it in `Status.errors`, with the trailing space of 3.6. */
 function alarmText(memberId: bigint, alarm: number): string {
   const member = memberId === 0n ? "" : `memberID:${memberId} `;
   return `${member}${alarm === AlarmType.None ? "" : `alarm:${alarmNames[alarm] ?? alarm} `}`;
 }
 
 /** Ends `steps` early, with no result, when the client cancels the call. */
-function* whileWanted<T>(steps: Steps<T | undefined>, call: UnaryCall): Steps<T | undefined> {
+function* untilCancelled<T>(steps: Steps<T | undefined>, call: UnaryCall): Steps<T | undefined> {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;

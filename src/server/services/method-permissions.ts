@@ -7,7 +7,7 @@
  *              watches, users and roles), on the action of an alarm request, after validating a new member's URLs, or it needs no
  *              credentials (Authenticate)
  *
- * A method that is not named here is for admins: a new one cannot be left open by mistake.
+ * An unlisted method requires admin, so that a new method cannot be left open by mistake.
  *
  * @see etcd 3.6 server/etcdserver/api/v3rpc/{auth,key,maintenance}.go, `requireAuthInfo` in server/etcdserver.
  */

@@ -48,9 +48,9 @@ async function enableAuth({ cluster, leader }: ServedCluster): Promise<{ root: s
 
 describe.each([usualVersion, newestVersion].map((version) => [formatMinor(version), version] as const))(
   "at cluster version %s",
-  (_, askedVersion) => {
+  (_, minimumVersion) => {
     test("a lagging follower accepts a transaction that needs what the leader has acknowledged", async () => {
-      const served = await startServedCluster({ askedVersion, maxTxnOps: 5_000 });
+      const served = await startServedCluster({ askedVersion: minimumVersion, maxTxnOps: 5_000 });
       const { leader, follower } = served;
       const manyPuts = Array.from({ length: 1_500 }, (__, at) => put(`wide${at}`));
       const cases: [() => Promise<unknown>, object[]][] = [
@@ -65,7 +65,7 @@ describe.each([usualVersion, newestVersion].map((version) => [formatMinor(versio
     });
 
     test("no member writes a transaction whose range is compacted after the proposer received it", async () => {
-      const served = await startServedCluster({ askedVersion });
+      const served = await startServedCluster({ askedVersion: minimumVersion });
       const { leader, follower } = served;
       for (let count = 0; count < 3; count++) await leader.call(methods.put, { key: bytes("a") });
       await revisionsOf(served);
@@ -79,7 +79,7 @@ describe.each([usualVersion, newestVersion].map((version) => [formatMinor(versio
     });
 
     test("the response has the client's ranges at their positions", async () => {
-      const { leader, follower } = await startServedCluster({ askedVersion });
+      const { leader, follower } = await startServedCluster({ askedVersion: minimumVersion });
       for (const value of ["1", "2"]) await leader.call(methods.put, { key: bytes("a"), value: bytes(value) });
       const ops = [range("a"), { requestTxn: { success: [range("a", 2n)] } }, put("b"), range("a", 2n)];
       const fails = { key: bytes("a"), target: 0, version: 9n };
@@ -96,7 +96,7 @@ describe.each([usualVersion, newestVersion].map((version) => [formatMinor(versio
     });
 
     test("a lagging follower decides permissions on the leader's state", async () => {
-      const served = await startServedCluster({ askedVersion });
+      const served = await startServedCluster({ askedVersion: minimumVersion });
       const { leader, follower } = served;
       const { root, user } = await enableAuth(served);
       const txn = (): Promise<unknown> => follower.send(methods.txn, { success: [range("r"), put("w")] }, user);
@@ -213,7 +213,7 @@ test.each([
   },
 );
 
-test("the entry that updates a learner says that it is one", async () => {
+test("a MemberUpdate entry for a learner has isLearner set", async () => {
   const { leader, follower } = await startServedCluster();
   const { member } = await leader.call(methods.memberAdd, { peerURLs: ["http://10.0.1.1:2380"], isLearner: true });
   let entry = "";

@@ -1,9 +1,9 @@
 /**
- * Proposes a client's request in the client's name.
+ * Proposes a client's request with the client's identity.
  *
- * An error is a read, and this member's state may be stale. A request is therefore rejected when its entry is applied, or else
- * after a ReadIndex. The second way is for entries that some upstream members would apply while the others reject them, and
- * which must stay out of the log:
+ * An error reveals state, and this member's state may be stale. A request is therefore rejected either when its entry
+ * is applied, or after a ReadIndex. The ReadIndex is for entries that must stay out of the log, because some upstream
+ * members would apply them while their peers reject them:
  *
  * - a transaction with a forbidden top-level range, which only the proposer checks up to 3.6;
  * - any rejected request while an alarm is raised in a cluster with 3.5, whose members then skip the permission checks.
@@ -170,13 +170,13 @@ export class Proposer {
     }, owner);
   }
 
-  /** The checks of applying, top-level ranges included. @returns the caller. @throws {EtcdError} */
+  /** Runs the apply-time checks, including top-level ranges. @returns the caller. @throws {EtcdError} */
   *#check(call: IdentifiedCall, kind: RequestKind, bytes: Uint8Array): Steps<Caller> {
     const { alarms, auth, membership } = this.#member;
     const caller = this.#callers.ofProposal(call);
     const header = { id: 1n, username: caller.username, authRevision: BigInt(caller.revision) };
     const request = yield* decodeLongEntryRequest(encodeRaftRequest(kind, bytes, header), this.#slicer.meter);
-    assert(request.kind !== "old", "a client request is not a v2 request");
+    assert(request.kind !== "v2Request", "a client request is not a v2 request");
     checkAlarms(alarms, request);
     const rules = { ...applyRulesOf(membership.clusterVersion), checksTopRanges: true };
     if (!auth.isEnabled) return request.kind === "txn" ? yield* this.#callerOfTxn(call, request.txn) : caller;

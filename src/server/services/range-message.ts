@@ -1,6 +1,6 @@
 /**
- * Messages of `RangeStream`, made one after the other in the same memory. The fields that precede the pairs are known
- * last, so space is reserved in front of them:
+ * Builds successive `RangeStream` messages in one reused buffer. The fields that precede the pairs are known last, so
+ * space is reserved in front of the pairs:
  *
  *     ... | 0a length | header | 12 length pair | 12 length pair | ... | more, count
  */
@@ -11,10 +11,10 @@ import { sizeOfLength, sizeOfVarint, writeBytes, writeVarint } from "../../wire/
 const frontBytes = 128;
 /** For `more` and `count`. */
 const tailBytesMax = 16;
-const firstBytes = 8 * 1024;
+const initialBytes = 8 * 1024;
 
 export class RangeMessage {
-  #bytes = new Uint8Array(firstBytes);
+  #bytes = new Uint8Array(initialBytes);
   #end = frontBytes;
 
   begin(): void {
@@ -28,15 +28,15 @@ export class RangeMessage {
     this.#end = writeBytes(this.#bytes, this.#end, 0x12, pair);
   }
 
-  /** @returns the message, good until {@link begin}. */
+  /** @returns the message, valid until the next {@link begin}. */
   finish(header: Uint8Array, more: boolean, count: number): Uint8Array {
     const bytes = this.#bytes;
-    assert(sizeOfRangeTail(more, count) <= tailBytesMax, "no room for the end of a message");
+    assert(sizeOfRangeTail(more, count) <= tailBytesMax, "the trailing fields fit in the reserved space");
     const end = writeRangeTail(more, count, bytes, this.#end);
     const headerAt = frontBytes - header.length;
     const size = end - headerAt;
     const start = headerAt - 1 - sizeOfVarint(size);
-    assert(start >= 0, "no room for the front of a message");
+    assert(start >= 0, "the header fits in the reserved space");
     bytes.set(header, headerAt);
     bytes[start] = 0x0a;
     writeVarint(bytes, start + 1, size);

@@ -9,17 +9,17 @@ import type { RangeResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 const everything = { key: Buffer.from([0]), rangeEnd: Buffer.from([0]) };
 const keyOf = (index: number): string => `key-${String(index).padStart(5, "0")}`;
 
-/** Every message that answers `fields`. */
+/** Sends a RangeStream request and collects all response messages. */
 async function stream(client: GrpcClient, fields: object, metadata = {}): Promise<RangeResponse[]> {
   const messages = new TypedStream(client, methods.rangeStream, { metadata });
   messages.send(fields);
   messages.stream.halfClose();
-  const answers: RangeResponse[] = [];
-  for await (const bytes of messages.stream) answers.push(methods.rangeStream.response.decode(bytes).rangeResponse!);
-  return answers;
+  const responses: RangeResponse[] = [];
+  for await (const bytes of messages.stream) responses.push(methods.rangeStream.response.decode(bytes).rangeResponse!);
+  return responses;
 }
 
-async function filled(
+async function startWithKeys(
   count: number,
   value: Uint8Array | string = "value",
 ): Promise<{ running: ServiceMember; client: GrpcClient }> {
@@ -29,14 +29,14 @@ async function filled(
   return { running, client };
 }
 
-test("the first messages are small, and the last one alone has header, count and more", async () => {
-  const { running, client } = await filled(100);
+test("the first messages are small, and only the last has header, count and more", async () => {
+  const { running, client } = await startWithKeys(100);
   const sizes = async (fields: object): Promise<[number[], RangeResponse]> => {
-    const answers = await running.run(stream(client, { ...everything, ...fields }));
-    const last = answers.pop()!;
-    for (const { header, more, count } of answers) expect([header, more, count]).toEqual([undefined, false, 0n]);
+    const responses = await running.run(stream(client, { ...everything, ...fields }));
+    const last = responses.pop()!;
+    for (const { header, more, count } of responses) expect([header, more, count]).toEqual([undefined, false, 0n]);
     expect(last.header).toMatchObject({ revision: 101n, raftTerm: 2n });
-    return [[...answers, last].map(({ kvs }) => kvs.length), last];
+    return [[...responses, last].map(({ kvs }) => kvs.length), last];
   };
   expect(await sizes({})).toMatchObject([[10, 20, 40, 30], { count: 100n, more: false }]);
   expect(await sizes({ limit: 25n })).toMatchObject([[10, 15], { count: 100n, more: true }]);
@@ -47,40 +47,40 @@ test("the first messages are small, and the last one alone has header, count and
   expect(await sizes({ key: Buffer.from(keyOf(7)), rangeEnd: Buffer.alloc(0) })).toMatchObject([[1], { count: 1n }]);
 });
 
-test("a stretch of deleted keys delays nobody and ends nothing", async () => {
-  const { running, client } = await filled(1);
+test("a long run of deleted keys does not end the stream", async () => {
+  const { running, client } = await startWithKeys(1);
   const { store } = running.member;
   const change = { value: new Uint8Array(0), lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
   for (let index = 2; index < 10_000; index++) store.applyPut({ ...change, key: Buffer.from(keyOf(index)) });
   runAtOnce(store.applyDeleteRange({ key: Buffer.from(keyOf(2)), rangeEnd: Buffer.from(keyOf(9_999)), prevKv: false }));
-  const answers = await running.run(stream(client, everything));
-  expect(answers.flatMap(({ kvs }) => kvs).map(({ key }) => Buffer.from(key).toString())).toEqual(
+  const responses = await running.run(stream(client, everything));
+  expect(responses.flatMap(({ kvs }) => kvs).map(({ key }) => Buffer.from(key).toString())).toEqual(
     [0, 9_999].map(keyOf),
   );
 });
 
-test("what it cannot serve is refused in etcd's order and words, and nothing is sent", async () => {
-  const { running, client } = await filled(5);
+test("invalid requests are rejected with etcd's errors, in etcd's order", async () => {
+  const { running, client } = await startWithKeys(5);
   await running.run(call(client, methods.compact, { revision: 4n }));
-  const refusal = async (fields: object): Promise<unknown> => {
+  const errorOf = async (fields: object): Promise<unknown> => {
     const error: unknown = await running.run(stream(client, fields).catch((reason: unknown) => reason));
     return error instanceof GrpcError ? [error.code, error.message] : error;
   };
   const [descending, byValue] = [{ sortOrder: 2 }, { sortTarget: 4 }];
-  expect(await refusal({ ...descending, minModRevision: 1n })).toEqual([3, "etcdserver: key is not provided"]);
-  expect(await refusal({ ...everything, sortOrder: 7 })).toEqual([3, "etcdserver: invalid sort option"]);
+  expect(await errorOf({ ...descending, minModRevision: 1n })).toEqual([3, "etcdserver: key is not provided"]);
+  expect(await errorOf({ ...everything, sortOrder: 7 })).toEqual([3, "etcdserver: invalid sort option"]);
   const sorted = [12, "RangeStream does not support custom sort orders"];
-  expect(await refusal({ ...everything, ...descending, minModRevision: 1n })).toEqual(sorted);
-  expect(await refusal({ ...everything, ...byValue, sortOrder: 1 })).toEqual(sorted);
+  expect(await errorOf({ ...everything, ...descending, minModRevision: 1n })).toEqual(sorted);
+  expect(await errorOf({ ...everything, ...byValue, sortOrder: 1 })).toEqual(sorted);
   for (const bound of ["minModRevision", "maxModRevision", "minCreateRevision", "maxCreateRevision"]) {
     const filtered = [12, "RangeStream does not support revision filters"];
-    expect(await refusal({ ...everything, [bound]: 1n })).toEqual(filtered);
+    expect(await errorOf({ ...everything, [bound]: 1n })).toEqual(filtered);
   }
   const compacted = [11, "etcdserver: mvcc: required revision has been compacted"];
-  expect(await refusal({ ...everything, revision: 3n })).toEqual(compacted);
-  expect(await refusal({ ...everything, revision: 3n, countOnly: true })).toEqual(compacted);
+  expect(await errorOf({ ...everything, revision: 3n })).toEqual(compacted);
+  expect(await errorOf({ ...everything, revision: 3n, countOnly: true })).toEqual(compacted);
   const future = [11, "etcdserver: mvcc: required revision is a future revision"];
-  expect(await refusal({ ...everything, revision: 99n })).toEqual(future);
+  expect(await errorOf({ ...everything, revision: 99n })).toEqual(future);
 
   const inKeyOrder = await running.run(stream(client, { ...everything, ...byValue }));
   expect(inKeyOrder.flatMap(({ kvs }) => kvs).map(({ key }) => Buffer.from(key).toString())).toEqual(
@@ -88,9 +88,9 @@ test("what it cannot serve is refused in etcd's order and words, and nothing is 
   );
 });
 
-test("a slow client gets the state of its first message, whatever is written and compacted meanwhile", async () => {
+test("a slow client gets a consistent view despite concurrent writes and compaction", async () => {
   const value = Buffer.alloc(64 * 1024, "v");
-  const { running, client } = await filled(100, value);
+  const { running, client } = await startWithKeys(100, value);
   const slow = running.connect();
   await running.run(call(slow.client, methods.status, {}));
   slow.far.stalled = true;
@@ -99,7 +99,7 @@ test("a slow client gets the state of its first message, whatever is written and
   expect(slow.far.waitingBytes).toBeGreaterThan(0);
   expect(slow.far.waitingBytes).toBeLessThan(1 << 20);
 
-  // Only a compaction makes it hold the rows.
+  // The stream pins a view only once a compaction starts.
   expect(running.member.backend.openReaders).toBe(0);
   await running.run(put(client, keyOf(50), "changed"));
   await running.run(
@@ -110,10 +110,10 @@ test("a slow client gets the state of its first message, whatever is written and
   await running.scheduler.runFor(1000);
   expect(running.member.store.pendingCompactions).toBe(0);
   slow.far.flow();
-  const answers = await running.run(reading);
-  const kvs = answers.flatMap((answer) => answer.kvs);
+  const responses = await running.run(reading);
+  const kvs = responses.flatMap((response) => response.kvs);
   expect(kvs.map(({ key }) => Buffer.from(key).toString())).toEqual(Array.from({ length: 100 }, (_, at) => keyOf(at)));
   expect(kvs.every((kv) => value.equals(kv.value))).toBe(true);
-  expect(answers.at(-1)).toMatchObject({ count: 100n, more: false, header: { revision: 101n } });
+  expect(responses.at(-1)).toMatchObject({ count: 100n, more: false, header: { revision: 101n } });
   expect(running.member.backend.openReaders).toBe(0);
 });

@@ -3,9 +3,9 @@
  *
  *     pairs | pairs | ... | pairs, header, more, count
  *
- * The first messages are small, so that a client soon has something to do; later ones are limited by their bytes.
- * Source: etcd server/etcdserver/v3_server.go, release 3.7. There each piece is a range of its own, and a compaction
- * between two ends the stream with an error; here all of it is read from one state of the store.
+ * The first messages are small, so that the client can start early. Later messages are limited by size.
+ * Source: etcd server/etcdserver/v3_server.go, release 3.7. There each chunk is a separate range, and a compaction
+ * between two chunks fails the stream. Here the whole stream reads one state of the store.
  */
 import { hasFilter } from "../../mvcc/range.ts";
 import type { Steps } from "../../base/steps.ts";
@@ -23,9 +23,9 @@ import { RangeMessage } from "./range-message.ts";
 import type { ServiceContext } from "./service-context.ts";
 import { checkRange } from "./txn-check.ts";
 
-/** Pairs of the first message; each further one may have twice as many as the one before. */
+/** The pair limit of the first message. It doubles with each message. */
 const firstPairs = 10;
-/** A message gets no further pair when it has so many bytes. */
+/** A message is complete once it reaches this size. */
 const messageBytes = 64 * 1024;
 
 /** @throws {EtcdError} */
@@ -34,14 +34,14 @@ export function streamRange(context: ServiceContext, call: StreamCall, bytes: Ui
   checkRangeStream(request);
   call.request = request;
   context.statistics.requests.noteRange(call, request);
-  const answer = (): void => {
+  const serve = (): void => {
     if (!call.cancelled) context.attemptInSlices(call, "range", begin(context, call, request));
   };
-  if (request.serializable) return answer();
+  if (request.serializable) return serve();
   context.member.readIndex((error) => {
     if (error !== undefined) return context.fail(call, error);
     context.statistics.requests.noteReadIndex(call);
-    answer();
+    serve();
   }, call);
 }
 
@@ -126,7 +126,7 @@ class Sender {
     return this.#message.finish(this.#context.header(range.revision), range.isCut, range.count);
   }
 
-  /** What was permitted when it began must be permitted still. */
+  /** Fails the stream if the auth revision has changed since the permission check. */
   #end(): void {
     this.#context.requireCurrent(this.#caller);
     this.#call.end();

@@ -29,7 +29,7 @@ async function withLeases(...ids: bigint[]): Promise<{ running: ServiceMember; c
 
 type ClientOf = ReturnType<ServiceMember["connect"]>["client"];
 
-test("who waits for a lock and goes away gives up its place, and the next in line gets the lock", async () => {
+test("a lock waiter that disconnects leaves the queue, and the next waiter gets the lock", async () => {
   const { running, connect } = await withLeases(1n, 2n, 3n);
   const client = connect();
   const held = await running.run(call(client, lockMethod, { name, lease: 1n }));
@@ -52,7 +52,7 @@ test("who waits for a lock and goes away gives up its place, and the next in lin
   expect(running.services.hub.watcherCount).toBe(0);
 });
 
-test("a waiting lock whose lease is revoked says that its session is over", async () => {
+test("a lock waiter whose lease is revoked fails with `session is expired`", async () => {
   const { running, connect } = await withLeases(1n, 2n);
   const client = connect();
   const { key } = await running.run(call(client, lockMethod, { name, lease: 1n }));
@@ -63,7 +63,7 @@ test("a waiting lock whose lease is revoked says that its session is over", asyn
   await expect(running.run(waiting)).rejects.toMatchObject({ code: 2, message: "mutex: session is expired" });
 });
 
-test("a candidate that goes away is no candidate, and observers that go away leave nothing behind", async () => {
+test("a disconnected candidate leaves the election, and a cancelled observer leaks no watcher", async () => {
   const { running, connect } = await withLeases(1n, 2n);
   const client = connect();
   const observer = new TypedStream(connect(), observe);

@@ -21,7 +21,7 @@ import type { ServiceMetrics } from "./service-metrics.ts";
 import { createWatchHub } from "./watch-jobs.ts";
 import { WatchService } from "./watch.ts";
 
-/** What the services know that the metrics want. */
+/** Service state that the metrics read. */
 export interface Services {
   readonly hub: WatchHub;
   /** The owner starts and stops it, and passes it the calls that the server has handled. */
@@ -29,7 +29,7 @@ export interface Services {
   /** `unary 3.6` → calls. */
   readonly clientRequests: ReadonlyMap<string, number>;
   readonly metrics: ServiceMetrics;
-  /** Asks for the revision of users and roles. */
+  /** The current auth revision. */
   authRevision(): number;
   /** Reads that took longer than `--warning-apply-duration`. */
   slowReads(): number;
@@ -40,7 +40,7 @@ export interface ServiceOptions {
   readonly onDefragment?: (isActive: boolean) => void;
   /** Counts slow reads; the same instance that the gRPC server reports its calls to. */
   readonly requestLog?: RequestLog;
-  /** The same: it has spans of its calls. */
+  /** The same tracer that the gRPC server uses, because it holds the spans of the calls. */
   readonly streamTracer?: StreamTracer | undefined;
   readonly process?: ProcessSources;
 }

@@ -16,12 +16,12 @@ import { RangeRequest, TxnRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 
 type Line = Record<string, unknown>;
 
-test("slow key-value requests are logged with what they asked and moved, values only by their size", async () => {
+test("slow key-value requests are logged with their content and sizes, but without values", async () => {
   const running = await ServiceMember.start();
   const { clock } = running.platform;
   const lines: Line[] = [];
   const log = createStderrLogger("warn", (line) => void lines.push(JSON.parse(line) as Line));
-  // Everything takes longer than this.
+  // A threshold of -1 makes every request slow.
   const server = new GrpcServer({
     clock,
     onHandled: new RequestLog({ log, clock, warnMs: -1, warnReadMs: Infinity }).onHandled,
@@ -87,7 +87,7 @@ test("requests within the limit and streams are not logged", () => {
   expect(lines).toHaveLength(1);
 });
 
-test("reads that wait or take long are counted as slow applies, as etcd does", () => {
+test("slow reads are logged and counted as slow applies, as in etcd", () => {
   const lines: Line[] = [];
   const log = createStderrLogger("warn", (line) => void lines.push(JSON.parse(line) as Line));
   const requests = new RequestLog({ log, clock: new ManualClock(), warnMs: 300, warnReadMs: 100 });
@@ -119,7 +119,7 @@ test("reads that wait or take long are counted as slow applies, as etcd does", (
   expect(requests.slowReads).toBe(2);
 });
 
-test("requests are shown in protobuf's text form", () => {
+test("requests are formatted in protobuf text format", () => {
   const range = RangeRequest.fromPartial({
     key: Buffer.from([0x22, 0x5c, 0x0a, 0, 0xff, 0x61]),
     sortOrder: 2,

@@ -1,7 +1,7 @@
 /**
- * Logs unary requests that took long (`--warning-unary-request-duration`), or all of them at level debug, with what they
- * asked and how much they moved; and reads that took longer than applying a request may (`--warning-apply-duration`),
- * the wait for the read index included, which etcd counts among the slow applies.
+ * Logs the content and sizes of unary requests that exceed `--warning-unary-request-duration`, or of all requests at
+ * level debug. Also logs reads that exceed `--warning-apply-duration`, including their ReadIndex wait; etcd counts
+ * these as slow applies.
  *
  * @see etcd server/etcdserver/api/v3rpc/interceptor.go, `logUnaryRequestStats`; server/etcdserver/txn/util.go.
  */
@@ -47,7 +47,7 @@ export class RequestLog {
   readonly #warnMs: number;
   readonly #warnReadMs: number;
   readonly #logsAll: boolean;
-  /** Reads that took longer than they should; only grows. */
+  /** Counter of reads that exceeded `warnReadMs`. */
   slowReads = 0;
 
   constructor({ log, clock, warnMs, warnReadMs }: RequestLogOptions) {
@@ -98,7 +98,7 @@ interface ReadText {
   readonly response: string;
 }
 
-/** Undefined when the call was no read, or left no note of what it asked. */
+/** Undefined if the call was not a read, or did not record its request. */
 function readText({ method, request, response, responseBytes }: HandledCall): ReadText | undefined {
   if (request === undefined) return undefined;
   if (method.path === "/etcdserverpb.KV/Range") {
@@ -137,7 +137,7 @@ function statsOf(call: HandledCall): RequestStats {
   }
 }
 
-/** Keys found or deleted; the note of a range and of a delete. */
+/** The number of keys found or deleted, which Range and DeleteRange record as the call's response. */
 function countOf({ response }: HandledCall): number {
   return typeof response === "number" ? response : 0;
 }

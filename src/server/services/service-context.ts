@@ -1,6 +1,6 @@
 /**
- * What every service shares: the member, response headers, the checks that every call passes first, and how errors
- * become statuses.
+ * Shared by all services: the member, response headers, the admission checks of every call, and the mapping of errors
+ * to statuses.
  */
 import type { Steps, WorkMeter } from "../../base/steps.ts";
 import { slicerOf } from "../../platform/slicer.ts";
@@ -43,7 +43,7 @@ type ResultOf<Kind, Result = ApplyResult> = Result extends { readonly kind: infe
 
 type AnyCall = Pick<UnaryCall, "fail" | "metadata" | "path" | "tls">;
 
-/** What a learner serves. Of ranges only serializable ones: see KvService. */
+/** The methods that a learner serves. KvService also restricts Range to serializable reads. */
 const learnerMethods = new Set([
   "/etcdserverpb.Maintenance/Status",
   "/etcdserverpb.Maintenance/Snapshot",
@@ -64,13 +64,16 @@ export class ServiceContext {
   readonly metrics = new ServiceMetrics();
   readonly statistics: MemberStatistics;
   readonly callers: Callers;
-  /** For the permissions of who touches a lease. */
+  /** For permission checks on the keys of a lease. */
   readonly leases: LeasedKeys;
   readonly proposer: Proposer;
   readonly budget: ClientBudget;
   readonly pinnedViews: PinnedViews;
   readonly #headers: HeaderEncoder;
-  /** Version of the last call, which is nearly always that of the next, and its keys in `clientRequests`. */
+  /**
+   * Caches the last call's client API version and its keys in `clientRequests`. The next call nearly always has the
+   * same version.
+   */
   #version = "";
   #versionKeys = { unary: "unary ", stream: "stream " };
 
@@ -97,13 +100,13 @@ export class ServiceContext {
     return this.#headers.encode(revision, this.member.raft.term);
   }
 
-  /** The header of a message that generated code encodes; revision as etcd fills it in, the store's unless given. */
+  /** The response header as an object, for generated codecs off the hot path. The revision defaults to the store's. */
   coldHeader(revision: number = this.member.store.currentRevision): ResponseHeader {
     const { clusterId, memberId, raft } = this.member;
     return { clusterId, memberId, revision: BigInt(revision), raftTerm: BigInt(raft.term) };
   }
 
-  /** Whether the call may go on; it has failed otherwise. */
+  /** Returns whether the call may proceed. If not, the call has been failed. */
   admit(call: AnyCall, kind: "unary" | "stream"): boolean {
     if (this.member.raft.isLearner && !learnerMethods.has(call.path)) {
       this.fail(call, new EtcdError("notSupportedForLearner"));
@@ -162,7 +165,7 @@ export class ServiceContext {
     if (revision !== 0 && revision !== this.member.auth.revision) throw new EtcdError("authOldRevision");
   }
 
-  /** Everything a transaction asks for. @throws {EtcdError} */
+  /** Checks permission for every compare and operation of a transaction. @throws {EtcdError} */
   *requireTxn(caller: Caller, request: TxnRequest): Steps<void> {
     const { auth } = this.member;
     if (auth.isEnabled) yield* requireTxn(auth, this.leases, caller, request);
@@ -172,19 +175,19 @@ export class ServiceContext {
     call.fail(error.code, error.message);
   }
 
-  /** For what would not fit into the database; see {@link SpaceGate}. */
-  refuseForSpace(call: AnyCall, refusal: SpaceRefusal, request: Uint8Array, retry: RefusedWrite["retry"]): void {
-    if (refusal.kind !== "deferred" && this.pinnedViews.evictFor(refusal.demand.costBytes)) {
+  /** Retries, defers or rejects a write that does not fit in the quota; see {@link SpaceGate}. */
+  refuseForSpace(call: AnyCall, rejection: SpaceRefusal, request: Uint8Array, retry: RefusedWrite["retry"]): void {
+    if (rejection.kind !== "deferred" && this.pinnedViews.evictFor(rejection.demand.costBytes)) {
       return this.attempt(call, () => retry(copyBytes(request)));
     }
-    this.member.spaceGate.refuse(refusal, {
+    this.member.spaceGate.refuse(rejection, {
       request,
       retry: (copy) => this.attempt(call, () => retry(copy)),
       fail: (error) => this.fail(call, error),
     });
   }
 
-  /** Runs a step of a call; an operational error becomes the call's status, anything else is a bug and goes up. */
+  /** Runs a step of a call. An EtcdError becomes the call's status; any other error is a bug and is rethrown. */
   attempt(call: AnyCall, step: () => void): void {
     try {
       step();
@@ -237,13 +240,16 @@ export class ServiceContext {
     });
   }
 
-  /** A handler of a unary method off the hot path: decodes, runs, and encodes what `reply` is given. `handle` owns its arguments. */
+  /**
+   * Creates the handler of a unary method off the hot path. It decodes the request and encodes the response passed to
+   * `reply`. `handle` owns its arguments.
+   */
   unary<Request, Response>(
     request: MessageCodec<Request>,
     response: MessageCodec<Response>,
     handle: (
       request: Request,
-      reply: (answer: Response) => void,
+      reply: (message: Response) => void,
       call: UnaryCall,
       bytes: Uint8Array,
     ) => void | Promise<void>,
@@ -253,13 +259,13 @@ export class ServiceContext {
       this.attempt(call, () => {
         const bytes = copyBytes(borrowed);
         const decoded = decodeRequest((input: Uint8Array) => request.decode(input), bytes);
-        const pending = handle(decoded, (answer) => call.respond(response.encode(answer).finish()), call, bytes);
+        const pending = handle(decoded, (message) => call.respond(response.encode(message).finish()), call, bytes);
         if (pending !== undefined) this.attemptLater(call, () => pending);
       });
     };
   }
 
-  /** A callback for `propose`: fails the call on error, else hands on the result, which is of the proposal's kind. */
+  /** Creates a callback for `propose` that fails the call on error, and otherwise passes the result to `then`. */
   settle<Kind extends ApplyResult["kind"]>(
     call: AnyCall,
     kind: Kind,
@@ -280,7 +286,7 @@ export class ServiceContext {
   }
 }
 
-/** Metadata comes as one character a byte. */
+/** Metadata is decoded as Latin-1, one character per byte. */
 function isUtf8(text: string): boolean {
   if (/^[\x20-\x7e]*$/.test(text)) return true;
   try {

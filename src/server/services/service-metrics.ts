@@ -1,9 +1,9 @@
-/** What the services measure themselves; plain numbers that /metrics reads when asked. */
+/** Metrics recorded by the gRPC services and read by /metrics. */
 import { exponentialBounds, Histogram } from "../../base/histogram.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { Sampler } from "./sampler.ts";
 
-/** etcd's for what a watch stream sends. */
+/** etcd's histogram buckets for watch stream sends. */
 const sendBounds = exponentialBounds(0.001, 2, 14);
 
 export class ServiceMetrics {
@@ -11,10 +11,10 @@ export class ServiceMetrics {
   readonly hashSeconds = new Histogram(exponentialBounds(0.01, 2, 15));
   /** Hashes of the keys at a revision. */
   readonly hashRevisionSeconds = new Histogram(exponentialBounds(0.01, 2, 15));
-  /** Evaluating ranges, without waiting for the read index. */
+  /** Range evaluation time, excluding the ReadIndex wait. */
   readonly rangeSeconds = new Histogram(exponentialBounds(0.0001, 2, 20));
   readonly rangeFailureSeconds = new Histogram(exponentialBounds(0.0001, 2, 20));
-  /** Requests of streams that could not be read: `watch` or `lease-keepalive` → count. */
+  /** Failed stream requests: `watch` or `lease-keepalive` → count. */
   readonly streamFailures = new Map<string, number>();
   /** Which ranges are timed. */
   readonly ranges = new Sampler();
@@ -24,14 +24,14 @@ export class ServiceMetrics {
   readonly watchSendSecondsPerEvent = new Histogram(sendBounds);
   /** Latency of responses to requests on a watch stream. */
   readonly watchControlSeconds = new Histogram(sendBounds);
-  /** Notifications that nothing has happened. */
+  /** Latency of progress notifications. */
   readonly watchProgressSeconds = new Histogram(sendBounds);
 
   streamFailed(api: "watch" | "lease-keepalive"): void {
     this.streamFailures.set(api, (this.streamFailures.get(api) ?? 0) + 1);
   }
 
-  /** @param startedMs - when evaluating it began, on the monotonic clock. */
+  /** @param startedMs - the monotonic time at which the evaluation began. */
   rangeEvaluated(clock: Clock, startedMs: number, isOk: boolean): void {
     const histogram = isOk ? this.rangeSeconds : this.rangeFailureSeconds;
     histogram.observe((clock.monotonic() - startedMs) / 1000, this.ranges.weight);

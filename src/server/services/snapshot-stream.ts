@@ -1,7 +1,7 @@
 /**
- * The messages of `Maintenance.Snapshot`: the database in blobs, then the SHA-256 of all of it as one more.
+ * The messages of `Maintenance.Snapshot`: the database in blobs, then its SHA-256 as a final blob.
  *
- *     disk ──► a piece, the next one being read meanwhile ──► hash ──► blobs, views of the piece ──► connection
+ *     disk ──► chunk (the next is read concurrently) ──► hash ──► blobs (views of the chunk) ──► connection
  *
  * A blob is not copied into its message: the `SnapshotResponse` fields before and after it are sent separately.
  */
@@ -15,23 +15,23 @@ import { SnapshotResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { sizeOfVarint, writeVarint } from "../../wire/hot/wire-writer.ts";
 
 /** Bytes per read. */
-const pieceBytes = 512 * 1024;
+const chunkBytes = 512 * 1024;
 /**
- * Buffers used in turn: one is read into, one is being sent, and the end of the one before may wait in the connection. No
- * more than {@link sendHighWaterBytes} wait there when the next piece is begun.
+ * Three buffers rotate: one is being read into, one is being sent, and the tail of the previous chunk may still be
+ * queued in the connection. At most {@link sendHighWaterBytes} are queued when the next chunk starts.
  */
 const buffersCount = 3;
-export const snapshotBufferBytes = buffersCount * pieceBytes;
-/** etcd's are 32 KiB; a client sees the same bytes. */
+export const snapshotBufferBytes = buffersCount * chunkBytes;
+/** etcd uses 32 KiB. The concatenated stream is the same. */
 const blobBytes = 128 * 1024;
 /** Key of `SnapshotResponse.blob`. */
 const blobKey = 0x1a;
 
 export interface SnapshotReceiver {
-  /** Takes one message in parts. Resolves when no more than {@link sendHighWaterBytes} wait to be copied out of them. */
+  /** Sends one message given in parts. Resolves when at most {@link sendHighWaterBytes} of them remain to be copied. */
   send(parts: readonly Uint8Array[]): Promise<void>;
-  /** The client has gone. */
-  readonly isOver: boolean;
+  /** The call has ended. */
+  readonly isClosed: boolean;
 }
 
 /**
@@ -51,57 +51,57 @@ export class SnapshotReads {
   }
 }
 
-/** Sends everything, or until the receiver is gone. @throws {DiskError} by rejection. */
+/** Sends the whole snapshot, unless the receiver closes first. @throws {DiskError} by rejection. */
 export async function sendSnapshot(
   image: SnapshotImage,
   version: string,
   receiver: SnapshotReceiver,
   reads: SnapshotReads,
 ): Promise<void> {
-  assert(pieceBytes > sendHighWaterBytes, "what waits in the connection is the end of one piece");
+  assert(chunkBytes > sendHighWaterBytes, "only the tail of one chunk can be queued in the connection");
   const hash = createHash("sha256");
   const buffers: Uint8Array[] = [];
-  /** Resolves to a view of a buffer; empty at the end, and once the receiver is gone. */
-  const readPiece = (position: number, index: number): Promise<Uint8Array> =>
+  /** Resolves to a view of a buffer; empty at the end of the file or once the receiver has closed. */
+  const readChunk = (position: number, index: number): Promise<Uint8Array> =>
     reads.run(async () => {
-      if (receiver.isOver) return emptyBytes;
-      const buffer = (buffers[index] ??= new Uint8Array(pieceBytes));
+      if (receiver.isClosed) return emptyBytes;
+      const buffer = (buffers[index] ??= new Uint8Array(chunkBytes));
       return buffer.subarray(0, await image.read(buffer, position));
     });
-  let turn = 0;
-  let next = readPiece(0, turn);
-  for (let position = 0; position < image.size && !receiver.isOver;) {
-    const piece = await next;
-    if (receiver.isOver) return;
-    if (piece.length === 0) throw new EtcdError("corrupt");
-    turn = (turn + 1) % buffersCount;
-    next = readPiece(position + piece.length, turn);
+  let bufferIndex = 0;
+  let next = readChunk(0, bufferIndex);
+  for (let position = 0; position < image.size && !receiver.isClosed;) {
+    const chunk = await next;
+    if (receiver.isClosed) return;
+    if (chunk.length === 0) throw new EtcdError("corrupt");
+    bufferIndex = (bufferIndex + 1) % buffersCount;
+    next = readChunk(position + chunk.length, bufferIndex);
     // Awaited in the next round; a failure in between must not count as unhandled.
     next.catch(() => undefined);
-    hash.update(piece);
-    for (let start = 0; start < piece.length && !receiver.isOver; start += blobBytes) {
-      const blob = piece.subarray(start, start + blobBytes);
+    hash.update(chunk);
+    for (let start = 0; start < chunk.length && !receiver.isClosed; start += blobBytes) {
+      const blob = chunk.subarray(start, start + blobBytes);
       await receiver.send(message(blob, image.size - position - start - blob.length, version));
     }
-    position += piece.length;
+    position += chunk.length;
   }
   // Wait for the pending read, because the file may be closed afterward.
   await next;
-  if (!receiver.isOver) await receiver.send(message(hash.digest(), 0, version));
+  if (!receiver.isClosed) await receiver.send(message(hash.digest(), 0, version));
 }
 
 function message(blob: Uint8Array, remaining: number, version: string): Uint8Array[] {
-  const none = new Uint8Array(0);
+  const empty = new Uint8Array(0);
   const before = SnapshotResponse.encode({
     header: undefined,
     remainingBytes: BigInt(remaining),
-    blob: none,
+    blob: empty,
     version: "",
   }).finish();
   const head = new Uint8Array(before.length + 1 + sizeOfVarint(blob.length));
   head.set(before);
   head[before.length] = blobKey;
   writeVarint(head, before.length + 1, blob.length);
-  const tail = SnapshotResponse.encode({ header: undefined, remainingBytes: 0n, blob: none, version }).finish();
+  const tail = SnapshotResponse.encode({ header: undefined, remainingBytes: 0n, blob: empty, version }).finish();
   return [head, blob, tail];
 }

@@ -1,4 +1,4 @@
-/** What a member says of its space, in virtual time. */
+/** Tests a member's usage report in virtual time. */
 import { expect, test } from "vitest";
 import { call, put, ServiceMember } from "../../../test/support/service-member.ts";
 import type { Method } from "../../client/methods.ts";
@@ -12,7 +12,7 @@ const usage: Method<UsageRequest, UsageResponse> = {
   repeatable: true,
 };
 
-test("a member knows what grows, how fast, and how long there is room", async () => {
+test("the usage report has the growing prefix, its growth rate and the time until the quota is full", async () => {
   const running = await ServiceMember.start({ quotaBackendBytes: 100e6 });
   const { member, platform } = running;
   const { client } = running.connect();
@@ -21,10 +21,10 @@ test("a member knows what grows, how fast, and how long there is room", async ()
     await running.run(put(client, `/registry/minions/${round}`, "n".repeat(100_000)));
     await running.run(pause());
   }
-  for (let question = 0; question < 200; question++) await running.run(member.spaceUse.look());
-  const filling = member.spaceUse.whatFills();
-  expect(filling?.bytesPerMinute).toBeCloseTo(600_000, -4);
-  expect(describeUsage(filling!)).toMatch(
+  for (let sample = 0; sample < 200; sample++) await running.run(member.spaceUse.look());
+  const summary = member.spaceUse.whatFills();
+  expect(summary?.bytesPerMinute).toBeCloseTo(600_000, -4);
+  expect(describeUsage(summary!)).toMatch(
     /^100 % is \/registry\/minions\/, growing 60\d kB a minute, full in 2 hours$/,
   );
   const { total, prefixes, largestKeys, bytesPerMinute } = await running.run(call(client, usage, { limit: 3 }));

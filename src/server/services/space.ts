@@ -7,14 +7,14 @@ import type { Member } from "../contract/member.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
 
-const namedUsually = 10;
-const namedMax = 100;
+const defaultLimit = 10;
+const limitMax = 100;
 
 export function registerSpaceService(server: MethodRegistry, context: ServiceContext): void {
   server.unary(
     "/quoratepb.Space/Usage",
     context.unary(UsageRequest, UsageResponse, async ({ limit }, reply) => {
-      const count = Math.min(limit === 0 ? namedUsually : limit, namedMax);
+      const count = Math.min(limit === 0 ? defaultLimit : limit, limitMax);
       reply(await usageOf(context, count));
     }),
   );
@@ -26,11 +26,11 @@ async function usageOf(context: ServiceContext, count: number): Promise<UsageRes
   const { largest, mostRevised } = await slicerOf(platform.clock).run("usage report", store.topKeys(count));
   const volume = await volumeOf(context.member);
   const { growth } = spaceUse;
-  const prefixMessage = (one: PrefixUsage): UsageResponse["prefixes"][number] => ({
-    prefix: one.prefix,
-    isKey: one.isKey,
-    rows: rowsOf(one),
-    bytesPerMinute: wholeBytes(growth.of(one)),
+  const prefixMessage = (usage: PrefixUsage): UsageResponse["prefixes"][number] => ({
+    prefix: usage.prefix,
+    isKey: usage.isKey,
+    rows: rowsOf(usage),
+    bytesPerMinute: wholeBytes(growth.of(usage)),
   });
   return {
     header: context.coldHeader(),
@@ -38,8 +38,8 @@ async function usageOf(context: ServiceContext, count: number): Promise<UsageRes
     bytesPerMinute: wholeBytes(growth.ofAll()),
     prefixes: prefixes.slice(0, count).map(prefixMessage),
     mainPrefix: main && prefixMessage(main),
-    largestKeys: largest.map((one) => ({ key: one.key, rows: rowsOf(one) })),
-    mostRevisedKeys: mostRevised.map((one) => ({ key: one.key, rows: rowsOf(one) })),
+    largestKeys: largest.map((usage) => ({ key: usage.key, rows: rowsOf(usage) })),
+    mostRevisedKeys: mostRevised.map((usage) => ({ key: usage.key, rows: rowsOf(usage) })),
     volumeBytes: BigInt(volume?.totalBytes ?? 0),
     volumeFreeBytes: BigInt(volume?.freeBytes ?? 0),
     shortage: context.member.spaceGate.shortage(),

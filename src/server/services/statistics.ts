@@ -56,7 +56,7 @@ function* load(context: ServiceContext, request: LoadRequest, order: keyof typeo
   const bucket = yield* requests.window.since((request.windowSeconds || defaultWindowSeconds) * 1000);
   function* top(rows: readonly Row[]): Steps<LoadRow[]> {
     if (context.meter.spend(rows.length)) yield;
-    const sorted = rows.toSorted((one, other) => compareLoad(order, one.load, other.load));
+    const sorted = rows.toSorted((a, b) => compareLoad(order, a.load, b.load));
     return sorted.slice(0, limit).map(rowMessage);
   }
   const hourAgo = context.member.platform.clock.now() - hourMs;

@@ -13,31 +13,31 @@ import type { Member } from "../contract/member.ts";
 import type { Callers, IdentifiedCall } from "./callers.ts";
 import { isCheckedBeforeProposal, permissionFor } from "./method-permissions.ts";
 
-/** Messages of one stream that wait for its token. */
+/** Maximum number of messages that one stream queues while it waits for its token. */
 const waitingMessagesMax = 100;
 
-/** What services register their methods on. */
+/** The interface on which services register their methods. */
 export type MethodRegistry = Pick<GrpcServer, "unary" | "serverStream" | "bidi">;
 
-/** Makes the calls of unary and server-streaming methods wait for their token; others see to it with a {@link MessageGate}. */
+/** Makes unary and server-streaming calls wait for their token. Bidirectional streams use a {@link MessageGate} instead. */
 export function tokenGate(server: GrpcServer, member: Member, callers: Callers): MethodRegistry {
   return {
     unary: (path, handle) => {
       const current = isCheckedBeforeProposal(path) ? withCurrentUsers(member, callers, path, handle) : handle;
-      server.unary(path, waiting(member, callers, current));
+      server.unary(path, gateUnary(member, callers, current));
     },
-    serverStream: (path, handle) => server.serverStream(path, waitingStream(member, callers, handle)),
+    serverStream: (path, handle) => server.serverStream(path, gateServerStream(member, callers, handle)),
     bidi: (path, handle) => server.bidi(path, handle),
   };
 }
 
-function waiting(member: Member, callers: Callers, handle: UnaryHandler): UnaryHandler {
+function gateUnary(member: Member, callers: Callers, handle: UnaryHandler): UnaryHandler {
   return (call, request) => {
-    const held = passPoint(member);
+    const held = holdAtFailpoint(member);
     const index = callers.awaitedIndex(call);
     if (index === 0 && held === undefined) return handle(call, request);
     const owned = copyBytes(request);
-    whenFree(member, held, index, () => handle(call, owned));
+    whenReleased(member, held, index, () => handle(call, owned));
   };
 }
 
@@ -55,44 +55,47 @@ function withCurrentUsers(member: Member, callers: Callers, path: string, handle
   };
 }
 
-function waitingStream(member: Member, callers: Callers, handle: ServerStreamHandler): ServerStreamHandler {
+function gateServerStream(member: Member, callers: Callers, handle: ServerStreamHandler): ServerStreamHandler {
   return (call, request) => {
-    const held = passPoint(member);
+    const held = holdAtFailpoint(member);
     const index = callers.awaitedIndex(call);
     if (index === 0 && held === undefined) return handle(call, request);
-    whenFree(member, held, index, () => handle(call, request));
+    whenReleased(member, held, index, () => handle(call, request));
   };
 }
 
-/** The first thing that etcd asks of a call is whether the member belongs to the cluster. */
-function passPoint({ platform }: Member): Promise<void> | undefined {
+/** Evaluates the failpoint that follows etcd's first check of every call: whether the member belongs to the cluster. */
+function holdAtFailpoint({ platform }: Member): Promise<void> | undefined {
   return platform.failpoints?.afterIsMemberExist?.hold();
 }
 
-function whenFree(member: Member, held: Promise<void> | undefined, index: number, proceed: () => void): void {
+function whenReleased(member: Member, held: Promise<void> | undefined, index: number, proceed: () => void): void {
   if (held === undefined) member.whenApplied(index, proceed);
   else void held.then(() => member.whenApplied(index, proceed));
 }
 
-/** Hands on the messages of a stream in their order, from the time its token is known. */
+/** Queues the messages of a stream until its token can be validated, then delivers them in order. */
 export class MessageGate {
   readonly #member: Member;
   readonly #callers: Callers;
   readonly #call: IdentifiedCall;
   #held: (() => void)[] | undefined;
 
-  /** Make it when the call opens. */
+  /** Construct it when the call opens. */
   constructor(member: Member, callers: Callers, call: IdentifiedCall) {
     this.#member = member;
     this.#callers = callers;
     this.#call = call;
-    const held = passPoint(member);
+    const held = holdAtFailpoint(member);
     if (held === undefined) return;
     this.#held = [];
-    whenFree(member, held, callers.awaitedIndex(call), () => this.#release());
+    whenReleased(member, held, callers.awaitedIndex(call), () => this.#release());
   }
 
-  /** @param bytes - borrowed until the call returns. Of a flood only the first ones are kept: the token is none then. */
+  /**
+   * @param bytes - borrowed until the call returns. Messages beyond the queue limit are dropped: a token that takes so
+   * long is probably invalid.
+   */
   pass(bytes: Uint8Array, handle: (bytes: Uint8Array) => void): void {
     if (this.#isOpen()) return handle(bytes);
     const owned = copyBytes(bytes);

@@ -39,7 +39,7 @@ export function checkDeleteRange(request: DeleteRangeRequest): void {
 }
 
 /**
- * @param opsMax - `--max-txn-ops`, less what the transactions around this one took.
+ * @param opsMax - `--max-txn-ops`, minus the operations of the enclosing transactions.
  * @throws {EtcdError}
  */
 export function checkTxn(request: TxnRequest, opsMax: number): void {
@@ -74,7 +74,7 @@ function checkShape(request: TxnRequest, opsMax: number): void {
   const { compare, success, failure } = request;
   const ops = Math.max(compare.length, success.length, failure.length);
   if (ops > opsMax) throw new EtcdError("tooManyOps");
-  for (const one of compare) checkCompare(one);
+  for (const item of compare) checkCompare(item);
   for (const op of success) checkOp(op, opsMax - ops);
   for (const op of failure) checkOp(op, opsMax - ops);
 }
@@ -106,7 +106,7 @@ export function isSerializable({ compare, success, failure }: TxnRequest): boole
   return success.every(serializable) && failure.every(serializable);
 }
 
-/** There is a range on the top level. */
+/** Whether the transaction has a top-level range. */
 export function hasRange({ success, failure }: TxnRequest): boolean {
   const isRange = (op: RequestOp): boolean => op.kind === "range";
   return success.some(isRange) || failure.some(isRange);

@@ -28,7 +28,7 @@ describe.each([
 ])("$path", (codecs) => {
   const acquire = { ...codecs, repeatable: false } as unknown as Method<object, unknown>;
 
-  test("cancelled while the member has no leader is never proposed", async () => {
+  test("a call cancelled while the member has no leader is never proposed", async () => {
     const served = await start();
     const { cluster, leader, follower, other } = served;
     for (const peer of [leader, other]) cluster.internet.cut(follower.virtual.host, peer.virtual.host);
@@ -46,7 +46,7 @@ describe.each([
   test.each([
     ["holds", [2n]],
     ["waits", [1n, 2n]],
-  ])("cancelled and overtaken by a retry that %s keeps the retry's key", async (_, leases) => {
+  ])("a cancelled call that was overtaken by a retry that %s keeps the retry's key", async (_, leases) => {
     const served = await start();
     const { cluster, leader, follower } = served;
     const resume = follower.pauseApply();
@@ -63,7 +63,7 @@ describe.each([
     expect(await queueOf(served)).toEqual(leases);
   });
 
-  test("cancelled after its key was deleted and created again keeps the new key", async () => {
+  test("a call cancelled after its key was deleted and created again keeps the new key", async () => {
     const served = await start();
     const { cluster, leader, follower } = served;
     await leader.call(acquire, { name, lease: 1n });
@@ -77,7 +77,7 @@ describe.each([
     expect(await queueOf(served)).toEqual([1n, 2n]);
   });
 
-  test("cancelled after its retry on another member has acquired keeps the key", async () => {
+  test("a call cancelled after its retry acquired on another member keeps the key", async () => {
     const served = await start();
     const { cluster, leader, follower } = served;
     await leader.call(acquire, { name, lease: 1n });
@@ -93,7 +93,7 @@ describe.each([
     expect(await queueOf(served)).toEqual([2n]);
   });
 
-  test("subscribes to its cancellation once, however often its predecessor changes", async () => {
+  test("a call subscribes to its cancellation once, however often its predecessor changes", async () => {
     const { cluster, leader } = await start();
     await leader.call(acquire, { name, lease: 1n });
     const onCancel = vi.spyOn(UnaryServerCall.prototype, "onCancel");
@@ -107,19 +107,22 @@ describe.each([
     expect(paths.filter((path) => path === codecs.path)).toHaveLength(1);
   });
 
-  test.each([1, 2])("failing at read %i after its predecessor's release leaves the queue", async (failing) => {
-    const served = await start();
-    const { cluster, leader, follower } = served;
-    await leader.call(acquire, { name, lease: 1n });
-    const waiting = outcomeOf(follower.send(acquire, { name, lease: 2n }));
-    await cluster.scheduler.runFor(100);
-    const readIndex = follower.member.readIndex.bind(follower.member);
-    let reads = 0;
-    vi.spyOn(follower.member, "readIndex").mockImplementation((callback) =>
-      ++reads === failing ? callback(new EtcdError("timeout")) : readIndex(callback),
-    );
-    await leader.call(methods.deleteRange, keyOf(1));
-    expect(await cluster.run(waiting)).toBe("request timed out");
-    expect(await queueOf(served)).toEqual([]);
-  });
+  test.each([1, 2])(
+    "a call that fails at read %i after its predecessor's release leaves the queue",
+    async (failing) => {
+      const served = await start();
+      const { cluster, leader, follower } = served;
+      await leader.call(acquire, { name, lease: 1n });
+      const waiting = outcomeOf(follower.send(acquire, { name, lease: 2n }));
+      await cluster.scheduler.runFor(100);
+      const readIndex = follower.member.readIndex.bind(follower.member);
+      let reads = 0;
+      vi.spyOn(follower.member, "readIndex").mockImplementation((callback) =>
+        ++reads === failing ? callback(new EtcdError("timeout")) : readIndex(callback),
+      );
+      await leader.call(methods.deleteRange, keyOf(1));
+      expect(await cluster.run(waiting)).toBe("request timed out");
+      expect(await queueOf(served)).toEqual([]);
+    },
+  );
 });

@@ -9,7 +9,7 @@ import type { UnaryCall } from "../../grpc/calls.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { CompareResult, SortOrder, SortTarget, type KeyValue, type TxnRequest } from "../../wire/hot/types.ts";
 import {
-  CallerGone,
+  CallCancelledError,
   createRevisionIs,
   deleteIfCreatedAt,
   get,
@@ -54,15 +54,15 @@ export async function enter(
 ): Promise<Waiter> {
   const key = Buffer.concat([prefix, Buffer.from(BigInt.asUintN(64, lease).toString(16))]);
   const first = get(firstOf(prefix));
-  const answer = await client.txn(
+  const result = await client.txn(
     [createRevisionIs(key, 0)],
     [put(key, value, lease), first],
     [get(rangeOf(key)), first],
   );
-  const existing = answer.succeeded ? undefined : pairsOf(answer.responses[0])[0];
-  const createRevision = existing?.createRevision ?? answer.revision;
-  const isFirst = pairsOf(answer.responses[1]).every((kv) => kv.createRevision === createRevision);
-  return { key, createRevision, revision: answer.revision, existing, isFirst };
+  const existing = result.succeeded ? undefined : pairsOf(result.responses[0])[0];
+  const createRevision = existing?.createRevision ?? result.revision;
+  const isFirst = pairsOf(result.responses[1]).every((kv) => kv.createRevision === createRevision);
+  return { key, createRevision, revision: result.revision, existing, isFirst };
 }
 
 /**
@@ -79,7 +79,7 @@ export async function waitForTurn(
 ): Promise<number | undefined> {
   if (isFirst) return revision;
   // The key belongs to the client's retry, which overtook this call.
-  if (call.cancelled && existing !== undefined) throw new CallerGone();
+  if (call.cancelled && existing !== undefined) throw new CallCancelledError();
   try {
     const waiting = recipeCall(call, (callback) => call.onCancel(callback));
     await waitForPredecessors(client, prefix, createRevision, waiting);
@@ -114,7 +114,7 @@ async function waitForPredecessors(
   call: RecipeCall,
 ): Promise<void> {
   for (;;) {
-    if (call.cancelled) throw new CallerGone();
+    if (call.cancelled) throw new CallCancelledError();
     const { kvs, revision } = await client.range(
       rangeOf(prefix, {
         rangeEnd: prefixEnd(prefix),

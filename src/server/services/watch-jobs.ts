@@ -12,7 +12,7 @@ const grpcOverheadBytes = 512 * 1024;
 const responseHeadBytesMax = 64;
 /** etcd's period for unsynced watchers. */
 const retryMs = 100;
-/** How long watchers wait for a read that only others need. */
+/** How long watchers wait for a disk read that only other watchers need. */
 const slowReadMs = 100;
 
 export function createWatchHub(member: Member): WatchHub {

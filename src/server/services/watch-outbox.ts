@@ -11,7 +11,7 @@ import type { StoredEvents } from "../../mvcc/watch/stored-events.ts";
 import type { WatchContext, WatchJob } from "../../mvcc/watch/watched-store.ts";
 import type { PacedReader, PinnedViews } from "./pinned-views.ts";
 
-const pieceBytes = 32 * 1024;
+const chunkBytes = 32 * 1024;
 /** What {@link WatchOutbox.waitingBytes} counts for a retained revision, and for each watcher that waits for one. */
 const revisionBytes = 8 * 1024;
 const largeResponseBytes = 4;
@@ -24,7 +24,7 @@ export interface LargeResponse {
   readonly head: (isLast: boolean) => Uint8Array;
 }
 
-/** Sends one response. After each piece it yields whether the call accepts more. */
+/** Sends one response. After each chunk it yields whether the call accepts more. */
 type Sender = Generator<boolean | Wait, void, undefined>;
 
 export class WatchOutbox implements PacedReader {
@@ -40,7 +40,7 @@ export class WatchOutbox implements PacedReader {
   /** The events that are waiting for the disk. */
   #reading: Iterator<unknown, void> | undefined;
   #job: WatchJob | undefined;
-  /** Set while it is busy. */
+  /** Set while the outbox is busy. */
   #endReading: (() => void) | undefined;
   #chargedBytes = 0;
   #isClosed = false;
@@ -83,7 +83,7 @@ export class WatchOutbox implements PacedReader {
     this.resume();
   }
 
-  /** The call accepts more. */
+  /** Call when the stream accepts more data. */
   resume(): void {
     if (this.isBusy) this.#job ??= this.#context.defer("watch response", this.#run());
   }
@@ -121,7 +121,7 @@ export class WatchOutbox implements PacedReader {
     while (this.#waiting.length > 0) {
       for (const response of this.#waiting.splice(0)) {
         if ("events" in response) {
-          yield* this.#sendPieces(response);
+          yield* this.#sendChunks(response);
           this.#sent(response.events.revision);
         } else {
           const size = sizeOf(response);
@@ -133,7 +133,7 @@ export class WatchOutbox implements PacedReader {
     }
   }
 
-  *#sendPieces({ events, sizes, head }: LargeResponse): Sender {
+  *#sendChunks({ events, sizes, head }: LargeResponse): Sender {
     const passes = Array.from({ length: this.#call.piecePasses ?? 1 }, () => events.encode());
     for (const [index, size] of sizes.entries()) {
       const first = head(index === sizes.length - 1);
@@ -141,20 +141,20 @@ export class WatchOutbox implements PacedReader {
         this.#call.beginPieces(first.length + size);
         yield this.#call.sendPiece(first);
         for (let left = size; left > 0;) {
-          const piece = yield* this.#nextPiece(encoded, Math.min(left, pieceBytes));
-          left -= piece.length;
-          yield this.#call.sendPiece(piece);
+          const chunk = yield* this.#nextChunk(encoded, Math.min(left, chunkBytes));
+          left -= chunk.length;
+          yield this.#call.sendPiece(chunk);
         }
       }
     }
   }
 
-  /** Whole events, up to the one that reaches `wantedBytes`. */
-  *#nextPiece(encoded: Iterator<Uint8Array | Wait, void>, wantedBytes: number): Waits<Uint8Array> {
+  /** Returns whole events, up to and including the event that reaches `targetBytes`. */
+  *#nextChunk(encoded: Iterator<Uint8Array | Wait, void>, targetBytes: number): Waits<Uint8Array> {
     const { meter } = this.#context;
     const parts: Uint8Array[] = [];
     let size = 0;
-    while (size < wantedBytes && parts.length < meter.unitsPerStep) {
+    while (size < targetBytes && parts.length < meter.unitsPerStep) {
       const event = encoded.next();
       assert(event.done !== true, "stored events have the measured size");
       if (event.value instanceof Wait) {

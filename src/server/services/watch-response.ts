@@ -32,25 +32,28 @@ export class WatchResponses {
   /** @param events - of this revision; never changed afterwards. */
   send(call: StreamCall, watchId: bigint, revision: number, events: readonly Uint8Array[]): void {
     if (events !== this.#events || watchId !== this.#watchId) {
-      this.#make(watchId, revision, events);
+      this.#encode(watchId, revision, events);
     } else if (this.#size <= sharedMessageMax) {
       this.#shared ??= new SharedMessage(this.#parts, this.#size);
       call.sendShared(this.#shared);
       return;
     }
-    const isOfSmallEvents = this.#size > sharedMessageMax && this.#size < events.length * sharedPieceBytesMin;
-    const joined = isOfSmallEvents ? this.#join(events) : undefined;
+    const hasSmallEvents = this.#size > sharedMessageMax && this.#size < events.length * sharedPieceBytesMin;
+    const joined = hasSmallEvents ? this.#join(events) : undefined;
     call.sendParts(joined === undefined ? this.#parts : [this.#parts[0], joined], this.#size);
   }
 
-  /** The client budget charges one large piece once for all its watchers, but small pieces to each of them. */
+  /**
+   * Joins the events into one buffer. The client budget charges a large shared buffer once, but small buffers once per
+   * watcher.
+   */
   #join(events: readonly Uint8Array[]): Uint8Array | undefined {
     const joined = this.#joined.has(events) ? (this.#joined.get(events) ?? Buffer.concat(events)) : undefined;
     this.#joined.set(events, joined);
     return joined;
   }
 
-  #make(watchId: bigint, revision: number, events: readonly Uint8Array[]): void {
+  #encode(watchId: bigint, revision: number, events: readonly Uint8Array[]): void {
     const head = encodeWatchResponseHead(
       { watchId, created: false, canceled: false, compactRevision: 0, cancelReason: "", fragment: false, events },
       this.#context.header(revision),

@@ -3,21 +3,21 @@ import { call, put, ServiceMember, TypedStream } from "../../../test/support/ser
 import { methods } from "../../client/methods.ts";
 import type { WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 
-/** Of a stream of our client. */
+/** The HTTP/2 stream window of quorate's client. */
 const clientWindowBytes = 4 << 20;
 
 const value = (bytes: number): Buffer => Buffer.alloc(bytes, "v");
-const valuesSeen = (responses: readonly WatchResponse[]): number[] =>
+const revisionsOf = (responses: readonly WatchResponse[]): number[] =>
   responses.flatMap(({ events }) => events.map(({ kv }) => Number(kv?.modRevision)));
 
-/** Reads until `count` events have come. */
+/** Reads until `count` events have arrived, and returns their revisions. */
 async function events(stream: TypedStream<unknown, WatchResponse>, count: number): Promise<number[]> {
   const seen: number[] = [];
-  while (seen.length < count) seen.push(...valuesSeen([await stream.next()]));
+  while (seen.length < count) seen.push(...revisionsOf([await stream.next()]));
   return seen;
 }
 
-test("a watcher that stops reading costs bounded memory, delays nobody, and misses nothing", async () => {
+test("a watcher that stops reading uses bounded memory, delays no other watcher, and misses no event", async () => {
   const running = await ServiceMember.start();
   const { client } = running.connect();
   const watches = [running.connect().client, running.connect().client].map((each) => {
@@ -36,17 +36,17 @@ test("a watcher that stops reading costs bounded memory, delays nobody, and miss
   }
   const { hub } = running.services;
   expect(hub.slowWatcherCount).toBe(1);
-  // What was handed to the slow stream is all that is held for it: what its client's window let through, and 1 MiB here.
-  const handedBytes = (hub.eventsDelivered - count) * valueBytes;
-  expect(handedBytes).toBeGreaterThan(0);
-  expect(handedBytes).toBeLessThanOrEqual(clientWindowBytes + (1 << 20) + valueBytes);
+  // The slow stream holds only what was delivered to it: its client's window plus 1 MiB on the server.
+  const deliveredBytes = (hub.eventsDelivered - count) * valueBytes;
+  expect(deliveredBytes).toBeGreaterThan(0);
+  expect(deliveredBytes).toBeLessThanOrEqual(clientWindowBytes + (1 << 20) + valueBytes);
 
   const all = Array.from({ length: count }, (_, index) => index + 2);
   expect(await running.run(events(slow, count))).toEqual(all);
   expect(hub.slowWatcherCount).toBe(0);
 });
 
-test("many watchers on one connection that nobody reads cost bounded memory together, and miss nothing", async () => {
+test("many unread watchers on one connection use bounded memory in total, and miss no event", async () => {
   const running = await ServiceMember.start();
   const { client } = running.connect();
   const slow = running.connect().client;
@@ -69,7 +69,7 @@ test("many watchers on one connection that nobody reads cost bounded memory toge
   expect(hub.slowWatcherCount).toBe(0);
 });
 
-test("progress is notified every interval, and not after one in which events came", async () => {
+test("a progress notification is sent every interval, except after an interval with events", async () => {
   const running = await ServiceMember.start({ watchProgressNotifyIntervalMs: 1000 });
   const { client } = running.connect();
   const stream = new TypedStream(client, methods.watch);
@@ -79,7 +79,7 @@ test("progress is notified every interval, and not after one in which events cam
 
   const first = await running.run(stream.next());
   const intervalMs = running.scheduler.nowMs - startedMs;
-  // The interval, and up to a tenth more so that streams do not come together.
+  // The interval plus up to 10% jitter.
   expect(intervalMs).toBeGreaterThan(999);
   expect(intervalMs).toBeLessThan(1101);
   expect(first).toMatchObject({ watchId: 0n, events: [], header: { revision: 1n } });
@@ -92,7 +92,7 @@ test("progress is notified every interval, and not after one in which events cam
   expect(running.scheduler.nowMs - startedMs).toBeGreaterThan(2.9 * intervalMs);
 });
 
-test("a response that grows too large is cut into fragments when asked for, and sent whole otherwise", async () => {
+test("an oversized response is fragmented if the watch requests it, and sent whole otherwise", async () => {
   const running = await ServiceMember.start({ maxRequestBytes: 1_100_000 });
   const { client } = running.connect();
   const keys = ["a", "b", "c", "d"];
@@ -116,7 +116,7 @@ test("a response that grows too large is cut into fragments when asked for, and 
   expect(shape(8n)).toEqual([[4, false]]);
 });
 
-test("a call whose client API version is not text is refused", async () => {
+test("a call whose client API version is not valid UTF-8 is rejected", async () => {
   const running = await ServiceMember.start();
   const { client } = running.connect();
   const metadata = { "client-api-version": "\xff" };

@@ -1,6 +1,6 @@
 /**
  * `etcdserverpb.Watch`: one bidirectional stream carries any number of watches. Events come from the hub encoded and
- * shared; here each response gets its own head and, when asked for, is cut into fragments.
+ * shared; here each response gets its own header and is fragmented if the watch requests it.
  *
  * @see etcd server/etcdserver/api/v3rpc/watch.go.
  */
@@ -54,28 +54,28 @@ export class WatchService {
   readonly #context: ServiceContext;
   readonly #hub: WatchHub;
   readonly #guard: LeaderGuard;
-  readonly #answers: WatchResponses;
+  readonly #responses: WatchResponses;
   readonly #jobs: WatchContext;
 
   constructor(context: ServiceContext, hub: WatchHub, guard: LeaderGuard) {
     this.#context = context;
     this.#hub = hub;
     this.#guard = guard;
-    this.#answers = new WatchResponses(context);
+    this.#responses = new WatchResponses(context);
     this.#jobs = watchContext(context.member);
   }
 
   register(server: MethodRegistry): void {
     server.bidi("/etcdserverpb.Watch/Watch", (call) => {
       if (!this.#context.admit(call, "stream")) return;
-      const session = new WatchSession(this.#context, this.#hub, this.#answers, this.#jobs, call);
-      this.#guard.watch(call);
+      const session = new WatchSession(this.#context, this.#hub, this.#responses, this.#jobs, call);
+      this.#guard.track(call);
       this.#context.statistics.requests.trackStream(call);
       const gate = new MessageGate(this.#context.member, this.#context.callers, call);
       call.onMessage((bytes) =>
         gate.pass(bytes, (message) => this.#context.attemptRequest(call, "watch", () => session.request(message))),
       );
-      // A client that sends no more goes on receiving, as in etcd: only cancelling ends the stream.
+      // As in etcd, a client that half-closes keeps receiving events. Only cancellation ends the stream.
       call.onDrain(() => session.resume());
       call.onClose(() => session.close());
     });
@@ -87,8 +87,8 @@ interface WatchSettings {
   readonly prefix: Label;
   readonly fragment: boolean;
   readonly progressNotify: boolean;
-  /** Something was sent since the last progress interval: the next notification is skipped. */
-  hasNews: boolean;
+  /** Events were sent in the current progress interval, so the next notification is skipped. */
+  hasSentEvents: boolean;
   readonly endSpan: EndSpan | undefined;
 }
 
@@ -97,12 +97,12 @@ class WatchSession implements WatchSink {
   readonly #call: StreamCall;
   readonly #stream: WatchStream;
   readonly #settings = new ShardedMap<bigint, WatchSettings>();
-  readonly #answers: WatchResponses;
+  readonly #responses: WatchResponses;
   readonly #jobs: WatchContext;
   /** Created for the first large revision. */
   #outbox: WatchOutbox | undefined;
   #notifying: WatchJob | undefined;
-  /** All that is sent, for a failpoint to hold; undefined in a process without failpoints. */
+  /** All responses pass through this, so that a failpoint can pause them. Undefined if failpoints are disabled. */
   readonly #path: FailpointPath | undefined;
   #progress: Timer | undefined;
   /** Caches the last watcher and its options. Most streams have one watch and so need no lookup. */
@@ -111,12 +111,12 @@ class WatchSession implements WatchSink {
   /** The statistics count the stream's traffic under this prefix. */
   #prefix: Label | undefined;
   /** The size of the last response if it was not accepted; otherwise 0. */
-  #refusedBytes = 0;
+  #rejectedBytes = 0;
   #drainedMs = -Infinity;
 
-  constructor(context: ServiceContext, hub: WatchHub, answers: WatchResponses, jobs: WatchContext, call: StreamCall) {
+  constructor(context: ServiceContext, hub: WatchHub, responses: WatchResponses, jobs: WatchContext, call: StreamCall) {
     this.#context = context;
-    this.#answers = answers;
+    this.#responses = responses;
     this.#call = call;
     this.#stream = hub.openStream(this);
     context.statistics.watchLag.track(call, this.#stream);
@@ -129,21 +129,21 @@ class WatchSession implements WatchSink {
   }
 
   get hasRoom(): boolean {
-    return this.accepts(this.#refusedBytes);
+    return this.accepts(this.#rejectedBytes);
   }
 
   accepts(bytes: number): boolean {
     const call = this.#call;
     const backlogBytes = call.bufferedBytes + (this.#outbox?.waitingBytes ?? 0);
     const isAccepted = isReserved(backlogBytes + bytes) || this.#admits(bytes, backlogBytes);
-    this.#refusedBytes = isAccepted ? 0 : bytes;
+    this.#rejectedBytes = isAccepted ? 0 : bytes;
     return isAccepted && this.#path?.isHeld !== true;
   }
 
   #admits(bytes: number, backlogBytes: number): boolean {
     const { budget, member } = this.#context;
     const isBulk = member.platform.clock.monotonic() - this.#drainedMs < bulkMs;
-    // Reads can keep the connection crowded indefinitely, so a stream may always have one response.
+    // Reads can keep the connection under backpressure indefinitely, so a stream may always have one response.
     return (backlogBytes === 0 || !this.#call.isCrowded) && budget.admits(bytes, backlogBytes, isBulk);
   }
 
@@ -171,9 +171,9 @@ class WatchSession implements WatchSink {
   }
 
   deliver(watcher: Watcher, revision: number, events: WatchEvents): void {
-    const settings = watcher === this.#lastWatcher ? this.#lastSettings : this.#recall(watcher);
+    const settings = watcher === this.#lastWatcher ? this.#lastSettings : this.#loadSettings(watcher);
     if (settings === undefined) return;
-    settings.hasNews = true;
+    settings.hasSentEvents = true;
     if (settings.prefix !== this.#prefix) this.#countUnder(settings.prefix);
     if (events instanceof StoredEvents) return this.#deliverLarge(watcher.id, settings, revision, events);
     if (isVerified("assert")) checkDelivery(watcher, events);
@@ -201,23 +201,23 @@ class WatchSession implements WatchSink {
     const startedMs = metrics.watchSends.begin(member.platform.clock);
     if (fragment && sizeOfEvents(events) >= this.#jobs.fragmentBytesMax) this.#sendFragments(id, revision, events);
     else if (this.#outbox?.isBusy === true) this.#write({ watchId: id, events }, revision);
-    else this.#answers.send(this.#call, id, revision, events);
+    else this.#responses.send(this.#call, id, revision, events);
     metrics.eventsSent(member.platform.clock, startedMs, events.length);
   }
 
-  #forget(id: bigint): void {
+  #removeSettings(id: bigint): void {
     this.#lastWatcher = undefined;
     this.#settings.delete(id);
   }
 
-  #recall(watcher: Watcher): WatchSettings | undefined {
+  #loadSettings(watcher: Watcher): WatchSettings | undefined {
     this.#lastWatcher = watcher;
     this.#lastSettings = this.#settings.get(watcher.id);
     return this.#lastSettings;
   }
 
   compacted(watcher: Watcher, compactRevision: number): void {
-    this.#forget(watcher.id);
+    this.#removeSettings(watcher.id);
     this.#send({ watchId: watcher.id, canceled: true, compactRevision }, 0);
   }
 
@@ -248,7 +248,7 @@ class WatchSession implements WatchSink {
       prefix,
       fragment: request.fragment,
       progressNotify: request.progressNotify,
-      hasNews: false,
+      hasSentEvents: false,
       endSpan: this.#context.streamTracer?.watch(this.#call, key, request),
     });
     if (request.progressNotify) this.#startProgress();
@@ -270,7 +270,7 @@ class WatchSession implements WatchSink {
   #cancel(id: bigint): void {
     if (!this.#stream.cancel(id)) return;
     this.#settings.get(id)?.endSpan?.();
-    this.#forget(id);
+    this.#removeSettings(id);
     this.#send({ watchId: id, canceled: true }, this.#context.member.store.currentRevision);
   }
 
@@ -278,7 +278,7 @@ class WatchSession implements WatchSink {
     this.#send({ watchId: -1n }, revision);
   }
 
-  /** One period for the stream, with a random share on top so that streams do not come together. */
+  /** One timer per stream, with jitter so that streams do not notify at the same time. */
   #startProgress(): void {
     if (this.#progress !== undefined) return;
     const { config, platform } = this.#context.member;
@@ -295,8 +295,8 @@ class WatchSession implements WatchSink {
       const { id } = watcher;
       const settings = this.#settings.get(id);
       if (settings?.progressNotify !== true) continue;
-      const revision = settings.hasNews ? undefined : this.#stream.progress(watcher);
-      settings.hasNews = false;
+      const revision = settings.hasSentEvents ? undefined : this.#stream.progress(watcher);
+      settings.hasSentEvents = false;
       if (revision !== undefined) this.#send({ watchId: id }, revision, this.#context.metrics.watchProgressSeconds);
     }
     this.#notifying = undefined;

@@ -1,4 +1,7 @@
-/** Decodes and checks wide transactions one at a time: a decoded one can take fifty times the memory of its bytes. */
+/**
+ * Decodes and checks wide transactions one at a time, because a decoded transaction can take fifty times its encoded
+ * size.
+ */
 import { copyBytes } from "../../base/bytes.ts";
 import type { Steps } from "../../base/steps.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";

@@ -1,4 +1,4 @@
-/** Whether the keeper of the cluster compacts now, and up to where. Pure. */
+/** The pure rule for whether the coordinator compacts now, and to which revision. */
 import type { AutoCompaction } from "../contract/config.ts";
 import { shares } from "./member-space.ts";
 
@@ -9,31 +9,31 @@ const MINUTES_LEFT_MIN = 1;
 
 export interface CompactionNeed {
   /** The space alarm is raised, or writes are rejected because of history. */
-  readonly isArmed: boolean;
-  /** What the fullest member has in use, history included, as a share of its limit. */
+  readonly isAlarmRaised: boolean;
+  /** The bytes in use on the fullest member, history included, as a fraction of its limit. */
   readonly usedShare: number;
-  /** Until the quota is reached at the present speed; undefined when that is not known. */
+  /** Minutes until the quota is reached at the current growth rate; undefined if unknown. */
   readonly minutesLeft: number | undefined;
   /** There has been no compaction for twice the usual interval. */
   readonly isOverdue: boolean;
   readonly compactRevision: number;
   readonly currentRevision: number;
-  /** What any member knows to be older than the history that stays; 0: nothing. */
+  /** The newest revision that any member knows to be older than the retention period; 0 if there is none. */
   readonly oldRevision: number;
   readonly autoCompaction: AutoCompaction;
 }
 
-/** @returns the revision to compact; undefined when there is no need, or nothing to gain. */
+/** @returns the revision to compact to; undefined if no compaction is needed or it would free nothing. */
 export function revisionToCompact(need: CompactionNeed): number | undefined {
   const { usedShare, isOverdue, minutesLeft = Infinity, autoCompaction } = need;
-  const isFull = usedShare >= FULL_SHARE || (usedShare >= shares.calm && minutesLeft < MINUTES_LEFT_MIN);
-  if (!need.isArmed && !isFull && !(usedShare >= shares.compact && isOverdue)) return undefined;
-  const wanted = autoCompaction.mode === "revision" ? autoCompaction.retentionRevisions : 0;
-  const revision = Math.min(need.oldRevision, need.currentRevision - wanted);
+  const isFull = usedShare >= FULL_SHARE || (usedShare >= shares.disarm && minutesLeft < MINUTES_LEFT_MIN);
+  if (!need.isAlarmRaised && !isFull && !(usedShare >= shares.compact && isOverdue)) return undefined;
+  const retainedRevisions = autoCompaction.mode === "revision" ? autoCompaction.retentionRevisions : 0;
+  const revision = Math.min(need.oldRevision, need.currentRevision - retainedRevisions);
   return revision > Math.max(need.compactRevision, 1) ? revision : undefined;
 }
 
-/** History that is left alone: what the settings of regular compaction ask for is never cut short. */
+/** The retention period of such a compaction. It is never shorter than the configured auto-compaction retention. */
 export function historyToKeepMs(historyMs: number, autoCompaction: AutoCompaction): number {
   return autoCompaction.mode === "periodic" ? Math.max(historyMs, autoCompaction.retentionMs) : historyMs;
 }

@@ -1,9 +1,9 @@
 /**
  * How much the database may grow, by the quota and by the free space of its volume.
  *
- *     0 ───────────── ordinary writes ───────────── open limit ── reserve ── quota
+ *     0 ──────── ordinary writes ──────── ordinary write limit ── reserve ── quota
  *
- * The limits apply to the pages in use. Free pages are no credit beyond a limit, and no obstacle to the reserve.
+ * The limits apply to the pages in use. Free pages neither extend a limit nor block the use of the reserve.
  */
 import type { Backend } from "../../storage/backend/backend.ts";
 import type { SpaceDemand, WriteClass } from "../contract/space.ts";
@@ -25,7 +25,7 @@ const PAGE_OVERHEAD = 2;
 /** On a nearly full volume a write may take this share of the free space: the less is left, the smaller it must be. */
 const VOLUME_SHARE = 1 / 256;
 const VOLUME_SHARE_FOR_DELETION = 1 / 8;
-/** A smaller file is not what fills the volume: its history would be given up for nothing. */
+/** A smaller file is not what fills the volume, so compacting its history would not help. */
 const SIZE_FOR_VOLUME_MIN = 64 << 20;
 
 export type MeasuredBackend = Pick<Backend, "size" | "sizeInUse" | "sizeNeeded" | "openReaders" | "bufferedBytes">;
@@ -36,7 +36,7 @@ export type Obstacle = "volume" | "data" | "file";
 export interface HeadroomParts {
   readonly backend: MeasuredBackend;
   readonly quota: { readonly limitBytes: number; readonly reserveBytes: number };
-  readonly volume: Pick<VolumeMonitor, "roomBytes" | "freeBytes">;
+  readonly volume: Pick<VolumeMonitor, "headroomBytes" | "freeBytes">;
   /** An estimate of the writes that the cluster has admitted and this member has not applied. */
   readonly inFlightBytes: () => number;
 }
@@ -51,20 +51,20 @@ export class Headroom {
   /** Maximum file size for ordinary writes; Infinity without a limit. */
   get openLimit(): number {
     const { backend, volume } = this.#parts;
-    const byVolume = backend.size < SIZE_FOR_VOLUME_MIN ? Infinity : backend.size + volume.roomBytes;
+    const byVolume = backend.size < SIZE_FOR_VOLUME_MIN ? Infinity : backend.size + volume.headroomBytes;
     return Math.max(0, Math.min(this.#limitAt(0), byVolume));
   }
 
   /** The fast path: a write of any class fits even if it reuses no free page. */
-  holds(costBytes: number): boolean {
+  fits(costBytes: number): boolean {
     const { backend, volume } = this.#parts;
-    return backend.size + this.#uncommittedBytes + costBytes < this.#limitAt(0) && costBytes <= volume.roomBytes;
+    return backend.size + this.#uncommittedBytes + costBytes < this.#limitAt(0) && costBytes <= volume.headroomBytes;
   }
 
   /** Considers committed data only; see {@link isContended}. */
   obstacleTo(demand: SpaceDemand): Obstacle | undefined {
     const { backend, quota } = this.#parts;
-    if (!this.#volumeHolds(demand)) return "volume";
+    if (!this.#fitsVolume(demand)) return "volume";
     if (this.excessBytes(demand) >= 0) return "data";
     if (quota.reserveBytes > 0 && demand.writeClass !== "ordinary") return undefined;
     // Pages that an open reader holds cannot be reused.
@@ -97,9 +97,9 @@ export class Headroom {
     return quota.reserveBytes === 0 ? this.isFileAtQuota(costBytes) : backend.sizeNeeded >= quota.limitBytes;
   }
 
-  #volumeHolds({ costBytes, writeClass }: SpaceDemand): boolean {
-    const { roomBytes, freeBytes = Infinity } = this.#parts.volume;
-    if (costBytes <= roomBytes) return true;
+  #fitsVolume({ costBytes, writeClass }: SpaceDemand): boolean {
+    const { headroomBytes, freeBytes = Infinity } = this.#parts.volume;
+    if (costBytes <= headroomBytes) return true;
     if (writeClass === "ordinary") return false;
     return costBytes <= freeBytes * (writeClass === "deletion" ? VOLUME_SHARE_FOR_DELETION : VOLUME_SHARE);
   }

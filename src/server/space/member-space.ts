@@ -1,24 +1,24 @@
-/** What is known of a member's space. Pure. */
+/** Types and pure functions for the space usage of members. */
 import type { SpaceReport } from "../../peer/space-handler.ts";
 
-/** Shares of the quota at which something is done. */
+/** Thresholds, as fractions of the quota. */
 export const shares = {
-  /** All below it: the alarm may end. */
-  calm: 0.7,
+  /** The alarm may be disarmed when all members are below this fraction. */
+  disarm: 0.7,
   /** Free pages are reclaimed above this fraction. */
   reclaim: 0.8,
   /** Compaction is needed above this fraction. */
   compact: 0.9,
 } as const;
 
-/** A member as another one sees it. */
-export interface KnownMember {
+/** A member's space usage as the polling member sees it. */
+export interface MemberSpace {
   readonly id: bigint;
   /**
-   * `ours`: a quorate member, which manages its own space. `go`: an upstream member, polled only while the alarm is
-   * raised. `away`: it does not respond.
+   * `quorate`: a quorate member, which manages its own space. `upstream`: an upstream member, polled only while the
+   * alarm is raised. `unreachable`: it has not responded yet.
    */
-  readonly kind: "ours" | "go" | "away";
+  readonly kind: "quorate" | "upstream" | "unreachable";
   /** Absent if it did not report. */
   readonly space?: SpaceReport | undefined;
   /** How long it has not responded. */
@@ -26,17 +26,17 @@ export interface KnownMember {
 }
 
 /**
- * A member that does not respond for this long is not waited for: when it comes back too full, it raises the alarm
+ * A member that has not responded for this long no longer delays disarming. If it returns too full, it raises the alarm
  * again.
  */
-export const awayMs = 300_000;
+export const unreachableTimeoutMs = 300_000;
 
-/** File size as a share of what it may become; 0 without a limit. */
+/** The file size as a fraction of its limit; 0 without a limit. */
 export function fileShare({ size, limit }: SpaceReport): number {
   return limit === undefined ? 0 : size / limit;
 }
 
-/** As {@link fileShare}, without free pages: what reclaiming cannot help. */
+/** Like {@link fileShare}, but without free pages: the part that reclaiming cannot reduce. */
 export function usedShare({ inUse, limit }: SpaceReport): number {
   return limit === undefined ? 0 : inUse / limit;
 }
@@ -45,10 +45,10 @@ export function usedShare({ inUse, limit }: SpaceReport): number {
  * The member that coordinates space management: the leader or, if that runs upstream etcd, the responding quorate
  * member with the lowest ID.
  *
- * @param members - all, the asking one included.
+ * @param members - all members, including the local member.
  */
-export function keeperOf(members: readonly KnownMember[], leaderId: bigint): bigint {
-  if (members.find(({ id }) => id === leaderId)?.kind !== "go") return leaderId;
-  const ours = members.filter(({ kind, space }) => kind === "ours" && space !== undefined).map(({ id }) => id);
-  return ours.reduce((lowest, id) => (id < lowest ? id : lowest), ours[0] ?? leaderId);
+export function coordinatorOf(members: readonly MemberSpace[], leaderId: bigint): bigint {
+  if (members.find(({ id }) => id === leaderId)?.kind !== "upstream") return leaderId;
+  const candidates = members.filter(({ kind, space }) => kind === "quorate" && space !== undefined).map(({ id }) => id);
+  return candidates.reduce((lowest, id) => (id < lowest ? id : lowest), candidates[0] ?? leaderId);
 }

@@ -11,8 +11,8 @@ import type { Backend } from "../../storage/backend/backend.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { defragmentUpstreamMember, type UpstreamMemberParts, sizeOfUpstreamMember } from "./upstream-member.ts";
-import type { KnownMember } from "./member-space.ts";
-import { type LastReclamation, wantsToReclaim } from "./reclaim-rule.ts";
+import type { MemberSpace } from "./member-space.ts";
+import { type LastReclamation, shouldReclaim } from "./reclaim-rule.ts";
 
 const TIMEOUT_MS = 3_000;
 
@@ -21,10 +21,10 @@ export interface PeerUsageParts {
   readonly clusterId: bigint;
   readonly membership: Pick<Membership, "members">;
   readonly dialer: HttpDialer;
-  readonly goMembers: UpstreamMemberParts;
+  readonly upstream: UpstreamMemberParts;
   /** Whether to defragment upstream members; quorate members decide for themselves. */
   readonly reclaims: boolean;
-  /** What the same data take in this member's file. */
+  /** The local state, which shows how much space the same data needs. */
   readonly own: { readonly backend: Pick<Backend, "sizeNeeded">; readonly store: Pick<Store, "compactRevision"> };
   readonly clock: Clock;
   readonly log: Logger;
@@ -32,7 +32,7 @@ export interface PeerUsageParts {
 
 /** State retained for a member between polls. */
 interface PeerState {
-  kind: KnownMember["kind"];
+  kind: MemberSpace["kind"];
   /** When it last reported its size, or was not required to. */
   reportedMs: number;
   isReclaiming: boolean;
@@ -50,39 +50,39 @@ export class PeerUsage {
   }
 
   /** Whether the member runs upstream etcd; the last known result if it does not respond. */
-  async isGo(id: bigint): Promise<boolean> {
-    const member = this.#parts.membership.members().find((one) => one.id === id);
+  async isUpstream(id: bigint): Promise<boolean> {
+    const member = this.#parts.membership.members().find((candidate) => candidate.id === id);
     if (member === undefined) return false;
     const state = this.#stateOf(id);
-    await this.#ask(member, state, "GET");
-    return state.kind === "go";
+    await this.#request(member, state, "GET");
+    return state.kind === "upstream";
   }
 
   /** Polls all peers. */
-  look(isArmed: boolean): Promise<KnownMember[]> {
+  poll(isAlarmRaised: boolean): Promise<MemberSpace[]> {
     const { membership, memberId } = this.#parts;
-    const others = membership.members().filter(({ id }) => id !== memberId);
-    for (const id of this.#states.keys()) if (!others.some((one) => one.id === id)) this.#states.delete(id);
-    return Promise.all(others.map((member) => this.#lookAt(member, isArmed)));
+    const peers = membership.members().filter(({ id }) => id !== memberId);
+    for (const id of this.#states.keys()) if (!peers.some((candidate) => candidate.id === id)) this.#states.delete(id);
+    return Promise.all(peers.map((member) => this.#pollMember(member, isAlarmRaised)));
   }
 
   /** Asks a member to reclaim its free pages, without waiting for completion. */
   async reclaim(id: bigint): Promise<void> {
-    const member = this.#parts.membership.members().find((one) => one.id === id);
+    const member = this.#parts.membership.members().find((candidate) => candidate.id === id);
     if (member === undefined) return;
     const state = this.#stateOf(id);
-    if (state.kind === "go") void this.#defragment(member, state);
-    else await this.#ask(member, state, "POST");
+    if (state.kind === "upstream") void this.#defragment(member, state);
+    else await this.#request(member, state, "POST");
   }
 
-  async #lookAt(member: ClusterMember, isArmed: boolean): Promise<KnownMember> {
+  async #pollMember(member: ClusterMember, isAlarmRaised: boolean): Promise<MemberSpace> {
     const { clock, log } = this.#parts;
     const state = this.#stateOf(member.id);
-    let space = await this.#ask(member, state, "GET");
-    if (space === undefined && state.kind === "go" && !isArmed) state.reportedMs = clock.monotonic();
-    if (state.kind === "go" && isArmed) {
+    let space = await this.#request(member, state, "GET");
+    if (space === undefined && state.kind === "upstream" && !isAlarmRaised) state.reportedMs = clock.monotonic();
+    if (state.kind === "upstream" && isAlarmRaised) {
       try {
-        space = this.#reportOf(await sizeOfUpstreamMember(this.#parts.goMembers, member), state);
+        space = this.#reportOf(await sizeOfUpstreamMember(this.#parts.upstream, member), state);
         state.reportedMs = clock.monotonic();
       } catch (error) {
         log.debug("failed to get the database size of a peer", { "remote-member-id": formatId(member.id), error });
@@ -93,12 +93,12 @@ export class PeerUsage {
   }
 
   /** Tries each peer URL. Undefined if none responds or the member is not quorate. */
-  async #ask(member: ClusterMember, state: PeerState, method: "GET" | "POST"): Promise<SpaceReport | undefined> {
+  async #request(member: ClusterMember, state: PeerState, method: "GET" | "POST"): Promise<SpaceReport | undefined> {
     const { dialer, clusterId, clock, log } = this.#parts;
     for (const url of member.peerUrls) {
       try {
         const report = await askForSpace(dialer, { url, clusterId, method, timeoutMs: TIMEOUT_MS });
-        state.kind = report === undefined ? "go" : "ours";
+        state.kind = report === undefined ? "upstream" : "quorate";
         if (report !== undefined) state.reportedMs = clock.monotonic();
         return report;
       } catch (error) {
@@ -114,13 +114,13 @@ export class PeerUsage {
     // Upstream counts pages freed by a compaction only after the next write, and the alarm blocks writes.
     const isOutdated = own.store.compactRevision > state.compactRevision;
     const inUse = isOutdated ? Math.min(known.inUse, own.backend.sizeNeeded) : known.inUse;
-    const need = { nowMs: this.#parts.clock.monotonic(), size, inUse, limit, isArmed: true, last: state.last };
-    const idle = this.#parts.reclaims && wantsToReclaim(need) ? "wanted" : "none";
+    const need = { nowMs: this.#parts.clock.monotonic(), size, inUse, limit, isAlarmRaised: true, last: state.last };
+    const idle = this.#parts.reclaims && shouldReclaim(need) ? "wanted" : "none";
     return { size, inUse, limit: known.limit, reclaim: state.isReclaiming ? "running" : idle, oldRevision: 0 };
   }
 
   async #defragment(member: ClusterMember, state: PeerState): Promise<void> {
-    const { clock, log, goMembers } = this.#parts;
+    const { clock, log, upstream } = this.#parts;
     const fields = { "remote-member-id": formatId(member.id) };
     state.isReclaiming = true;
     state.compactRevision = this.#parts.own.store.compactRevision;
@@ -128,7 +128,7 @@ export class PeerUsage {
     let failures = 0;
     try {
       log.info("defragmenting a member, as the space alarm is raised", fields);
-      await defragmentUpstreamMember(goMembers, member);
+      await defragmentUpstreamMember(upstream, member);
     } catch (error) {
       failures = (state.last?.failures ?? 0) + 1;
       const advice = "defragment this member manually: etcdctl defrag";
@@ -136,14 +136,14 @@ export class PeerUsage {
     }
     state.isReclaiming = false;
     const endedMs = clock.monotonic();
-    state.last = { way: "copy", endedMs, tookMs: endedMs - startedMs, failures };
+    state.last = { method: "copy", endedMs, tookMs: endedMs - startedMs, failures };
   }
 
   #stateOf(id: bigint): PeerState {
     let state = this.#states.get(id);
     if (state === undefined) {
       state = {
-        kind: "away",
+        kind: "unreachable",
         reportedMs: this.#parts.clock.monotonic(),
         isReclaiming: false,
         last: undefined,

@@ -1,4 +1,4 @@
-/** Who may still write when the quota, or the volume, is nearly full. */
+/** Which writes are admitted when the quota or the volume is nearly full. */
 import { expect, test } from "vitest";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
 import type { PutRequest, TxnRequest } from "../../wire/hot/types.ts";
@@ -11,7 +11,7 @@ const limitBytes = 1_000 * mebibyte;
 
 function gateOf(
   backend: Partial<MeasuredBackend>,
-  volumeRoom = Infinity,
+  volumeHeadroom = Infinity,
   reserveBytes = 16 * mebibyte,
 ): QuotaAdmission {
   const { size = 0 } = backend;
@@ -20,10 +20,10 @@ function gateOf(
     ["large", mebibyte],
   ]);
   return new QuotaAdmission({
-    room: new Headroom({
+    headroom: new Headroom({
       backend: { size, sizeInUse: size, sizeNeeded: size, openReaders: 0, bufferedBytes: 0, ...backend },
       quota: { limitBytes, reserveBytes },
-      volume: { roomBytes: volumeRoom, freeBytes: 100 * mebibyte },
+      volume: { headroomBytes: volumeHeadroom, freeBytes: 100 * mebibyte },
       inFlightBytes: () => 0,
     }),
     store: { currentRevision: 9, valueBytesOf: (key) => stored.get(Buffer.from(key).toString()) },
@@ -42,7 +42,7 @@ function put(key: string, valueBytes: number, lease = 0n): PutRequest {
 
 const txn = (...puts: PutRequest[]): TxnRequest => ({
   compare: [],
-  success: puts.map((one) => ({ kind: "put", put: one })),
+  success: puts.map((request) => ({ kind: "put", put: request })),
   failure: [],
 });
 
@@ -58,13 +58,13 @@ test("in the reserve only writes that free space or keep a lock are admitted", (
   expect(gate.refusalOfTxn(txn())).toBeUndefined();
 });
 
-test("free pages take new data, unless a reader holds them", () => {
+test("free pages are reused for new data, unless a reader pins them", () => {
   const backend = { size: 990 * mebibyte, sizeNeeded: 500 * mebibyte };
   expect(gateOf(backend).refusalOfPut(put("new", 10))).toBeUndefined();
   expect(gateOf({ ...backend, openReaders: 1 }).refusalOfPut(put("new", 10))?.kind).toBe("full");
 });
 
-test("free pages are no credit once the data has reached the reserve", () => {
+test("free pages do not admit ordinary writes once the data has reached the reserve", () => {
   expect(gateOf({ size: 990 * mebibyte, sizeNeeded: 985 * mebibyte }).refusalOfPut(put("new", 10))?.kind).toBe("full");
 });
 
@@ -94,25 +94,25 @@ test("a compare-and-swap of a value that this member has not applied yet waits i
   expect([kindAt(9), kindAt(10)]).toEqual(["full", "deferred"]);
 });
 
-test("the alarm is for a quota that is used up, and comes at once where there is no reserve", () => {
+test("the alarm is raised when the quota is used up, and immediately if there is no reserve", () => {
   expect(gateOf({ size: limitBytes }).refusalOfLease()?.kind).toBe("exhausted");
   expect(
     gateOf({ size: limitBytes, sizeNeeded: mebibyte }).refusalOfPut(put("new", 10))?.kind,
-    "pages will be given back",
+    "the free pages will be reclaimed",
   ).toBe("full");
   expect(gateOf({ size: limitBytes, sizeNeeded: mebibyte }).refusalOfLease()).toBeUndefined();
   expect(gateOf({ size: limitBytes }, Infinity, 0).refusalOfPut(put("new", 10))?.kind).toBe("exhausted");
   expect(gateOf({ size: limitBytes - 2_000 }, Infinity, 0).refusalOfPut(put("new", 10))).toBeUndefined();
 });
 
-test("a full volume refuses new data without an alarm", () => {
+test("a full volume rejects new data without raising the alarm", () => {
   expect(gateOf({}, 5).refusalOfPut(put("new", 10))?.kind).toBe("full");
   expect(gateOf({}, 5).refusalOfPut(put("compact_rev_key", 10))).toBeUndefined();
   expect(gateOf({}, 5, 0).refusalOfPut(put("new", 10))?.kind).toBe("full");
   expect(gateOf({}, 5, 0).refusalOfLease()).toBeUndefined();
 });
 
-test("the reserve is 1 %, at least 16 MiB, for a small quota a twentieth or six requests, and for a tiny one nothing", () => {
+test("the reserve is 1% of the quota and at least 16 MiB; 5% or six requests for a small quota; zero for a tiny quota", () => {
   const ofMebibytes = (quota: number, configured = 0): number =>
     reserveOf(quota * mebibyte, configured, 1.5 * mebibyte) / mebibyte;
   expect([8_000, 1_000, 200, 100, 63].map((quota) => ofMebibytes(quota))).toEqual([80, 16, 10, 9, 0]);

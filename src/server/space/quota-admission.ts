@@ -25,7 +25,7 @@ import { classifyPut } from "./write-class.ts";
 const CLASSIFIED_PUTS_MAX = 16;
 
 export interface QuotaAdmissionParts {
-  readonly room: Headroom;
+  readonly headroom: Headroom;
   readonly store: Pick<Store, "valueBytesOf" | "currentRevision">;
   readonly clock: Clock;
   readonly timeoutMs: number;
@@ -41,34 +41,34 @@ export class QuotaAdmission implements SpaceGate {
   constructor(parts: QuotaAdmissionParts) {
     this.#parts = parts;
     const mustWait = (demand: SpaceDemand): boolean =>
-      (demand.revision ?? 0) > parts.store.currentRevision || this.#refusalOf(demand)?.kind === "deferred";
+      (demand.revision ?? 0) > parts.store.currentRevision || this.#check(demand)?.kind === "deferred";
     this.#deferred = new DeferredWrites(parts.clock, parts.timeoutMs, mustWait);
   }
 
   get openLimit(): number {
-    return this.#parts.room.openLimit;
+    return this.#parts.headroom.openLimit;
   }
 
   refusalOfPut(request: PutRequest): SpaceRefusal | undefined {
     const costBytes = putCost(request);
-    if (this.#parts.room.holds(costBytes)) return undefined;
-    return this.#refusalOf({ costBytes, writeClass: this.#classOfPut(request) });
+    if (this.#parts.headroom.fits(costBytes)) return undefined;
+    return this.#check({ costBytes, writeClass: this.#classOfPut(request) });
   }
 
   refusalOfTxn(request: TxnRequest): SpaceRefusal | undefined {
     const costBytes = txnCost(request);
-    if (costBytes === 0 || this.#parts.room.holds(costBytes)) return undefined;
+    if (costBytes === 0 || this.#parts.headroom.fits(costBytes)) return undefined;
     const writeClass = this.#classOfTxn(request);
-    const refusal = this.#refusalOf({ costBytes, writeClass });
+    const rejection = this.#check({ costBytes, writeClass });
     const revision = comparedRevision(request);
-    if (refusal?.kind !== "full" || revision <= this.#parts.store.currentRevision) return refusal;
+    if (rejection?.kind !== "full" || revision <= this.#parts.store.currentRevision) return rejection;
     // The client has seen a newer value than this member, so the class may be wrong.
     return { kind: "deferred", demand: { costBytes, writeClass, revision } };
   }
 
   refusalOfLease(): SpaceRefusal | undefined {
-    if (this.#parts.room.holds(LEASE_GRANT_COST_BYTES)) return undefined;
-    return this.#refusalOf({ costBytes: LEASE_GRANT_COST_BYTES, writeClass: "acquisition" });
+    if (this.#parts.headroom.fits(LEASE_GRANT_COST_BYTES)) return undefined;
+    return this.#check({ costBytes: LEASE_GRANT_COST_BYTES, writeClass: "acquisition" });
   }
 
   refuse({ kind, demand }: SpaceRefusal, write: RefusedWrite): void {
@@ -87,16 +87,16 @@ export class QuotaAdmission implements SpaceGate {
     this.#deferred.stop();
   }
 
-  #refusalOf(demand: SpaceDemand): SpaceRefusal | undefined {
-    const { room, compactor } = this.#parts;
+  #check(demand: SpaceDemand): SpaceRefusal | undefined {
+    const { headroom, compactor } = this.#parts;
     const { costBytes, writeClass } = demand;
     const isEssential = reserveShares[writeClass] > reserveShares.update;
-    const compacts = isEssential && room.isReserveLow(costBytes) && compactor.canHelp;
+    const compacts = isEssential && headroom.isReserveLow(costBytes) && compactor.canHelp;
     if (compacts) compactor.start();
-    const obstacle = room.obstacleTo(demand);
-    if (obstacle === undefined) return room.isContended(demand) ? { kind: "deferred", demand } : undefined;
+    const obstacle = headroom.obstacleTo(demand);
+    if (obstacle === undefined) return headroom.isContended(demand) ? { kind: "deferred", demand } : undefined;
     if (obstacle === "data" && compacts) return { kind: "deferred", demand };
-    return { kind: room.isExhausted(costBytes) && !compactor.canHelp ? "exhausted" : "full", demand };
+    return { kind: headroom.isExhausted(costBytes) && !compactor.canHelp ? "exhausted" : "full", demand };
   }
 
   /** The lowest class among its puts. */

@@ -28,14 +28,14 @@ import type { SpaceUse } from "../contract/member.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { revisionToCompact } from "./compaction-rule.ts";
 import { DisarmRule } from "./disarm-rule.ts";
-import { fileShare, keeperOf, type KnownMember, shares, usedShare } from "./member-space.ts";
+import { fileShare, coordinatorOf, type MemberSpace, shares, usedShare } from "./member-space.ts";
 import type { PeerUsage } from "./peer-usage.ts";
 import { nextToReclaim } from "./reclaim-rule.ts";
 import type { Reclaimer } from "./reclaimer.ts";
 import type { RevisionHistory } from "./revision-history.ts";
 
 /** Polling interval while space is plentiful. */
-const CALM_ROUND_MS = 10_000;
+const IDLE_POLL_MS = 10_000;
 /** Interval between log messages about an alarm that cannot be disarmed. */
 const EXPLAIN_MS = 300_000;
 
@@ -50,13 +50,13 @@ export interface QuotaControllerParts {
   readonly store: Store;
   readonly consensus: Pick<Consensus, "propose" | "proposeAsLeader" | "node">;
   readonly history: RevisionHistory;
-  readonly others: Pick<PeerUsage, "isGo" | "look" | "reclaim">;
+  readonly peers: Pick<PeerUsage, "isUpstream" | "poll" | "reclaim">;
   readonly reclaimer: Pick<Reclaimer, "run">;
   /** This member's space report. */
   readonly report: () => SpaceReport;
-  /** This member rejects writes that a compaction would let in. */
+  /** Whether this member rejects writes that would fit after a compaction. */
   readonly isFullOfHistory: () => boolean;
-  readonly use: Pick<SpaceUse, "whatFills">;
+  readonly spaceUsage: Pick<SpaceUse, "whatFills">;
   readonly describe: () => Record<string, unknown>;
 }
 
@@ -77,8 +77,8 @@ export class QuotaController {
   async tick(): Promise<void> {
     const { clock, report, consensus } = this.#parts;
     const nowMs = clock.monotonic();
-    const isTense = this.#isArmed || fileShare(report()) >= shares.reclaim;
-    if (this.#isBusy || consensus.node.lead === 0n || (!isTense && nowMs - this.#roundMs < CALM_ROUND_MS)) return;
+    const isNearQuota = this.#isAlarmRaised || fileShare(report()) >= shares.reclaim;
+    if (this.#isBusy || consensus.node.lead === 0n || (!isNearQuota && nowMs - this.#roundMs < IDLE_POLL_MS)) return;
     this.#isBusy = true;
     this.#roundMs = nowMs;
     try {
@@ -88,34 +88,34 @@ export class QuotaController {
     }
   }
 
-  get #isArmed(): boolean {
+  get #isAlarmRaised(): boolean {
     return this.#parts.alarms.isRaised(AlarmType.NoSpace);
   }
 
   async #round(): Promise<void> {
-    const { consensus, others, memberId, report } = this.#parts;
+    const { consensus, peers, memberId, report } = this.#parts;
     const { node } = consensus;
     // A round that the leader began must not take effect under its successor.
     const propose = consensus[node.isLeader ? "proposeAsLeader" : "propose"].bind(consensus);
-    if (!node.isLeader && !(await others.isGo(node.lead))) return;
-    const known = await others.look(this.#isArmed);
-    const members: KnownMember[] = [...known, { id: memberId, kind: "ours", space: report(), silentMs: 0 }];
-    if (node.lead === 0n || keeperOf(members, node.lead) !== memberId) return;
+    if (!node.isLeader && !(await peers.isUpstream(node.lead))) return;
+    const known = await peers.poll(this.#isAlarmRaised);
+    const members: MemberSpace[] = [...known, { id: memberId, kind: "quorate", space: report(), silentMs: 0 }];
+    if (node.lead === 0n || coordinatorOf(members, node.lead) !== memberId) return;
     // The space that a compaction frees is known only later; reclaiming before that would have to be repeated.
     if (await this.#compactIfNeeded(members, propose)) return;
     await this.#reclaimNext(members);
-    await this.#disarmIfOver(members, propose);
+    await this.#disarmIfDue(members, propose);
   }
 
   /** @returns whether it proposed a compaction. */
-  async #compactIfNeeded(members: readonly KnownMember[], propose: Propose): Promise<boolean> {
-    const { config, store, history, clock, log, use, describe } = this.#parts;
+  async #compactIfNeeded(members: readonly MemberSpace[], propose: Propose): Promise<boolean> {
+    const { config, store, history, clock, log, spaceUsage, describe } = this.#parts;
     if (!config.space.compacts || store.pendingCompactions > 0) return false;
     const spaces = members.flatMap(({ space }) => space ?? []);
     const revision = revisionToCompact({
-      isArmed: this.#isArmed || this.#parts.isFullOfHistory(),
+      isAlarmRaised: this.#isAlarmRaised || this.#parts.isFullOfHistory(),
       usedShare: Math.max(...spaces.map(usedShare)),
-      minutesLeft: use.whatFills()?.minutesLeft,
+      minutesLeft: spaceUsage.whatFills()?.minutesLeft,
       isOverdue: history.isCompactionOverdue(clock.monotonic()),
       compactRevision: store.compactRevision,
       currentRevision: store.currentRevision,
@@ -144,16 +144,16 @@ export class QuotaController {
     return proposeCompaction(propose, revision);
   }
 
-  async #reclaimNext(members: readonly KnownMember[]): Promise<void> {
-    const { memberId, consensus, reclaimer, others } = this.#parts;
+  async #reclaimNext(members: readonly MemberSpace[]): Promise<void> {
+    const { memberId, consensus, reclaimer, peers } = this.#parts;
     const next = nextToReclaim(members, consensus.node.lead);
-    if (next?.id === memberId) void reclaimer.run(this.#isArmed);
-    else if (next !== undefined) await others.reclaim(next.id);
+    if (next?.id === memberId) void reclaimer.run(this.#isAlarmRaised);
+    else if (next !== undefined) await peers.reclaim(next.id);
   }
 
-  async #disarmIfOver(members: readonly KnownMember[], propose: Propose): Promise<void> {
+  async #disarmIfDue(members: readonly MemberSpace[], propose: Propose): Promise<void> {
     const { config, clock, log, alarms } = this.#parts;
-    if (!this.#disarmRule.isOver(clock.monotonic(), this.#isArmed, members)) return this.#explain(members);
+    if (!this.#disarmRule.shouldDisarm(clock.monotonic(), this.#isAlarmRaised, members)) return this.#explain(members);
     if (!config.space.disarms) return;
     for (const { memberId } of alarms.list(AlarmType.NoSpace)) {
       const request = { action: AlarmAction.DEACTIVATE, memberID: memberId, alarm: AlarmType.NoSpace };
@@ -169,9 +169,9 @@ export class QuotaController {
   }
 
   /** Log fields for a peer that is fuller than this member; the line's other fields describe this member. */
-  #fullest(members: readonly KnownMember[]): Record<string, unknown> {
-    const shareOf = ({ space }: KnownMember): number => (space === undefined ? 0 : fileShare(space));
-    const fullest = members.reduce((one, other) => (shareOf(other) > shareOf(one) ? other : one));
+  #fullest(members: readonly MemberSpace[]): Record<string, unknown> {
+    const shareOf = ({ space }: MemberSpace): number => (space === undefined ? 0 : fileShare(space));
+    const fullest = members.reduce((a, b) => (shareOf(b) > shareOf(a) ? b : a));
     const { id, space } = fullest;
     if (id === this.#parts.memberId || space?.limit === undefined) return {};
     const size = `${humanSize(space.size)} of ${humanSize(space.limit)}`;
@@ -179,10 +179,10 @@ export class QuotaController {
   }
 
   /** Logs why the alarm is still raised. */
-  #explain(members: readonly KnownMember[]): void {
+  #explain(members: readonly MemberSpace[]): void {
     const { clock, log, describe } = this.#parts;
     const nowMs = clock.monotonic();
-    if (!this.#isArmed || nowMs - this.#explainedMs < EXPLAIN_MS) return;
+    if (!this.#isAlarmRaised || nowMs - this.#explainedMs < EXPLAIN_MS) return;
     this.#explainedMs = nowMs;
     const silent = members.filter(({ space }) => space === undefined).map(({ id }) => formatId(id));
     log.warn("the space alarm is raised; writes are rejected until space is freed", {
@@ -199,7 +199,7 @@ function proposeCompaction(propose: Propose, revision: number): Promise<EtcdErro
   return outcome((done) => propose("compaction", request, done));
 }
 
-/** @returns the error, or undefined when it was done. */
+/** @returns the proposal's error, or undefined on success. */
 function outcome(propose: (done: (error: EtcdError | undefined) => void) => void): Promise<EtcdError | undefined> {
   return new Promise((resolve) => propose(resolve));
 }

@@ -1,16 +1,16 @@
 /** Pure rules for when a member reclaims its free pages, and in which order members do so. */
-import { fileShare, type KnownMember, shares } from "./member-space.ts";
+import { fileShare, type MemberSpace, shares } from "./member-space.ts";
 
 /** Minimum free fraction of the file that is worth reclaiming. */
 export const WORTHWHILE_SHARE = 0.1;
-const REST_MIN_MS = 10_000;
+const COOLDOWN_MIN_MS = 10_000;
 /**
  * The pause after a copy, as a multiple of its duration. Copies take at most 5% of a member's time, or a third while
  * the alarm is raised.
  */
-const COPY_REST_FACTOR = 20;
-const COPY_REST_FACTOR_ARMED = 2;
-/** After a failure; it doubles with each one more. */
+const COPY_COOLDOWN_FACTOR = 20;
+const COPY_COOLDOWN_FACTOR_ALARM = 2;
+/** The delay after a failure. It doubles with each further failure. */
 const RETRY_MS = 60_000;
 const RETRIES_DOUBLED_MAX = 5;
 /**
@@ -25,38 +25,41 @@ export interface ReclaimNeed {
   readonly inUse: number;
   readonly limit: number;
   /** The space alarm is raised by any member. */
-  readonly isArmed: boolean;
-  /** The size of the file rejects writes for which its free pages have space. */
+  readonly isAlarmRaised: boolean;
+  /** Writes are rejected because of the file size, although they would fit in its free pages. */
   readonly isBlocking?: boolean;
   readonly last: LastReclamation | undefined;
 }
 
 export interface LastReclamation {
-  readonly way: ReclaimWay;
+  readonly method: ReclaimMethod;
   readonly endedMs: number;
   readonly tookMs: number;
-  /** In a row; 0 when it succeeded. */
+  /** Consecutive failures; 0 after a success. */
   readonly failures: number;
 }
 
 /**
- * `move`: pages from the end of the file to gaps nearer the front, in the commits that run anyway. `copy`: everything
- * into a new, dense file, which needs additional disk space.
+ * `move`: relocates pages from the end of the file to free pages nearer the start, within the regular commits. `copy`:
+ * defragments into a new file, which needs additional disk space.
  */
-export type ReclaimWay = "move" | "copy";
+export type ReclaimMethod = "move" | "copy";
 
-/** How long a member leaves its file alone. */
-export function restAfter({ way, tookMs, failures }: Omit<LastReclamation, "endedMs">, isArmed: boolean): number {
+/** The cooldown before a member reclaims again. */
+export function cooldownAfter(
+  { method, tookMs, failures }: Omit<LastReclamation, "endedMs">,
+  isAlarmRaised: boolean,
+): number {
   if (failures > 0) return RETRY_MS * 2 ** Math.min(failures - 1, RETRIES_DOUBLED_MAX);
-  const factor = isArmed ? COPY_REST_FACTOR_ARMED : COPY_REST_FACTOR;
-  return way === "copy" ? Math.max(REST_MIN_MS, tookMs * factor) : REST_MIN_MS;
+  const factor = isAlarmRaised ? COPY_COOLDOWN_FACTOR_ALARM : COPY_COOLDOWN_FACTOR;
+  return method === "copy" ? Math.max(COOLDOWN_MIN_MS, tookMs * factor) : COOLDOWN_MIN_MS;
 }
 
 export interface ReclaimCosts {
-  readonly isArmed: boolean;
-  /** Moving has ended with much left to gain: at the end of the file lies a value that fits into no gap. */
+  readonly isAlarmRaised: boolean;
+  /** Moving stopped with much space unreclaimed, because a value at the end of the file fits in no free run of pages. */
   readonly isStuck: boolean;
-  readonly hasRoomForCopy: boolean;
+  readonly hasSpaceForCopy: boolean;
   /** Bytes written by moving and by copying. */
   readonly bytesToMove: number;
   readonly bytesToCopy: number;
@@ -66,29 +69,37 @@ export interface ReclaimCosts {
  * Under traffic, prefers moving, which writes less and buffers no writes. While the alarm is raised, prefers copying
  * unless it costs much more, because it also fills half-empty pages.
  */
-export function cheaperWay(costs: ReclaimCosts): ReclaimWay {
-  const { isArmed, isStuck, hasRoomForCopy, bytesToMove, bytesToCopy } = costs;
-  if (!hasRoomForCopy) return "move";
-  return isStuck || (isArmed && bytesToCopy < bytesToMove * COPY_FACTOR_MAX) ? "copy" : "move";
+export function cheaperMethod(costs: ReclaimCosts): ReclaimMethod {
+  const { isAlarmRaised, isStuck, hasSpaceForCopy, bytesToMove, bytesToCopy } = costs;
+  if (!hasSpaceForCopy) return "move";
+  return isStuck || (isAlarmRaised && bytesToCopy < bytesToMove * COPY_FACTOR_MAX) ? "copy" : "move";
 }
 
-export function wantsToReclaim({ nowMs, size, inUse, limit, isArmed, isBlocking = false, last }: ReclaimNeed): boolean {
-  if (size < limit * (isArmed ? shares.calm : shares.reclaim)) return false;
+export function shouldReclaim({
+  nowMs,
+  size,
+  inUse,
+  limit,
+  isAlarmRaised,
+  isBlocking = false,
+  last,
+}: ReclaimNeed): boolean {
+  if (size < limit * (isAlarmRaised ? shares.disarm : shares.reclaim)) return false;
   if (!isBlocking && size - inUse < size * WORTHWHILE_SHARE) return false;
-  return last === undefined || nowMs - last.endedMs >= restAfter(last, isArmed || isBlocking);
+  return last === undefined || nowMs - last.endedMs >= cooldownAfter(last, isAlarmRaised || isBlocking);
 }
 
 /**
  * One member at a time, the fullest first, the leader last: it would slow down the whole cluster.
  *
- * @returns undefined if no member wants to reclaim or one is already doing so.
+ * @returns undefined if no member needs to reclaim, or if a member is already reclaiming.
  */
-export function nextToReclaim(members: readonly KnownMember[], leaderId: bigint): KnownMember | undefined {
+export function nextToReclaim(members: readonly MemberSpace[], leaderId: bigint): MemberSpace | undefined {
   if (members.some(({ space }) => space?.reclaim === "running")) return undefined;
-  const wanting = members.filter(({ space }) => space?.reclaim === "wanted");
-  const followers = wanting.filter(({ id }) => id !== leaderId);
-  const shareOf = ({ space }: KnownMember): number => (space === undefined ? 0 : fileShare(space));
-  return (followers.length > 0 ? followers : wanting).reduce<KnownMember | undefined>(
+  const candidates = members.filter(({ space }) => space?.reclaim === "wanted");
+  const followers = candidates.filter(({ id }) => id !== leaderId);
+  const shareOf = ({ space }: MemberSpace): number => (space === undefined ? 0 : fileShare(space));
+  return (followers.length > 0 ? followers : candidates).reduce<MemberSpace | undefined>(
     (fullest, member) => (fullest === undefined || shareOf(member) > shareOf(fullest) ? member : fullest),
     undefined,
   );

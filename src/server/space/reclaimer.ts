@@ -6,7 +6,7 @@ import type { ReclaimState } from "../../peer/space-handler.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
-import { cheaperWay, type LastReclamation, wantsToReclaim, WORTHWHILE_SHARE } from "./reclaim-rule.ts";
+import { cheaperMethod, type LastReclamation, shouldReclaim, WORTHWHILE_SHARE } from "./reclaim-rule.ts";
 import type { VolumeMonitor } from "./volume-monitor.ts";
 
 /** Disk space that a copy needs beyond the data in use, for concurrent writes. */
@@ -38,8 +38,8 @@ export class Reclaimer {
     this.#parts = parts;
   }
 
-  /** @param limit - what the file may become. @param isArmed - the alarm is raised by any member. */
-  state(limit: number, isArmed: boolean): ReclaimState {
+  /** @param limit - the maximum file size. @param isAlarmRaised - whether any member has raised NOSPACE. */
+  state(limit: number, isAlarmRaised: boolean): ReclaimState {
     const { backend, clock, isEnabled } = this.#parts;
     if (this.#isRunning || backend.isDefragmenting) return "running";
     const { size, sizeNeeded: inUse } = backend;
@@ -48,11 +48,11 @@ export class Reclaimer {
       size,
       inUse,
       limit,
-      isArmed,
+      isAlarmRaised,
       isBlocking: this.#parts.isBlocking(),
       last: this.#last,
     };
-    return isEnabled && wantsToReclaim(need) ? "wanted" : "none";
+    return isEnabled && shouldReclaim(need) ? "wanted" : "none";
   }
 
   /** Reclaiming stops after its current step. */
@@ -60,46 +60,46 @@ export class Reclaimer {
     this.#isStopped = true;
   }
 
-  /** Resolves at its end, also when the disk would not. */
-  async run(isArmed: boolean): Promise<void> {
+  /** Resolves when reclaiming has ended. A disk error is logged, not thrown. */
+  async run(isAlarmRaised: boolean): Promise<void> {
     const { backend, clock, log, volume } = this.#parts;
     if (this.#isRunning || this.#isStopped) return;
     this.#isRunning = true;
     const startedMs = clock.monotonic();
     const { size } = backend;
     const { bytesToMove, bytesToCopy } = backend.planShrink(this.#spareBytes);
-    const hasRoomForCopy = volume.freeBytes === undefined || volume.freeBytes > bytesToCopy + COPY_SPARE_BYTES;
-    let way = cheaperWay({ isArmed, isStuck: this.#isStuck, hasRoomForCopy, bytesToMove, bytesToCopy });
+    const hasSpaceForCopy = volume.freeBytes === undefined || volume.freeBytes > bytesToCopy + COPY_SPARE_BYTES;
+    let method = cheaperMethod({ isAlarmRaised, isStuck: this.#isStuck, hasSpaceForCopy, bytesToMove, bytesToCopy });
     let failures = 0;
     try {
-      if (way === "move") this.#isStuck = !(await this.#movePages());
+      if (method === "move") this.#isStuck = !(await this.#movePages());
       // While writes are rejected, the copy does not wait for the next round.
-      if (this.#isStuck && hasRoomForCopy && !this.#isStopped && this.#parts.isBlocking()) way = "copy";
-      if (way === "copy") {
+      if (this.#isStuck && hasSpaceForCopy && !this.#isStopped && this.#parts.isBlocking()) method = "copy";
+      if (method === "copy") {
         await backend.defragment();
         this.#isStuck = false;
       }
     } catch (error) {
       if (error instanceof InvariantError) throw error;
       failures = (this.#last?.failures ?? 0) + 1;
-      log.warn("failed to give free pages back to the file system", { way, error });
+      log.warn("failed to return free pages to the file system", { way: method, error });
     }
     this.#isRunning = false;
     const endedMs = clock.monotonic();
     const tookMs = endedMs - startedMs;
-    this.#last = { way, endedMs, tookMs, failures };
-    const given = Math.max(0, size - backend.size);
-    if (given === 0) return;
-    this.reclaimedBytes += given;
-    log.info("gave free pages back to the file system", {
-      way,
-      given: humanSize(given),
+    this.#last = { method, endedMs, tookMs, failures };
+    const reclaimed = Math.max(0, size - backend.size);
+    if (reclaimed === 0) return;
+    this.reclaimedBytes += reclaimed;
+    log.info("returned free pages to the file system", {
+      way: method,
+      given: humanSize(reclaimed),
       "current-db-size": humanSize(backend.size),
       took: formatDuration(tookMs),
     });
   }
 
-  /** Until nothing is left to gain, or a reader holds the end of the file. @returns false when a value cannot be moved. */
+  /** Runs until no page can be freed or a reader pins the end of the file. @returns false if a value cannot be moved. */
   async #movePages(): Promise<boolean> {
     const { backend } = this.#parts;
     let state = "more";

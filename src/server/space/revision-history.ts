@@ -1,13 +1,13 @@
 /**
- * Which revision was the newest so long ago, and how often the store is compacted. Looked at every few seconds, on every
- * member, so that the next leader knows it too.
+ * Tracks which revision was current at each recent time, and how often the store is compacted. Every member samples
+ * this every few seconds, so that a new leader already has the history.
  */
 
-/** Between two samples: more would only make the list longer. */
+/** The interval between samples. */
 const SAMPLE_MS = 5_000;
 /** Number of intervals between compactions that are retained; the longest counts as the usual interval. */
 const GAPS_KEPT = 4;
-/** Kubernetes compacts every five minutes; taken for usual until two compactions were seen. */
+/** Assumed until two compactions have been seen. Kubernetes compacts every five minutes. */
 const USUAL_INTERVAL_MS = 300_000;
 
 interface Sample {
@@ -19,17 +19,17 @@ interface Sample {
 
 export class RevisionHistory {
   readonly #historyMs: number;
-  /** Ascending; the first is the newest that is old enough, as soon as there is one. */
+  /** Ascending. Once any sample is older than the retention period, the first is the newest such sample. */
   readonly #samples: Sample[] = [];
   readonly #gapsMs: number[] = [];
   #compactRevision: number | undefined;
   #compactedMs = 0;
   #historyBytes = 0;
-  /** By all compactions so far. */
+  /** Bytes freed by all compactions so far. */
   #freedBytes = 0;
   #hasSeenCompaction = false;
 
-  /** @param historyMs - how long ago "old" is. */
+  /** @param historyMs - the retention period. Older revisions may be compacted. */
   constructor(historyMs: number) {
     this.#historyMs = historyMs;
   }
@@ -61,7 +61,7 @@ export class RevisionHistory {
 
   /**
    * Whether there has been no compaction for twice the usual interval. A store that was never compacted has no usual
-   * interval, and its history may be wanted.
+   * interval, and its history may be needed.
    */
   isCompactionOverdue(nowMs: number): boolean {
     if (this.#compactRevision === undefined || this.#compactRevision <= 0) return false;
@@ -71,9 +71,9 @@ export class RevisionHistory {
 
   #observeCompaction(atMs: number, compactRevision: number): void {
     if (compactRevision === this.#compactRevision) return;
-    const isFirstLook = this.#compactRevision === undefined;
+    const isFirstSample = this.#compactRevision === undefined;
     this.#compactRevision = compactRevision;
-    if (!isFirstLook) {
+    if (!isFirstSample) {
       if (this.#hasSeenCompaction) this.#gapsMs.push(atMs - this.#compactedMs);
       if (this.#gapsMs.length > GAPS_KEPT) this.#gapsMs.shift();
       this.#hasSeenCompaction = true;

@@ -1,15 +1,15 @@
-/** What the pure parts decide, without a cluster. */
+/** Tests the pure space management rules without a cluster. */
 import { expect, test } from "vitest";
 import type { SpaceReport } from "../../peer/space-handler.ts";
 import { type CompactionNeed, historyToKeepMs, revisionToCompact } from "./compaction-rule.ts";
 import { DisarmRule } from "./disarm-rule.ts";
-import { keeperOf, type KnownMember } from "./member-space.ts";
-import { cheaperWay, nextToReclaim, restAfter, wantsToReclaim } from "./reclaim-rule.ts";
+import { coordinatorOf, type MemberSpace } from "./member-space.ts";
+import { cheaperMethod, nextToReclaim, cooldownAfter, shouldReclaim } from "./reclaim-rule.ts";
 import { RevisionHistory } from "./revision-history.ts";
 
 const minute = 60_000;
 
-function member(id: bigint, share: number, changes: Partial<SpaceReport> = {}): KnownMember {
+function member(id: bigint, share: number, changes: Partial<SpaceReport> = {}): MemberSpace {
   const space = {
     size: share * 100,
     inUse: share * 50,
@@ -18,23 +18,25 @@ function member(id: bigint, share: number, changes: Partial<SpaceReport> = {}): 
     oldRevision: 0,
     ...changes,
   } as const;
-  return { id, kind: "ours", space, silentMs: 0 };
+  return { id, kind: "quorate", space, silentMs: 0 };
 }
 
-const silent = (id: bigint, silentMs: number): KnownMember => ({ id, kind: "away", silentMs });
+const silent = (id: bigint, silentMs: number): MemberSpace => ({ id, kind: "unreachable", silentMs });
 
-test("the leader looks after the space; when it is Go's etcd, our member with the lowest id does", () => {
-  const go: KnownMember = { id: 1n, kind: "go", silentMs: 0 };
-  expect(keeperOf([go, member(3n, 0), member(2n, 0)], 3n)).toBe(3n);
-  expect(keeperOf([go, member(3n, 0), member(2n, 0)], 1n)).toBe(2n);
-  const down: KnownMember = { id: 2n, kind: "ours", silentMs: 5_000 };
-  expect(keeperOf([go, member(3n, 0), down], 1n), "it was ours, and does not answer").toBe(3n);
-  expect(keeperOf([silent(1n, 0), member(3n, 0)], 1n), "it may only be slow").toBe(1n);
+test("the leader coordinates; if it runs upstream etcd, the quorate member with the lowest ID does", () => {
+  const upstream: MemberSpace = { id: 1n, kind: "upstream", silentMs: 0 };
+  expect(coordinatorOf([upstream, member(3n, 0), member(2n, 0)], 3n)).toBe(3n);
+  expect(coordinatorOf([upstream, member(3n, 0), member(2n, 0)], 1n)).toBe(2n);
+  const down: MemberSpace = { id: 2n, kind: "quorate", silentMs: 5_000 };
+  expect(coordinatorOf([upstream, member(3n, 0), down], 1n), "a quorate member that does not respond is skipped").toBe(
+    3n,
+  );
+  expect(coordinatorOf([silent(1n, 0), member(3n, 0)], 1n), "an unreachable leader may only be slow").toBe(1n);
 });
 
-test("history is compacted when it is old, and there is need", () => {
+test("old history is compacted only when space is short", () => {
   const need: CompactionNeed = {
-    isArmed: false,
+    isAlarmRaised: false,
     usedShare: 0.5,
     minutesLeft: undefined,
     isOverdue: false,
@@ -44,12 +46,12 @@ test("history is compacted when it is old, and there is need", () => {
     autoCompaction: { mode: "off" },
   };
   expect(revisionToCompact(need)).toBeUndefined();
-  expect(revisionToCompact({ ...need, usedShare: 0.92 }), "somebody compacts").toBeUndefined();
+  expect(revisionToCompact({ ...need, usedShare: 0.92 }), "a client compacts regularly").toBeUndefined();
   expect(revisionToCompact({ ...need, usedShare: 0.92, isOverdue: true })).toBe(700);
   expect(revisionToCompact({ ...need, usedShare: 0.98 })).toBe(700);
-  expect(revisionToCompact({ ...need, usedShare: 0.75, minutesLeft: 0.5 }), "it fills quickly").toBe(700);
-  expect(revisionToCompact({ ...need, minutesLeft: 0.5 }), "there is much room").toBeUndefined();
-  const armed = { ...need, isArmed: true };
+  expect(revisionToCompact({ ...need, usedShare: 0.75, minutesLeft: 0.5 }), "the quota is filling quickly").toBe(700);
+  expect(revisionToCompact({ ...need, minutesLeft: 0.5 }), "usage is still low").toBeUndefined();
+  const armed = { ...need, isAlarmRaised: true };
   expect(revisionToCompact(armed)).toBe(700);
   expect(revisionToCompact({ ...armed, compactRevision: 700 }), "nothing to gain").toBeUndefined();
   expect(revisionToCompact({ ...armed, oldRevision: 0 }), "nothing is known to be old").toBeUndefined();
@@ -59,7 +61,7 @@ test("history is compacted when it is old, and there is need", () => {
   expect(historyToKeepMs(10 * minute, { mode: "off" })).toBe(10 * minute);
 });
 
-test("a revision is old when it was the newest ten minutes ago, and not before", () => {
+test("a revision is old only if it was the current revision at least ten minutes ago", () => {
   const history = new RevisionHistory(10 * minute);
   for (let second = 0; second <= 1_200; second++) {
     history.observe(second * 1_000, second, -1);
@@ -72,50 +74,52 @@ test("a revision is old when it was the newest ten minutes ago, and not before",
   }
 });
 
-test("a compaction is overdue after two usual intervals, and never where nobody compacts", () => {
+test("a compaction is overdue after twice the usual interval, but never in a store that was never compacted", () => {
   const history = new RevisionHistory(10 * minute);
   history.observe(0, 10, -1);
   expect(history.isCompactionOverdue(1_000 * minute)).toBe(false);
   history.observe(5 * minute, 20, 10);
-  expect(history.isCompactionOverdue(14 * minute), "five minutes are usual until it is known better").toBe(false);
+  expect(history.isCompactionOverdue(14 * minute), "the usual interval defaults to five minutes").toBe(false);
   expect(history.isCompactionOverdue(15 * minute)).toBe(true);
   history.observe(65 * minute, 30, 20);
   expect(history.isCompactionOverdue(184 * minute)).toBe(false);
   expect(history.isCompactionOverdue(185 * minute)).toBe(true);
 });
 
-test("free pages are given back from 80 % on, with rests between, and sooner while the alarm is raised", () => {
-  const need = { nowMs: 100 * minute, size: 85, inUse: 60, limit: 100, isArmed: false, last: undefined };
-  expect(wantsToReclaim(need)).toBe(true);
-  expect(wantsToReclaim({ ...need, size: 79 })).toBe(false);
-  expect(wantsToReclaim({ ...need, size: 79, isArmed: true })).toBe(true);
-  expect(wantsToReclaim({ ...need, inUse: 80 }), "not worth the work").toBe(false);
-  expect(wantsToReclaim({ ...need, limit: Infinity })).toBe(false);
-  const last = { way: "copy", endedMs: 99 * minute, tookMs: 6_000, failures: 0 } as const;
-  expect(wantsToReclaim({ ...need, last })).toBe(false);
-  expect(wantsToReclaim({ ...need, last: { ...last, tookMs: 3_000 } })).toBe(true);
-  expect(wantsToReclaim({ ...need, last, isArmed: true }), "nobody can write anyway").toBe(true);
+test("free pages are reclaimed from 80% of the limit, with a cooldown, and sooner while the alarm is raised", () => {
+  const need = { nowMs: 100 * minute, size: 85, inUse: 60, limit: 100, isAlarmRaised: false, last: undefined };
+  expect(shouldReclaim(need)).toBe(true);
+  expect(shouldReclaim({ ...need, size: 79 })).toBe(false);
+  expect(shouldReclaim({ ...need, size: 79, isAlarmRaised: true })).toBe(true);
+  expect(shouldReclaim({ ...need, inUse: 80 }), "not worth the work").toBe(false);
+  expect(shouldReclaim({ ...need, limit: Infinity })).toBe(false);
+  const last = { method: "copy", endedMs: 99 * minute, tookMs: 6_000, failures: 0 } as const;
+  expect(shouldReclaim({ ...need, last })).toBe(false);
+  expect(shouldReclaim({ ...need, last: { ...last, tookMs: 3_000 } })).toBe(true);
+  expect(shouldReclaim({ ...need, last, isAlarmRaised: true }), "writes are blocked anyway").toBe(true);
 });
 
-test("a file rests after it was copied, and longer after each failure", () => {
-  expect(restAfter({ way: "copy", tookMs: 30_000, failures: 0 }, false)).toBe(10 * minute);
-  expect(restAfter({ way: "copy", tookMs: 30_000, failures: 0 }, true)).toBe(minute);
-  expect(restAfter({ way: "move", tookMs: 30_000, failures: 0 }, false)).toBe(10_000);
-  const rests = [1, 2, 3, 9].map((failures) => restAfter({ way: "copy", tookMs: 0, failures }, true) / minute);
-  expect(rests).toEqual([1, 2, 4, 32]);
+test("the cooldown depends on the duration of a copy, and doubles with each failure", () => {
+  expect(cooldownAfter({ method: "copy", tookMs: 30_000, failures: 0 }, false)).toBe(10 * minute);
+  expect(cooldownAfter({ method: "copy", tookMs: 30_000, failures: 0 }, true)).toBe(minute);
+  expect(cooldownAfter({ method: "move", tookMs: 30_000, failures: 0 }, false)).toBe(10_000);
+  const cooldowns = [1, 2, 3, 9].map(
+    (failures) => cooldownAfter({ method: "copy", tookMs: 0, failures }, true) / minute,
+  );
+  expect(cooldowns).toEqual([1, 2, 4, 32]);
 });
 
-test("pages move beside traffic; the file is copied while nobody can write, if there is room for it", () => {
-  const costs = { isArmed: false, isStuck: false, hasRoomForCopy: true, bytesToMove: 50, bytesToCopy: 60 };
-  expect(cheaperWay(costs)).toBe("move");
-  expect(cheaperWay({ ...costs, isArmed: true })).toBe("copy");
-  expect(cheaperWay({ ...costs, isArmed: true, hasRoomForCopy: false })).toBe("move");
-  expect(cheaperWay({ ...costs, isArmed: true, bytesToMove: 1 })).toBe("move");
-  expect(cheaperWay({ ...costs, isStuck: true }), "a value fits into no gap").toBe("copy");
-  expect(cheaperWay({ ...costs, isStuck: true, hasRoomForCopy: false })).toBe("move");
+test("pages are moved under traffic; the file is copied while writes are blocked, if the volume has space", () => {
+  const costs = { isAlarmRaised: false, isStuck: false, hasSpaceForCopy: true, bytesToMove: 50, bytesToCopy: 60 };
+  expect(cheaperMethod(costs)).toBe("move");
+  expect(cheaperMethod({ ...costs, isAlarmRaised: true })).toBe("copy");
+  expect(cheaperMethod({ ...costs, isAlarmRaised: true, hasSpaceForCopy: false })).toBe("move");
+  expect(cheaperMethod({ ...costs, isAlarmRaised: true, bytesToMove: 1 })).toBe("move");
+  expect(cheaperMethod({ ...costs, isStuck: true }), "a value fits into no gap").toBe("copy");
+  expect(cheaperMethod({ ...costs, isStuck: true, hasSpaceForCopy: false })).toBe("move");
 });
 
-test("one member at a time gives pages back: the fullest follower first, the leader last", () => {
+test("one member reclaims at a time: the fullest follower first, the leader last", () => {
   const wanted = { reclaim: "wanted" } as const;
   const members = [member(1n, 0.95, wanted), member(2n, 0.8, wanted), member(3n, 0.9, wanted), silent(4n, 0)];
   expect(nextToReclaim(members, 1n)?.id).toBe(3n);
@@ -124,45 +128,51 @@ test("one member at a time gives pages back: the fullest follower first, the lea
   expect(nextToReclaim([member(1n, 0.9)], 1n)).toBeUndefined();
 });
 
-/** @returns after how many minutes the alarm may end; undefined: not within an hour. */
-function minutesUntilOver(rule: DisarmRule, members: (nowMs: number) => KnownMember[], fromMs = 0): number | undefined {
+/** @returns the minutes until the alarm may be disarmed; undefined if that takes more than an hour. */
+function minutesUntilDisarm(
+  rule: DisarmRule,
+  members: (nowMs: number) => MemberSpace[],
+  fromMs = 0,
+): number | undefined {
   for (let second = 0; second <= 3_600; second++) {
     const nowMs = fromMs + second * 1_000;
-    if (rule.isOver(nowMs, true, members(nowMs - fromMs))) return second / 60;
+    if (rule.shouldDisarm(nowMs, true, members(nowMs - fromMs))) return second / 60;
   }
   return undefined;
 }
 
-test("the alarm ends when all members have been below 70 % for a minute", () => {
-  expect(minutesUntilOver(new DisarmRule(), () => [member(1n, 0.6), member(2n, 0.3)])).toBe(1);
+test("the alarm is disarmed when all members have been below 70% for a minute", () => {
+  expect(minutesUntilDisarm(new DisarmRule(), () => [member(1n, 0.6), member(2n, 0.3)])).toBe(1);
   const late = (nowMs: number) => [member(1n, nowMs < 2 * minute ? 0.95 : 0.6), member(2n, 0.3)];
-  expect(minutesUntilOver(new DisarmRule(), late)).toBe(3);
-  expect(minutesUntilOver(new DisarmRule(), () => [member(1n, 0.95)])).toBeUndefined();
-  expect(new DisarmRule().isOver(0, false, [])).toBe(false);
+  expect(minutesUntilDisarm(new DisarmRule(), late)).toBe(3);
+  expect(minutesUntilDisarm(new DisarmRule(), () => [member(1n, 0.95)])).toBeUndefined();
+  expect(new DisarmRule().shouldDisarm(0, false, [])).toBe(false);
 });
 
-test("where live data takes more, it ends after five minutes with nothing left to free", () => {
-  expect(minutesUntilOver(new DisarmRule(), () => [member(1n, 0.85)])).toBe(5);
-  expect(minutesUntilOver(new DisarmRule(), () => [member(1n, 0.85, { reclaim: "wanted" })])).toBeUndefined();
+test("with more live data, the alarm is disarmed after five minutes with nothing left to free", () => {
+  expect(minutesUntilDisarm(new DisarmRule(), () => [member(1n, 0.85)])).toBe(5);
+  expect(minutesUntilDisarm(new DisarmRule(), () => [member(1n, 0.85, { reclaim: "wanted" })])).toBeUndefined();
 });
 
-test("a member that is away holds the alarm for five minutes, not for ever", () => {
-  expect(minutesUntilOver(new DisarmRule(), (nowMs) => [member(1n, 0.5), silent(2n, nowMs)])).toBe(6);
+test("an unreachable member delays disarming by five minutes, not indefinitely", () => {
+  expect(minutesUntilDisarm(new DisarmRule(), (nowMs) => [member(1n, 0.5), silent(2n, nowMs)])).toBe(6);
 });
 
-test("an alarm that comes back at once ends later each time", () => {
+test("the wait doubles each time the alarm is raised again right after being disarmed", () => {
   const rule = new DisarmRule();
-  const calm = () => [member(1n, 0.5)];
+  const lowUsage = () => [member(1n, 0.5)];
   const waits: (number | undefined)[] = [];
   let nowMs = 0;
   for (let round = 0; round < 7; round++) {
-    const wait = minutesUntilOver(rule, calm, nowMs);
+    const wait = minutesUntilDisarm(rule, lowUsage, nowMs);
     waits.push(wait);
     nowMs += (wait ?? 0) * minute;
     rule.disarmed(nowMs);
     nowMs += 1_000;
   }
   expect(waits).toEqual([1, 2, 4, 8, 16, 16, 16]);
-  rule.isOver(nowMs, false, calm());
-  expect(minutesUntilOver(rule, calm, nowMs + 30 * minute), "it was quiet for long").toBe(1);
+  rule.shouldDisarm(nowMs, false, lowUsage());
+  expect(minutesUntilDisarm(rule, lowUsage, nowMs + 30 * minute), "a long time without an alarm resets the wait").toBe(
+    1,
+  );
 });

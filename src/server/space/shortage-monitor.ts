@@ -14,7 +14,7 @@ const LOG_INTERVAL_MS = 60_000;
 export interface ShortageMonitorParts {
   readonly config: MemberConfig;
   readonly state: Pick<MemberState, "alarms" | "backend" | "quota" | "store">;
-  readonly room: Headroom;
+  readonly headroom: Headroom;
   readonly history: RevisionHistory;
   readonly clock: Clock;
   readonly log: Logger;
@@ -38,20 +38,20 @@ export class ShortageMonitor {
 
   /** Undefined if a large ordinary write would be accepted. */
   current(): SpaceShortage | undefined {
-    const { config, state, room, history, clock } = this.#parts;
+    const { config, state, headroom, history, clock } = this.#parts;
     const { alarms, backend, quota, store } = state;
     const { compacts, reclaims, disarms } = config.space;
     const costBytes = Math.max(this.#rejectedBytes, Math.min(config.maxRequestBytes, quota.reserveBytes / 4));
     const demand = { costBytes, writeClass: "ordinary" } as const;
-    const obstacle = room.obstacleTo(demand);
+    const obstacle = headroom.obstacleTo(demand);
     const isAlarmRaised = alarms.isRaised(AlarmType.NoSpace);
     if (obstacle === undefined && !isAlarmRaised) return undefined;
-    const excessBytes = room.excessBytes(demand);
+    const excessBytes = headroom.excessBytes(demand);
     const isScheduled = compacts && config.autoCompaction.mode !== "revision";
     return explainShortage({
       obstacle,
       isAlarmRaised,
-      isFileAtQuota: room.isFileAtQuota(costBytes),
+      isFileAtQuota: headroom.isFileAtQuota(costBytes),
       reclaims,
       disarms,
       excessBytes,
@@ -87,7 +87,7 @@ export class ShortageMonitor {
   #logRejections(): void {
     const { clock, log, describe } = this.#parts;
     const refused = this.rejected - this.#rejectedAtLog;
-    log.warn("refused to store more: the database has no space left", { refused, ...describe() });
+    log.warn("rejected writes: the database has no space left", { refused, ...describe() });
     this.#loggedMs = clock.monotonic();
     this.#loggedCause = this.current()?.cause;
     this.#rejectedAtLog = this.rejected;

@@ -11,7 +11,7 @@ export interface ShortageFacts {
   readonly isFileAtQuota: boolean;
   readonly reclaims: boolean;
   readonly disarms: boolean;
-  /** What must be freed. */
+  /** The bytes that must be freed. */
   readonly excessBytes: number;
   readonly historyBytes: number;
   readonly liveBytes: number;
@@ -21,7 +21,7 @@ export interface ShortageFacts {
   readonly revision: number;
   /** Wall clock. */
   readonly nowMs: number;
-  /** Until the cluster compacts enough history; undefined if that is not scheduled. */
+  /** Time until the cluster compacts enough history; undefined if that is not scheduled. */
   readonly compactionInMs: number | undefined;
 }
 
@@ -35,17 +35,17 @@ export function explainShortage(facts: ShortageFacts): SpaceShortage {
 
 function history(facts: ShortageFacts): SpaceShortage {
   const { compactionInMs, nowMs, historyBytes, isAlarmRaised, isFileAtQuota } = facts;
-  const known = {
+  const common = {
     cause: "history",
     reason: `${usage(facts)}; ${humanSize(historyBytes)} are history (deleted and overwritten values), which only a compaction frees`,
     command: isAlarmRaised || isFileAtQuota ? `${compaction(facts)} && ${defrag(facts)}` : compaction(facts),
   } as const;
   const andAlarm = isAlarmRaised ? `, and then until ${alarmOnly(facts).until}` : "";
-  if (compactionInMs === undefined) return { ...known, until: `the next compaction${andAlarm}` };
+  if (compactionInMs === undefined) return { ...common, until: `the next compaction${andAlarm}` };
   const seconds = Math.ceil(compactionInMs / 1_000);
   const time = new Date(nowMs + compactionInMs).toISOString().replace(/\.\d+/, "");
   const until = `the automatic compaction, due by ${time} (in ${formatDuration(seconds * 1_000)})${andAlarm}`;
-  return { ...known, until, secondsLeft: seconds };
+  return { ...common, until, secondsLeft: seconds };
 }
 
 function liveData(facts: ShortageFacts): SpaceShortage {

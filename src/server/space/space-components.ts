@@ -24,28 +24,28 @@ import { QuotaController } from "./quota-controller.ts";
 import { VolumeMonitor } from "./volume-monitor.ts";
 
 const TICK_MS = 1_000;
-/** The volume fills more slowly than a database of a small quota. */
+/** The volume is polled less often, because it fills more slowly than a database with a small quota. */
 const VOLUME_MS = 5_000;
 
-const nothingKnown: UsageSummary = { prefix: undefined, share: 0, bytesPerMinute: undefined, minutesLeft: undefined };
+const emptySummary: UsageSummary = { prefix: undefined, share: 0, bytesPerMinute: undefined, minutesLeft: undefined };
 
 export interface SpaceComponentsParts {
   readonly base: MemberContext;
   readonly state: MemberState;
   readonly spaceAlarm: { raise(callback: () => void): void };
-  readonly use: Pick<SpaceUse, "whatFills">;
+  readonly spaceUsage: Pick<SpaceUse, "whatFills">;
 }
 
 export class SpaceComponents {
   readonly #parts: SpaceComponentsParts;
   readonly #volume: VolumeMonitor;
-  readonly #room: Headroom;
+  readonly #headroom: Headroom;
   readonly #gate: QuotaAdmission;
   readonly #monitor: ShortageMonitor;
   readonly #compactor: ReserveCompactor;
   readonly #history: RevisionHistory;
   readonly #reclaimer: Reclaimer;
-  readonly #keeper: QuotaController;
+  readonly #controller: QuotaController;
   readonly #dialer: HttpDialer;
 
   constructor(parts: SpaceComponentsParts) {
@@ -62,13 +62,13 @@ export class SpaceComponents {
     this.#volume = new VolumeMonitor(disk, dirs.snapDir, log, space.volumeReserveBytes);
     // The proposals of the peers are unknown here; they are assumed to be as large as this member's.
     const inFlightBytes = (): number => consensus.proposals.pendingBytes * applied.confState.voters.length;
-    const room = new Headroom({ backend, quota, volume: this.#volume, inFlightBytes });
-    this.#room = room;
+    const headroom = new Headroom({ backend, quota, volume: this.#volume, inFlightBytes });
+    this.#headroom = headroom;
     this.#history = new RevisionHistory(historyToKeepMs(space.historyMs, config.autoCompaction));
     const monitor = new ShortageMonitor({
       config,
       state: parts.state,
-      room,
+      headroom,
       history: this.#history,
       clock,
       log,
@@ -81,10 +81,10 @@ export class SpaceComponents {
       store,
       log,
       isAlarmRaised: () => alarms.isRaised(AlarmType.NoSpace),
-      compact: (revision) => this.#keeper.compact(revision),
+      compact: (revision) => this.#controller.compact(revision),
     });
     this.#gate = new QuotaAdmission({
-      room,
+      headroom,
       store,
       clock,
       timeoutMs: requestTimeoutMs(config),
@@ -101,7 +101,7 @@ export class SpaceComponents {
       isEnabled: space.reclaims,
       isBlocking: () => quota.reserveBytes > 0 && monitor.current()?.cause === "free-pages",
     });
-    this.#keeper = new QuotaController({
+    this.#controller = new QuotaController({
       memberId,
       config,
       clock,
@@ -110,12 +110,12 @@ export class SpaceComponents {
       store,
       consensus,
       history: this.#history,
-      others: new PeerUsage({
+      peers: new PeerUsage({
         memberId,
         clusterId,
         membership,
         dialer: this.#dialer,
-        goMembers: { dial: (url, timeoutMs) => dial(url, addressOf(url), timeoutMs), clock },
+        upstream: { dial: (url, timeoutMs) => dial(url, addressOf(url), timeoutMs), clock },
         reclaims: space.reclaims,
         own: { backend, store },
         clock,
@@ -124,7 +124,7 @@ export class SpaceComponents {
       reclaimer: this.#reclaimer,
       report: () => this.#report(),
       isFullOfHistory: () => monitor.current()?.cause === "history",
-      use: parts.use,
+      spaceUsage: parts.spaceUsage,
       describe,
     });
   }
@@ -135,17 +135,17 @@ export class SpaceComponents {
 
   get counters(): SpaceCounters {
     const { reclaimedBytes } = this.#reclaimer;
-    const { disarmed } = this.#keeper;
-    const compactions = this.#keeper.compactions + this.#compactor.compactions;
+    const { disarmed } = this.#controller;
+    const compactions = this.#controller.compactions + this.#compactor.compactions;
     const refused = this.#monitor.rejected;
     return { refused, reclaimedBytes, compactions, disarmed, volumeFreeBytes: this.#volume.freeBytes };
   }
 
   start(): void {
     const { lifecycle } = this.#parts.base;
-    const look = (): void => void this.#volume.look();
-    look();
-    lifecycle.every(VOLUME_MS, look);
+    const pollVolume = (): void => void this.#volume.poll();
+    pollVolume();
+    lifecycle.every(VOLUME_MS, pollVolume);
     lifecycle.every(TICK_MS, () => this.#tick());
   }
 
@@ -171,22 +171,22 @@ export class SpaceComponents {
     const { base, state } = this.#parts;
     const { currentRevision, compactRevision, usage } = state.store;
     this.#history.observe(base.platform.clock.monotonic(), currentRevision, compactRevision, usage.historyBytes);
-    if (this.#room.isReserveLow(0)) this.#compactor.observe();
+    if (this.#headroom.isReserveLow(0)) this.#compactor.observe();
     this.#monitor.tick();
-    void this.#keeper.tick();
+    void this.#controller.tick();
   }
 
   #report(): SpaceReport {
     const { base, state } = this.#parts;
     const { backend, store, alarms } = state;
-    const { openLimit } = this.#room;
-    const isArmed = alarms.isRaised(AlarmType.NoSpace);
+    const { openLimit } = this.#headroom;
+    const isAlarmRaised = alarms.isRaised(AlarmType.NoSpace);
     return {
       size: backend.size,
       inUse: backend.sizeNeeded,
       limit: openLimit === Infinity ? undefined : Math.floor(openLimit),
       // Wait for pending compactions, which free more pages.
-      reclaim: store.pendingCompactions > 0 ? "none" : this.#reclaimer.state(openLimit, isArmed),
+      reclaim: store.pendingCompactions > 0 ? "none" : this.#reclaimer.state(openLimit, isAlarmRaised),
       oldRevision: this.#history.oldRevision(base.platform.clock.monotonic()),
     };
   }
@@ -195,7 +195,7 @@ export class SpaceComponents {
     const { backend, quota, store } = this.#parts.state;
     const { size, sizeNeeded } = backend;
     const { freeBytes } = this.#volume;
-    const filling = describeUsage(this.#parts.use.whatFills() ?? nothingKnown);
+    const usageText = describeUsage(this.#parts.spaceUsage.whatFills() ?? emptySummary);
     const shortage = this.#monitor.current();
     return {
       "quota-size": quota.limitBytes === Infinity ? "none" : humanSize(quota.limitBytes),
@@ -203,7 +203,7 @@ export class SpaceComponents {
       "current-db-size-in-use": humanSize(sizeNeeded),
       ...(freeBytes === undefined ? {} : { "volume-free": humanSize(freeBytes) }),
       history: humanSize(store.usage.historyBytes),
-      ...(filling === "" ? {} : { "what-fills-it": filling }),
+      ...(usageText === "" ? {} : { "what-fills-it": usageText }),
       ...(shortage && { reason: shortage.reason, until: shortage.until, "to-end-it-now": shortage.command }),
     };
   }

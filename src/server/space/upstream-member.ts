@@ -11,7 +11,7 @@ import type { Connection } from "../../platform/network.ts";
 import { StatusRequest, StatusResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 
 const TIMEOUT_MS = 5_000;
-/** A file of 8 GiB takes upstream etcd minutes. */
+/** Upstream etcd needs minutes to defragment a file of 8 GiB. */
 const DEFRAGMENT_TIMEOUT_MS = 900_000;
 /** etcd's default, for members that do not report their quota (before 3.6). */
 const QUOTA_DEFAULT_BYTES = 2 * 2 ** 30;
@@ -19,7 +19,7 @@ const QUOTA_DEFAULT_BYTES = 2 * 2 ** 30;
 export interface UpstreamMemberSize {
   readonly size: number;
   readonly inUse: number;
-  /** Undefined: it has no quota. */
+  /** Undefined if the member has no quota. */
   readonly limit: number | undefined;
 }
 
@@ -28,7 +28,7 @@ export interface UpstreamMemberParts {
   readonly clock: Clock;
 }
 
-/** @throws by rejection, whatever the last of its URLs failed with. */
+/** @throws by rejection: the error from the last client URL. */
 export async function sizeOfUpstreamMember(
   parts: UpstreamMemberParts,
   member: ClusterMember,

@@ -14,9 +14,9 @@ export class VolumeMonitor {
   readonly #configuredBytes: number;
   #space: VolumeSpace | undefined;
   #hasFailed = false;
-  #isLooking = false;
+  #isPolling = false;
 
-  /** @param configuredBytes - `--quorate-space-volume-reserve-bytes`: 0 is the usual reserve, negative none. */
+  /** @param configuredBytes - `--quorate-space-volume-reserve-bytes`: 0 is the default reserve, negative disables it. */
   constructor(disk: Disk, path: string, log: Logger, configuredBytes: number) {
     this.#disk = disk;
     this.#path = path;
@@ -29,17 +29,17 @@ export class VolumeMonitor {
     return this.#space?.freeBytes;
   }
 
-  /** What ordinary writes may still take; Infinity when there is no limit, or none is known. */
-  get roomBytes(): number {
+  /** The bytes that ordinary writes may still use; Infinity if the reserve is disabled or the free space is unknown. */
+  get headroomBytes(): number {
     if (this.#space === undefined || this.#configuredBytes < 0) return Infinity;
     const { freeBytes, totalBytes } = this.#space;
     return freeBytes - (this.#configuredBytes || Math.min(RESERVE_BYTES, totalBytes * RESERVE_SHARE));
   }
 
-  async look(): Promise<void> {
+  async poll(): Promise<void> {
     // On a hung disk, calls must not pile up.
-    if (this.#isLooking) return;
-    this.#isLooking = true;
+    if (this.#isPolling) return;
+    this.#isPolling = true;
     try {
       this.#space = await this.#disk.volume(this.#path);
     } catch (error) {
@@ -48,7 +48,7 @@ export class VolumeMonitor {
       if (!this.#hasFailed) this.#log.warn("failed to read the free space of the volume", { path: this.#path, error });
       this.#hasFailed = true;
     } finally {
-      this.#isLooking = false;
+      this.#isPolling = false;
     }
   }
 }

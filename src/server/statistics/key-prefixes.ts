@@ -31,7 +31,7 @@ export class KeyPrefixes {
     for (let index = 0; index < length; index++) hash = hashStep(hash, key[index]);
     hash = finishHash(hash);
     const cached = this.#cache[hash % cacheSize];
-    if (cached.hash === hash && spells(cached.key, key, length)) return cached;
+    if (cached.hash === hash && equalsLatin1(cached.key, key, length)) return cached;
     for (let index = 0; index < length; index++) this.#bytes[index] = key[index];
     return (this.#cache[hash % cacheSize] = { key: this.#bytes.toString("latin1", 0, length), hash });
   }
@@ -48,7 +48,7 @@ function prefixLength(key: Uint8Array): number {
     if (byte === slash) {
       if (segments === 1 && digits >= idDigitsMin && !hasDot) return length;
       length = index + 1;
-      if (++segments === 3 || (segments === 2 && !hasDot && !spells(services, key, length))) return length;
+      if (++segments === 3 || (segments === 2 && !hasDot && !equalsLatin1(services, key, length))) return length;
       digits = 0;
       hasDot = false;
     } else if (byte === dot) hasDot = true;
@@ -84,7 +84,7 @@ function isSeparator(byte: number): boolean {
   return false;
 }
 
-function spells(text: string, bytes: Uint8Array, length: number): boolean {
+function equalsLatin1(text: string, bytes: Uint8Array, length: number): boolean {
   if (text.length !== length) return false;
   for (let index = 0; index < length; index++) if (text.charCodeAt(index) !== bytes[index]) return false;
   return true;

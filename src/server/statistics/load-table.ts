@@ -40,8 +40,8 @@ export function weightOf({ requests, receivedBytes, sentBytes, timeMs }: Totals)
   return requests + (receivedBytes + sentBytes) * (1 / 1024) + timeMs;
 }
 
-/** The numbers of a slot, in the order of {@link Load}. */
-const figures = 6;
+/** The number of values per slot, in the field order of {@link Load}. */
+const valuesPerSlot = 6;
 
 /** `load` is borrowed. */
 type AddLoad = (client: Label, method: Label, prefix: Label, load: Load) => void;
@@ -51,7 +51,7 @@ export class LoadTable {
   readonly #hashes: Int32Array;
   /** 0 marks a free slot. */
   readonly #weights: Float64Array;
-  readonly #figures: Float64Array;
+  readonly #values: Float64Array;
   /** Client, method and prefix of each slot. */
   readonly #labels: Label[];
 
@@ -64,15 +64,15 @@ export class LoadTable {
     this.#setMask = size / ways - 1;
     this.#hashes = new Int32Array(size).fill(-1);
     this.#weights = new Float64Array(size);
-    this.#figures = new Float64Array(size * figures);
+    this.#values = new Float64Array(size * valuesPerSlot);
     this.#labels = Array.from({ length: size * 3 }, () => noLabel);
   }
 
   add(client: Label, method: Label, prefix: Label, load: Load): void {
     const slot = this.#slotOf(client, method, prefix);
     this.#weights[slot] += weightOf(load);
-    const values = this.#figures;
-    const at = slot * figures;
+    const values = this.#values;
+    const at = slot * valuesPerSlot;
     values[at] += load.requests;
     values[at + 1] += load.errors;
     values[at + 2] += load.receivedBytes;
@@ -99,8 +99,8 @@ export class LoadTable {
   }
 
   #read(slot: number, load: Load): Load {
-    const values = this.#figures;
-    const at = slot * figures;
+    const values = this.#values;
+    const at = slot * valuesPerSlot;
     load.requests = values[at];
     load.errors = values[at + 1];
     load.receivedBytes = values[at + 2];
@@ -130,11 +130,11 @@ export class LoadTable {
     labels[lightest * 3] = client;
     labels[lightest * 3 + 1] = method;
     labels[lightest * 3 + 2] = prefix;
-    for (let at = lightest * figures; at < (lightest + 1) * figures; at++) this.#figures[at] = 0;
+    for (let at = lightest * valuesPerSlot; at < (lightest + 1) * valuesPerSlot; at++) this.#values[at] = 0;
     return lightest;
   }
 }
 
-function isSame(one: Label, other: Label): boolean {
-  return one === other || one.key === other.key;
+function isSame(a: Label, other: Label): boolean {
+  return a === other || a.key === other.key;
 }

@@ -31,7 +31,7 @@ test("a heavy client and a heavy prefix that start late are found among 10,000 c
   }
 });
 
-test("a window covers the buckets that it needs, and an hour is all that is kept", () => {
+test("a window sums enough buckets to cover its duration, and only one hour is retained", () => {
   const clock = new ManualClock();
   const window = new LoadWindow(clock, new WorkMeter());
   for (let interval = 0; interval < 1_000; interval++) {

@@ -149,7 +149,7 @@ class BucketSum {
 }
 
 function heaviest(bucket: Bucket, count: number): Bucket {
-  const byWeight = (one: Row, other: Row): number => weightOf(other.load) - weightOf(one.load);
+  const byWeight = (a: Row, b: Row): number => weightOf(b.load) - weightOf(a.load);
   return { ...bucket, ...mapTables((name) => bucket[name].toSorted(byWeight).slice(0, count)) };
 }
 

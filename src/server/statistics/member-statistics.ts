@@ -14,7 +14,7 @@ import { WatchLag } from "./watch-lag.ts";
 const leaderChangesMax = 64;
 const stallsMax = 256;
 
-/** What only the process around the member knows. */
+/** Data that only the embedding process can provide. */
 export interface ProcessSources {
   readonly usage: () => ProcessUsage;
   readonly certificates: () => Promise<CertificateFile[]>;

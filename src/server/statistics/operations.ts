@@ -1,4 +1,4 @@
-/** The methods as the statistics name them. Range is split by what it asks for, because the cost differs so much. */
+/** The operation names used in the statistics. Range is split by type of request, because their costs differ widely. */
 import type { MethodStats } from "../../grpc/calls.ts";
 import type { RangeRequest } from "../../wire/hot/types.ts";
 import { isRevisionProbe } from "./key-prefixes.ts";

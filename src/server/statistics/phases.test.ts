@@ -28,7 +28,7 @@ test("a write that timed out waited for a leader, for the WAL or for the peers",
   expect(failedWritePhases(timeline, span)).toMatchObject({ fsyncMs: 0, replicationMs: 7_000 });
 });
 
-test("marks forget the oldest batches, and those that a new leader overwrote", () => {
+test("marks drop the oldest batches, and the batches that a new leader overwrote", () => {
   const marks = new Marks();
   for (let index = 1; index <= 10_000; index++) marks.reach(index, index * 10);
   expect([1, 9_000, 10_001].map((index) => marks.timeOf(index))).toEqual([59_050, 90_000, Infinity]);

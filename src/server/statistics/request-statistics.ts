@@ -1,6 +1,7 @@
 /**
- * Attributes every call to a client, a method and a key prefix, and remembers the slow ones. A unary call is counted when it is
- * settled. A stream is counted as it goes: {@link RequestStatistics.collectStreams} adds what it has transferred since the last time.
+ * Attributes every call to a client, a method and a key prefix, and records the slow calls. A unary call is counted
+ * when it is settled. A stream is counted incrementally: {@link RequestStatistics.collectStreams} adds what it has
+ * transferred since the last collection.
  */
 import { exponentialBounds, Histogram } from "../../base/histogram.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";

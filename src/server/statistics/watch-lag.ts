@@ -9,7 +9,7 @@ import { identityOf } from "./clients.ts";
 import { type Label, noLabel } from "./label.ts";
 import type { CallProfile, RequestStatistics } from "./request-statistics.ts";
 
-/** Of groups that lag, and again of groups that do not. */
+/** The limit on groups. Lagging groups may add as many again. */
 const groupsMax = 1000;
 
 interface Tracked {
@@ -79,7 +79,7 @@ export class WatchLag {
       group.bufferedBytes += call.bufferedBytes;
     }
     return [...groups.values()]
-      .sort((one, other) => other.lagRevisions - one.lagRevisions || other.watchers - one.watchers)
+      .sort((a, b) => b.lagRevisions - a.lagRevisions || b.watchers - a.watchers)
       .slice(0, limit);
   }
 
