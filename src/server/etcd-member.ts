@@ -40,6 +40,7 @@ import type { MemberContext } from "./consensus/member-context.ts";
 import { RequestIds } from "./consensus/ids.ts";
 import { RaftLoop } from "./consensus/raft-loop.ts";
 import { RaftView } from "./consensus/raft-node.ts";
+import { ReadyScheduler } from "./consensus/ready-scheduler.ts";
 import type { Bootstrapped } from "./contract/bootstrapped.ts";
 import type { CompactionMetrics } from "./contract/compaction-metrics.ts";
 import { type MemberConfig, requestTimeoutMs } from "./contract/config.ts";
@@ -126,8 +127,19 @@ export class EtcdMember implements Member {
 
     const lifecycle = new MemberLifecycle(clock, log);
     const applied = new Applied(clock, storage.snapshot().metadata);
-    const consensus = new Consensus({ config, platform, log, memberId, storage, backend, applied, lifecycle });
-    const base = { config, platform, log, bootstrapped, lifecycle, applied, consensus };
+    const scheduler = new ReadyScheduler(clock, () => this.#loop.runTurn());
+    const consensus = new Consensus({
+      config,
+      platform,
+      log,
+      memberId,
+      storage,
+      backend,
+      applied,
+      lifecycle,
+      scheduler,
+    });
+    const base = { config, platform, log, bootstrapped, lifecycle, applied, scheduler, consensus };
     const cluster = new ClusterComponents({ base, state });
     const { peers, ownVersion, versions, leaseRequests, snapshots: snapshotSource } = cluster;
     const background = new Background({ base, state, leaseRequests, snapshotSource });
@@ -206,7 +218,7 @@ export class EtcdMember implements Member {
     const before = failpoints?.beforePublishing?.pass();
     if (before === undefined) publish();
     else void before.then(() => lifecycle.unlessStopping(publish));
-    this.#consensus.turns.ask();
+    this.#base.scheduler.schedule();
   }
 
   /**

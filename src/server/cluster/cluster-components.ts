@@ -118,7 +118,7 @@ export class ClusterComponents {
       clock,
       log,
       heartbeatIntervalMs: config.heartbeatIntervalMs,
-      schedule: () => consensus.turns.ask(),
+      schedule: () => parts.base.scheduler.schedule(),
       isStopping: () => lifecycle.isStopping,
     });
     const isVerified = (): boolean => this.#verifier.isVerified;

@@ -30,7 +30,7 @@ export interface ApplyQueueParts {
   readonly backend: Pick<Backend, "pauseCommits" | "resumeCommits" | "abortCommits" | "overloaded" | "drained">;
   readonly clock: Clock;
   readonly failpoints: FailpointSlots;
-  readonly turns: ReadyScheduler;
+  readonly scheduler: ReadyScheduler;
   /** Called when all entries of a message are applied. */
   readonly done: (message: Message) => void;
 }
@@ -122,19 +122,19 @@ export class ApplyQueue {
 
   /** The job is never cancelled: shutdown and snapshot installation wait for it, because they wait for a commit. */
   #continueInSlicer(steps: Steps<void>, wait: Wait | undefined, startedMs: number): void {
-    const { backend, clock, entries, turns } = this.#parts;
+    const { backend, clock, entries, scheduler } = this.#parts;
     this.#isInEntry = true;
     backend.pauseCommits();
     const completed = (): void => {
       this.#isInEntry = false;
       backend.resumeCommits();
       entries.applied(clock.monotonic() - startedMs);
-      turns.ask();
+      scheduler.schedule();
     };
     const failed = (error: unknown): void => {
       this.#failure = asError(error);
       backend.abortCommits(this.#failure);
-      turns.ask();
+      scheduler.schedule();
     };
     this.#wait = wait;
     this.#slicer.resume("apply", this.#recordWaits(steps), wait, { done: completed, failed });
@@ -145,12 +145,12 @@ export class ApplyQueue {
   }
 
   #waitIfOverloaded(): boolean {
-    const { backend, turns } = this.#parts;
+    const { backend, scheduler } = this.#parts;
     if (!backend.overloaded) return false;
     this.#waitsForCapacity = true;
     const resume = (): void => {
       this.#waitsForCapacity = false;
-      turns.ask();
+      scheduler.schedule();
     };
     // A backend failure stops the member.
     backend.drained().then(resume, () => undefined);
@@ -166,7 +166,7 @@ export class ApplyQueue {
     this.#isHeld = true;
     void Promise.all(held).then(() => {
       this.#isHeld = false;
-      this.#parts.turns.ask();
+      this.#parts.scheduler.schedule();
     });
     return true;
   }

@@ -34,7 +34,7 @@ import { RequestIds } from "./ids.ts";
 import { LeaderLease } from "./leader-lease.ts";
 import { LogBacklog } from "./log-backlog.ts";
 import { isTooFarBehind } from "./apply-gap.ts";
-import { ReadyScheduler } from "./ready-scheduler.ts";
+import type { ReadyScheduler } from "./ready-scheduler.ts";
 import { Proposals, type Veto } from "./proposals.ts";
 import { createRaftNode } from "./raft-node.ts";
 import { ReadIndex } from "./read-index.ts";
@@ -56,6 +56,7 @@ export interface ConsensusParts {
   readonly backend: Pick<Backend, "room" | "drained">;
   readonly applied: Applied;
   readonly lifecycle: MemberLifecycle;
+  readonly scheduler: ReadyScheduler;
 }
 
 export class Consensus {
@@ -63,9 +64,9 @@ export class Consensus {
   readonly ids: RequestIds;
   readonly proposals: Proposals;
   readonly reads: ReadIndex;
-  readonly turns: ReadyScheduler;
   readonly backlog: LogBacklog;
   readonly #parts: ConsensusParts;
+  readonly #scheduler: ReadyScheduler;
   readonly #leaderLease: LeaderLease;
   readonly #soleVoter: SoleVoter;
   readonly #heldProposals: HeldProposals;
@@ -76,7 +77,7 @@ export class Consensus {
     const { clock, random } = platform;
     const timeoutMs = requestTimeoutMs(config);
     this.#parts = parts;
-    this.turns = new ReadyScheduler(clock);
+    this.#scheduler = parts.scheduler;
     this.node = createRaftNode({ config, memberId, storage, random, log: platform.log.withCaller("raft") });
     this.#soleVoter = new SoleVoter(config, this.node, parts.applied);
     this.backlog = new LogBacklog({
@@ -175,21 +176,21 @@ export class Consensus {
       if (!(error instanceof EtcdError)) throw error;
       return callback(error, undefined);
     }
-    this.turns.ask();
+    this.#scheduler.schedule();
   }
 
   /** @see Member.readIndex */
   readIndex(callback: ReadCallback, owner?: RequestOwner): void {
     if (this.#parts.lifecycle.isStopping) return callback(new EtcdError("stopped"));
     this.reads.add(callback, owner);
-    this.turns.ask();
+    this.#scheduler.schedule();
   }
 
   /** Like {@link readIndex}, but does not wait for the read index to be applied locally. */
   confirmLeader(callback: ReadCallback): void {
     if (this.#parts.lifecycle.isStopping) return callback(new EtcdError("stopped"));
     this.reads.addCheck(callback);
-    this.turns.ask();
+    this.#scheduler.schedule();
   }
 
   /** Resolves when the leader is confirmed and its commit index is applied locally. @see readIndex */
@@ -210,7 +211,7 @@ export class Consensus {
   /** Steps a message from a peer. @returns false if it was dropped. */
   receive(message: Message): boolean {
     const { lifecycle } = this.#parts;
-    if (this.turns.isOver) return false;
+    if (this.#scheduler.isStopped) return false;
     const mustWait = message.type === MessageType.Prop && (!this.#acceptsProposals || this.#heldProposals.count > 0);
     if (mustWait) return this.#heldProposals.hold(message);
     if (message.type === MessageType.App && message.term === this.node.term && this.backlog.rejectsAppends)
@@ -220,11 +221,11 @@ export class Consensus {
     } catch (error) {
       // Ignore a dropped proposal, a response from a node outside the configuration, or a local-only message type.
       if (error instanceof RaftError) return message.type !== MessageType.Prop;
-      this.turns.end();
+      this.#scheduler.stop();
       lifecycle.fail(asError(error));
       return false;
     }
-    this.turns.ask();
+    this.#scheduler.schedule();
     return true;
   }
 
@@ -232,7 +233,7 @@ export class Consensus {
   report(notify: (node: RawNode) => void): void {
     if (this.#parts.lifecycle.isStopping) return;
     notify(this.node);
-    this.turns.ask();
+    this.#scheduler.schedule();
   }
 
   /** Passes queued proposals and reads to the Raft core. */
@@ -248,7 +249,7 @@ export class Consensus {
   /** Call when entries have been applied. */
   afterApply(): void {
     this.campaignIfAlone();
-    if (this.#heldProposals.count > 0) this.turns.ask();
+    if (this.#heldProposals.count > 0) this.#scheduler.schedule();
   }
 
   /** @see SoleVoter.check */
@@ -318,7 +319,7 @@ export class Consensus {
     const { backend, platform } = this.#parts;
     const retry = (): void => {
       this.proposals.resumeFlush();
-      this.turns.ask();
+      this.#scheduler.schedule();
     };
     if (backend.room > 0) platform.clock.setTimer(retry, FLUSH_RETRY_MS);
     // A backend failure stops the member, so the error needs no handling here.

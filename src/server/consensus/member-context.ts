@@ -8,6 +8,7 @@ import type { MemberConfig } from "../contract/config.ts";
 import type { MemberLifecycle } from "../contract/lifecycle.ts";
 import type { Applied } from "./applied.ts";
 import type { Consensus } from "./consensus.ts";
+import type { ReadyScheduler } from "./ready-scheduler.ts";
 
 export interface MemberContext {
   readonly config: MemberConfig;
@@ -16,5 +17,6 @@ export interface MemberContext {
   readonly bootstrapped: Bootstrapped;
   readonly lifecycle: MemberLifecycle;
   readonly applied: Applied;
+  readonly scheduler: ReadyScheduler;
   readonly consensus: Consensus;
 }

@@ -48,6 +48,7 @@ import { ApplyQueue, type CommittedEntries } from "./apply-queue.ts";
 import type { Consensus } from "./consensus.ts";
 import { DiskStall } from "./disk-stall.ts";
 import type { MemberContext } from "./member-context.ts";
+import type { ReadyScheduler } from "./ready-scheduler.ts";
 import { HeartbeatMonitor } from "./heartbeat-monitor.ts";
 
 /** The transport to the peers. */
@@ -88,6 +89,7 @@ export class RaftLoop {
   readonly heartbeats: HeartbeatMonitor;
   readonly #parts: RaftLoopParts;
   readonly #consensus: Consensus;
+  readonly #scheduler: ReadyScheduler;
   readonly #applied: Applied;
   readonly #node: RawNode;
   readonly #storage: MemoryStorage;
@@ -114,26 +116,26 @@ export class RaftLoop {
 
   constructor(parts: RaftLoopParts) {
     const { base, peers } = parts;
-    const { config, consensus, log, platform, bootstrapped } = base;
+    const { config, consensus, scheduler, log, platform, bootstrapped } = base;
     const { membership } = bootstrapped;
     this.#parts = parts;
     this.#consensus = consensus;
+    this.#scheduler = scheduler;
     this.#applied = base.applied;
     this.#node = consensus.node;
     this.#storage = bootstrapped.storage;
     this.#wal = bootstrapped.wal;
     this.#clock = platform.clock;
     const { clock, failpoints = failpointsOff } = platform;
-    const { turns } = consensus;
     this.#applying = new ApplyQueue({
       entries: parts.entries,
       backend: bootstrapped.backend,
       clock,
       failpoints,
-      turns,
+      scheduler,
       done: (message) => this.#onApplied(message),
     });
-    const [freed, failed] = [() => turns.ask(), (error: unknown) => this.#fail(error)];
+    const [freed, failed] = [() => scheduler.schedule(), (error: unknown) => this.#fail(error)];
     if (failpoints !== failpointsOff) this.#path = new FailpointPath({ points: failpoints, freed, failed });
     this.heartbeats = new HeartbeatMonitor(config.heartbeatIntervalMs, log);
     const voters = (): readonly ClusterMember[] => membership.voters();
@@ -146,7 +148,6 @@ export class RaftLoop {
       voters,
       isConnected: (id) => peers.activeSince(id) !== undefined,
     });
-    turns.run = () => this.#turn();
   }
 
   /** Call once per heartbeat interval. */
@@ -160,7 +161,7 @@ export class RaftLoop {
     this.diskStall.tick();
     if (this.#path?.isHeld === true) return;
     this.#node.tick();
-    consensus.turns.ask();
+    this.#scheduler.schedule();
   }
 
   /** Stops the loop. Resolves when all in-flight WAL saves and snapshot installations have completed. */
@@ -172,7 +173,8 @@ export class RaftLoop {
     });
   }
 
-  #turn(): void {
+  /** Runs one turn. Only the {@link ReadyScheduler} calls this. */
+  runTurn(): void {
     assert(!this.#isInTurn, "the Raft loop is not reentrant");
     this.#isInTurn = true;
     try {
@@ -190,14 +192,14 @@ export class RaftLoop {
       // No Ready is handled meanwhile. Reads must still time out, and a deposed leader must forward lease renewals.
       consensus.reads.start(this.#clock.monotonic());
       if (this.#leaderId === this.#node.id && !this.#node.isLeader) this.#setLeader(NONE);
-      if (!this.#applySlice()) consensus.turns.ask();
+      if (!this.#applySlice()) this.#scheduler.schedule();
       return;
     }
     consensus.beginTurn(this.#clock.monotonic());
     do {
       while (this.#hasReady()) this.#handleReady(this.#node.ready());
       this.#sendOutbox();
-      if (!this.#applySlice()) return consensus.turns.ask();
+      if (!this.#applySlice()) return this.#scheduler.schedule();
     } while (this.#hasReady());
   }
 
@@ -299,7 +301,7 @@ export class RaftLoop {
 
   #advance(responses: readonly Message[]): void {
     for (const response of responses) this.#deliver(response);
-    if (responses.length > 0) this.#consensus.turns.ask();
+    if (responses.length > 0) this.#scheduler.schedule();
   }
 
   #appendSnapshot(message: Message, ready: Ready, snapshot: Snapshot): void {
@@ -315,7 +317,7 @@ export class RaftLoop {
         if (this.#isStopped) return this.#checkSaved();
         for (const response of message.responses) this.#deliver(response);
         for (const work of deferred) this.#append(work.message, work.ready);
-        this.#consensus.turns.ask();
+        this.#scheduler.schedule();
       },
       (error: unknown) => {
         this.#installsInFlight--;
@@ -385,7 +387,7 @@ export class RaftLoop {
 
   #end(): void {
     this.#isStopped = true;
-    this.#consensus.turns.end();
+    this.#scheduler.stop();
   }
 }
 

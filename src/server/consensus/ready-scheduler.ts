@@ -2,33 +2,34 @@
 import type { Clock } from "../../platform/clock.ts";
 
 export class ReadyScheduler {
-  /** Set by the Raft loop. */
-  run: () => void = () => undefined;
   readonly #clock: Clock;
-  #isAsked = false;
-  #isOver = false;
+  readonly #runTurn: () => void;
+  #isScheduled = false;
+  #isStopped = false;
 
-  constructor(clock: Clock) {
+  /** @param runTurn - never called synchronously. */
+  constructor(clock: Clock, runTurn: () => void) {
     this.#clock = clock;
+    this.#runTurn = runTurn;
   }
 
-  get isOver(): boolean {
-    return this.#isOver;
+  get isStopped(): boolean {
+    return this.#isStopped;
   }
 
-  ask(): void {
-    if (this.#isAsked || this.#isOver) return;
-    this.#isAsked = true;
-    this.#clock.nextTurn(this.#turn);
+  schedule(): void {
+    if (this.#isScheduled || this.#isStopped) return;
+    this.#isScheduled = true;
+    this.#clock.nextTurn(this.#run);
   }
 
   /** Prevents all further turns. */
-  end(): void {
-    this.#isOver = true;
+  stop(): void {
+    this.#isStopped = true;
   }
 
-  readonly #turn = (): void => {
-    this.#isAsked = false;
-    if (!this.#isOver) this.run();
+  readonly #run = (): void => {
+    this.#isScheduled = false;
+    if (!this.#isStopped) this.#runTurn();
   };
 }
