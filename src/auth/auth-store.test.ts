@@ -176,13 +176,13 @@ describe("rejected requests", () => {
 
 describe("permissions", () => {
   const read = (identity: ReturnType<typeof caller>, key: string, end = ""): string =>
-    reasonOf(() => store.requireRead(identity, bytes(key), bytes(end)));
+    reasonOf(() => store.authorizer.requireRead(identity, bytes(key), bytes(end)));
   const write = (identity: ReturnType<typeof caller>, key: string, end = ""): string =>
-    reasonOf(() => store.requireWrite(identity, bytes(key), bytes(end)));
+    reasonOf(() => store.authorizer.requireWrite(identity, bytes(key), bytes(end)));
 
   test("every check passes while authentication is disabled", () => {
     expect(read(caller("", 0), "k")).toBe("ok");
-    expect(reasonOf(() => store.requireAdmin(caller("")))).toBe("ok");
+    expect(reasonOf(() => store.authorizer.requireAdmin(caller("")))).toBe("ok");
   });
 
   test("are checked by type and range, and root has all permissions", () => {
@@ -197,8 +197,8 @@ describe("permissions", () => {
     expect(read(caller("", 0), "k")).toBe("userEmpty");
     expect(read(caller("root", store.revision - 1), "k")).toBe("authOldRevision");
     expect(read(caller("nobody"), "k")).toBe("permissionDenied");
-    expect(reasonOf(() => store.requireAdmin(caller("nobody")))).toBe("userNotFound");
-    expect(reasonOf(() => store.requireAdmin(caller("al")))).toBe("permissionDenied");
+    expect(reasonOf(() => store.authorizer.requireAdmin(caller("nobody")))).toBe("userNotFound");
+    expect(reasonOf(() => store.authorizer.requireAdmin(caller("al")))).toBe("permissionDenied");
   });
 
   test("an unknown user is denied and logged once, not on every request", () => {
@@ -226,7 +226,7 @@ describe("permissions", () => {
     setUp();
     const reopened = open();
     expect([reopened.isEnabled, reopened.revision]).toEqual([true, store.revision]);
-    reopened.requireWrite(caller("al"), bytes("k"), empty);
+    reopened.authorizer.requireWrite(caller("al"), bytes("k"), empty);
     reopened.disable();
     store.reload(runAtOnce(store.prepare(backend)));
     expect([store.isEnabled, store.revision]).toEqual([false, reopened.revision]);
@@ -327,7 +327,7 @@ test("any sequence of changes matches the reference model, also after reopening 
 describe("operations whose cost grows with the number of users, permissions or keys", () => {
   const caller = (username: string) => ({ username, revision: store.revision });
   const write = (username: string, key: string): string =>
-    reasonOf(() => store.requireWrite(caller(username), bytes(key), empty));
+    reasonOf(() => store.authorizer.requireWrite(caller(username), bytes(key), empty));
 
   beforeEach(() => {
     setUp();
@@ -355,7 +355,7 @@ describe("operations whose cost grows with the number of users, permissions or k
 
   test("every key of a lease is checked, in steps", () => {
     const keys = Array.from({ length: 80 }, () => bytes("k"));
-    const check = (): unknown[] => [...requireLeaseWrite(store, { keysOf: () => keys }, caller("al"), 1n)];
+    const check = (): unknown[] => [...requireLeaseWrite(store.authorizer, { keysOf: () => keys }, caller("al"), 1n)];
     expect(check().length).toBeGreaterThanOrEqual(10);
     keys.push(bytes("other"));
     expect(reasonOf(check)).toBe("permissionDenied");

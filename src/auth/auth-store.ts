@@ -1,6 +1,7 @@
 /**
  * Users, roles and their permissions. This is replicated state: only applied log entries change it, and its rows are
- * identical to etcd's. The auth revision counts the changes. Source: etcd server/auth/store.go.
+ * identical to etcd's. The auth revision counts the changes. Permission checks are in authorizer.ts. Source: etcd
+ * server/auth/store.go.
  */
 import { asBuffer, compareBytes, equalBytes } from "../base/bytes.ts";
 import { goSortInSteps } from "../base/go-sort.ts";
@@ -39,30 +40,19 @@ import {
   writeRole,
   writeUser,
 } from "./auth-rows.ts";
+import { Authorizer, type AuthorizerOptions, type AuthState, type UserGrants } from "./authorizer.ts";
 import { type Caller, rootRole, rootUser } from "./caller.ts";
-import { isInverted, keyInterval } from "./key-intervals.ts";
-import { buildRoleAccess, loadRoleAccess, type RoleAccess, UserPermissions } from "./role-access.ts";
+import { keyInterval } from "./key-intervals.ts";
+import { buildRoleAccess, loadRoleAccess, type RoleAccess } from "./role-access.ts";
 import type { Tokens } from "./tokens.ts";
 
-export interface AuthStoreOptions {
+export interface AuthStoreOptions extends AuthorizerOptions {
   readonly tokens: Tokens;
   readonly meter?: WorkMeter;
   /** Returns the bcrypt hash. Only entries proposed by etcd before 3.5 contain plaintext passwords. */
   readonly hashPassword: (password: string) => string;
-  /** Depends on the cluster version; see permission-tree.ts. Default: false. */
-  readonly ordersPermissionsByEnd?: () => boolean;
   /** Never receives a password, a hash or a token. */
   readonly info: (message: string, fields?: Readonly<Record<string, unknown>>) => void;
-  /** Called when a caller's name, usually a certificate's common name, matches no user. */
-  readonly unknownUser: (name: string) => void;
-}
-
-/** What one user may do, as of the current revision. */
-interface Access {
-  readonly isRoot: boolean;
-  readonly roleCount: number;
-  readonly read: UserPermissions;
-  readonly write: UserPermissions;
 }
 
 /** The permission that etcd reports for the root role, regardless of what is stored. */
@@ -72,16 +62,13 @@ const rootPermission: Permission = {
   rangeEnd: Uint8Array.of(0),
 };
 
-export class AuthStore {
+export class AuthStore implements AuthState {
   readonly tokens: Tokens;
   readonly meter: WorkMeter;
+  readonly authorizer: Authorizer;
   #roles = new Map<string, RoleAccess>();
   readonly #backend: AuthBackend;
   readonly #options: AuthStoreOptions;
-  /** Filled when asked, emptied by every change. */
-  readonly #access = new Map<string, Access | undefined>();
-  /** Told of last; one client may ask many times a second. */
-  #lastUnknown: string | undefined;
   #isEnabled = false;
   #revision = 0;
 
@@ -90,6 +77,7 @@ export class AuthStore {
     this.#options = options;
     this.tokens = options.tokens;
     this.meter = options.meter ?? new WorkMeter();
+    this.authorizer = new Authorizer(this, options);
   }
 
   /** Writes the initial revision if none exists. etcd also does this outside the Raft log, when a member first starts. */
@@ -117,8 +105,7 @@ export class AuthStore {
     if (readRevision(this.#backend) !== this.#revision) this.tokens.forgetAll();
     this.#isEnabled = readEnabled(this.#backend);
     this.#revision = readRevision(this.#backend);
-    this.#access.clear();
-    this.#lastUnknown = undefined;
+    this.authorizer.clearCache();
   }
 
   get isEnabled(): boolean {
@@ -135,94 +122,10 @@ export class AuthStore {
     return this.#revision === 1;
   }
 
-  // Permissions
-
-  /** @throws {EtcdError} `userEmpty`, `authOldRevision`, `permissionDenied`. */
-  requireRead(caller: Caller, key: Uint8Array, rangeEnd: Uint8Array): void {
-    const access = this.#accessAtRevision(caller);
-    if (access === undefined || access.read.cover(key, rangeEnd, this.#ordersByEnd)) return;
-    throw new EtcdError("permissionDenied");
-  }
-
-  /** As {@link requireRead}, for puts and deletes. */
-  requireWrite(caller: Caller, key: Uint8Array, rangeEnd: Uint8Array): void {
-    const access = this.#accessAtRevision(caller);
-    if (access === undefined || access.write.cover(key, rangeEnd, this.#ordersByEnd)) return;
-    throw new EtcdError("permissionDenied");
-  }
-
-  /** Does in steps the work that the first check of an inverted range would otherwise do in one. */
-  *prepareInvertedRanges({ username }: Caller): Steps<void> {
-    const access = this.#isEnabled ? this.#accessOf(username) : undefined;
-    if (access === undefined || access.isRoot) return;
-    yield* access.read.tree(this.#ordersByEnd, this.meter);
-    yield* access.write.tree(this.#ordersByEnd, this.meter);
-  }
-
-  get #ordersByEnd(): boolean {
-    return this.#options.ordersPermissionsByEnd?.() ?? false;
-  }
-
-  /** @throws {EtcdError} `userEmpty`, `userNotFound`, `permissionDenied`. The caller's revision does not matter. */
-  requireAdmin(caller: Caller): void {
-    if (!this.#isEnabled) return;
-    if (caller.username === "") throw new EtcdError("userEmpty");
-    const access = this.#accessOf(caller.username);
-    if (access === undefined) throw new EtcdError("userNotFound");
-    if (!access.isRoot) throw new EtcdError("permissionDenied");
-  }
-
-  /** Whether {@link requireAdmin} passes. */
-  isAdmin({ username }: Caller): boolean {
-    return !this.#isEnabled || (username !== "" && this.#accessOf(username)?.isRoot === true);
-  }
-
-  /** Whether a read would be permitted if authentication were enabled at this revision. False for an inverted range. */
-  wouldPermitRead(username: string, key: Uint8Array, rangeEnd: Uint8Array): boolean {
-    const access = this.#accessOf(username);
-    if (access === undefined || isInverted(key, rangeEnd)) return false;
-    this.meter.charge(access.roleCount >>> 2);
-    return access.isRoot || access.read.cover(key, rangeEnd, this.#ordersByEnd);
-  }
-
-  hasRole(username: string, role: string): boolean {
-    return readUser(this.#backend, username)?.roles.includes(role) ?? false;
-  }
-
-  /** Undefined: everything is permitted. */
-  #accessAtRevision({ username, revision }: Caller): Access | undefined {
-    if (!this.#isEnabled) return undefined;
-    if (revision === 0) throw new EtcdError("userEmpty");
-    if (revision < this.#revision) throw new EtcdError("authOldRevision");
-    const access = this.#accessOf(username);
-    if (access === undefined) {
-      if (this.#lastUnknown !== username) this.#options.unknownUser(username);
-      this.#lastUnknown = username;
-      throw new EtcdError("permissionDenied");
-    }
-    this.meter.charge(access.roleCount >>> 2);
-    return access.isRoot ? undefined : access;
-  }
-
-  #accessOf(username: string): Access | undefined {
-    let access = this.#access.get(username);
-    if (access !== undefined) return access;
-    access = this.#workOut(username);
-    // A name that is not there is asked of the database again: strangers cannot fill this map.
-    if (access !== undefined) this.#access.set(username, access);
-    return access;
-  }
-
-  #workOut(username: string): Access | undefined {
+  grantsOf(username: string): UserGrants | undefined {
     const user = readUser(this.#backend, username);
     if (user === undefined) return undefined;
-    const roles = user.roles.flatMap((name) => this.#roles.get(name) ?? []);
-    return {
-      isRoot: user.roles.includes(rootRole),
-      roleCount: roles.length,
-      read: new UserPermissions(roles.map((role) => role.read)),
-      write: new UserPermissions(roles.map((role) => role.write)),
-    };
+    return { isRoot: user.roles.includes(rootRole), roles: user.roles.flatMap((name) => this.#roles.get(name) ?? []) };
   }
 
   // Passwords and tokens
@@ -414,6 +317,10 @@ export class AuthStore {
     return names;
   }
 
+  hasRole(username: string, role: string): boolean {
+    return readUser(this.#backend, username)?.roles.includes(role) ?? false;
+  }
+
   /** @throws {EtcdError} `userNotFound`. */
   rolesOf(username: string): string[] {
     return this.#requireUser(username).roles;
@@ -459,8 +366,7 @@ export class AuthStore {
   #incrementRevision(): void {
     this.#revision++;
     writeRevision(this.#backend, this.#revision);
-    this.#access.clear();
-    this.#lastUnknown = undefined;
+    this.authorizer.clearCache();
   }
 }
 

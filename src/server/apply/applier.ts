@@ -114,7 +114,7 @@ export class Applier {
     try {
       // A range that cannot reject the transaction must still not be returned without permission.
       const isUnchecked = isProposer && !rules.checksTopRanges && this.#auth.isEnabled;
-      if (isUnchecked) yield* requireTopRanges(this.#auth, callerOf(request), txn);
+      if (isUnchecked) yield* requireTopRanges(this.#auth.authorizer, callerOf(request), txn);
     } catch (error) {
       pin?.release();
       throw error;

@@ -83,12 +83,12 @@ export class AuthApplier {
         return { kind: "authNames", names: yield* auth.roleNames() };
       case "authUserGet": {
         const { name } = decodeLeniently(rpc.AuthUserGetRequest, request.payload);
-        if (name !== caller.username) auth.requireAdmin(caller);
+        if (name !== caller.username) auth.authorizer.requireAdmin(caller);
         return { kind: "authNames", names: auth.rolesOf(name) };
       }
       default: {
         const { role } = decodeLeniently(rpc.AuthRoleGetRequest, request.payload);
-        if (!auth.hasRole(caller.username, role)) auth.requireAdmin(caller);
+        if (!auth.hasRole(caller.username, role)) auth.authorizer.requireAdmin(caller);
         return { kind: "authPermissions", permissions: yield* auth.permissionsOf(role) };
       }
     }

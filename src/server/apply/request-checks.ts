@@ -38,20 +38,20 @@ export function* checkPermissions(
   const caller = callerOf(request);
   switch (request.kind) {
     case "put":
-      return yield* requirePut(auth, leases, caller, request.put);
+      return yield* requirePut(auth.authorizer, leases, caller, request.put);
     case "deleteRange":
-      return yield* requireDeleteRange(auth, caller, request.deleteRange);
+      return yield* requireDeleteRange(auth.authorizer, caller, request.deleteRange);
     case "txn": {
       const txn = rules.checksTopRanges ? request.txn : withoutTopRanges(request.txn);
-      return yield* requireTxn(auth, leases, caller, txn);
+      return yield* requireTxn(auth.authorizer, leases, caller, txn);
     }
     case "leaseRevoke":
-      return yield* requireLeaseWrite(auth, leases, caller, request.leaseRevoke.ID);
+      return yield* requireLeaseWrite(auth.authorizer, leases, caller, request.leaseRevoke.ID);
     case "authStatus":
-      if (rules.authStatusNeedsAdmin) auth.requireAdmin(caller);
+      if (rules.authStatusNeedsAdmin) auth.authorizer.requireAdmin(caller);
       return;
     default:
-      if (adminOnly.has(request.kind)) auth.requireAdmin(caller);
+      if (adminOnly.has(request.kind)) auth.authorizer.requireAdmin(caller);
   }
 }
 

@@ -54,7 +54,7 @@ export function peerServices(parts: PeerServicesParts): PeerServices {
       // up.
       const isAllowed = token === undefined && promotesOnRequest;
       if (auth.isEnabled && !isAllowed)
-        auth.requireAdmin(token === undefined ? nobody : auth.callerOf(bareToken(token)));
+        auth.authorizer.requireAdmin(token === undefined ? nobody : auth.callerOf(bareToken(token)));
       return await changes.promoteAsLeader(id);
     },
     renewLease: (id) => promised<number>((done) => leases.renewForOther(id, done)),

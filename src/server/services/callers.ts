@@ -59,7 +59,7 @@ export class Callers {
     const { auth } = this.#member;
     const token = tokenOf(call);
     const caller = token === undefined ? this.#ofCertificate(call) : auth.tokens.identify(token, auth.revision);
-    return auth.isAdmin(caller ?? nobody);
+    return auth.authorizer.isAdmin(caller ?? nobody);
   }
 
   /** Requires any authenticated caller. @throws {EtcdError} `userEmpty`, `invalidAuthToken`. */
@@ -70,7 +70,7 @@ export class Callers {
   /** @throws {EtcdError} as {@link require}, and `userNotFound`, `permissionDenied`. */
   requireAdmin(call: IdentifiedCall): void {
     const { auth } = this.#member;
-    if (auth.isEnabled) auth.requireAdmin(this.of(call));
+    if (auth.isEnabled) auth.authorizer.requireAdmin(this.of(call));
   }
 
   /** The log index that must be applied before the call's token can be validated; 0 if no wait is needed. */

@@ -113,7 +113,7 @@ export class LeaseService {
     callers.require(call);
     const { revision } = auth;
     const caller = callers.of(call);
-    const check = requireLeaseRead(auth, { keysOf: () => response.keys }, caller, request.ID);
+    const check = requireLeaseRead(auth.authorizer, { keysOf: () => response.keys }, caller, request.ID);
     await slicerOf(member.platform.clock).run("permission check", check);
     if (auth.isEnabled && revision !== auth.revision) throw new EtcdError("authOldRevision");
     return response;
@@ -143,7 +143,7 @@ export class LeaseService {
     if (member.auth.isEnabled) {
       const caller = callers.of(call);
       for (const id of items) {
-        yield* requireLeaseRead(member.auth, leases, caller, id);
+        yield* requireLeaseRead(member.auth.authorizer, leases, caller, id);
         if (meter.spend()) yield;
       }
     }
@@ -226,8 +226,8 @@ class Renewals {
     const { callers, leases, member } = this.#context;
     callers.require(this.#call);
     const caller = callers.of(this.#call);
-    const check = requireLeaseWrite(member.auth, leases, caller, id);
-    if (member.auth.isAdmin(caller) || (member.lessor.lookup(id)?.keyCount ?? 0) <= checkedImmediatelyMax) {
+    const check = requireLeaseWrite(member.auth.authorizer, leases, caller, id);
+    if (member.auth.authorizer.isAdmin(caller) || (member.lessor.lookup(id)?.keyCount ?? 0) <= checkedImmediatelyMax) {
       runAtOnce(check);
       return this.#renewPermitted(id);
     }

@@ -116,7 +116,7 @@ export class LocalClient {
   /** A linearizable read. Returns copies of the pairs, and the store's revision. */
   async range(request: RangeRequest): Promise<{ kvs: KeyValue[]; revision: number }> {
     await promised((done) => this.#member.readIndex(done, this.#call));
-    this.#member.auth.requireRead(this.#context.callers.of(this.#call), request.key, request.rangeEnd);
+    this.#member.auth.authorizer.requireRead(this.#context.callers.of(this.#call), request.key, request.rangeEnd);
     const { store, platform } = this.#member;
     const { response, revision } = await slicerOf(platform.clock).run("range", store.rangeInSteps(request, Infinity));
     return { kvs: response.kvs.map((kv) => decodeKeyValue(copyBytes(kv))), revision };
@@ -134,7 +134,7 @@ export class LocalClient {
   ): Promise<void> {
     return new Promise((resolve, reject) => {
       if (call.cancelled) return reject(new CallCancelledError());
-      this.#member.auth.requireRead(this.#context.callers.of(this.#call), range.key, range.rangeEnd);
+      this.#member.auth.authorizer.requireRead(this.#context.callers.of(this.#call), range.key, range.rangeEnd);
       const sink: WatchSink = {
         hasRoom: true,
         deliver: () => settle(resolve),

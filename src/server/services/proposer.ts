@@ -122,7 +122,7 @@ export class Proposer {
     if (auth.isEnabled || caller === nobody) return caller;
     for (const ops of [success, failure]) {
       for (const op of ops) {
-        if (op.kind === "range" && !auth.wouldPermitRead(caller.username, op.range.key, op.range.rangeEnd))
+        if (op.kind === "range" && !auth.authorizer.wouldPermitRead(caller.username, op.range.key, op.range.rangeEnd))
           return nobody;
         if (auth.meter.spend()) yield;
       }
@@ -136,7 +136,7 @@ export class Proposer {
     if (!auth.isEnabled) return true;
     if (caller.revision !== auth.revision) return false;
     try {
-      yield* requireTopRanges(auth, caller, txn);
+      yield* requireTopRanges(auth.authorizer, caller, txn);
       return true;
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error;
@@ -183,7 +183,7 @@ export class Proposer {
     yield* checkPermissions(auth, this.#leases, request, rules);
     // 3.5 would ignore an old auth revision, so the entry gets one that never becomes old. Applying still checks the permissions,
     // except for top-level ranges, which depend on the revision.
-    const needsRevision = request.kind === "txn" && hasRange(request.txn) && !auth.isAdmin(caller);
+    const needsRevision = request.kind === "txn" && hasRange(request.txn) && !auth.authorizer.isAdmin(caller);
     if (!this.#peersMaySkipChecks || needsRevision || caller === nobody) return caller;
     return { ...caller, revision: Number.MAX_SAFE_INTEGER };
   }

@@ -146,14 +146,14 @@ export class ServiceContext {
   /** Checks permission for a read that is served without a proposal. @throws {EtcdError} */
   requireRead(caller: Caller, key: Uint8Array, rangeEnd: Uint8Array): void {
     if (!this.member.auth.isEnabled) return;
-    this.member.auth.requireRead(caller, key, rangeEnd);
+    this.member.auth.authorizer.requireRead(caller, key, rangeEnd);
     this.requireCurrent(caller);
   }
 
   /** As {@link requireRead}, for a range of keys. */
   *requireRange(caller: Caller, request: RangeRequest): Steps<void> {
     if (!this.member.auth.isEnabled) return;
-    yield* requireRange(this.member.auth, caller, request);
+    yield* requireRange(this.member.auth.authorizer, caller, request);
     this.requireCurrent(caller);
   }
 
@@ -168,7 +168,7 @@ export class ServiceContext {
   /** Checks permission for every compare and operation of a transaction. @throws {EtcdError} */
   *requireTxn(caller: Caller, request: TxnRequest): Steps<void> {
     const { auth } = this.member;
-    if (auth.isEnabled) yield* requireTxn(auth, this.leases, caller, request);
+    if (auth.isEnabled) yield* requireTxn(auth.authorizer, this.leases, caller, request);
   }
 
   fail(call: AnyCall, error: EtcdError): void {

@@ -260,7 +260,7 @@ class WatchSession implements WatchSink {
     const { callers, member } = this.#context;
     if (!member.auth.isEnabled) return;
     try {
-      member.auth.requireRead(callers.of(this.#call), key, rangeEnd);
+      member.auth.authorizer.requireRead(callers.of(this.#call), key, rangeEnd);
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error;
       throw new WatchRefused(statusText(error.code, error.message));
