@@ -5,12 +5,19 @@
  *     starting ──► ready ──► stopping
  *         └───────────────────►┘
  */
+import { CorruptionError } from "../../base/corruption.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
+import { DiskError } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
+import { LogMismatchError } from "../../raft/errors.ts";
 import { EtcdError } from "../../wire/errors.ts";
+import { StartError } from "./start-error.ts";
 
 /** Delay between applying its own removal and stopping, so that the member can send the pending responses. */
 const REMOVED_STOP_DELAY_MS = 1_000;
+
+/** Errors caused by the disk, the data or the configuration. Any other fatal error is a bug and gets a stack trace. */
+const operationalErrors = [DiskError, CorruptionError, LogMismatchError, StartError];
 
 type State = "starting" | "ready" | "stopping";
 
@@ -113,7 +120,8 @@ export class MemberLifecycle {
   fail(error: Error): void {
     if (this.#hasFailed) return;
     this.#hasFailed = true;
-    this.#log.fatal("stopping the member after a fatal error", { error, stacktrace: error.stack });
+    const isBug = !operationalErrors.some((type) => error instanceof type);
+    this.#log.fatal("stopping the member after a fatal error", isBug ? { error, stacktrace: error.stack } : { error });
     this.end();
     this.onFatal?.(error);
   }
