@@ -102,7 +102,7 @@ export class AuthStore implements AuthState {
   reload(roles: Map<string, RoleAccess>): void {
     this.#roles = roles;
     // The entries that the snapshot covers may have changed a password or deleted a user.
-    if (readRevision(this.#backend) !== this.#revision) this.tokens.forgetAll();
+    if (readRevision(this.#backend) !== this.#revision) this.tokens.invalidateAll();
     this.#isEnabled = readEnabled(this.#backend);
     this.#revision = readRevision(this.#backend);
     this.authorizer.clearCache();
@@ -181,7 +181,7 @@ export class AuthStore implements AuthState {
     writeEnabled(this.#backend, false);
     this.#incrementRevision();
     this.#isEnabled = false;
-    this.tokens.forgetAll();
+    this.tokens.invalidateAll();
     this.#options.info("disabled authentication");
   }
 
@@ -207,7 +207,7 @@ export class AuthStore implements AuthState {
     if (this.#isEnabled && name === rootUser) throw new EtcdError("invalidAuthManagement");
     deleteUser(this.#backend, this.#requireUser(name));
     this.#incrementRevision();
-    this.tokens.forgetUser(name);
+    this.tokens.invalidateUser(name);
     this.#options.info("deleted a user", { "user-name": name });
   }
 
@@ -217,7 +217,7 @@ export class AuthStore implements AuthState {
     user.password = user.options?.noPassword === true ? new Uint8Array(0) : this.#storedPassword(request);
     writeUser(this.#backend, user);
     this.#incrementRevision();
-    this.tokens.forgetUser(request.name);
+    this.tokens.invalidateUser(request.name);
     this.#options.info("changed a password of a user", { "user-name": request.name });
   }
 

@@ -48,10 +48,10 @@ test("expired tokens are removed even if they are never looked up", () => {
 test("invalidating a user's tokens leaves other users' tokens valid", () => {
   const first = assign("me", 1);
   const second = assign("you", 2);
-  tokens.forgetUser("me");
+  tokens.invalidateUser("me");
   expect(tokens.identify(first, 1)).toBeUndefined();
   expect(tokens.identify(second, 1)).toBeDefined();
-  tokens.forgetAll();
+  tokens.invalidateAll();
   expect(tokens.identify(second, 1)).toBeUndefined();
 });
 

@@ -78,11 +78,11 @@ export class SimpleTokens implements Tokens {
     return { username: entry.username, revision };
   }
 
-  forgetUser(username: string): void {
+  invalidateUser(username: string): void {
     for (const [token, entry] of this.#entries) if (entry.username === username) this.#entries.delete(token);
   }
 
-  forgetAll(): void {
+  invalidateAll(): void {
     this.#entries.clear();
   }
 

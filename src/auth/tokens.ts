@@ -31,9 +31,9 @@ export interface Tokens {
   /** Returns the token's caller, or undefined if the token is invalid. @param revision - the current auth revision. */
   identify(token: string, revision: number): Caller | undefined;
   /** Invalidates the user's tokens. */
-  forgetUser(username: string): void;
+  invalidateUser(username: string): void;
   /** Invalidates all tokens, for example when authentication is disabled. */
-  forgetAll(): void;
+  invalidateAll(): void;
 }
 
 /** `--auth-token=`: password authentication is disabled; users are identified by their certificates. */
@@ -44,6 +44,6 @@ export const noTokens: Tokens = {
   },
   awaitedIndex: () => 0,
   identify: () => undefined,
-  forgetUser: () => undefined,
-  forgetAll: () => undefined,
+  invalidateUser: () => undefined,
+  invalidateAll: () => undefined,
 };

@@ -357,8 +357,8 @@ export class EtcdMember implements Member {
     return BigInt.asUintN(63, this.#leaseIds.toBigInt(this.#leaseIds.next()));
   }
 
-  renewLeaseAtOnce(leaseId: bigint): number | undefined {
-    return this.#background.leases.renewAtOnce(leaseId);
+  tryRenewLease(leaseId: bigint): number | undefined {
+    return this.#background.leases.tryRenew(leaseId);
   }
 
   renewLease(leaseId: bigint, callback: RenewCallback): void {

@@ -80,7 +80,7 @@ export class EntryApplier {
   }
 
   /** Sends the held ConfChange responses. Call it after Raft has been notified of the apply. */
-  answerConfChanges(): void {
+  respondToConfChanges(): void {
     if (this.#responses.length === 0) return;
     for (const respond of this.#responses.splice(0)) respond();
   }

@@ -48,7 +48,7 @@ export function* openState(
     meter: slicerOf(platform.clock).meter,
     tokens: createTokens(config.authToken, config.authTokenTtlSeconds, platform),
     ordersPermissionsByEnd: () => applyRulesOf(membership.clusterVersion).ordersPermissionsByEnd,
-    hashPassword: (password) => passwords.hashNow(password),
+    hashPassword: (password) => passwords.hashSync(password),
     info: (message, fields) => authLog.info(message, fields),
     unknownUser: (name) => authLog.error("cannot find a user for permission check", { "user-name": name }),
   });

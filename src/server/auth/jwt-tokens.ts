@@ -87,11 +87,11 @@ export class JwtTokens implements Tokens {
   }
 
   /** A no-op: changing a user changes the auth revision, which invalidates the token. */
-  forgetUser(): void {
+  invalidateUser(): void {
     return undefined;
   }
 
-  forgetAll(): void {
+  invalidateAll(): void {
     this.#verified.clear();
   }
 

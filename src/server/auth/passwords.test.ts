@@ -42,7 +42,7 @@ test("a password longer than bcrypt's 72-byte limit is rejected", async () => {
 
 test("an invalid cost is replaced by the default, with a warning", () => {
   const lines: string[] = [];
-  expect(passwords(3, lines).hashNow("p")).toMatch(/^\$2a\$10\$/);
+  expect(passwords(3, lines).hashSync("p")).toMatch(/^\$2a\$10\$/);
   expect(lines.join("\n")).toContain("use default bcrypt cost");
 });
 

@@ -82,7 +82,7 @@ export class Passwords {
   }
 
   /** Hashes on the calling thread. Only for entries from before etcd 3.5, which contain the plaintext password. */
-  hashNow(password: string): string {
+  hashSync(password: string): string {
     return hashSync(password, this.#salt());
   }
 

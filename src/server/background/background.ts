@@ -69,8 +69,8 @@ export class Background {
       forward: (id, renewHere) => leaseRequests.renew(id, renewHere),
       readIndex: (callback) => consensus.readIndex(callback),
       confirmLeader: (callback) => consensus.confirmLeader(callback),
-      isSureToLead: () => consensus.isSureToLead(),
-      isFast: config.fastLeaseKeepAlive,
+      hasLeaderLease: () => consensus.hasLeaderLease(),
+      fastKeepAlive: config.fastLeaseKeepAlive,
       isCaughtUp: () => consensus.isCaughtUp,
       whenApplied: () => consensus.whenApplied(),
     });

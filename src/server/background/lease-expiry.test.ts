@@ -24,7 +24,7 @@ let expiry: LeaseExpiry;
 let isConfirmed: boolean;
 let hasLease: boolean;
 let isCaughtUp: boolean;
-let isFast: boolean;
+let fastKeepAlive: boolean;
 let catchUps: (() => void)[];
 let confirmations: number;
 let regranted: Set<bigint>;
@@ -46,7 +46,7 @@ beforeEach(() => {
   isConfirmed = true;
   hasLease = false;
   isCaughtUp = true;
-  isFast = true;
+  fastKeepAlive = true;
   catchUps = [];
   confirmations = 0;
   regranted = new Set();
@@ -70,9 +70,9 @@ beforeEach(() => {
     },
     propose: (kind, request, callback) => void proposed.push({ kind, request, callback }),
     unappliedGrants: { has: (id) => regranted.has(id) },
-    isSureToLead: () => hasLease,
-    get isFast() {
-      return isFast;
+    hasLeaderLease: () => hasLease,
+    get fastKeepAlive() {
+      return fastKeepAlive;
     },
     isCaughtUp: () => isCaughtUp,
     whenApplied: () => new Promise((resolve) => catchUps.push(resolve)),
@@ -222,15 +222,15 @@ test("a primary that cannot confirm its leadership does not renew", async () => 
 test("a primary with a valid leader lease renews synchronously, without contacting a quorum", () => {
   grant(1n, 10);
   hasLease = true;
-  expect(expiry.renewAtOnce(1n)).toBeUndefined();
+  expect(expiry.tryRenew(1n)).toBeUndefined();
   lessor.promote(1_000, clock.monotonic());
   clock.advance(4_000);
-  expect([expiry.renewAtOnce(1n), expiry.renewAtOnce(2n)]).toEqual([10, 0]);
+  expect([expiry.tryRenew(1n), expiry.tryRenew(2n)]).toEqual([10, 0]);
   expect(lessor.remainingSeconds(1n, clock.monotonic())).toBe(10);
-  expiry.renewForOther(1n, (error, ttl) => expect(error?.reason ?? ttl).toBe(10));
+  expiry.renewForPeer(1n, (error, ttl) => expect(error?.reason ?? ttl).toBe(10));
   expect(confirmations).toBe(0);
   hasLease = false;
-  expect(expiry.renewAtOnce(1n)).toBeUndefined();
+  expect(expiry.tryRenew(1n)).toBeUndefined();
   expect(renew(1n).outcome).toBe(10);
   expect(confirmations).toBe(1);
 });
@@ -240,7 +240,7 @@ test("with unapplied entries, a known lease is renewed immediately and an unknow
   grant(1n, 10);
   hasLease = true;
   isCaughtUp = false;
-  expect([expiry.renewAtOnce(1n), expiry.renewAtOnce(2n)]).toEqual([10, undefined]);
+  expect([expiry.tryRenew(1n), expiry.tryRenew(2n)]).toEqual([10, undefined]);
   const [late, missing] = [renew(2n), renew(3n)];
   const caughtUp = catchUps.splice(0);
   expect([late.outcome, missing.outcome, caughtUp.length]).toEqual([undefined, undefined, 2]);
@@ -254,15 +254,15 @@ test("with unapplied entries, a known lease is renewed immediately and an unknow
 test("without FastLeaseKeepAlive every renewal waits until all committed entries are applied", async () => {
   lessor.promote(0, clock.monotonic());
   grant(1n, 10);
-  [hasLease, isFast, isCaughtUp] = [true, false, false];
-  expect(expiry.renewAtOnce(1n)).toBeUndefined();
+  [hasLease, fastKeepAlive, isCaughtUp] = [true, false, false];
+  expect(expiry.tryRenew(1n)).toBeUndefined();
   const waiting = renew(1n);
   expect(waiting.outcome).toBeUndefined();
   for (const done of catchUps) done();
   await new Promise(setImmediate);
   expect(waiting.outcome).toBe(10);
   isCaughtUp = true;
-  expect(expiry.renewAtOnce(1n)).toBe(10);
+  expect(expiry.tryRenew(1n)).toBe(10);
 });
 
 test("a renewal that needs a proposal or waits for a revocation is not synchronous", () => {
@@ -270,23 +270,23 @@ test("a renewal that needs a proposal or waits for a revocation is not synchrono
   hasLease = true;
   grant(1n, 1_000);
   lessor.checkpoint(1n, 700, clock.monotonic());
-  expect(expiry.renewAtOnce(1n)).toBeUndefined();
+  expect(expiry.tryRenew(1n)).toBeUndefined();
   grant(2n, 2);
   clock.advance(2_500);
-  expect(expiry.renewAtOnce(2n)).toBeUndefined();
+  expect(expiry.tryRenew(2n)).toBeUndefined();
   expiry.stop();
-  expect(expiry.renewAtOnce(1n)).toBeUndefined();
+  expect(expiry.tryRenew(1n)).toBeUndefined();
 });
 
 test("a forwarded renewal is served locally or rejected, and also waits for a pending revocation", () => {
   const outcomes: (string | number)[] = [];
-  const renewForOther = (): void => expiry.renewForOther(1n, (error, ttl) => outcomes.push(error?.reason ?? ttl));
+  const renewForPeer = (): void => expiry.renewForPeer(1n, (error, ttl) => outcomes.push(error?.reason ?? ttl));
   grant(1n, 2);
-  renewForOther();
+  renewForPeer();
   lessor.promote(0, clock.monotonic());
-  renewForOther();
+  renewForPeer();
   clock.advance(2_500);
-  renewForOther();
+  renewForPeer();
   expect([outcomes, forwarded]).toEqual([["notPrimaryLessor", 2], []]);
   applyRevoke(proposed[0]);
   clock.advance(0);

@@ -35,9 +35,9 @@ export interface LeaseExpiryParts extends LeaseRevokerParts {
   /** Confirms leadership with a quorum, regardless of the applied index. */
   readonly confirmLeader: (callback: ReadCallback) => void;
   /** Whether the leader lease is valid; if false, a quorum must confirm leadership. */
-  readonly isSureToLead: () => boolean;
+  readonly hasLeaderLease: () => boolean;
   /** Feature gate `FastLeaseKeepAlive`. Without it, each renewal waits until all committed entries are applied. */
-  readonly isFast: boolean;
+  readonly fastKeepAlive: boolean;
   readonly isCaughtUp: () => boolean;
   /** Rejects after a second. */
   readonly whenApplied: () => Promise<void>;
@@ -84,9 +84,9 @@ export class LeaseExpiry {
   }
 
   /** The synchronous fast path. @see Member.tryRenewLease */
-  renewAtOnce(id: bigint): number | undefined {
-    const { lessor, clock, isSureToLead } = this.#parts;
-    if (this.#isStopped || !lessor.isPrimary || !isSureToLead()) return undefined;
+  tryRenew(id: bigint): number | undefined {
+    const { lessor, clock, hasLeaderLease } = this.#parts;
+    if (this.#isStopped || !lessor.isPrimary || !hasLeaderLease()) return undefined;
     const lease = lessor.lookup(id);
     if (this.#mustCatchUp(lease)) return undefined;
     if (lease === undefined) return 0;
@@ -101,7 +101,7 @@ export class LeaseExpiry {
   }
 
   /** Handles a renewal forwarded by a peer. Fails with `notPrimaryLessor` if the peer must find the current primary. */
-  renewForOther(id: bigint, callback: RenewCallback): void {
+  renewForPeer(id: bigint, callback: RenewCallback): void {
     this.#renew({ id, callback, onNotPrimary: () => callback(new EtcdError("notPrimaryLessor"), 0) });
   }
 
@@ -110,7 +110,7 @@ export class LeaseExpiry {
     const { callback, onNotPrimary } = renewal;
     if (this.#isStopped) return callback(new EtcdError("stopped"), 0);
     if (!lessor.isPrimary) return onNotPrimary();
-    if (this.#parts.isSureToLead()) return this.#renewAsLeader(renewal);
+    if (this.#parts.hasLeaderLease()) return this.#renewAsLeader(renewal);
     // A primary that was partitioned or paused may not know yet that another member now manages its leases.
     confirmLeader((error) => {
       if (this.#isStopped) return callback(new EtcdError("stopped"), 0);
@@ -138,8 +138,8 @@ export class LeaseExpiry {
 
   /** An unknown lease may be granted by a committed entry that is not applied yet. */
   #mustCatchUp(lease: Lease | undefined): boolean {
-    const { isFast, isCaughtUp } = this.#parts;
-    return (lease === undefined || !isFast) && !isCaughtUp();
+    const { fastKeepAlive, isCaughtUp } = this.#parts;
+    return (lease === undefined || !fastKeepAlive) && !isCaughtUp();
   }
 
   #renewCaughtUp(renewal: Renewal): void {

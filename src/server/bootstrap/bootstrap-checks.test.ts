@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { testPlatform } from "../../../test/support/member.ts";
 import type { Snapshot } from "../../wire/raft/types.ts";
-import { checkOldKeys, membersAt } from "./bootstrap-checks.ts";
+import { checkV2Keys, membersAt } from "./bootstrap-checks.ts";
 
 /** A snapshot whose v2 store has these client keys in addition to the membership. */
 function snapshotWith(children: Record<string, unknown>): Snapshot {
@@ -16,7 +16,7 @@ const withKey = snapshotWith({ foo: { Path: "/1/foo", Value: "bar", Children: nu
 test("v2 keys are rejected with etcd's message, the snapshot file and the key", () => {
   const lines: string[] = [];
   const { log } = testPlatform(lines);
-  expect(() => checkOldKeys(withKey, { snapDir: "/data/snap", log, skips: false })).toThrow(
+  expect(() => checkV2Keys(withKey, { snapDir: "/data/snap", log, skips: false })).toThrow(
     "detected disallowed custom content in v2store for stage --v2-deprecation=write-only: " +
       "/data/snap/0000000000000002-00000000000000ff.snap holds /1/foo; ",
   );
@@ -26,7 +26,7 @@ test("v2 keys are rejected with etcd's message, the snapshot file and the key", 
 test("--v2-deprecation=write-only-skip-check discards them, with a warning", () => {
   const lines: string[] = [];
   const { log } = testPlatform(lines);
-  checkOldKeys(withKey, { snapDir: "/data/snap", log, skips: true });
+  checkV2Keys(withKey, { snapDir: "/data/snap", log, skips: true });
   expect(lines[0]).toContain("write-only-skip-check is enabled; v2 content detected");
   expect(membersAt(withKey, "/data/snap").list()).toEqual([]);
 });
@@ -34,6 +34,6 @@ test("--v2-deprecation=write-only-skip-check discards them, with a warning", () 
 test("a v2 store that holds only the membership passes without a log message", () => {
   const lines: string[] = [];
   const { log } = testPlatform(lines);
-  checkOldKeys(snapshotWith({}), { snapDir: "/data/snap", log, skips: false });
+  checkV2Keys(snapshotWith({}), { snapDir: "/data/snap", log, skips: false });
   expect(lines).toEqual([]);
 });

@@ -31,7 +31,7 @@ export function membersAt(snapshot: Snapshot | undefined, snapDir: string): Memb
  * @param options.skips - `--v2-deprecation=write-only-skip-check`: discard them.
  * @throws {StartError} when there are such keys.
  */
-export function checkOldKeys(
+export function checkV2Keys(
   snapshot: Snapshot,
   { snapDir, log, skips }: { readonly snapDir: string; readonly log: Logger; readonly skips: boolean },
 ): void {

@@ -31,9 +31,9 @@ import { Metadata } from "../../wire/gen/etcdserverpb/etcdserver.ts";
 import type { Entry, HardState, Snapshot } from "../../wire/raft/types.ts";
 import type { Bootstrapped, DataDir } from "../contract/bootstrapped.ts";
 import type { MemberConfig } from "../contract/config.ts";
-import { checkBackend, checkLog, checkOldKeys, membersAt } from "./bootstrap-checks.ts";
-import { isWalInDataDirRoot, openDataDir, refuseWithoutWal } from "./data-dir.ts";
-import { type FoundHistory, type History, historyBehind, saveForced, SurvivingLog } from "./force-new-cluster.ts";
+import { checkBackend, checkLog, checkV2Keys, membersAt } from "./bootstrap-checks.ts";
+import { isWalInDataDirRoot, openDataDir, throwMissingWal } from "./data-dir.ts";
+import { type FoundHistory, type History, completeHistory, saveForced, SurvivingLog } from "./force-new-cluster.ts";
 import {
   checkAdvertised,
   type InitialCluster,
@@ -41,7 +41,7 @@ import {
   ownMember,
   refuseDuplicates,
 } from "./initial-cluster.ts";
-import { joinCluster, refuseBootstrapped } from "./join-cluster.ts";
+import { joinCluster, rejectIfBootstrapped } from "./join-cluster.ts";
 import { repairOverwrittenWal } from "./repair-overwritten-wal.ts";
 import { logRecoveredMembership } from "./recovered-membership.ts";
 import { LostDatabaseError, MemberLookupError, StartError, UsedIdError } from "../contract/start-error.ts";
@@ -95,7 +95,7 @@ async function startNew(context: Context): Promise<Bootstrapped> {
   const cluster = await resolveCluster(context);
   const backend = await openBackend(context);
   try {
-    if (readConsistentIndex(backend) > 0) refuseWithoutWal(dirs.backendPath, dirs.walDir);
+    if (readConsistentIndex(backend) > 0) throwMissingWal(dirs.backendPath, dirs.walDir);
     await defragmentAboveThreshold(backend, config.bootstrapDefragThresholdMegabytes, log);
     const { memberId, clusterId, hardState, entries } = cluster;
     const metadata = Metadata.encode({ NodeID: memberId, ClusterID: clusterId }).finish();
@@ -131,7 +131,7 @@ async function resolveCluster({ config, platform, log }: Context): Promise<Resol
   if (found.initialClusterState === "existing") return joinCluster(found, platform);
   ownMember(found);
   await checkAdvertised(found, { resolver: platform.resolver, clock: platform.clock, log });
-  await refuseBootstrapped(found, platform, initialCluster(found).memberId);
+  await rejectIfBootstrapped(found, platform, initialCluster(found).memberId);
   return { ...initialCluster(await register(found, log)), remotes: [] };
 }
 
@@ -174,7 +174,7 @@ async function restart(context: Context): Promise<Bootstrapped> {
   const { snapshot: newest, read, recorded } = newestSnapshot(context);
   if (newest === undefined) log.info("No snapshot found. Recovering WAL from scratch!");
   const promoted = membersAt(newest, dirs.snapDir);
-  if (newest !== undefined) checkOldKeys(newest, { snapDir: dirs.snapDir, log, skips: config.skipsOldKeysCheck });
+  if (newest !== undefined) checkV2Keys(newest, { snapDir: dirs.snapDir, log, skips: config.skipsOldKeysCheck });
   const backend = await openBackendFor(context, newest);
   let wal: Wal | undefined;
   try {
@@ -297,7 +297,7 @@ function force(
 ): { readonly history: History; readonly save: () => Promise<void> } {
   const { memberId, backend } = member;
   const consistentIndex = readConsistentIndex(backend);
-  const history = new SurvivingLog({ ...historyBehind(found, member), memberId, consistentIndex }).force();
+  const history = new SurvivingLog({ ...completeHistory(found, member), memberId, consistentIndex }).force();
   const save = async (): Promise<void> => {
     await writeForcedMarker(disk, memberDir);
     await saveForced({ disk, snapDir, wal }, found, history);

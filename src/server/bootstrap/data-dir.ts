@@ -13,7 +13,7 @@ import { removeTemporaryCopies } from "../../storage/backend/defrag.ts";
 import { DataDirLock } from "./data-dir-lock.ts";
 import type { DataDir } from "../contract/bootstrapped.ts";
 import type { MemberConfig } from "../contract/config.ts";
-import { finishRestore, refuseUnfinishedRestore } from "./interrupted-restore.ts";
+import { finishRestore, rejectUnfinishedRestore } from "./interrupted-restore.ts";
 import { MismatchedDataError, StartError } from "../contract/start-error.ts";
 
 const DIRECTORY_PERMISSIONS = 0o700;
@@ -44,7 +44,7 @@ export async function openDataDir(disk: Disk, log: Logger, config: MemberConfig)
   const walDir = config.walDir ?? join(memberDir, "wal");
   if (disk.exists(join(config.dataDir, "proxy")))
     throw new StartError("v2 http proxy has already been deprecated in 3.6");
-  refuseUnfinishedRestore(disk, config.dataDir);
+  rejectUnfinishedRestore(disk, config.dataDir);
   prepare(disk, log, memberDir, "member directory");
   prepare(disk, log, snapDir, "snapshot directory");
   removeTemporaryCopies(disk, snapDir, log);
@@ -53,7 +53,7 @@ export async function openDataDir(disk: Disk, log: Logger, config: MemberConfig)
   const hasWal = disk.exists(walDir) && disk.list(walDir).some((name) => name.endsWith(".wal"));
   const hasBackend = disk.exists(backendPath);
   if (hasWal) prepare(disk, log, walDir, "WAL directory");
-  else if (disk.list(snapDir).some((name) => name.endsWith(".snap"))) refuseWithoutWal(snapDir, walDir);
+  else if (disk.list(snapDir).some((name) => name.endsWith(".snap"))) throwMissingWal(snapDir, walDir);
   // A fully fsynced WAL is still lost if the entry of a parent directory is not durable.
   else if (!config.unsafeNoFsync) syncNames(disk, [config.dataDir, memberDir, snapDir]);
   return { memberDir, snapDir, walDir, backendPath, hasWal, hasBackend };
@@ -65,7 +65,7 @@ export async function openDataDir(disk: Disk, log: Logger, config: MemberConfig)
  *
  * @throws {StartError} always.
  */
-export function refuseWithoutWal(dataPath: string, walDir: string): never {
+export function throwMissingWal(dataPath: string, walDir: string): never {
   throw new MismatchedDataError(
     `${dataPath} holds data of a member but there is no WAL in ${walDir}; specify its location with ` +
       "--wal-dir, restore the directory from a backup, or remove it to start an empty member",

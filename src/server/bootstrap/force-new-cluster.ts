@@ -108,7 +108,7 @@ export class SurvivingLog {
  *
  * @throws {MismatchedDataError} if the database belongs to another cluster.
  */
-export function historyBehind(
+export function completeHistory(
   found: FoundHistory,
   { memberId, backend, membership }: { memberId: bigint; backend: Backend; membership: Membership },
 ): History {

@@ -28,7 +28,7 @@ export async function nameRestoredLog(disk: Disk, walDir: string): Promise<void>
 }
 
 /** @throws {StartError} if a restore into `dataDir` was interrupted before it created the member directory. */
-export function refuseUnfinishedRestore(disk: Disk, dataDir: string): void {
+export function rejectUnfinishedRestore(disk: Disk, dataDir: string): void {
   const path = join(dataDir, unfinishedMember);
   if (!disk.exists(path) || disk.exists(join(dataDir, "member"))) return;
   throw new StartError(

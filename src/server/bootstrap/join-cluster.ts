@@ -28,7 +28,7 @@ import { deriveMemberId } from "../consensus/ids.ts";
 import { type InitialCluster, ownMember } from "./initial-cluster.ts";
 import { peerDialTimeoutMs } from "../cluster/peers.ts";
 import { StartError, UsedIdError } from "../contract/start-error.ts";
-import { areSameTexts, UrlEquality } from "./url-equality.ts";
+import { haveSameStrings, UrlEquality } from "./url-equality.ts";
 
 /** Timeout for asking peers whether this member has run before. A peer that responds later is checked then: see history-check.ts. */
 const BOOTSTRAP_CHECK_TIMEOUT_MS = 1_000;
@@ -51,7 +51,7 @@ export async function joinCluster(
   const { clusterId, members } = await fetchCluster(context);
   const own = await matchMembers(context, { clusterId, members });
   if (isPublished(own)) throw new UsedIdError(formatId(own.id), config);
-  await refuseBootstrapped(config, platform, own.id);
+  await rejectIfBootstrapped(config, platform, own.id);
   const peers = members.filter((member) => member.id !== own.id);
   if (!(await isCompatible(context, peers))) throw new StartError("incompatible with current running cluster");
   const learners = members.filter((member) => member.isLearner).length;
@@ -70,7 +70,7 @@ export async function joinCluster(
 }
 
 /** @throws {StartError} if any peer lists this member as started. One peer is enough, because the other peers may lag. */
-export async function refuseBootstrapped(config: MemberConfig, platform: Platform, memberId: bigint): Promise<void> {
+export async function rejectIfBootstrapped(config: MemberConfig, platform: Platform, memberId: bigint): Promise<void> {
   const { client } = createContext(config, platform);
   // Ask concurrently: initial members that start together accept each other's connections but respond later.
   const responses = remotePeerUrls(config).map((url) =>
@@ -150,7 +150,7 @@ async function matchOf(
   configured: readonly NamedUrls[],
   equality: UrlEquality,
 ): Promise<{ readonly match: NamedUrls | undefined; readonly reason: string | undefined }> {
-  let match = configured.find((candidate) => areSameTexts(candidate.peerUrls, peerUrls));
+  let match = configured.find((candidate) => haveSameStrings(candidate.peerUrls, peerUrls));
   let reason: string | undefined;
   for (const candidate of configured) {
     if (match !== undefined) break;

@@ -21,7 +21,7 @@ export interface Identity {
 }
 
 /** @throws {Error} by rejection, with advice, if the identity cannot be determined. */
-export async function lostIdentity(config: MemberConfig, platform: Platform, table: MemberTable): Promise<Identity> {
+export async function recoverIdentity(config: MemberConfig, platform: Platform, table: MemberTable): Promise<Identity> {
   const members = table.list();
   const own = findLocalMember(members, config);
   if (own === undefined) {

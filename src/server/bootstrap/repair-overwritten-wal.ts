@@ -28,7 +28,7 @@ import type { DataDir } from "../contract/bootstrapped.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import { applyChanges, membersAt } from "./bootstrap-checks.ts";
 import { behindDatabase, type History } from "./force-new-cluster.ts";
-import { lostIdentity } from "./lost-identity.ts";
+import { recoverIdentity } from "./lost-identity.ts";
 
 interface Repair {
   readonly config: MemberConfig;
@@ -125,7 +125,7 @@ async function metadataOf(
   const members = membersAt(snapshot, config.dataDir);
   applyChanges(members, entries, config.maxLearners);
   try {
-    const { memberId, clusterId } = await lostIdentity(config, platform, members);
+    const { memberId, clusterId } = await recoverIdentity(config, platform, members);
     return Metadata.encode({ NodeID: memberId, ClusterID: clusterId }).finish();
   } catch (error) {
     throw new CannotRepairError(`it no longer contains its member ID; ${messageOf(error)}`, { cause: error });

@@ -41,7 +41,7 @@ export class UrlEquality {
   /** @returns undefined if the lists are equal, otherwise etcd's message for the difference. */
   async difference(a: readonly string[], b: readonly string[]): Promise<string | undefined> {
     if (a.length !== b.length) return `len(${quoteList(a)}) != len(${quoteList(b)})`;
-    if (areSameTexts(a, b)) return undefined;
+    if (haveSameStrings(a, b)) return undefined;
     let resolved: [ResolvedUrls[], ResolvedUrls[]];
     try {
       resolved = await Promise.all([this.#resolveAll(a), this.#resolveAll(b)]);
@@ -106,7 +106,7 @@ function haveSameEndpoints(left: readonly ResolvedUrls[], right: readonly Resolv
     });
 }
 
-export function areSameTexts(a: readonly string[], b: readonly string[]): boolean {
+export function haveSameStrings(a: readonly string[], b: readonly string[]): boolean {
   if (a.length !== b.length) return false;
   const sorted = [...b].sort();
   return [...a].sort().every((url, index) => url === sorted[index]);

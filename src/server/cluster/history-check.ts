@@ -22,7 +22,7 @@ import { DirectoryRecorder, type PeerReport } from "./directory-recorder.ts";
 import { hasForcedMarker } from "./forced-marker.ts";
 import { BOOTSTRAP_TERM, LogHistory } from "./log-history.ts";
 import { type Admission, type GateCheck, PeerGate, type PeerGateParts } from "./peer-gate.ts";
-import { recallRestore } from "./restored-marker.ts";
+import { detectRestore } from "./restored-marker.ts";
 import { type Difference, StateComparison, type StateComparisonParts } from "./state-comparison.ts";
 import { writeUsedIdMarker } from "./used-id-marker.ts";
 
@@ -79,7 +79,7 @@ export class HistoryCheck {
       release: parts.release,
       check: (peer) => this.check(peer),
     });
-    this.#isRestored = recallRestore(parts.base);
+    this.#isRestored = detectRestore(parts.base);
     this.#isForced = bootstrapped.saveForced !== undefined || hasForcedMarker(platform.disk, dirs.memberDir);
     this.#identity = new DirectoryIdentity(parts.base);
     // Upstream and earlier releases, which create no directory ID, publish a member as soon as it knows the leader.

@@ -69,7 +69,7 @@ export class LeaseRequests {
     const { lessor, clock, consensus } = this.#parts;
     await consensus.whenApplied();
     // A newer leader may have granted, renewed or revoked the lease.
-    if (!consensus.isSureToLead()) await consensus.confirmRead();
+    if (!consensus.hasLeaderLease()) await consensus.confirmRead();
     await point?.pass();
     const lease = lessor.lookup(id);
     if (lease === undefined) throw new EtcdError("leaseNotFound");

@@ -57,7 +57,7 @@ export function peerServices(parts: PeerServicesParts): PeerServices {
         auth.authorizer.requireAdmin(token === undefined ? nobody : auth.callerOf(bareToken(token)));
       return await changes.promoteAsLeader(id);
     },
-    renewLease: (id) => promised<number>((done) => leases.renewForOther(id, done)),
+    renewLease: (id) => promised<number>((done) => leases.renewForPeer(id, done)),
     leaseTimeToLive: (id, withKeys) => leaseRequests.timeToLiveForPeer(id, withKeys),
     hashKv: (revision) => hashForPeer(parts, revision),
     downgradeEnabled: async () => {

@@ -10,7 +10,7 @@ import { BOOTSTRAP_TERM } from "./log-history.ts";
  * Whether a restore created this data directory. Call at startup: it writes the marker on the first start after a
  * restore.
  */
-export function recallRestore({ platform: { disk }, bootstrapped, log }: MemberContext): boolean {
+export function detectRestore({ platform: { disk }, bootstrapped, log }: MemberContext): boolean {
   const { memberDir } = bootstrapped.dirs;
   const path = join(memberDir, "restored");
   if (disk.exists(path)) return true;

@@ -22,7 +22,7 @@ export interface CommittedEntries {
   /** Called after each entry with its apply duration. */
   applied(tookMs: number): void;
   /** Responds to the proposers of ConfChange entries. Called after the Raft core has been notified of the apply. */
-  answerConfChanges(): void;
+  respondToConfChanges(): void;
 }
 
 export interface ApplyQueueParts {

@@ -269,7 +269,7 @@ export class Consensus {
   }
 
   /** Whether the leader lease proves, without {@link confirmLeader}, that no other member is the leader. */
-  isSureToLead(): boolean {
+  hasLeaderLease(): boolean {
     return this.#leaderLease.isSure();
   }
 

@@ -355,7 +355,7 @@ export class RaftLoop {
     const { entries, snapshotter } = this.#parts;
     const consensus = this.#consensus;
     this.#applied.release();
-    entries.answerConfChanges();
+    entries.respondToConfChanges();
     consensus.reads.release(this.#applied.index);
     snapshotter.afterApply();
     consensus.afterApply();

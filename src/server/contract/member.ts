@@ -105,7 +105,7 @@ export interface DiskStallCounters {
 export type RenewCallback = (error: EtcdError | undefined, ttlSeconds: number) => void;
 
 /** Password hashing, which is deliberately slow and runs off the event loop. */
-export interface PasswordWork {
+export interface PasswordHasher {
   /** @throws {EtcdError} by rejection: `passwordTooLong`, `tooManyRequests`, `stopped`. */
   hash(password: string): Promise<string>;
   /** @param hash - as stored; undefined takes the same time and never matches. @param name - the user name. */
@@ -159,7 +159,7 @@ export interface Member {
   readonly backend: Backend;
   readonly alarms: AlarmStore;
   readonly auth: AuthStore;
-  readonly passwords: PasswordWork;
+  readonly passwords: PasswordHasher;
   readonly membership: Membership;
   readonly quota: SpaceQuota;
   readonly spaceUse: SpaceUse;
@@ -235,7 +235,7 @@ export interface Member {
    *
    * @returns the TTL in seconds, 0 if the lease does not exist, or undefined if the caller must use {@link renewLease}.
    */
-  renewLeaseAtOnce(leaseId: bigint): number | undefined;
+  tryRenewLease(leaseId: bigint): number | undefined;
 
   /**
    * Renews a lease on the primary lessor without a Raft proposal; calls back with its TTL in seconds. Reasons:

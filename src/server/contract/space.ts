@@ -53,14 +53,14 @@ export interface SpaceDemand {
 }
 
 /** Why a write is not proposed now. */
-export interface SpaceRefusal {
+export interface SpaceRejection {
   /** `deferred`: it may fit in a moment. `full`: it is rejected. `exhausted`: it is rejected and raises NOSPACE. */
   readonly kind: "deferred" | "full" | "exhausted";
   readonly demand: SpaceDemand;
 }
 
 /** Exactly one of the callbacks is called. */
-export interface RefusedWrite {
+export interface RejectedWrite {
   /** Borrowed; `retry` gets a copy. */
   readonly request: Uint8Array;
   readonly retry: (request: Uint8Array) => void;
@@ -82,13 +82,13 @@ export interface SpaceShortage {
 /** Consulted before proposing any request that stores data; undefined admits it. */
 export interface SpaceGate {
   /** The size in use up to which ordinary writes are admitted; Infinity without a limit. */
-  readonly openLimit: number;
-  refusalOfPut(request: PutRequest): SpaceRefusal | undefined;
+  readonly ordinaryWriteLimit: number;
+  checkPut(request: PutRequest): SpaceRejection | undefined;
   /** A transaction that stores nothing always passes. */
-  refusalOfTxn(request: TxnRequest): SpaceRefusal | undefined;
-  refusalOfLease(): SpaceRefusal | undefined;
+  checkTxn(request: TxnRequest): SpaceRejection | undefined;
+  checkLeaseGrant(): SpaceRejection | undefined;
   /** Defers the write or fails it, after raising the alarm if that is due. */
-  refuse(refusal: SpaceRefusal, write: RefusedWrite): void;
+  refuse(refusal: SpaceRejection, write: RejectedWrite): void;
   /** Undefined while ordinary writes are accepted. */
   shortage(): SpaceShortage | undefined;
 }

@@ -188,9 +188,9 @@ export class KvService {
     const request = decodeRequest(decodePutRequest, bytes);
     this.#statistics.noteKey(call, request.key);
     this.#context.pinnedViews.beforeWrite();
-    const rejection = member.spaceGate.refusalOfPut(request);
+    const rejection = member.spaceGate.checkPut(request);
     if (rejection !== undefined) {
-      return this.#context.refuseForSpace(call, rejection, bytes, (copy) => this.#put(call, copy));
+      return this.#context.rejectForSpace(call, rejection, bytes, (copy) => this.#put(call, copy));
     }
     checkPut(request);
     call.request = summaryOf(request);
@@ -221,9 +221,9 @@ export class KvService {
     const request = decodeRequest(decodeTxnRequest, ownedBytes ?? bytes);
     this.#statistics.noteTxn(call, request);
     this.#context.pinnedViews.beforeWrite();
-    const rejection = member.spaceGate.refusalOfTxn(request);
+    const rejection = member.spaceGate.checkTxn(request);
     if (rejection !== undefined) {
-      return this.#context.refuseForSpace(call, rejection, bytes, (copy) => this.#txn(call, copy));
+      return this.#context.rejectForSpace(call, rejection, bytes, (copy) => this.#txn(call, copy));
     }
     checkTxn(request, member.config.maxTxnOps);
     call.request = ownedBytes;
@@ -246,9 +246,9 @@ export class KvService {
 
   *#wideTxn(call: UnaryCall, request: TxnRequest, canonical: Uint8Array): Steps<void> {
     this.#statistics.noteTxn(call, request);
-    const rejection = this.#context.member.spaceGate.refusalOfTxn(request);
+    const rejection = this.#context.member.spaceGate.checkTxn(request);
     if (rejection !== undefined) {
-      return this.#context.refuseForSpace(call, rejection, canonical, (copy) => this.#txn(call, copy));
+      return this.#context.rejectForSpace(call, rejection, canonical, (copy) => this.#txn(call, copy));
     }
     if (isReadOnly(request)) return this.#readTxn(call, request);
     yield* this.#context.proposer.proposeTxn(call, canonical, request, this.#txnResponder(call), call);

@@ -75,9 +75,9 @@ export class LeaseService {
 
   #grant(request: LeaseGrantRequest, reply: (response: LeaseGrantResponse) => void, call: UnaryCall): void {
     const { member } = this.#context;
-    const rejection = member.spaceGate.refusalOfLease();
+    const rejection = member.spaceGate.checkLeaseGrant();
     if (rejection !== undefined) {
-      return this.#context.refuseForSpace(call, rejection, new Uint8Array(), () => this.#grant(request, reply, call));
+      return this.#context.rejectForSpace(call, rejection, new Uint8Array(), () => this.#grant(request, reply, call));
     }
     call.request = request;
     this.#context.proposer.grantLease(
@@ -247,7 +247,7 @@ class Renewals {
   #renewPermitted(id: bigint): void {
     // As in etcd, the header is encoded before the renewal.
     const header = this.#context.header(this.#context.member.store.currentRevision);
-    const renewedTtl = this.#context.member.renewLeaseAtOnce(id);
+    const renewedTtl = this.#context.member.tryRenewLease(id);
     if (renewedTtl !== undefined) return this.#respond(id, renewedTtl, header);
     const ownedHeader = copyBytes(header);
     this.#isBusy = true;

@@ -80,7 +80,7 @@ export class PinnedViews {
   /** Call before rejecting a write for lack of space. @returns whether a view was evicted, so that it may fit now. */
   evictFor(costBytes: number): boolean {
     const { backend, spaceGate } = this.#member;
-    if (backend.sizeNeeded + costBytes >= spaceGate.openLimit || this.#pendingBytes === 0) return false;
+    if (backend.sizeNeeded + costBytes >= spaceGate.ordinaryWriteLimit || this.#pendingBytes === 0) return false;
     const count = this.#entries.size;
     for (const entry of this.#entries) {
       const isCause = this.#heldBytes(entry) > harmlessBytesMax || this.#stalledMs(entry) >= stallMs;
@@ -131,7 +131,7 @@ export class PinnedViews {
     if (heldBytes <= harmlessBytesMax) return false;
     // A file that grows has no free pages that fit the writes.
     const measure = backend.size > entry.baseline.size ? "size" : "sizeInUse";
-    const leftBytes = Math.max(0, spaceGate.openLimit - backend[measure]);
+    const leftBytes = Math.max(0, spaceGate.ordinaryWriteLimit - backend[measure]);
     if (stalledMs >= stallMs && heldBytes > leftBytes / 4) return true;
     if (stalledMs >= longStallMs && heldBytes > Math.min(toleratedBytesMax, backend.size / 4)) return true;
     const grownBytes = Math.min(heldBytes, backend[measure] - entry.baseline[measure]);

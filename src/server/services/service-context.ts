@@ -19,7 +19,7 @@ import { decodeRequest } from "../../wire/wire-error.ts";
 import { assert } from "../../base/assert.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
 import type { Member, ProposalCallback } from "../contract/member.ts";
-import type { RefusedWrite, SpaceRefusal } from "../contract/space.ts";
+import type { RejectedWrite, SpaceRejection } from "../contract/space.ts";
 import type { StreamTracer } from "../contract/stream-tracer.ts";
 import type { MemberStatistics } from "../statistics/member-statistics.ts";
 import { Callers } from "./callers.ts";
@@ -176,7 +176,7 @@ export class ServiceContext {
   }
 
   /** Retries, defers or rejects a write that does not fit in the quota; see {@link SpaceGate}. */
-  refuseForSpace(call: AnyCall, rejection: SpaceRefusal, request: Uint8Array, retry: RefusedWrite["retry"]): void {
+  rejectForSpace(call: AnyCall, rejection: SpaceRejection, request: Uint8Array, retry: RejectedWrite["retry"]): void {
     if (rejection.kind !== "deferred" && this.pinnedViews.evictFor(rejection.demand.costBytes)) {
       return this.attempt(call, () => retry(copyBytes(request)));
     }

@@ -1,7 +1,7 @@
 /** Writes that wait until it is known whether they fit: for the commit of writes in flight, or for a compaction. */
 import type { Clock, Timer } from "../../platform/clock.ts";
 import { EtcdError } from "../../wire/errors.ts";
-import type { RefusedWrite, SpaceDemand } from "../contract/space.ts";
+import type { RejectedWrite, SpaceDemand } from "../contract/space.ts";
 
 const POLL_MS = 10;
 const WRITES_MAX = 5_000;
@@ -10,7 +10,7 @@ const BYTES_MAX = 128 << 20;
 const WRITES_PER_POLL = 256;
 const BYTES_PER_POLL = 2 << 20;
 
-interface Deferred extends RefusedWrite {
+interface Deferred extends RejectedWrite {
   readonly demand: SpaceDemand;
   readonly deadlineMs: number;
 }
@@ -30,7 +30,7 @@ export class DeferredWrites {
     this.#mustWait = mustWait;
   }
 
-  add(demand: SpaceDemand, write: RefusedWrite): void {
+  add(demand: SpaceDemand, write: RejectedWrite): void {
     const { request } = write;
     if (this.#writes.size >= WRITES_MAX || this.#bytes + request.length > BYTES_MAX) {
       return write.fail(new EtcdError("tooManyRequests"));

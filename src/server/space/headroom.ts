@@ -49,7 +49,7 @@ export class Headroom {
   }
 
   /** Maximum file size for ordinary writes; Infinity without a limit. */
-  get openLimit(): number {
+  get ordinaryWriteLimit(): number {
     const { backend, volume } = this.#parts;
     const byVolume = backend.size < SIZE_FOR_VOLUME_MIN ? Infinity : backend.size + volume.headroomBytes;
     return Math.max(0, Math.min(this.#limitAt(0), byVolume));

@@ -48,30 +48,30 @@ const txn = (...puts: PutRequest[]): TxnRequest => ({
 
 test("in the reserve only writes that free space or keep a lock are admitted", () => {
   const gate = gateOf({ size: 990 * mebibyte });
-  expect(gate.refusalOfPut(put("new", 10))?.kind).toBe("full");
-  expect(gate.refusalOfPut(put("compact_rev_key", 10))).toBeUndefined();
-  expect(gate.refusalOfPut(put("compact_rev_key", 5_000))?.kind, "it grows").toBe("full");
-  expect(gate.refusalOfPut(put("lock", 10, 7n))).toBeUndefined();
-  expect(gate.refusalOfLease()).toBeUndefined();
-  expect(gate.refusalOfTxn(txn(put("compact_rev_key", 10)))).toBeUndefined();
-  expect(gate.refusalOfTxn(txn(put("compact_rev_key", 10), put("new", 10)))?.kind).toBe("full");
-  expect(gate.refusalOfTxn(txn())).toBeUndefined();
+  expect(gate.checkPut(put("new", 10))?.kind).toBe("full");
+  expect(gate.checkPut(put("compact_rev_key", 10))).toBeUndefined();
+  expect(gate.checkPut(put("compact_rev_key", 5_000))?.kind, "it grows").toBe("full");
+  expect(gate.checkPut(put("lock", 10, 7n))).toBeUndefined();
+  expect(gate.checkLeaseGrant()).toBeUndefined();
+  expect(gate.checkTxn(txn(put("compact_rev_key", 10)))).toBeUndefined();
+  expect(gate.checkTxn(txn(put("compact_rev_key", 10), put("new", 10)))?.kind).toBe("full");
+  expect(gate.checkTxn(txn())).toBeUndefined();
 });
 
 test("free pages are reused for new data, unless a reader pins them", () => {
   const backend = { size: 990 * mebibyte, sizeNeeded: 500 * mebibyte };
-  expect(gateOf(backend).refusalOfPut(put("new", 10))).toBeUndefined();
-  expect(gateOf({ ...backend, openReaders: 1 }).refusalOfPut(put("new", 10))?.kind).toBe("full");
+  expect(gateOf(backend).checkPut(put("new", 10))).toBeUndefined();
+  expect(gateOf({ ...backend, openReaders: 1 }).checkPut(put("new", 10))?.kind).toBe("full");
 });
 
 test("free pages do not admit ordinary writes once the data has reached the reserve", () => {
-  expect(gateOf({ size: 990 * mebibyte, sizeNeeded: 985 * mebibyte }).refusalOfPut(put("new", 10))?.kind).toBe("full");
+  expect(gateOf({ size: 990 * mebibyte, sizeNeeded: 985 * mebibyte }).checkPut(put("new", 10))?.kind).toBe("full");
 });
 
 test("a large value can be marked for deletion in the reserve and on a full volume, but not just rewritten", () => {
   for (const gate of [gateOf({ size: 990 * mebibyte }), gateOf({}, 5)]) {
-    expect(gate.refusalOfPut(put("large", mebibyte + 20))).toBeUndefined();
-    expect(gate.refusalOfPut(put("large", mebibyte))?.kind).toBe("full");
+    expect(gate.checkPut(put("large", mebibyte + 20))).toBeUndefined();
+    expect(gate.checkPut(put("large", mebibyte))?.kind).toBe("full");
   }
 });
 
@@ -90,26 +90,26 @@ test("a compare-and-swap of a value that this member has not applied yet waits i
     lease: 0n,
   } as const;
   const kindAt = (modRevision: number) =>
-    gate.refusalOfTxn({ ...txn(put("new", 10)), compare: [{ ...equal, modRevision }] })?.kind;
+    gate.checkTxn({ ...txn(put("new", 10)), compare: [{ ...equal, modRevision }] })?.kind;
   expect([kindAt(9), kindAt(10)]).toEqual(["full", "deferred"]);
 });
 
 test("the alarm is raised when the quota is used up, and immediately if there is no reserve", () => {
-  expect(gateOf({ size: limitBytes }).refusalOfLease()?.kind).toBe("exhausted");
+  expect(gateOf({ size: limitBytes }).checkLeaseGrant()?.kind).toBe("exhausted");
   expect(
-    gateOf({ size: limitBytes, sizeNeeded: mebibyte }).refusalOfPut(put("new", 10))?.kind,
+    gateOf({ size: limitBytes, sizeNeeded: mebibyte }).checkPut(put("new", 10))?.kind,
     "the free pages will be reclaimed",
   ).toBe("full");
-  expect(gateOf({ size: limitBytes, sizeNeeded: mebibyte }).refusalOfLease()).toBeUndefined();
-  expect(gateOf({ size: limitBytes }, Infinity, 0).refusalOfPut(put("new", 10))?.kind).toBe("exhausted");
-  expect(gateOf({ size: limitBytes - 2_000 }, Infinity, 0).refusalOfPut(put("new", 10))).toBeUndefined();
+  expect(gateOf({ size: limitBytes, sizeNeeded: mebibyte }).checkLeaseGrant()).toBeUndefined();
+  expect(gateOf({ size: limitBytes }, Infinity, 0).checkPut(put("new", 10))?.kind).toBe("exhausted");
+  expect(gateOf({ size: limitBytes - 2_000 }, Infinity, 0).checkPut(put("new", 10))).toBeUndefined();
 });
 
 test("a full volume rejects new data without raising the alarm", () => {
-  expect(gateOf({}, 5).refusalOfPut(put("new", 10))?.kind).toBe("full");
-  expect(gateOf({}, 5).refusalOfPut(put("compact_rev_key", 10))).toBeUndefined();
-  expect(gateOf({}, 5, 0).refusalOfPut(put("new", 10))?.kind).toBe("full");
-  expect(gateOf({}, 5, 0).refusalOfLease()).toBeUndefined();
+  expect(gateOf({}, 5).checkPut(put("new", 10))?.kind).toBe("full");
+  expect(gateOf({}, 5).checkPut(put("compact_rev_key", 10))).toBeUndefined();
+  expect(gateOf({}, 5, 0).checkPut(put("new", 10))?.kind).toBe("full");
+  expect(gateOf({}, 5, 0).checkLeaseGrant()).toBeUndefined();
 });
 
 test("the reserve is 1% of the quota and at least 16 MiB; 5% or six requests for a small quota; zero for a tiny quota", () => {

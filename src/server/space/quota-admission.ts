@@ -8,10 +8,10 @@ import { EtcdError } from "../../wire/errors.ts";
 import { CompareResult, type PutRequest, type TxnRequest } from "../../wire/hot/types.ts";
 import { LEASE_GRANT_COST_BYTES, putCost, txnCost } from "../apply/quota.ts";
 import type {
-  RefusedWrite,
+  RejectedWrite,
   SpaceDemand,
   SpaceGate,
-  SpaceRefusal,
+  SpaceRejection,
   SpaceShortage,
   WriteClass,
 } from "../contract/space.ts";
@@ -45,17 +45,17 @@ export class QuotaAdmission implements SpaceGate {
     this.#deferred = new DeferredWrites(parts.clock, parts.timeoutMs, mustWait);
   }
 
-  get openLimit(): number {
-    return this.#parts.headroom.openLimit;
+  get ordinaryWriteLimit(): number {
+    return this.#parts.headroom.ordinaryWriteLimit;
   }
 
-  refusalOfPut(request: PutRequest): SpaceRefusal | undefined {
+  checkPut(request: PutRequest): SpaceRejection | undefined {
     const costBytes = putCost(request);
     if (this.#parts.headroom.fits(costBytes)) return undefined;
     return this.#check({ costBytes, writeClass: this.#classOfPut(request) });
   }
 
-  refusalOfTxn(request: TxnRequest): SpaceRefusal | undefined {
+  checkTxn(request: TxnRequest): SpaceRejection | undefined {
     const costBytes = txnCost(request);
     if (costBytes === 0 || this.#parts.headroom.fits(costBytes)) return undefined;
     const writeClass = this.#classOfTxn(request);
@@ -66,12 +66,12 @@ export class QuotaAdmission implements SpaceGate {
     return { kind: "deferred", demand: { costBytes, writeClass, revision } };
   }
 
-  refusalOfLease(): SpaceRefusal | undefined {
+  checkLeaseGrant(): SpaceRejection | undefined {
     if (this.#parts.headroom.fits(LEASE_GRANT_COST_BYTES)) return undefined;
     return this.#check({ costBytes: LEASE_GRANT_COST_BYTES, writeClass: "acquisition" });
   }
 
-  refuse({ kind, demand }: SpaceRefusal, write: RefusedWrite): void {
+  refuse({ kind, demand }: SpaceRejection, write: RejectedWrite): void {
     if (kind === "deferred") return this.#deferred.add(demand, write);
     this.#parts.monitor.noteRejection(demand.costBytes);
     const fail = (): void => write.fail(new EtcdError("noSpace"));
@@ -87,7 +87,7 @@ export class QuotaAdmission implements SpaceGate {
     this.#deferred.stop();
   }
 
-  #check(demand: SpaceDemand): SpaceRefusal | undefined {
+  #check(demand: SpaceDemand): SpaceRejection | undefined {
     const { headroom, compactor } = this.#parts;
     const { costBytes, writeClass } = demand;
     const isEssential = reserveShares[writeClass] > reserveShares.update;

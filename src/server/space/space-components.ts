@@ -179,14 +179,14 @@ export class SpaceComponents {
   #report(): SpaceReport {
     const { base, state } = this.#parts;
     const { backend, store, alarms } = state;
-    const { openLimit } = this.#headroom;
+    const { ordinaryWriteLimit } = this.#headroom;
     const isAlarmRaised = alarms.isRaised(AlarmType.NoSpace);
     return {
       size: backend.size,
       inUse: backend.sizeNeeded,
-      limit: openLimit === Infinity ? undefined : Math.floor(openLimit),
+      limit: ordinaryWriteLimit === Infinity ? undefined : Math.floor(ordinaryWriteLimit),
       // Wait for pending compactions, which free more pages.
-      reclaim: store.pendingCompactions > 0 ? "none" : this.#reclaimer.state(openLimit, isAlarmRaised),
+      reclaim: store.pendingCompactions > 0 ? "none" : this.#reclaimer.state(ordinaryWriteLimit, isAlarmRaised),
       oldRevision: this.#history.oldRevision(base.platform.clock.monotonic()),
     };
   }
