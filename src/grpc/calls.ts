@@ -1,7 +1,7 @@
 /**
- * What a gRPC handler sees of one call. Callbacks only: no promise and no closure of ours per request. A call settles
- * exactly once: the first of `respond*`, `fail`, `end`, cancellation by the client, its deadline, or the loss of the
- * connection; everything a handler does afterwards is ignored, so handlers need no checks of their own.
+ * A gRPC handler's view of one call. The API uses callbacks, so the server allocates no promise or closure per request.
+ * A call settles exactly once, on the first of `respond*`, `fail`, `end`, cancellation by the client, its deadline, or
+ * loss of the connection. Whatever the handler does afterwards is ignored, so handlers need no checks of their own.
  */
 import type { Histogram } from "../base/histogram.ts";
 import type { Holder } from "../http2/client-budget.ts";
@@ -10,7 +10,7 @@ import type { TlsIdentity } from "../platform/network.ts";
 import type { MessageType } from "../wire/message-type.ts";
 import type { SharedMessage } from "./shared-message.ts";
 
-/** What the request statistics read of a call. */
+/** The properties of a call that the request statistics read. */
 export interface MeteredCall {
   readonly method: MethodStats;
   readonly remote: Address;
@@ -19,9 +19,9 @@ export interface MeteredCall {
   readonly receivedMessages: number;
   readonly totalReceivedBytes: number;
   readonly totalSentBytes: number;
-  /** Belongs to the statistics. */
+  /** Opaque state owned by the request statistics. */
   profile: unknown;
-  /** Shared by the calls of one connection; undefined for a call from within the process. */
+  /** Shared by the calls of one connection; undefined for an in-process call. */
   readonly connectionNotes: { client: unknown } | undefined;
   metadata(name: string): string | undefined;
 }
@@ -30,105 +30,113 @@ export interface MeteredCall {
 interface CallContext extends MeteredCall {
   /** Full method path, such as `/etcdserverpb.KV/Range`. */
   readonly path: string;
-  /** On the monotonic clock, milliseconds; undefined when the client set none. */
+  /** Monotonic time in milliseconds; undefined if the client set no deadline. */
   readonly deadline: number | undefined;
   /** True once the client cancelled, the deadline passed or the connection was lost. */
   readonly cancelled: boolean;
   /**
-   * The handler's note for `GrpcServerOptions.onHandled`: what was asked. Bytes in it are owned, unless the call is
-   * settled before the handler returns.
+   * The decoded request, which the handler may set for `GrpcServerOptions.onHandled`. Its bytes must be owned, unless
+   * the call settles before the handler returns.
    */
   request?: unknown;
   /**
-   * First value of a request header, name in lower case. Values are byte strings: each character is one byte as it
-   * came over the wire. A `-bin` value is base64 (`metadataBytes` decodes it).
+   * The first value of a request header; `name` is lowercase. Values are byte strings: each character is one byte from
+   * the wire. A `-bin` value is base64, which `metadataBytes` decodes.
    */
   metadata(name: string): string | undefined;
   /** The bytes of a `-bin` header, owned; undefined when absent. */
   metadataBytes(name: string): Uint8Array | undefined;
-  /** Answers with an error status instead of a message; `message` is any text (percent-encoded on the wire). */
+  /** Ends the call with an error status. `message` may be any text; it is percent-encoded on the wire. */
   fail(code: number, message: string): void;
-  /** What the server's `ClientBudget` charges for the call, and evicts to end it. */
+  /** The holder that the server's `ClientBudget` charges for this call. Evicting it ends the call. */
   readonly holder: Holder;
-  /** Charges a change of the memory that the handler keeps for the client. The charge ends with the call. */
+  /** Adjusts by `change` bytes the memory charged for this client. The charge is released when the call ends. */
   hold(change: number): void;
 }
 
 /** One request, one response. */
 export interface UnaryCall extends CallContext {
-  /** The same: what was answered. */
+  /** The response, which the handler may set like `request`. */
   response?: unknown;
   /**
-   * For a response that can as well be produced later. @returns true if too much waits for the call's connection; `retry` is
-   * then called once that has changed, unless the call ends first.
+   * Backpressure for a response that can be produced later.
+   * @returns true if the connection's backlog is full. `retry` is then called when it has capacity, unless the call
+   * ends first.
    */
   waitForConnection(retry: () => void): boolean;
-  /** Called once when the call is cancelled (client, deadline, lost connection) before it was answered; at once if it already is. */
+  /**
+   * Called once if the call is cancelled (by the client, the deadline or a lost connection) before the response;
+   * immediately if it is already cancelled.
+   */
   onCancel(callback: () => void): void;
-  /** Answers. The bytes belong to the call from now on (they wait for flow control without a copy). */
+  /** Sends the response. The call takes ownership of the bytes, so they can wait for flow control without a copy. */
   respond(message: Uint8Array): void;
   /**
-   * Answers with a message of `size` bytes that `write` puts at `offset` of `target`, returning the end offset, which
-   * must be `offset + size`. `write` runs before this returns, exactly once, or never when the call is already over.
+   * Sends a response of `size` bytes that `write` encodes at `offset` of `target`. `write` must return `offset + size`.
+   * It runs synchronously and exactly once, or not at all if the call has already ended.
    */
   respondWith(size: number, write: (target: Uint8Array, offset: number) => number): void;
   /**
-   * Answers with a message of exactly `size` bytes that is produced under the connection's flow control. `next`
-   * is asked at most once or twice per loop turn. `done` is called exactly once: when all is sent or the call is over.
+   * Sends a response of exactly `size` bytes that is produced as flow control allows. `next` is called at most twice
+   * per event loop iteration. `done` is called exactly once, when everything is sent or the call has ended.
    */
   respondChunked(size: number, next: PieceReader, done: () => void): void;
 }
 
 /**
- * Returns the next piece of a message: 1 to `maxBytes` bytes, which belong to the call until it asks again, and undefined only at
- * the end. After "later" it must not be asked until it has called `resume`.
+ * Returns the next chunk of a message, 1 to `maxBytes` bytes, or undefined at the end. The call owns the chunk until it
+ * requests the next. After returning "later", the reader must not be called until it has called `resume`.
  */
 export type PieceReader = (maxBytes: number, resume: () => void) => Uint8Array | "later" | undefined;
 
 /** A server-streaming or bidirectional call. */
 export interface StreamCall extends CallContext {
-  /** @param callback - a message of the client; the bytes are borrowed until it returns. Set it before the handler returns. */
+  /** Register the callback before the handler returns. Each message is borrowed until the callback returns. */
   onMessage(callback: (message: Uint8Array) => void): void;
-  /** The client will send no more. Called at once when it already happened. */
+  /** Called when the client half-closes the stream; immediately if it already has. */
   onHalfClose(callback: () => void): void;
   /**
-   * Exactly once, when the call is over for whatever reason: ended by us, cancelled, past its deadline, connection lost.
-   * Several callbacks may be set.
+   * Called exactly once when the call ends for any reason: completion, cancellation, deadline or a lost connection.
+   * Several callbacks may be registered.
    */
   onClose(callback: () => void): void;
   /**
-   * Sends one message; the bytes belong to the call until sent. False when more than `sendHighWaterBytes` wait: stop
-   * until `onDrain`.
+   * Sends one message; the call owns the bytes until they are sent. Returns false if more than `sendHighWaterBytes` are
+   * queued: stop sending until `onDrain`.
    */
   send(message: Uint8Array): boolean;
-  /** Sends one message of `size` bytes that lies in pieces (which may be shared with other calls; nobody changes them). */
+  /**
+   * Sends the concatenation of `parts`, `size` bytes, as one message. Parts may be shared between calls and must not be
+   * modified.
+   */
   sendParts(parts: readonly Uint8Array[], size: number): boolean;
   /**
-   * Starts a message whose `size` bytes follow through {@link sendPiece}. No other message may be sent before the last piece;
-   * ending the call before it resets the stream.
+   * Starts a message whose `size` bytes follow through {@link sendChunk}. No other message may be sent before the last
+   * chunk, and ending the call before then resets the stream.
    */
   beginPieces(size: number): void;
   /**
-   * How often each message in pieces must be sent, from {@link beginPieces} on; default 1. The JSON gateway uses a first pass to
-   * measure the message's HTTP chunk.
+   * How many times each chunked message must be sent, starting from {@link beginChunks}; default 1. The JSON gateway
+   * uses a first pass to measure the message's HTTP chunk.
    */
   readonly piecePasses?: number;
   /** Ownership and result as for {@link send}. */
-  sendPiece(piece: Uint8Array): boolean;
-  /** Sends a message that many calls get. */
+  sendPiece(chunk: Uint8Array): boolean;
+  /** Sends a message that is shared by many calls. */
   sendShared(message: SharedMessage): boolean;
   /**
-   * Sends messages as fast as the client takes them: `next` gives one when nothing waits any more, and its bytes belong to the
-   * call until it is asked again. When it returns undefined it is not asked again; it may have ended the call then.
+   * Sends messages as fast as the client reads them. `next` is called whenever the send queue is empty, and the call
+   * owns the returned bytes until it calls `next` again. Returning undefined stops this; `next` may also end the call
+   * then.
    */
   sendEach(next: () => Uint8Array | undefined): void;
-  /** Called each time all that waited has been sent, after `send` returned false. */
+  /** Called each time the send queue empties after `send` returned false. */
   onDrain(callback: () => void): void;
-  /** Message bytes accepted and not yet handed to the socket (they wait for the peer's flow control). */
+  /** Message bytes that are queued for flow control and not yet written to the socket. */
   readonly bufferedBytes: number;
-  /** So much waits for the call's connection that what can be made later should be made later. */
+  /** The connection's backlog is high: postpone messages that can be produced later. */
   readonly isCrowded: boolean;
-  /** Ends with status OK after everything sent so far. */
+  /** Ends with status OK after all queued messages. */
   end(): void;
 }
 
@@ -136,7 +144,7 @@ export interface StreamCall extends CallContext {
 export type UnaryHandler = (call: UnaryCall, request: Uint8Array) => void;
 
 /**
- * Called when the client has sent its one request and finished its side.
+ * Called when the client has sent its single request and half-closed the stream.
  *
  * @param request - owned by the handler.
  */
@@ -145,32 +153,32 @@ export type ServerStreamHandler = (call: StreamCall, request: Uint8Array) => voi
 /** Called when the call opens; messages follow through `call.onMessage`. */
 export type BidiHandler = (call: StreamCall) => void;
 
-/** A call that was answered, failed or cut off. */
+/** A call that has succeeded, failed or been cancelled. */
 export interface HandledCall extends MeteredCall {
-  /** Part of the response is waiting for the client. A {@link SentListener} is called when it has left or was dropped. */
+  /** Part of the response is still queued. The {@link SentListener} is called when it has been sent or dropped. */
   readonly isSending: boolean;
-  /** Where it came in; undefined for a call from within the process. */
+  /** The listener's address; undefined for an in-process call. */
   readonly local: Address | undefined;
   /** First value of a request header; see {@link UnaryCall}. */
   metadata(name: string): string | undefined;
-  /** Bytes of the last message received; 0 when none was. */
+  /** Size of the last message received, or 0. */
   readonly requestBytes: number;
-  /** Bytes of the last message sent; 0 when none was. */
+  /** Size of the last message sent, or 0. */
   readonly responseBytes: number;
-  /** Notes of a unary call's handler; undefined when it made none. */
+  /** Set by a unary handler, otherwise undefined. */
   readonly request: unknown;
   readonly response: unknown;
 }
 
 /**
- * Told of every call when it is settled, that is before a big answer has left for a slow client.
+ * Called for every call when it settles, which may be before a large response has reached a slow client.
  *
- * @param tookMs - since the request's header came.
- * @param message - of the status; "" for a call that was answered.
+ * @param tookMs - time since the request headers arrived.
+ * @param message - the status message; "" on success.
  */
 export type HandledListener = (call: HandledCall, code: number, tookMs: number, message: string) => void;
 
-/** @param tookMs - since the request's header arrived. */
+/** @param tookMs - time since the request headers arrived. */
 export type SentListener = (call: HandledCall, tookMs: number) => void;
 
 export type MethodType = "unary" | "server_stream" | "bidi_stream";
@@ -190,6 +198,6 @@ export interface MethodStats {
   readonly handled: number[];
   messagesReceived: number;
   messagesSent: number;
-  /** Times until a call was settled; undefined unless `GrpcServerOptions.measuresHandling`. */
+  /** Time until calls settled; undefined unless `GrpcServerOptions.measuresHandling` is set. */
   readonly handlingSeconds: Histogram | undefined;
 }

@@ -1,4 +1,4 @@
-/** One call of the gRPC client: what the server answers, turned into messages and one status. */
+/** One call of the gRPC client: decodes the response frames into messages and a final status. */
 import { ErrorCode } from "../http2/error-code.ts";
 import { FieldKind } from "../http2/header-field.ts";
 import type { HeaderList } from "../http2/hpack-decoder.ts";
@@ -9,7 +9,7 @@ import { Code } from "../wire/errors.ts";
 import { MessageReader, type MessageSink, prefixSize, writePrefix } from "./message-reader.ts";
 import { GrpcError, codeOfHttpStatus, decodeMessage } from "./status.ts";
 
-/** Names as Go prints them. */
+/** The error code names of RFC 9113 section 7, as grpc-go prints them. */
 const http2ErrorNames: Readonly<Record<number, string>> = {
   0: "NO_ERROR",
   1: "PROTOCOL_ERROR",
@@ -30,9 +30,9 @@ const http2ErrorNames: Readonly<Record<number, string>> = {
 export interface ClientCallEvents {
   /** One message, owned. */
   message(message: Uint8Array): void;
-  /** Exactly once, last. Undefined: status OK. */
+  /** Called exactly once, as the last event. `error` is undefined for status OK. */
   ended(error: GrpcError | undefined): void;
-  /** All that was sent so far has left the queue. */
+  /** The send queue is empty. */
   drained(): void;
 }
 
@@ -42,13 +42,16 @@ export class ClientCall extends Http2Stream implements MessageSink {
   readonly #maxReceiveBytes: number;
   #headersSeen = false;
   #httpError: GrpcError | undefined = undefined;
-  #over = false;
+  #ended = false;
   #halfClosing = false;
-  /** Messages are given back to the peer's window by the consumer ({@link release}) instead of on arrival. */
+  /** Flow-control credit is returned when the consumer reads a message ({@link release}) instead of on arrival. */
   readonly #holdWindow: boolean;
-  /** The consumer waits for a message. */
-  #isWanted = false;
-  /** Bytes that were given back before their message was taken: of the message in progress, and of the first that waits. */
+  /** The consumer is waiting for a message. */
+  #isConsumerWaiting = false;
+  /**
+   * Credit returned before the consumer read the message: for the incomplete message, and for the oldest buffered
+   * message.
+   */
   #returnedBytes = 0;
   #firstReturnedBytes = 0;
 
@@ -64,12 +67,12 @@ export class ClientCall extends Http2Stream implements MessageSink {
   }
 
   get over(): boolean {
-    return this.#over;
+    return this.#ended;
   }
 
-  /** Sends one message, whose bytes belong to the call until sent; `last` ends our side with it. */
+  /** Sends one message; the call owns the bytes until they are sent. `last` also half-closes the stream. */
   send(message: Uint8Array, last: boolean): void {
-    if (this.#over || this.closed) return;
+    if (this.#ended || this.closed) return;
     const { session } = this;
     const whole = prefixSize + message.length;
     if (session.canSendNow(this, whole)) {
@@ -88,34 +91,34 @@ export class ClientCall extends Http2Stream implements MessageSink {
     session.pumpStream(this);
   }
 
-  /** Ends our side after all that was sent. */
+  /** Half-closes the stream after all queued messages. */
   halfClose(): void {
     if (this.queuedBytes > 0) this.#halfClosing = true;
     else this.session.endStream(this);
   }
 
-  /** Ends the call from our side: the server is told, the caller gets `error`. */
+  /** Cancels the call: sends RST_STREAM to the server and reports `error` to the caller. */
   abort(error: GrpcError): void {
-    if (this.#over) return;
+    if (this.#ended) return;
     this.session.resetStream(this, ErrorCode.cancel);
     this.#end(error);
   }
 
-  /** A message was taken by the consumer. */
+  /** Returns the flow-control credit for a message that the consumer has read. */
   release(size: number): void {
     this.session.consumed(this, prefixSize + size - this.#firstReturnedBytes);
     this.#firstReturnedBytes = 0;
   }
 
-  /** The consumer has taken all messages and waits for the next. */
+  /** Signals that the consumer has read all buffered messages and is waiting for the next. */
   want(): void {
-    this.#isWanted = true;
+    this.#isConsumerWaiting = true;
     this.#returnPartial();
   }
 
-  /** What comes of a message that is waited for is given back at once: it may be larger than the window. */
+  /** Returns credit for an incomplete message that the consumer is waiting for, because it may be larger than the window. */
   #returnPartial(): void {
-    if (!this.#isWanted) return;
+    if (!this.#isConsumerWaiting) return;
     const { partialBytes } = this.#reader;
     this.session.consumed(this, partialBytes - this.#returnedBytes);
     this.#returnedBytes = partialBytes;
@@ -167,12 +170,12 @@ export class ClientCall extends Http2Stream implements MessageSink {
       this.abort(new GrpcError(Code.Internal, "grpc: compressed flag set with identity or empty encoding"));
       return false;
     }
-    this.#isWanted = false;
-    // Something was returned only while this message was waited for: it is the first to be taken.
+    this.#isConsumerWaiting = false;
+    // Credit was returned early only if the consumer was waiting, so this message is the next to be read.
     this.#firstReturnedBytes = Math.max(this.#firstReturnedBytes, this.#returnedBytes);
     this.#returnedBytes = 0;
     this.#events.message(isOwned ? message : copyBytes(message));
-    return !this.#over;
+    return !this.#ended;
   }
 
   messageTooLarge(length: number): void {
@@ -188,15 +191,15 @@ export class ClientCall extends Http2Stream implements MessageSink {
     this.#end(abortError(end, code));
   }
 
-  /** The server is done; if we are not, nobody would read the rest. */
+  /** The server has ended the call. Resets the stream if the client is still sending. */
   #finish(error: GrpcError | undefined): void {
     if (!this.sentEnd) this.session.resetStream(this, ErrorCode.noError);
     this.#end(error);
   }
 
   #end(error: GrpcError | undefined): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#ended) return;
+    this.#ended = true;
     this.#events.ended(error);
   }
 }
@@ -209,7 +212,7 @@ function informational(list: HeaderList): boolean {
   return false;
 }
 
-/** What is wrong with the response as HTTP, if anything. */
+/** The error for a non-200 HTTP status or a non-gRPC content type, if any. */
 function httpError(list: HeaderList): GrpcError | undefined {
   let status = "";
   let contentType = "";
@@ -229,7 +232,7 @@ function httpError(list: HeaderList): GrpcError | undefined {
   return undefined;
 }
 
-/** Not an error yet: most are OK, and an error takes its time to note where it was made. */
+/** Returns a plain object, because most statuses are OK and capturing an Error's stack trace is slow. */
 function grpcStatus(list: HeaderList): { readonly code: number; readonly message: string } | undefined {
   let code = -1;
   let message = "";

@@ -1,4 +1,4 @@
-/** A gRPC client over one HTTP/2 connection: promises and async iterables, for command lines and the client library. */
+/** A gRPC client over one HTTP/2 connection, with promises and async iterables. Used by the CLIs and the client library. */
 import { Http2Client, PreparedHeaders } from "../http2/client.ts";
 import type { HeaderPair } from "../http2/hpack-encoder.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
@@ -12,7 +12,7 @@ export interface GrpcClientOptions {
   readonly clock: Clock;
   /** `:authority`, such as `127.0.0.1:2379`. */
   readonly authority: string;
-  /** The connection is under TLS. */
+  /** The connection uses TLS. */
   readonly isSecure?: boolean;
   /** Default `quorate`. */
   readonly userAgent?: string;
@@ -22,19 +22,19 @@ export interface GrpcClientOptions {
   readonly maxSendBytes?: number;
   /** Ping an idle connection after this long; default 0 = never. */
   readonly keepaliveTimeMs?: number;
-  /** Close when a ping is not answered within this; default 20000. */
+  /** Close the connection if a ping is not acknowledged within this time; default 20000. */
   readonly keepaliveTimeoutMs?: number;
-  /** Ping also while no call is open, which servers may take for abuse. Default false. */
+  /** Also ping while no call is open, which servers may treat as abuse. Default false. */
   readonly pingsWithoutCalls?: boolean;
 }
 
-/** Request headers beside gRPC's own: names in lower case, values as byte strings. */
+/** Custom request headers. Names are lowercase and values are byte strings. */
 export type Metadata = Readonly<Record<string, string>>;
 
 export interface CallOptions {
   readonly metadata?: Metadata;
   readonly signal?: AbortSignal;
-  /** Sent as `grpc-timeout` and enforced here. */
+  /** Sent as `grpc-timeout` and also enforced by the client. */
   readonly timeoutMs?: number;
 }
 
@@ -45,15 +45,21 @@ export interface StartedCall {
   cancel(): void;
 }
 
-/** A bidirectional (or server-streaming) call. Iterate it for the answers; the iteration throws `GrpcError` unless the status is OK. */
+/**
+ * A bidirectional or server-streaming call. Iterating yields the responses, and throws `GrpcError` unless the status is
+ * OK.
+ */
 export interface ClientStream extends AsyncIterable<Uint8Array> {
-  /** Queues one message; resolves when flow control let it out. Rejects with `GrpcError` when the call is over. */
+  /**
+   * Queues one message and resolves when flow control has let it be sent. Rejects with `GrpcError` if the call has
+   * ended.
+   */
   send(message: Uint8Array): Promise<void>;
-  /** No more messages from us. A server-streaming call is answered only after this (as in grpc-go). */
+  /** Ends the request stream. As in grpc-go, the server starts a server-streaming call only after this. */
   halfClose(): void;
-  /** Ends the call from our side (RST_STREAM CANCEL); the iteration throws `GrpcError` Canceled. */
+  /** Cancels the call with RST_STREAM CANCEL. The iteration throws a `GrpcError` with code Canceled. */
   cancel(): void;
-  /** Receives each change of the bytes that have arrived and wait for the iteration. */
+  /** Called with each change in the number of received bytes that the iteration has not yet consumed. */
   onBacklog?: (change: number) => void;
 }
 
@@ -66,9 +72,12 @@ const minKeepaliveTimeMs = 10_000;
 const maxPreparedPaths = 256;
 
 export class GrpcClient {
-  /** Resolves when the server's first words came: it speaks HTTP/2 and, under TLS, has accepted our certificate. */
+  /**
+   * Resolves when the server's first SETTINGS frame arrives: it speaks HTTP/2 and, with TLS, has accepted the client
+   * certificate.
+   */
   readonly greeted: Promise<void>;
-  /** Resolves when the connection is gone, with what it broke with if it did. */
+  /** Resolves when the connection has closed, with the network error if there was one. */
   readonly closed: Promise<NetworkError | undefined>;
   readonly #client: Http2Client;
   readonly #options: GrpcClientOptions;
@@ -81,10 +90,10 @@ export class GrpcClient {
   readonly #waiting: (() => void)[] = [];
   #keepalive: Timer | undefined = undefined;
   #pingSentMs = 0;
-  #onGreeted: () => void = () => undefined;
+  #onReady: () => void = () => undefined;
   #onClosed: (error: NetworkError | undefined) => void = () => undefined;
 
-  /** Takes over `connection` (sets its handlers). */
+  /** Takes ownership of `connection` and sets its handlers. */
   constructor(connection: Connection, options: GrpcClientOptions) {
     this.#options = options;
     this.#userAgent = options.userAgent ?? "quorate";
@@ -94,12 +103,12 @@ export class GrpcClient {
       this.#onClosed = resolve;
     });
     this.greeted = new Promise((resolve) => {
-      this.#onGreeted = resolve;
+      this.#onReady = resolve;
     });
     this.#client = new Http2Client(connection, {
       clock: options.clock,
       onSettings: () => {
-        this.#onGreeted();
+        this.#onReady();
         this.#startWaiting();
       },
       onPong: () => {
@@ -114,12 +123,12 @@ export class GrpcClient {
     }
   }
 
-  /** False once closed, lost, or told to go away: open another connection. */
+  /** False once the connection is closed or has received GOAWAY. The caller must open a new connection. */
   get usable(): boolean {
     return this.#client.usable;
   }
 
-  /** Closes at once; running calls fail with Unavailable. */
+  /** Closes the connection immediately. In-flight calls fail with Unavailable. */
   close(): void {
     this.#client.session.destroy();
   }
@@ -176,7 +185,7 @@ export class GrpcClient {
     );
   }
 
-  #open(path: string, options: CallOptions, opening: Opening): StartedCall {
+  #open(path: string, options: CallOptions, opening: OpenOptions): StartedCall {
     const { signal, timeoutMs } = options;
     const { clock } = this.#options;
     const deadlineMs = timeoutMs === undefined ? undefined : clock.monotonic() + timeoutMs;
@@ -221,8 +230,8 @@ export class GrpcClient {
         holdWindow: opening.holdWindow,
         events: { message: (message) => events.message(message), ended, drained: () => events.drained() },
       });
-      const leftMs = deadlineMs === undefined ? undefined : deadlineMs - clock.monotonic();
-      this.#client.sendRequest(call, this.#headers(path, options.metadata, leftMs), false);
+      const remainingMs = deadlineMs === undefined ? undefined : deadlineMs - clock.monotonic();
+      this.#client.sendRequest(call, this.#headers(path, options.metadata, remainingMs), false);
       started.isSent = true;
       opening.opened(call);
     };
@@ -232,8 +241,8 @@ export class GrpcClient {
   }
 
   #headers(path: string, metadata: Metadata | undefined, timeoutMs: number | undefined): PreparedHeaders {
-    const known = timeoutMs === undefined ? this.#prepared.get(path) : undefined;
-    if (known !== undefined && known.metadata === metadata) return known.headers;
+    const cached = timeoutMs === undefined ? this.#prepared.get(path) : undefined;
+    if (cached !== undefined && cached.metadata === metadata) return cached.headers;
     const fields: HeaderPair[] = [
       [":method", "POST"],
       [":scheme", this.#options.isSecure === true ? "https" : "http"],
@@ -266,7 +275,7 @@ export class GrpcClient {
       (session.streamCount > 0 || this.#options.pingsWithoutCalls === true) &&
       nowMs - session.lastReceivedMs >= periodMs
     ) {
-      // Without a call servers count pings as abuse.
+      // By default only while a call is open, because servers count other pings as abuse.
       this.#pingSentMs = nowMs;
       session.ping(1);
     }
@@ -279,10 +288,10 @@ export class GrpcClient {
   }
 }
 
-interface Opening {
+interface OpenOptions {
   readonly holdWindow: boolean;
   readonly events: ClientCallEvents;
-  /** The request headers are sent. */
+  /** Called after the request headers are sent. */
   opened(call: ClientCall): void;
 }
 
@@ -294,10 +303,10 @@ interface Waiter<T> {
 /** The caller's end of a streaming call. */
 class CallStream implements ClientStream, ClientCallEvents {
   onBacklog?: (change: number) => void;
-  readonly #check: (size: number) => GrpcError | undefined;
+  readonly #checkSize: (size: number) => GrpcError | undefined;
   #call: ClientCall | undefined = undefined;
-  /** Sent before the call was opened (it waits for the server's stream limit). */
-  readonly #early: Uint8Array[] = [];
+  /** Messages sent while the call was waiting for the server's stream limit. */
+  readonly #pendingMessages: Uint8Array[] = [];
   #halfClosed = false;
   readonly #received: Uint8Array[] = [];
   #ended = false;
@@ -306,7 +315,7 @@ class CallStream implements ClientStream, ClientCallEvents {
   #senders: Waiter<void>[] = [];
 
   constructor(check: (size: number) => GrpcError | undefined) {
-    this.#check = check;
+    this.#checkSize = check;
   }
 
   attach(call: ClientCall): void {
@@ -316,20 +325,20 @@ class CallStream implements ClientStream, ClientCallEvents {
       this.cancel();
       return;
     }
-    for (const message of this.#early) call.send(message, false);
-    this.#early.length = 0;
+    for (const message of this.#pendingMessages) call.send(message, false);
+    this.#pendingMessages.length = 0;
     if (this.#halfClosed) call.halfClose();
     if (this.#reader !== undefined) call.want();
     if (call.queuedBytes === 0) this.drained();
   }
 
   send(message: Uint8Array): Promise<void> {
-    const tooLarge = this.#check(message.length);
+    const tooLarge = this.#checkSize(message.length);
     if (tooLarge !== undefined) return Promise.reject(tooLarge);
     if (this.#ended || this.#halfClosed) {
       return Promise.reject(this.#error ?? new GrpcError(Code.Internal, "SendMsg called after the end of the stream"));
     }
-    if (this.#call === undefined) this.#early.push(message);
+    if (this.#call === undefined) this.#pendingMessages.push(message);
     else this.#call.send(message, false);
     if (this.#call?.queuedBytes === 0) return Promise.resolve();
     return new Promise((resolve, reject) => this.#senders.push({ resolve, reject }));
@@ -392,8 +401,8 @@ class CallStream implements ClientStream, ClientCallEvents {
     this.#reader = undefined;
     if (error === undefined) reader?.resolve({ done: true, value: undefined });
     else reader?.reject(error);
-    const over = error ?? new GrpcError(Code.Internal, "the call ended before the message was sent");
-    for (const sender of this.#senders) sender.reject(over);
+    const sendError = error ?? new GrpcError(Code.Internal, "the call ended before the message was sent");
+    for (const sender of this.#senders) sender.reject(sendError);
     this.#senders = [];
   }
 

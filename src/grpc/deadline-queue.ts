@@ -1,20 +1,20 @@
 /**
- * Deadlines of running calls. Nearly every call is answered long before its deadline, so entering and leaving must cost
- * next to nothing and leave nothing behind: a wheel of linked lists, the links in the calls themselves. A call may be
- * up to one step late, never early. The timer runs only while there is a deadline.
+ * Deadlines of in-flight calls. Nearly every call finishes long before its deadline, so adding and removing must be
+ * cheap and allocate nothing: this is a timing wheel of intrusive linked lists. A deadline may expire up to one step
+ * late, never early. The timer runs only while the queue is non-empty.
  */
 import type { Clock } from "../platform/clock.ts";
 
 const stepMs = 16;
 const slotCount = 512;
 
-/** What a call has to carry to stand in the queue. */
+/** The fields that an entry needs to be linked into the queue. */
 export interface Deadline {
   /** Monotonic, milliseconds. */
   deadlineMs: number;
   deadlineNext: Deadline | undefined;
   deadlinePrevious: Deadline | undefined;
-  /** Slot it stands in; -1 when in none. */
+  /** Its slot in the wheel; -1 if it is not queued. */
   deadlineSlot: number;
   expire(): void;
 }
@@ -23,7 +23,7 @@ export class DeadlineQueue {
   readonly #clock: Clock;
   readonly #heads: (Deadline | undefined)[] = Array.from<Deadline | undefined>({ length: slotCount }).fill(undefined);
   #count = 0;
-  /** The last step whose slot was looked at. */
+  /** The last step whose slot was processed. */
   #lastStep = 0;
   #ticking = false;
 
@@ -42,7 +42,7 @@ export class DeadlineQueue {
       this.#lastStep = Math.floor(nowMs / stepMs);
       this.#clock.setTimer(this.#tick, stepMs);
     }
-    // The step after the deadline: by then it has passed.
+    // Use the step after the deadline, so that the deadline has passed when the slot is processed.
     const step = Math.max(Math.floor(entry.deadlineMs / stepMs), this.#lastStep) + 1;
     const slot = step % slotCount;
     const head = this.#heads[slot];
@@ -77,7 +77,7 @@ export class DeadlineQueue {
   };
 
   #expireSlot(slot: number, nowMs: number): void {
-    // Collected first: `expire` may remove other entries of this very list.
+    // Collect first, because `expire` may remove other entries from this list.
     const due: Deadline[] = [];
     for (let entry = this.#heads[slot]; entry !== undefined; entry = entry.deadlineNext) {
       if (entry.deadlineMs <= nowMs) due.push(entry);

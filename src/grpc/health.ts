@@ -13,7 +13,7 @@ import type { GrpcServer } from "./server.ts";
 export const ServingStatus = { unknown: 0, serving: 1, notServing: 2, serviceUnknown: 3 } as const;
 export type ServingStatus = (typeof ServingStatus)[keyof typeof ServingStatus];
 
-/** As grpc-go's limit of List. */
+/** The same limit as grpc-go's List. */
 const maxListed = 100;
 
 interface HealthWatch {
@@ -35,7 +35,7 @@ export class HealthService {
     server.serverStream("/grpc.health.v1.Health/Watch", (call, request) => this.#watch(call, request));
   }
 
-  /** Sets a service's status and tells its watchers; without effect after {@link shutdown}. */
+  /** Sets a service's status and notifies its watchers. Has no effect after {@link shutdown}. */
   setStatus(service: string, status: ServingStatus): void {
     if (this.#shutDown) return;
     this.#statuses.set(service, status);
@@ -100,7 +100,7 @@ function failDecoding(call: UnaryCall | StreamCall): void {
   call.fail(Code.Internal, "grpc: error unmarshalling request: proto: cannot parse invalid wire-format data");
 }
 
-/** An enum field that is zero is absent. */
+/** Protobuf omits an enum field whose value is zero. */
 function encodeStatus(status: ServingStatus): Uint8Array {
   return status === ServingStatus.unknown ? new Uint8Array(0) : Uint8Array.of(0x08, status);
 }
@@ -121,7 +121,7 @@ function varint(value: number): Uint8Array {
   return Uint8Array.from(bytes);
 }
 
-/** The `service` of a HealthCheckRequest, the last one when given more than once; undefined when the bytes are no message. */
+/** The `service` of a HealthCheckRequest (the last occurrence wins); undefined if the message is malformed. */
 function decodeService(request: Uint8Array): string | undefined {
   let service = "";
   let position = 0;

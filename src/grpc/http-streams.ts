@@ -9,7 +9,7 @@ export interface HttpStreams {
   open(start: HttpStreamStart): void;
 }
 
-/** What the connection read of the request, and what the stream needs of the connection. */
+/** The parsed request and the connection state that the new stream needs. */
 export interface HttpStreamStart {
   readonly session: Http2Session;
   readonly id: number;
@@ -19,6 +19,6 @@ export interface HttpStreamStart {
   /** Valid until `open` returns. */
   readonly list: HeaderList;
   readonly clock: Clock;
-  /** Sends the response headers. @param fields - names in lower case. */
+  /** Sends the response headers. @param fields - with lowercase names. */
   sendHeaders(status: number, fields: readonly HeaderPair[]): void;
 }

@@ -1,4 +1,4 @@
-// Our server against Node's own HTTP/2 client, and our client against Node's own server.
+// quorate's server against the HTTP/2 client of Node.js, and quorate's client against its HTTP/2 server.
 import * as http2 from "node:http2";
 import type { AddressInfo } from "node:net";
 import { gunzipSync, gzipSync } from "node:zlib";
@@ -30,16 +30,16 @@ async function startServer(): Promise<{ server: GrpcServer; port: number }> {
     }),
   );
   server.serverStream("/t.S/List", (call) => call.end());
-  const answering = (path: string, answer: (call: StreamCall, request: Uint8Array) => unknown): void =>
+  const registerOneShot = (path: string, respond: (call: StreamCall, request: Uint8Array) => unknown): void =>
     server.serverStream(path, (call, request) => {
-      answer(call, request);
+      respond(call, request);
       call.end();
     });
-  answering("/t.S/Parts", (call, bytes) =>
+  registerOneShot("/t.S/Parts", (call, bytes) =>
     call.sendParts([bytes.subarray(0, 5000), bytes.subarray(5000)], bytes.length),
   );
-  answering("/t.S/Shared", (call, bytes) => call.sendShared(new SharedMessage([bytes], bytes.length)));
-  answering("/t.S/Each", (call, bytes) => {
+  registerOneShot("/t.S/Shared", (call, bytes) => call.sendShared(new SharedMessage([bytes], bytes.length)));
+  registerOneShot("/t.S/Each", (call, bytes) => {
     const left = [bytes];
     call.sendEach(() => left.pop());
   });
@@ -57,7 +57,7 @@ async function startServer(): Promise<{ server: GrpcServer; port: number }> {
   return { server, port: (listener.address as { port: number }).port };
 }
 
-interface Answer {
+interface RawResponse {
   readonly headers: http2.IncomingHttpHeaders;
   readonly trailers: http2.IncomingHttpHeaders;
   readonly body: Buffer;
@@ -67,7 +67,7 @@ function request(
   session: http2.ClientHttp2Session,
   headers: http2.OutgoingHttpHeaders,
   body: Uint8Array,
-): Promise<Answer> {
+): Promise<RawResponse> {
   return new Promise((resolve, reject) => {
     const stream = session.request({
       ":method": "POST",
@@ -87,15 +87,15 @@ function request(
   });
 }
 
-test("Node's client gets answers of every size, in order of grpc-go's layout", async () => {
+test("the Node.js client receives responses of every size with grpc-go's headers and trailers", async () => {
   const { port } = await startServer();
   const session = http2.connect(`http://127.0.0.1:${port}`, { settings: { initialWindowSize: 20_000 } });
   cleanups.push(() => session.destroy());
   const sizes = [0, 1, 100, 16_379, 16_380, 70_000, 2_000_000];
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     sizes.map((size) => request(session, { ":path": "/t.S/Echo" }, message(new Uint8Array(size).fill(size)))),
   );
-  for (const [index, { headers, trailers, body }] of answers.entries()) {
+  for (const [index, { headers, trailers, body }] of responses.entries()) {
     expect(headers).toMatchObject({ ":status": 200, "content-type": "application/grpc" });
     expect(trailers).toMatchObject({ "grpc-status": "0", "grpc-message": "" });
     expect(body.equals(message(new Uint8Array(sizes[index]).fill(sizes[index])))).toBe(true);
@@ -110,8 +110,8 @@ function compressed(bytes: Uint8Array): Uint8Array {
   return whole;
 }
 
-/** The messages of an answer, unpacked. */
-function unpacked(body: Buffer): Buffer[] {
+/** The messages of a response body, decompressed. */
+function decompressedMessages(body: Buffer): Buffer[] {
   const messages: Buffer[] = [];
   for (let at = 0; at < body.length;) {
     const end = at + 5 + body.readUInt32BE(at + 1);
@@ -122,7 +122,7 @@ function unpacked(body: Buffer): Buffer[] {
   return messages;
 }
 
-test("a client that compresses its requests is understood, and gets compressed answers", async () => {
+test("the server accepts gzip requests and compresses its responses to them", async () => {
   const { port } = await startServer();
   const session = http2.connect(`http://127.0.0.1:${port}`);
   cleanups.push(() => session.destroy());
@@ -135,37 +135,37 @@ test("a client that compresses its requests is understood, and gets compressed a
     );
     expect({ path, ...headers, ...trailers }).toMatchObject({ path, ...gzipEncoding, "grpc-status": "0" });
     expect(body.length).toBeLessThan(1000);
-    expect(unpacked(body)).toEqual([text]);
+    expect(decompressedMessages(body)).toEqual([text]);
   }
 });
 
-test("a client that compresses may send a message as it is; so do we when it is empty or large", async () => {
+test("a gzip call may carry uncompressed messages, and empty or large responses are not compressed", async () => {
   const { port } = await startServer();
   const session = http2.connect(`http://127.0.0.1:${port}`);
   cleanups.push(() => session.destroy());
   for (const text of [Buffer.alloc(0), Buffer.alloc(10, "a"), Buffer.alloc(1_000_000, "a")]) {
     const { body } = await request(session, { ":path": "/t.S/Echo", ...gzipEncoding }, message(text));
-    expect(unpacked(body)).toEqual([text]);
+    expect(decompressedMessages(body)).toEqual([text]);
   }
 });
 
 test.each([
-  ["nothing", Buffer.alloc(0), "13", "grpc: failed to decompress the message: EOF"],
+  ["empty", Buffer.alloc(0), "13", "grpc: failed to decompress the message: EOF"],
   ["three bytes", Buffer.of(1, 2, 3), "13", "grpc: failed to decompress the message: unexpected EOF"],
-  ["another format", Buffer.alloc(40, "a"), "13", "grpc: failed to decompress the message: gzip: invalid header"],
+  ["not gzip", Buffer.alloc(40, "a"), "13", "grpc: failed to decompress the message: gzip: invalid header"],
   [
-    "half of it",
+    "truncated",
     gzipSync(Buffer.alloc(9000, "a")).subarray(0, 20),
     "13",
     "grpc: failed to read decompressed data: unexpected EOF",
   ],
   [
-    "more than a message may have",
+    "too large after decompression",
     gzipSync(Buffer.alloc(2 * 1024 * 1024 + 1)),
     "8",
     "grpc: received message after decompression larger than max 2097152",
   ],
-])("a compressed request that is %s is refused in grpc-go's words", async (_, bytes, code, text) => {
+])("a compressed request that is %s is rejected with grpc-go's message", async (_, bytes, code, text) => {
   const { port } = await startServer();
   const session = http2.connect(`http://127.0.0.1:${port}`);
   cleanups.push(() => session.destroy());
@@ -173,50 +173,50 @@ test.each([
   expect([headers["grpc-status"], headers["grpc-message"]]).toEqual([code, text]);
 });
 
-test("Node's client sees refusals as grpc-go words them", async () => {
+test("malformed requests are rejected with grpc-go's status and message", async () => {
   const { port } = await startServer();
   const session = http2.connect(`http://127.0.0.1:${port}`);
   cleanups.push(() => session.destroy());
-  const refusal = async (headers: http2.OutgoingHttpHeaders, body = message(new Uint8Array(0))): Promise<unknown> => {
+  const statusFor = async (headers: http2.OutgoingHttpHeaders, body = message(new Uint8Array(0))): Promise<unknown> => {
     const { headers: got, trailers } = await request(session, headers, body);
     const all = { ...got, ...trailers };
     return [all[":status"], all["grpc-status"], decodeURIComponent(String(all["grpc-message"]))];
   };
-  expect(await refusal({ ":path": "/t.S/Echo", "content-type": "text/plain" })).toEqual([
+  expect(await statusFor({ ":path": "/t.S/Echo", "content-type": "text/plain" })).toEqual([
     415,
     "3",
     'invalid gRPC request content-type "text/plain"',
   ]);
-  expect(await refusal({ ":path": "/t.S/Echo", ":method": "PUT" })).toEqual([
+  expect(await statusFor({ ":path": "/t.S/Echo", ":method": "PUT" })).toEqual([
     405,
     "13",
     'Received a HEADERS frame with :method "PUT" which should be POST',
   ]);
-  expect(await refusal({ ":path": "/t.S/Echo", "grpc-encoding": "snappy" })).toEqual([
+  expect(await statusFor({ ":path": "/t.S/Echo", "grpc-encoding": "snappy" })).toEqual([
     200,
     "12",
     'grpc: Decompressor is not installed for grpc-encoding "snappy"',
   ]);
-  expect(await refusal({ ":path": "/t.S/Echo" }, Buffer.of(1, 0, 0, 0, 0))).toEqual([
+  expect(await statusFor({ ":path": "/t.S/Echo" }, Buffer.of(1, 0, 0, 0, 0))).toEqual([
     200,
     "13",
     "grpc: compressed flag set with identity or empty encoding",
   ]);
-  expect(await refusal({ ":path": "/t.S/Echo" }, Buffer.of(0, 0, 0, 0, 9, 1))).toEqual([200, "2", "unexpected EOF"]);
-  expect(await refusal({ ":path": "/t.S/Echo" }, Buffer.of(0, 0))).toEqual([200, "2", "EOF"]);
-  expect(await refusal({ ":path": "/t.S/Echo", "x-bin": "!!!" })).toEqual([
+  expect(await statusFor({ ":path": "/t.S/Echo" }, Buffer.of(0, 0, 0, 0, 9, 1))).toEqual([200, "2", "unexpected EOF"]);
+  expect(await statusFor({ ":path": "/t.S/Echo" }, Buffer.of(0, 0))).toEqual([200, "2", "EOF"]);
+  expect(await statusFor({ ":path": "/t.S/Echo", "x-bin": "!!!" })).toEqual([
     400,
     "13",
     'malformed binary metadata "!!!" in header "x-bin": illegal base64 data at input byte 0',
   ]);
-  // An end without any message needs no headers of its own, nor does grpc-go send them.
-  expect(await refusal({ ":path": "/t.S/Chat" }, Buffer.of())).toEqual([200, "0", ""]);
-  expect(await refusal({ ":path": "/t.S/List" }, Buffer.of(0, 0))).toEqual([
+  // A call that ends without a message gets a Trailers-Only response, as in grpc-go.
+  expect(await statusFor({ ":path": "/t.S/Chat" }, Buffer.of())).toEqual([200, "0", ""]);
+  expect(await statusFor({ ":path": "/t.S/List" }, Buffer.of(0, 0))).toEqual([
     200,
     "13",
     "cardinality violation: received no request message from non-client-streaming RPC",
   ]);
-  expect(await refusal({ ":path": "/t.S/List" }, Buffer.of(0, 0, 0, 0, 0, 0, 0, 0, 0, 0))).toEqual([
+  expect(await statusFor({ ":path": "/t.S/List" }, Buffer.of(0, 0, 0, 0, 0, 0, 0, 0, 0, 0))).toEqual([
     200,
     "13",
     "cardinality violation: received multiple request messages for non-client-streaming RPC",
@@ -229,7 +229,7 @@ test("Node's client sees refusals as grpc-go words them", async () => {
   expect(headers["content-type"]).toBe("application/grpc+proto");
 });
 
-test("a client whose header table is small, or changes, reads every answer", async () => {
+test("a client with a small or changing HPACK table size decodes every response", async () => {
   const { port } = await startServer();
   for (const headerTableSize of [0, 100, 150, 4096, 65_536]) {
     const session = http2.connect(`http://127.0.0.1:${port}`, { settings: { headerTableSize } });
@@ -248,7 +248,7 @@ test("a client whose header table is small, or changes, reads every answer", asy
   }
 });
 
-test("our client understands Node's server: answers, statuses, plain HTTP errors, GOAWAY", async () => {
+test("the client handles the Node.js server's responses, statuses, plain HTTP errors and GOAWAY", async () => {
   const server = http2.createServer();
   const sessions = new Set<http2.ServerHttp2Session>();
   server.on("session", (session) => sessions.add(session));
@@ -300,7 +300,7 @@ test("our client understands Node's server: answers, statuses, plain HTTP errors
   await expect(client.unary("/echo", new Uint8Array(1))).rejects.toMatchObject({ code: Code.Unavailable });
 });
 
-test("the health service answers Check, List and Watch", async () => {
+test("the health service serves Check, List and Watch", async () => {
   const { server, port } = await startServer();
   const health = new HealthService();
   health.register(server);

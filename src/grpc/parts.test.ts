@@ -10,12 +10,12 @@ import { decodeMessage, encodeMessage } from "./status.ts";
 import { formatTimeout, parseTimeout } from "./timeout.ts";
 
 beforeEach(() => {
-  // Takes away the memory that messages of other tests have left for those to come.
+  // Take the reader's spare buffer, which other tests may have left behind.
   const sink = { receiveMessage: () => true, messageTooLarge: () => expect.unreachable() };
   new MessageReader(1 << 20).push(Uint8Array.of(0, 0, 8, 0, 0, 1), 0, 6, sink);
 });
 
-test("property: messages come out whole whatever the pieces they arrive in", () => {
+test("property: messages are reassembled however the input is split", () => {
   fc.assert(
     fc.property(
       fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 6 }),
@@ -30,8 +30,8 @@ test("property: messages come out whole whatever the pieces they arrive in", () 
         };
         for (let offset = 0, cut = 0; offset < stream.length; cut++) {
           const end = Math.min(stream.length, offset + cuts[cut % cuts.length]);
-          const piece = stream.slice(offset, end);
-          reader.push(piece, 0, piece.length, sink);
+          const chunk = stream.slice(offset, end);
+          reader.push(chunk, 0, chunk.length, sink);
           expect(reader.heldBytes).toBeLessThanOrEqual(300);
           offset = end;
         }
@@ -42,7 +42,7 @@ test("property: messages come out whole whatever the pieces they arrive in", () 
   );
 });
 
-test("a length alone allocates next to nothing, and one above the limit is reported at once", () => {
+test("a declared length alone allocates little, and a length above the limit is reported immediately", () => {
   const reader = new MessageReader(2 << 20);
   const sink = { receiveMessage: () => true, messageTooLarge: (length: number) => sizes.push(length) };
   const sizes: number[] = [];
@@ -52,7 +52,7 @@ test("a length alone allocates next to nothing, and one above the limit is repor
   expect(sizes).toEqual([0xffff_ffff]);
 });
 
-test("a message that comes byte by byte holds twice what has come, not a piece of memory for each", () => {
+test("a message that arrives byte by byte holds at most twice the bytes received", () => {
   const size = 2 << 20;
   const reader = new MessageReader(size);
   const received: number[] = [];
@@ -61,16 +61,17 @@ test("a message that comes byte by byte holds twice what has come, not a piece o
     messageTooLarge: () => undefined,
   };
   reader.push(Uint8Array.of(0, 0, 0x20, 0, 0), 0, 5, sink);
-  for (let come = 1; come < size; come++) {
-    reader.push(Uint8Array.of(come), 0, 1, sink);
-    if (come % 100_000 === 0) expect(reader.heldBytes).toBeLessThanOrEqual(Math.max(2 * come, 16 * 1024));
+  for (let receivedBytes = 1; receivedBytes < size; receivedBytes++) {
+    reader.push(Uint8Array.of(receivedBytes), 0, 1, sink);
+    if (receivedBytes % 100_000 === 0)
+      expect(reader.heldBytes).toBeLessThanOrEqual(Math.max(2 * receivedBytes, 16 * 1024));
   }
   reader.push(Uint8Array.of(0), 0, 1, sink);
   expect(received).toEqual([size]);
   expect(reader.heldBytes).toBe(0);
 });
 
-test("timeouts of every unit, and grpc-go's words for bad ones", () => {
+test("grpc-timeout parses in every unit, and invalid values get grpc-go's messages", () => {
   expect(["1H", "2M", "3S", "4m", "5000u", "6000000n", "99999999S", "0S"].map(parseTimeout)).toEqual([
     3_600_000, 120_000, 3000, 4, 5, 6, 99_999_999_000, 0,
   ]);
@@ -83,7 +84,7 @@ test("timeouts of every unit, and grpc-go's words for bad ones", () => {
   ]);
 });
 
-test("property: a formatted timeout is never shorter than asked, nor much longer", () => {
+test("property: a formatted timeout is never shorter than requested, nor much longer", () => {
   fc.assert(
     fc.property(fc.double({ min: 0.001, max: 1e11, noNaN: true }), (ms) => {
       const parsed = parseTimeout(formatTimeout(ms)) as number;
@@ -93,7 +94,7 @@ test("property: a formatted timeout is never shorter than asked, nor much longer
   );
 });
 
-test("property: status messages survive their encoding, which is printable ASCII", () => {
+test("property: grpc-message encoding is printable ASCII and round-trips", () => {
   fc.assert(
     fc.property(fc.string({ unit: "grapheme" }), (text) => {
       const encoded = encodeMessage(text);
@@ -104,7 +105,7 @@ test("property: status messages survive their encoding, which is printable ASCII
   expect(decodeMessage("100% sure%4")).toBe("100% sure%4");
 });
 
-test("content types of gRPC and their subtypes", () => {
+test("the subtype is extracted from gRPC content types, and other types are not recognized", () => {
   expect(
     ["application/grpc", "application/grpc+proto", "application/grpc;x", "application/grpcx", "text/plain", ""].map(
       contentSubtype,
@@ -112,7 +113,7 @@ test("content types of gRPC and their subtypes", () => {
   ).toEqual(["", "proto", "x", undefined, undefined, undefined]);
 });
 
-test("without a stream pings may come every two hours only", () => {
+test("without an open stream, pings are allowed only every two hours", () => {
   const policy = new PingPolicy(5000);
   const allowed = [0, 6000, 12_000, 18_000].map((nowMs) => policy.allow(nowMs, 0, 0));
   expect(allowed).toEqual([true, true, true, false]);

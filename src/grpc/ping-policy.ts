@@ -1,7 +1,7 @@
 /**
- * What a server tolerates of a client's keepalive pings, as grpc-go counts them: a ping that comes too soon is a strike,
- * three strikes end the connection with GOAWAY ENHANCE_YOUR_CALM "too_many_pings". Anything the server sent in between
- * (headers or data) forgives all strikes.
+ * The server's keepalive enforcement policy, as in grpc-go. A ping that arrives too soon is a strike, and the third
+ * strike closes the connection with GOAWAY ENHANCE_YOUR_CALM "too_many_pings". Sending a HEADERS or DATA frame resets
+ * the strikes.
  */
 
 const maxStrikes = 2;

@@ -1,15 +1,15 @@
 /**
- * The header list of a gRPC request, read once into plain fields: what HTTP/2 demands of a request (RFC 9113 section 8.3)
- * and what gRPC does with it, in the order and with the texts of grpc-go.
+ * Parses the header list of a gRPC request into plain fields. It validates the request as HTTP/2 (RFC 9113 section 8.3)
+ * and as gRPC, in grpc-go's order and with its messages.
  */
 import { FieldKind, type HeaderField } from "../http2/header-field.ts";
 import type { HeaderList } from "../http2/hpack-decoder.ts";
 
 const noMetadata: readonly HeaderField[] = [];
 
-/** Reused for the next request: take what is kept. */
+/** Reused for the next request, so callers must copy the fields that they keep. */
 export class RequestHead {
-  /** False: malformed for HTTP/2; the stream is reset with PROTOCOL_ERROR. */
+  /** False if the request is malformed (RFC 9113 section 8.1.1); the stream is then reset with PROTOCOL_ERROR. */
   valid = false;
   method = "";
   path = "";
@@ -18,9 +18,9 @@ export class RequestHead {
   encoding = "";
   /** As sent; empty when absent. */
   timeout = "";
-  /** What is wrong with a `-bin` field, in grpc-go's words; empty when nothing is. */
+  /** grpc-go's error message for an invalid `-bin` field; empty if all are valid. */
   binaryError = "";
-  /** All but gRPC's own fields and pseudo-headers. The array belongs to the call. */
+  /** All fields except pseudo-headers and gRPC's reserved fields. The call owns the array. */
   metadata: readonly HeaderField[] = noMetadata;
 
   read(list: HeaderList): void {
@@ -91,7 +91,7 @@ export class RequestHead {
   }
 }
 
-/** Base64 is standard, padded when its length says so; anything else is refused as Go's decoder does. */
+/** Validates standard base64, padded if its length is a multiple of 4, and returns the error of Go's decoder, or "". */
 function binaryError({ name, value }: HeaderField): string {
   const padded = value.length % 4 === 0;
   const text = padded ? value.replace(/={1,2}$/, "") : value;
@@ -104,8 +104,8 @@ function binaryError({ name, value }: HeaderField): string {
 }
 
 /**
- * The subtype of a gRPC content type: `""` for `application/grpc`, `proto` for `application/grpc+proto`; undefined when it
- * is none of gRPC's.
+ * The subtype of a gRPC content type: `""` for `application/grpc`, `proto` for `application/grpc+proto`. Undefined for
+ * a non-gRPC content type.
  */
 export function contentSubtype(contentType: string): string | undefined {
   if (!contentType.startsWith("application/grpc")) return undefined;

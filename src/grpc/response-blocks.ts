@@ -1,11 +1,11 @@
 /**
- * The header blocks of a server's answers on one connection. An answer has the fields grpc-go sends: `:status 200` and
- * `content-type: application/grpc` before the messages, `grpc-status` and `grpc-message` after them. The three that
- * repeat are put into the client's dynamic table with the first answer; from then on headers and trailers of a
- * successful call take two bytes each, already encoded.
+ * The HPACK-encoded header blocks of the responses on one connection. A response has the fields that grpc-go sends:
+ * `:status 200` and `content-type: application/grpc` as headers, `grpc-status` and `grpc-message` as trailers. The
+ * first response adds the three repeating fields to the client's dynamic table. From then on, the headers and the
+ * trailers of a successful call are precomputed blocks of two bytes each.
  *
- *     stage plain    the client's table is too small: literals every time
- *     stage empty    nothing in the table yet       → headers add content-type
+ *     stage plain    the client's table is too small: always literals
+ *     stage empty    the table is empty             → headers add content-type
  *     stage headers  62 content-type                → OK trailers add the other two
  *     stage full     62 grpc-message "", 63 grpc-status 0, 64 content-type
  */
@@ -43,26 +43,26 @@ const okAtStageFull = Uint8Array.of(0x80 | 63, 0x80 | 62);
 
 type Stage = "plain" | "empty" | "headers" | "full";
 
-/** HTTP statuses of refused requests and their bytes; others do not occur. */
+/** The HTTP statuses with which gRPC requests are rejected. */
 export type HttpStatus = 200 | 400 | 405 | 415;
 
 export class ResponseBlocks {
   #stage: Stage = "empty";
-  /** The client's last table size; announced at the start of the next block when it changed. */
+  /** The client's latest table size. After a change, the next block starts with a dynamic table size update. */
   #tableSize = defaultHeaderTableSize;
-  #announce = false;
+  #needsSizeUpdate = false;
 
-  /** Follows SETTINGS_HEADER_TABLE_SIZE of the client. */
+  /** Applies the client's SETTINGS_HEADER_TABLE_SIZE. */
   setTableSize(size: number): void {
     const limited = Math.min(size, defaultHeaderTableSize);
     if (limited === this.#tableSize) return;
     this.#tableSize = limited;
-    this.#announce = true;
+    this.#needsSizeUpdate = true;
   }
 
-  /** The block of a successful call's headers; to be sent before any other block is asked for. */
+  /** The headers of a successful call. The block must be sent before another is requested. */
   headers(): Uint8Array {
-    if (this.#announce) return this.#withSizeUpdate();
+    if (this.#needsSizeUpdate) return this.#withSizeUpdate();
     if (this.#stage === "full") return headersAtStageFull;
     if (this.#stage === "headers") return headersAtStageHeaders;
     if (this.#stage === "plain") return headersPlain;
@@ -70,7 +70,7 @@ export class ResponseBlocks {
     return headersAdding;
   }
 
-  /** Headers for a client that asked with a content subtype (`application/grpc+proto`), or compresses its messages. */
+  /** Headers for a request that has a content subtype (`application/grpc+proto`) or uses gzip. */
   otherHeaders(subtype: string, isGzip: boolean): Uint8Array {
     const contentType = subtype === "" ? "application/grpc" : `application/grpc+${subtype}`;
     const block = [indexedStatus200, ...literal(contentTypeIndex, contentType, plainIndexed)];
@@ -80,7 +80,7 @@ export class ResponseBlocks {
 
   /** The trailers of a successful call. */
   okTrailers(): Uint8Array {
-    if (this.#announce) return this.#prefixed([...okPlain]);
+    if (this.#needsSizeUpdate) return this.#prefixed([...okPlain]);
     if (this.#stage === "full") return okAtStageFull;
     if (this.#stage !== "headers") return okPlain;
     this.#stage = "full";
@@ -92,7 +92,7 @@ export class ResponseBlocks {
     return this.#prefixed(statusFields(code, message));
   }
 
-  /** The only block of a call that fails before any message. */
+  /** The Trailers-Only response of a call that ends before any message. */
   trailersOnly(httpStatus: HttpStatus, subtype: string, code: number, message: string): Uint8Array {
     const status = httpStatus === 200 ? [indexedStatus200] : literal(statusIndex, String(httpStatus), plainIndexed);
     const contentType = subtype === "" ? "application/grpc" : `application/grpc+${subtype}`;
@@ -103,25 +103,25 @@ export class ResponseBlocks {
     ]);
   }
 
-  /** The head of an answer that is not gRPC's. @param fields - names in lower case; values are byte strings. */
+  /** The headers of a non-gRPC response. @param fields - lowercase names and byte-string values. */
   pageHeaders(status: number, fields: readonly HeaderPair[]): Uint8Array {
     const block = literal(statusIndex, String(status), plainIndexed);
     for (const [name, value] of fields) block.push(...literal(name, value, plainIndexed));
     return this.#prefixed(block);
   }
 
-  /** Empties the client's table and sets its new size, then begins again. */
+  /** The headers, preceded by size updates that empty the client's table and set its new size. */
   #withSizeUpdate(): Uint8Array {
     const prefix = this.#sizeUpdate();
     return Uint8Array.of(...prefix, ...this.headers());
   }
 
   #prefixed(block: readonly number[]): Uint8Array {
-    return this.#announce ? Uint8Array.of(...this.#sizeUpdate(), ...block) : Uint8Array.from(block);
+    return this.#needsSizeUpdate ? Uint8Array.of(...this.#sizeUpdate(), ...block) : Uint8Array.from(block);
   }
 
   #sizeUpdate(): number[] {
-    this.#announce = false;
+    this.#needsSizeUpdate = false;
     this.#stage = this.#tableSize >= entriesSize ? "empty" : "plain";
     const target = new Uint8Array(8);
     const end = encodeInteger(this.#tableSize, 5, 0x20, target, 0);

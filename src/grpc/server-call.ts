@@ -1,6 +1,6 @@
 /**
- * One call on the server: HTTP/2 stream, gRPC state and the handler's view of it in a single object, so that a request
- * costs one allocation. What unary and streaming calls share is here; the two kinds differ in what a message means.
+ * One call on the server. The HTTP/2 stream, the gRPC state and the handler's API are a single object, so a request
+ * costs one allocation. This class has what unary and streaming calls share; subclasses decide how to handle a message.
  */
 import { copyBytes, partOf } from "../base/bytes.ts";
 import type { Steps } from "../base/steps.ts";
@@ -20,16 +20,16 @@ import { MessageReader, type MessageSink, prefixSize, writePrefix } from "./mess
 import type { ServerConnection } from "./server-connection.ts";
 import { encodeMessage, evictedMessage } from "./status.ts";
 
-/** Room for the header frames of an answer beside its message, so that one check covers all of it. */
-const headerRoom = 256;
-/** Larger answers go out as they are: to compress them would keep everybody else waiting. */
+/** Space for a response's HEADERS frames in addition to its message, so that one reservation covers the whole response. */
+const headerReserveBytes = 256;
+/** Larger responses are sent uncompressed, because compressing them would block the event loop. */
 const compressedBytesMax = 64 * 1024;
 /** Work units for decoding and dispatching a message, and for setting up its decompression. */
 const messageUnits = 2;
 const gunzipUnits = 16;
 const deadlineMessage = "context deadline exceeded";
 
-/** What the connection read of the request's header block. */
+/** The call's parameters, from the request headers. */
 export interface CallStart {
   readonly connection: ServerConnection;
   readonly id: number;
@@ -37,7 +37,7 @@ export interface CallStart {
   readonly method: MethodStats;
   readonly metadata: readonly HeaderField[];
   readonly subtype: string;
-  /** The client compresses, and so do we. */
+  /** The request uses gzip, so the response does too. */
   readonly isGzip: boolean;
   /** Monotonic milliseconds; 0 = none. */
   readonly deadlineMs: number;
@@ -55,20 +55,20 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   profile: unknown = undefined;
   request: unknown = undefined;
   response: unknown = undefined;
-  /** When its header was read, on the monotonic clock. */
+  /** When the request headers were read, on the monotonic clock. */
   readonly #startedMs: number;
   readonly #metadata: readonly HeaderField[];
   readonly #subtype: string;
   readonly #isGzip: boolean;
-  /** The reader of messages that do not lie whole in one frame; made when the first such comes. */
+  /** Reassembles messages that do not exactly fill one DATA frame. Created on demand. */
   #reader: MessageReader | undefined = undefined;
   #partialBytes = 0;
   #headersSent = false;
-  /** Settled: answered, failed or cancelled. */
+  /** The call has succeeded, failed or been cancelled. */
   protected over = false;
   /** Bytes of an announced message that the handler has not produced yet. */
   protected missingBytes = 0;
-  #left = false;
+  #isReleased = false;
   cancelled = false;
   /** The status to send once the queue is empty; -1 = none. */
   #pendingCode = -1;
@@ -90,7 +90,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     this.deadlineMs = start.deadlineMs;
   }
 
-  // ---- What the handler sees -------------------------------------------------------------------------------------
+  // ---- Handler API -----------------------------------------------------------------------------------------------
 
   override get path(): string {
     return this.method.path;
@@ -128,8 +128,8 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
 
   fail(code: number, message: string): void {
     if (this.over) return;
-    this.#becomeOver(code, message);
-    this.#settle(code, message);
+    this.#markSettled(code, message);
+    this.#sendStatusWhenDrained(code, message);
   }
 
   // ---- Receiving -------------------------------------------------------------------------------------------------
@@ -138,7 +138,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     this.session.consumed(this, end - start);
     if (!this.over) {
       const length = end - start - prefixSize;
-      // Nearly always: one plain message, whole, in one frame.
+      // Fast path: the frame holds exactly one uncompressed message.
       if (this.#reader === undefined && length >= 0 && isWholeMessage(bytes, start, length)) {
         if (length > this.connection.maxReceiveBytes) this.messageTooLarge(length);
         else this.receiveMessage(partOf(bytes, start + prefixSize, length), 0);
@@ -153,7 +153,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     this.#reader ??= new MessageReader(this.connection.maxReceiveBytes);
     const reader = this.#reader;
     const position = reader.push(bytes, start, end, this);
-    // A frame may hold thousands of messages, so its rest is deferred as a whole.
+    // A frame may hold thousands of messages, so the remainder is deferred as a whole.
     if (position < end && !this.over)
       this.session.input.defer(this.#collectLater(reader, copyBytes(bytes.subarray(position, end))));
     this.#afterCollecting(reader);
@@ -189,7 +189,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   }
 
   onHeaders(): void {
-    // Trailers of the client: nothing in them means anything to gRPC.
+    // gRPC ignores request trailers; they only half-close the stream.
     if (!this.over) this.#halfClosed();
   }
 
@@ -228,7 +228,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
 
   /** Passes a message to the handler. @returns the remaining work if the message is wide. */
   #receive(message: Uint8Array, flag: number): Steps<void> | undefined {
-    const plain = flag === 0 ? message : this.#unpacked(message, flag);
+    const plain = flag === 0 ? message : this.#decompress(message, flag);
     if (plain === undefined) return undefined;
     this.requestBytes = plain.length;
     this.receivedMessages++;
@@ -237,7 +237,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     const { requestType } = this.method;
     const width = requestType === undefined ? 0 : widthOf(requestType, plain);
     if (requestType !== undefined && width === Infinity) {
-      return this.#takeNormalized(
+      return this.#deliverNormalized(
         normalizeRequest(requestType, copyBytes(plain), slicerOf(this.connection.clock).meter),
       );
     }
@@ -246,7 +246,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     return undefined;
   }
 
-  *#takeNormalized(normalizing: Steps<Uint8Array>): Steps<void> {
+  *#deliverNormalized(normalizing: Steps<Uint8Array>): Steps<void> {
     try {
       const message = yield* normalizing;
       if (!this.over) this.takeMessage(message);
@@ -256,8 +256,8 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     }
   }
 
-  /** What is in a compressed message; undefined when the call has failed over it. */
-  #unpacked(message: Uint8Array, flag: number): Uint8Array | undefined {
+  /** Decompresses a message. On an error, fails the call and returns undefined. */
+  #decompress(message: Uint8Array, flag: number): Uint8Array | undefined {
     if (flag !== 1) {
       this.fail(Code.Internal, `grpc: received unexpected payload format ${flag}`);
       return undefined;
@@ -285,18 +285,18 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   }
 
   protected abstract takeMessage(message: Uint8Array): void;
-  /** The client finished with all messages whole. */
+  /** The client half-closed the stream at a message boundary. */
   protected abstract endedByClient(): void;
-  /** The client finished in the middle of a message. */
+  /** The client half-closed the stream inside a message. */
   protected abstract endedInsideMessage(): void;
-  /** The call was cut off: `cancelled` is set, nothing can be sent any more. */
+  /** The call was cancelled before it settled: `cancelled` is set and nothing can be sent. */
   protected abstract cutOff(): void;
-  /** Any end, after everything else. */
+  /** Called last, however the call ended. */
   protected abstract ended(): void;
 
   // ---- Sending ---------------------------------------------------------------------------------------------------
 
-  /** Sends the headers unless they are sent. */
+  /** Sends the response headers unless they have been sent. */
   protected openResponse(): void {
     if (this.#headersSent) return;
     this.#headersSent = true;
@@ -306,20 +306,23 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     this.session.sendHeaders(this.id, block, 0, block.length, false);
   }
 
-  /** Begins a message that goes out at once; the caller writes its `size` bytes to the output. False: it must be queued. */
+  /**
+   * Starts a message that can be sent immediately; the caller writes its `size` bytes to the output. Returns false if
+   * the message must be queued.
+   */
   protected beginMessage(size: number): boolean {
     const { session } = this;
     const whole = prefixSize + size;
     if (!session.canSendNow(this, whole)) return false;
     const { output } = session;
-    output.reserve(frameHeaderSize + whole + headerRoom);
+    output.reserve(frameHeaderSize + whole + headerReserveBytes);
     this.openResponse();
     session.beginData(this, whole, false);
     output.position = writePrefix(output.bytes, output.position, size);
     return true;
   }
 
-  /** Queues the prefix of a message of `size` bytes; the message follows by `session.enqueue`. */
+  /** Queues the prefix of a message of `size` bytes. The caller then queues the message with `session.enqueue`. */
   protected queuePrefix(size: number): void {
     this.openResponse();
     const prefix = new Uint8Array(prefixSize);
@@ -327,16 +330,16 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     this.session.enqueue(this, prefix);
   }
 
-  /** Whether a message of this size is to be handed to {@link queueCompressed}. */
+  /** Whether a message of this size should be sent with {@link queueCompressed}. */
   protected compresses(size: number): boolean {
     return this.#isGzip && size > 0 && size <= compressedBytesMax;
   }
 
-  /** Queues a message, compressed. Borrows it. */
+  /** Compresses and queues a message, which is borrowed. */
   protected queueCompressed(message: Uint8Array): void {
-    const packed = gzip(message);
-    const whole = new Uint8Array(prefixSize + packed.length);
-    whole.set(packed, writePrefix(whole, 0, packed.length, 1));
+    const compressed = gzip(message);
+    const whole = new Uint8Array(prefixSize + compressed.length);
+    whole.set(compressed, writePrefix(whole, 0, compressed.length, 1));
     this.openResponse();
     this.session.enqueue(this, whole);
   }
@@ -348,7 +351,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     this.connection.countSent(size);
   }
 
-  /** True, and the call has failed, when the message is above the limit. */
+  /** Fails the call and returns true if the message exceeds the send limit. */
   protected refuseTooLarge(size: number): boolean {
     const limit = this.connection.maxSendBytes;
     if (size <= limit) return false;
@@ -356,13 +359,13 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     return true;
   }
 
-  /** Ends with status OK: at once, or when the queue is empty. */
+  /** Ends with status OK as soon as the send queue is empty. */
   protected settleOk(): void {
-    this.#becomeOver(Code.OK, "");
-    this.#settle(Code.OK, "");
+    this.#markSettled(Code.OK, "");
+    this.#sendStatusWhenDrained(Code.OK, "");
   }
 
-  #becomeOver(code: number, message: string): void {
+  #markSettled(code: number, message: string): void {
     this.over = true;
     const { onHandled, clock } = this.connection;
     const { handlingSeconds } = this.method;
@@ -373,29 +376,29 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     onHandled?.(this, code, tookMs, message);
   }
 
-  #settle(code: number, message: string): void {
+  #sendStatusWhenDrained(code: number, message: string): void {
     if (this.missingBytes > 0) {
       // No status can follow an incomplete message. Clients retry after this error code.
       this.session.resetStream(this, ErrorCode.internalError);
-      this.#leave(code, false);
+      this.#release(code, false);
     } else if (this.queuedBytes > 0) {
       this.#pendingCode = code;
       this.#pendingMessage = message;
     } else {
-      this.#finish(code, message);
+      this.#sendStatus(code, message);
     }
   }
 
-  /** Sends the status that waited for the queue; false when there is none. */
+  /** Sends the status that was waiting for the send queue to empty. Returns false if there is none. */
   protected finishPending(): boolean {
     if (this.#pendingCode < 0) return false;
     const code = this.#pendingCode;
     this.#pendingCode = -1;
-    this.#finish(code, this.#pendingMessage);
+    this.#sendStatus(code, this.#pendingMessage);
     return true;
   }
 
-  #finish(code: number, message: string, cut = false): void {
+  #sendStatus(code: number, message: string, wasInterrupted = false): void {
     const { blocks } = this.connection;
     let block: Uint8Array;
     if (code === Code.OK && this.#headersSent) {
@@ -406,53 +409,56 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
       block = blocks.trailersOnly(200, this.#subtype, code, encodeMessage(message));
     }
     this.session.sendHeaders(this.id, block, 0, block.length, true);
-    this.#leave(code, cut);
+    this.#release(code, wasInterrupted);
     this.session.finished(this);
   }
 
-  // ---- The end ---------------------------------------------------------------------------------------------------
+  // ---- Termination -----------------------------------------------------------------------------------------------
 
   /** The deadline passed. */
   expire(): void {
-    const cut = !this.over;
+    const wasInterrupted = !this.over;
     this.cancelled = true;
-    if (cut) this.#becomeOver(Code.DeadlineExceeded, deadlineMessage);
+    if (wasInterrupted) this.#markSettled(Code.DeadlineExceeded, deadlineMessage);
     if (this.queuedBytes > 0 || this.missingBytes > 0) {
-      // Half of a message is out: no status can follow it.
+      // No status can follow a partially sent message.
       this.session.resetStream(this, ErrorCode.cancel);
-      this.#leave(Code.DeadlineExceeded, cut);
+      this.#release(Code.DeadlineExceeded, wasInterrupted);
     } else {
-      this.#finish(Code.DeadlineExceeded, deadlineMessage, cut);
+      this.#sendStatus(Code.DeadlineExceeded, deadlineMessage, wasInterrupted);
     }
   }
 
   /** Trailers need no window, so they can follow an incomplete message. grpc-go then reports `Internal`. */
   override terminate(): void {
-    if (this.#left) return;
-    const cut = !this.over;
+    if (this.#isReleased) return;
+    const wasInterrupted = !this.over;
     this.cancelled = true;
-    if (cut) this.#becomeOver(Code.Unavailable, evictedMessage);
+    if (wasInterrupted) this.#markSettled(Code.Unavailable, evictedMessage);
     this.session.scheduler.drop(this);
     // Not REFUSED_STREAM, after which clients would repeat a write that has been applied.
-    this.#finish(Code.Unavailable, evictedMessage, cut);
+    this.#sendStatus(Code.Unavailable, evictedMessage, wasInterrupted);
   }
 
   onAborted(_end: StreamEnd, _code: ErrorCode): void {
-    const cut = !this.over;
+    const wasInterrupted = !this.over;
     this.cancelled = true;
-    if (cut) this.#becomeOver(Code.Canceled, "context canceled");
-    this.#leave(Code.Canceled, cut);
+    if (wasInterrupted) this.#markSettled(Code.Canceled, "context canceled");
+    this.#release(Code.Canceled, wasInterrupted);
   }
 
-  /** Leaves every list, once: writing the last frame may itself find the connection broken. */
-  #leave(code: number, cut: boolean): void {
-    if (this.#left) return;
-    this.#left = true;
+  /**
+   * Releases the call's resources. Idempotent, because writing the last frame may close the connection and abort the
+   * call.
+   */
+  #release(code: number, wasInterrupted: boolean): void {
+    if (this.#isReleased) return;
+    this.#isReleased = true;
     this.connection.deadlines.remove(this);
     this.#reader = undefined;
     this.method.handled[code] = (this.method.handled[code] ?? 0) + 1;
     if (this.isSending) this.connection.onSent?.(this, this.connection.clock.monotonic() - this.#startedMs);
-    if (cut) this.cutOff();
+    if (wasInterrupted) this.cutOff();
     this.ended();
   }
 }

@@ -1,4 +1,4 @@
-/** One client connection of a gRPC server: routes new streams to methods, keeps the connection alive or ends it. */
+/** One client connection of a gRPC server: routes new streams to methods, and handles keepalive and graceful shutdown. */
 import { ErrorCode } from "../http2/error-code.ts";
 import { maxStreamId } from "../http2/frame.ts";
 import type { HeaderList } from "../http2/hpack-decoder.ts";
@@ -36,11 +36,11 @@ export type Route =
   | { readonly type: "server_stream"; readonly stats: MethodStats; readonly handler: ServerStreamHandler }
   | { readonly type: "bidi_stream"; readonly stats: MethodStats; readonly handler: BidiHandler };
 
-/** What a connection is for. */
+/** The protocols that a connection serves. */
 export interface ConnectionService {
-  /** Takes the requests that are no gRPC calls; without it they are refused with grpc-go's answer. */
+  /** Handles non-gRPC requests. Without a `ConnectionService` they are rejected as grpc-go does. */
   readonly pages: HttpStreams;
-  /** False: calls go to the pages as well, which have none. */
+  /** If false, gRPC requests are also passed to the HTTP handlers, which have no route for them. */
   readonly takesCalls: boolean;
 }
 
@@ -69,10 +69,10 @@ export interface ServerShared {
 
 /** Request headers up to this size are part of the fixed cost of a stream. */
 const freeMetadataBytes = 4096;
-/** First words of our pings, to tell the answers apart. */
+/** The first 32 bits of the PING payloads, which identify the acknowledgements. */
 const keepalivePing = 0x6b656570;
 const drainPing = 0x01060108;
-/** The second GOAWAY of a drain does not wait longer than this for the first to be acknowledged. */
+/** A drain sends its second GOAWAY after this time even if the PING is not acknowledged. */
 const drainPingTimeoutMs = 5000;
 /** Debug data of a graceful GOAWAY, as grpc-go sends it. */
 const gracefulStop = "graceful_stop";
@@ -91,9 +91,9 @@ export class ServerConnection implements SessionOwner {
   refusesStreams = false;
   readonly #shared: ServerShared;
   readonly #pings: PingPolicy;
-  readonly #head = new RequestHead();
+  readonly #headers = new RequestHead();
   readonly #service: ConnectionService | undefined;
-  /** Monotonic time of the keepalive ping that waits for its answer; 0 = none. */
+  /** Monotonic time of the unacknowledged keepalive ping; 0 = none. */
   #pingSentMs = 0;
   #drain: "no" | "announced" | "last" = "no";
   #drainTimer: Timer | undefined = undefined;
@@ -121,7 +121,7 @@ export class ServerConnection implements SessionOwner {
     if (connection.slot !== undefined) connection.slot.hasRequests = () => this.session.streamCount > 0;
   }
 
-  // ---- For the calls ---------------------------------------------------------------------------------------------
+  // ---- Used by calls ---------------------------------------------------------------------------------------------
 
   countReceived(size: number): void {
     this.#shared.receivedBytes += size;
@@ -139,58 +139,61 @@ export class ServerConnection implements SessionOwner {
 
   accept(session: Http2Session, id: number, list: HeaderList, end: boolean): void {
     if (this.refusesStreams) return session.rejectStream(id, ErrorCode.refusedStream);
-    const head = this.#head;
-    head.read(list);
-    if (!head.valid) {
+    const headers = this.#headers;
+    headers.read(list);
+    if (!headers.valid) {
       session.rejectStream(id, ErrorCode.protocolError);
       return;
     }
-    if (this.#service !== undefined && !(this.#service.takesCalls && head.contentType.includes("application/grpc"))) {
-      this.#openPage(this.#service.pages, id, list, end);
+    if (
+      this.#service !== undefined &&
+      !(this.#service.takesCalls && headers.contentType.includes("application/grpc"))
+    ) {
+      this.#openHttpStream(this.#service.pages, id, list, end);
       return;
     }
-    const subtype = head.contentType === "application/grpc" ? "" : contentSubtype(head.contentType);
+    const subtype = headers.contentType === "application/grpc" ? "" : contentSubtype(headers.contentType);
     if (subtype === undefined) {
-      const text = `invalid gRPC request content-type ${JSON.stringify(head.contentType)}`;
-      this.#answer(id, end, 415, "", Code.InvalidArgument, text);
+      const text = `invalid gRPC request content-type ${JSON.stringify(headers.contentType)}`;
+      this.#reject(id, end, 415, "", Code.InvalidArgument, text);
       return;
     }
-    if (head.method !== "POST") {
-      const text = `Received a HEADERS frame with :method ${JSON.stringify(head.method)} which should be POST`;
-      this.#answer(id, end, 405, subtype, Code.Internal, text);
+    if (headers.method !== "POST") {
+      const text = `Received a HEADERS frame with :method ${JSON.stringify(headers.method)} which should be POST`;
+      this.#reject(id, end, 405, subtype, Code.Internal, text);
       return;
     }
     let deadlineMs = 0;
-    if (head.timeout !== "") {
-      const timeout = parseTimeout(head.timeout);
+    if (headers.timeout !== "") {
+      const timeout = parseTimeout(headers.timeout);
       if (typeof timeout === "string") {
-        this.#answer(id, end, 400, subtype, Code.Internal, `malformed grpc-timeout: ${timeout}`);
+        this.#reject(id, end, 400, subtype, Code.Internal, `malformed grpc-timeout: ${timeout}`);
         return;
       }
       if (timeout === 0) {
-        this.#answer(id, end, 200, subtype, Code.DeadlineExceeded, "context deadline exceeded");
+        this.#reject(id, end, 200, subtype, Code.DeadlineExceeded, "context deadline exceeded");
         return;
       }
       deadlineMs = session.now + timeout;
     }
-    if (head.binaryError !== "") {
-      this.#answer(id, end, 400, subtype, Code.Internal, head.binaryError);
+    if (headers.binaryError !== "") {
+      this.#reject(id, end, 400, subtype, Code.Internal, headers.binaryError);
       return;
     }
-    const route = this.#shared.routes.get(head.path);
+    const route = this.#shared.routes.get(headers.path);
     if (route === undefined) {
-      this.#answer(id, end, 200, subtype, Code.Unimplemented, this.#unknownText(head.path));
+      this.#reject(id, end, 200, subtype, Code.Unimplemented, this.#unknownMethodMessage(headers.path));
       return;
     }
-    const isGzip = head.encoding === "gzip";
-    if (head.encoding !== "" && head.encoding !== "identity" && !isGzip) {
-      const text = `grpc: Decompressor is not installed for grpc-encoding ${JSON.stringify(head.encoding)}`;
-      this.#answer(id, end, 200, subtype, Code.Unimplemented, text);
+    const isGzip = headers.encoding === "gzip";
+    if (headers.encoding !== "" && headers.encoding !== "identity" && !isGzip) {
+      const text = `grpc: Decompressor is not installed for grpc-encoding ${JSON.stringify(headers.encoding)}`;
+      this.#reject(id, end, 200, subtype, Code.Unimplemented, text);
       return;
     }
     this.#shared.sending.askedMs = session.now;
     const { stats: method } = route;
-    const { metadata } = head;
+    const { metadata } = headers;
     const start = { connection: this, id, receivedEnd: end, method, metadata, subtype, isGzip, deadlineMs };
     this.#open(route, start, end);
   }
@@ -223,10 +226,10 @@ export class ServerConnection implements SessionOwner {
     if (end) call.onHeaders();
   }
 
-  #openPage(pages: HttpStreams, id: number, list: HeaderList, receivedEnd: boolean): void {
+  #openHttpStream(httpStreams: HttpStreams, id: number, list: HeaderList, receivedEnd: boolean): void {
     const { session, clock } = this;
-    const { method, path } = this.#head;
-    pages.open({
+    const { method, path } = this.#headers;
+    httpStreams.open({
       session,
       id,
       receivedEnd,
@@ -241,7 +244,7 @@ export class ServerConnection implements SessionOwner {
     });
   }
 
-  #unknownText(path: string): string {
+  #unknownMethodMessage(path: string): string {
     const name = path.startsWith("/") ? path.slice(1) : path;
     const slash = name.lastIndexOf("/");
     if (slash < 0) return `malformed method name: ${JSON.stringify(path)}`;
@@ -250,14 +253,14 @@ export class ServerConnection implements SessionOwner {
     return `unknown method ${name.slice(slash + 1)} for service ${service}`;
   }
 
-  /** Answers a stream that never becomes a call. */
-  #answer(id: number, end: boolean, httpStatus: HttpStatus, subtype: string, code: number, message: string): void {
+  /** Sends a Trailers-Only response without creating a call. */
+  #reject(id: number, end: boolean, httpStatus: HttpStatus, subtype: string, code: number, message: string): void {
     const block = this.blocks.trailersOnly(httpStatus, subtype, code, encodeMessage(message));
     this.session.sendHeaders(id, block, 0, block.length, true);
     this.session.answeredAtOnce(id, end);
   }
 
-  // ---- The connection --------------------------------------------------------------------------------------------
+  // ---- Connection lifecycle --------------------------------------------------------------------------------------
 
   pingReceived(session: Http2Session): void {
     if (this.#pings.allow(session.now, session.framesSent, session.streamCount)) return;
@@ -273,7 +276,7 @@ export class ServerConnection implements SessionOwner {
   }
 
   goAwayReceived(): void {
-    // The client opens no streams of ours; it closes the connection itself when its calls are done.
+    // The server initiates no streams, and the client closes the connection when its calls are done.
   }
 
   streamsGone(session: Http2Session): void {
@@ -286,8 +289,9 @@ export class ServerConnection implements SessionOwner {
   }
 
   /**
-   * Begins a graceful end: a GOAWAY that still allows every stream, so that none in flight is lost, then, when the client
-   * has answered a ping behind it, the GOAWAY that names the last one served.
+   * Starts a graceful shutdown (RFC 9113 section 6.8). The first GOAWAY allows every stream identifier, so no in-flight
+   * request is lost. When the client acknowledges the following PING, a second GOAWAY names the last stream that is
+   * served.
    */
   drain(): void {
     if (this.#drain !== "no") return;
@@ -305,7 +309,7 @@ export class ServerConnection implements SessionOwner {
     if (this.session.streamCount === 0) this.session.finishConnection();
   }
 
-  /** Once a second: limits of time, keepalive. */
+  /** Enforces timeouts and keepalive. Called once a second. */
   check(nowMs: number): void {
     const { session } = this;
     session.checkTimes(nowMs);

@@ -33,7 +33,7 @@ async function outcome<T>(clock: ManualClock, promise: Promise<T>): Promise<T> {
   return watched;
 }
 
-test("a unary call gets its answer by respond and by respondWith", async () => {
+test("a unary handler responds through respond or respondWith", async () => {
   const { clock, server, connect } = setup();
   server.unary("/t.S/Echo", (call, request) => call.respond(new Uint8Array(request)));
   server.unary("/t.S/Write", (call, request) =>
@@ -54,7 +54,7 @@ test("a unary call gets its answer by respond and by respondWith", async () => {
   expect(server.sentBytes).toBe(10);
 });
 
-test("messages larger than every window and frame arrive whole, in any pieces", async () => {
+test("messages larger than the windows and the frame size arrive intact, however the input is split", async () => {
   const { clock, server, near, far, connect } = setup();
   server.unary("/t.S/Echo", (call, request) => call.respond(new Uint8Array(request)));
   near.pieceBytes = 777;
@@ -65,20 +65,20 @@ test("messages larger than every window and frame arrive whole, in any pieces", 
   expect(Buffer.compare(response, request)).toBe(0);
 });
 
-test("a chunked answer is asked for in pieces and reports its end once", async () => {
+test("a chunked response is requested in 64 KiB chunks and calls done once", async () => {
   const { clock, server, connect } = setup();
   const size = 3_000_000;
-  let asked = 0;
+  let chunkRequests = 0;
   let ends = 0;
   server.unary("/t.S/Big", (call) => {
-    let left = size;
+    let remaining = size;
     call.respondChunked(
       size,
       (maxBytes) => {
-        asked++;
-        const piece = new Uint8Array(Math.min(left, maxBytes)).fill(asked);
-        left -= piece.length;
-        return piece;
+        chunkRequests++;
+        const chunk = new Uint8Array(Math.min(remaining, maxBytes)).fill(chunkRequests);
+        remaining -= chunk.length;
+        return chunk;
       },
       () => ends++,
     );
@@ -86,11 +86,11 @@ test("a chunked answer is asked for in pieces and reports its end once", async (
   const client = connect();
   const response = await outcome(clock, client.unary("/t.S/Big", bytes("")));
   expect(response.length).toBe(size);
-  expect(asked).toBe(Math.ceil(size / 65_536));
+  expect(chunkRequests).toBe(Math.ceil(size / 65_536));
   expect(ends).toBe(1);
 });
 
-test("errors carry code and exact message, also outside ASCII", async () => {
+test("errors carry their code and exact message, including non-ASCII text", async () => {
   const { clock, server, connect } = setup();
   server.unary("/t.S/Fail", (call) => call.fail(Code.NotFound, "etcdserver: 100 % größe\nnot found"));
   const client = connect();
@@ -100,7 +100,7 @@ test("errors carry code and exact message, also outside ASCII", async () => {
   });
 });
 
-test("unknown services and methods answer as grpc-go does", async () => {
+test("unknown services and methods are rejected as in grpc-go", async () => {
   const { clock, server, connect } = setup();
   server.unary("/t.S/Echo", (call) => call.respond(bytes("")));
   const client = connect();
@@ -111,7 +111,7 @@ test("unknown services and methods answer as grpc-go does", async () => {
   expect(await message("/nope")).toEqual([Code.Unimplemented, 'malformed method name: "/nope"']);
 });
 
-test("a request above the receive limit is refused with grpc-go's text", async () => {
+test("a request above the receive limit is rejected with grpc-go's message", async () => {
   const { clock, server, connect } = setup({ maxReceiveBytes: 1000 });
   server.unary("/t.S/Echo", (call, request) => call.respond(new Uint8Array(request)));
   const client = connect();
@@ -124,7 +124,7 @@ test("a request above the receive limit is refused with grpc-go's text", async (
   expect((await outcome(clock, client.unary("/t.S/Echo", new Uint8Array(1000)))).length).toBe(1000);
 });
 
-test("an answer above the send limit is refused with grpc-go's text", async () => {
+test("a response above the send limit fails with grpc-go's message", async () => {
   const { clock, server, connect } = setup({ maxSendBytes: 10 });
   server.unary("/t.S/Echo", (call) => call.respond(new Uint8Array(11)));
   const client = connect();
@@ -134,7 +134,7 @@ test("an answer above the send limit is refused with grpc-go's text", async () =
   });
 });
 
-test("a deadline cancels the handler and answers DeadlineExceeded; a late answer is ignored", async () => {
+test("a deadline cancels the handler and returns DeadlineExceeded; a late response is ignored", async () => {
   const { clock, server, connect } = setup();
   let cancelled = 0;
   let late: (() => void) | undefined;
@@ -143,7 +143,7 @@ test("a deadline cancels the handler and answers DeadlineExceeded; a late answer
     call.onCancel(() => cancelled++);
     late = () => call.respond(bytes("late"));
   });
-  // Answers come from the server here: the client has no timer of its own in this test.
+  // The timeout is set as metadata, so the client has no timer and the status comes from the server.
   const client = connect();
   const call = client.unary("/t.S/Slow", bytes(""), { metadata: { "grpc-timeout": "500m" } });
   call.catch(() => undefined);
@@ -157,7 +157,7 @@ test("a deadline cancels the handler and answers DeadlineExceeded; a late answer
   expect(server.methods[0].handled[Code.OK]).toBe(0);
 });
 
-test("a malformed or expired timeout is answered without calling the handler", async () => {
+test("a malformed or expired timeout is rejected without calling the handler", async () => {
   const { clock, server, connect } = setup();
   let calls = 0;
   server.unary("/t.S/Echo", () => calls++);
@@ -174,7 +174,7 @@ test("a malformed or expired timeout is answered without calling the handler", a
   expect(calls).toBe(0);
 });
 
-test("a client that cancels or vanishes cancels the handler once", async () => {
+test("a client that cancels or disconnects cancels the handler once", async () => {
   const { clock, server, near, connect } = setup();
   let cancelled = 0;
   server.unary("/t.S/Hang", (call) => call.onCancel(() => cancelled++));
@@ -233,7 +233,7 @@ test("a bidirectional stream carries messages both ways and ends with OK", async
   expect(closed).toBe(1);
 });
 
-test("a message shared by many calls reaches each of them, also behind what waits for a window", async () => {
+test("a shared message reaches every call, also when it is queued for flow control", async () => {
   const { clock, server, connect } = setup();
   const count = 1000;
   const shared = new SharedMessage([bytes("a".repeat(300)), bytes("b")], 301);
@@ -254,7 +254,7 @@ test("a message shared by many calls reaches each of them, also behind what wait
   await outcome(clock, Promise.all([read(), read(), read()]));
 });
 
-test("a stream that fails delivers what was sent before, then the status", async () => {
+test("a stream that fails delivers its queued messages, then the status", async () => {
   const { clock, server, connect } = setup();
   server.serverStream("/t.S/List", (call, request) => {
     call.send(new Uint8Array(request));
@@ -276,16 +276,16 @@ test("a stream that fails delivers what was sent before, then the status", async
   expect(sizes).toEqual([1, 100_000]);
 });
 
-test("send tells the producer to stop while the reader is slow, and onDrain to go on", async () => {
+test("send returns false while the reader is slow, and onDrain resumes the producer", async () => {
   const { clock, server, far, connect } = setup();
   let sent = 0;
-  let most = 0;
+  let peak = 0;
   server.serverStream("/t.S/Flood", (call) => {
     const produce = (): void => {
       while (sent < 200) {
         sent++;
         const more = call.send(new Uint8Array(50_000));
-        most = Math.max(most, call.bufferedBytes);
+        peak = Math.max(peak, call.bufferedBytes);
         if (!more) return;
       }
       call.end();
@@ -302,7 +302,7 @@ test("send tells the producer to stop while the reader is slow, and onDrain to g
   await clock.settle();
   const before = sent;
   expect(before).toBeLessThan(200);
-  expect(most).toBeLessThan(200_000);
+  expect(peak).toBeLessThan(200_000);
   far.flow();
   let count = 0;
   const reading = (async () => {
@@ -312,7 +312,7 @@ test("send tells the producer to stop while the reader is slow, and onDrain to g
   expect(count).toBe(200);
 });
 
-test("a streamed message larger than the window reaches a client that waits for it, and windows add up again", async () => {
+test("streamed messages larger than the window reach a waiting client, and all credit is returned", async () => {
   const { clock, server, connect } = setup();
   server.serverStream("/t.S/Large", (call) => {
     for (let each = 0; each < 5; each++) {
@@ -337,7 +337,7 @@ test("a streamed message larger than the window reaches a client that waits for 
   );
 });
 
-test("a client that does not consume a stream holds the server back by its window", async () => {
+test("a client that does not consume a stream blocks the server through flow control", async () => {
   const { clock, server, connect } = setup();
   let sent = 0;
   server.serverStream("/t.S/Flood", (call) => {
@@ -356,16 +356,16 @@ test("a client that does not consume a stream holds the server back by its windo
   stream.halfClose();
   await clock.settle();
   expect(sent).toBeGreaterThan(30);
-  expect(sent).toBeLessThan(60); // 4 MiB of window and what is queued
+  expect(sent).toBeLessThan(60); // the 4 MiB window plus the send queue
   stream.cancel();
   await clock.settle();
 });
 
 test("drain lets running calls finish, refuses new connections, and resolves", async () => {
   const { clock, server, connect } = setup();
-  let answer: (() => void) | undefined;
+  let respond: (() => void) | undefined;
   server.unary("/t.S/Slow", (call) => {
-    answer = () => call.respond(bytes("done"));
+    respond = () => call.respond(bytes("done"));
   });
   const client = connect();
   const call = client.unary("/t.S/Slow", bytes(""));
@@ -377,7 +377,7 @@ test("drain lets running calls finish, refuses new connections, and resolves", a
   await clock.settle();
   expect(client.usable).toBe(false);
   expect(drained).toBe(false);
-  answer?.();
+  respond?.();
   expect(text(await outcome(clock, call))).toBe("done");
   await clock.advanceAsync(1000);
   expect(drained).toBe(true);
@@ -387,12 +387,12 @@ test("drain lets running calls finish, refuses new connections, and resolves", a
   expect(near.destroyed).toBe(true);
 });
 
-test("a connection that stays silent is pinged, and closed when it does not answer", async () => {
+test("an idle connection is pinged, and closed if the ping is not acknowledged", async () => {
   const { clock, server, near, connect } = setup({ keepaliveIntervalMs: 10_000, keepaliveTimeoutMs: 5000 });
   server.unary("/t.S/Echo", (call) => call.respond(bytes("")));
   connect();
   await clock.advanceAsync(60_000);
-  expect(server.connectionCount).toBe(1); // the client answers pings
+  expect(server.connectionCount).toBe(1); // the client acknowledges pings
   near.stalled = true;
   await clock.advanceAsync(20_000);
   expect(server.connectionCount).toBe(0);
@@ -401,9 +401,9 @@ test("a connection that stays silent is pinged, and closed when it does not answ
 test("the client queues calls above the server's stream limit", async () => {
   const { clock, server, connect } = setup({ maxConcurrentStreams: 2 });
   let running = 0;
-  let most = 0;
+  let peak = 0;
   server.unary("/t.S/Echo", (call) => {
-    most = Math.max(most, ++running);
+    peak = Math.max(peak, ++running);
     clock.nextTurn(() => {
       running--;
       call.respond(bytes("ok"));
@@ -411,43 +411,43 @@ test("the client queues calls above the server's stream limit", async () => {
   });
   const client = connect();
   await clock.settle();
-  const answers = await outcome(
+  const responses = await outcome(
     clock,
     Promise.all(Array.from({ length: 20 }, () => client.unary("/t.S/Echo", bytes("")))),
   );
-  expect(answers.length).toBe(20);
-  expect(most).toBe(2);
+  expect(responses.length).toBe(20);
+  expect(peak).toBe(2);
 });
 
-test("a chunked answer that is cancelled asks for no more and reports its end once", async () => {
+test("a cancelled chunked response requests no further chunk and calls done once", async () => {
   const { clock, server, connect } = setup();
-  let asked = 0;
+  let chunkRequests = 0;
   let ends = 0;
   server.unary("/t.S/Big", (call) => {
     call.respondChunked(
       1_000_000_000,
       (maxBytes) => {
-        asked++;
+        chunkRequests++;
         return new Uint8Array(maxBytes);
       },
       () => ends++,
     );
   });
-  // A streaming call holds its window back, so the answer stands still half way.
+  // A streaming call that is not read returns no credit, so the response stalls partway.
   const stream = connect().stream("/t.S/Big");
   void stream.send(bytes(""));
   await clock.settle();
-  expect(asked).toBeGreaterThan(10);
-  expect(asked).toBeLessThan(100);
+  expect(chunkRequests).toBeGreaterThan(10);
+  expect(chunkRequests).toBeLessThan(100);
   expect(ends).toBe(0);
-  const before = asked;
+  const before = chunkRequests;
   stream.cancel();
   await clock.settle();
   expect(ends).toBe(1);
-  expect(asked).toBe(before);
+  expect(chunkRequests).toBe(before);
 });
 
-test("a producer that breaks its promise costs its call, not the connection", async () => {
+test("a producer that ends before the declared size fails its call, not the connection", async () => {
   const { clock, server, connect } = setup();
   let ends = 0;
   server.unary("/t.S/Short", (call) => {
@@ -469,7 +469,7 @@ test("a producer that breaks its promise costs its call, not the connection", as
   expect(text(await outcome(clock, client.unary("/t.S/Echo", bytes("on"))))).toBe("on");
 });
 
-test("a long answer leaves in slices, so that a short one behind it does not wait for its end", async () => {
+test("a large response is sent in slices, so a later small response does not wait for it", async () => {
   const { clock, server, connect } = setup();
   const order: string[] = [];
   server.unary("/t.S/Echo", (call, request) => call.respond(new Uint8Array(request)));

@@ -1,6 +1,6 @@
 /**
- * The gRPC server: methods are registered, connections handed in, limits enforced. Everything a call costs is in
- * `server-call.ts` and below; nothing here runs per request.
+ * The gRPC server: registers methods, accepts connections and enforces limits. The per-request code is in
+ * `server-connection.ts` and `server-call.ts`.
  */
 import { assert } from "../base/assert.ts";
 import { Histogram } from "../base/histogram.ts";
@@ -26,7 +26,7 @@ import { DeadlineQueue } from "./deadline-queue.ts";
 import { type ConnectionService, type Route, ServerConnection, type ServerShared } from "./server-connection.ts";
 import { limitStreams } from "./stream-limit.ts";
 
-/** Limits and times of a server; every one has etcd's or a stated default. */
+/** Limits and timeouts of a server. Defaults are etcd's unless stated. */
 export interface GrpcServerOptions {
   readonly clock: Clock;
   /** Largest message accepted, bytes. etcd: max-request-bytes + 512 KiB = 2097152. */
@@ -38,17 +38,26 @@ export interface GrpcServerOptions {
   /** The limit of {@link GrpcServer.budget}. It also bounds the number of open streams. Default 512 MiB. */
   readonly maxHeldBytes?: number;
   readonly onEvicted?: EvictionListener;
-  /** `--grpc-keepalive-min-time`: pings closer than this are strikes; default 5000, 0 = grpc's own default of 5 minutes. */
+  /**
+   * `--grpc-keepalive-min-time`: more frequent pings are strikes. Default 5000; 0 selects grpc-go's default of 5
+   * minutes.
+   */
   readonly keepaliveMinTimeMs?: number;
-  /** `--grpc-keepalive-interval`: we ping a connection idle this long; default 2 h, which 0 means too (as in etcd). */
+  /**
+   * `--grpc-keepalive-interval`: the server pings a connection that is idle this long. The default, also for 0, is 2 h,
+   * as in etcd.
+   */
   readonly keepaliveIntervalMs?: number;
-  /** `--grpc-keepalive-timeout`: no answer within this closes the connection; default 20000, which 0 means too. */
+  /**
+   * `--grpc-keepalive-timeout`: closes the connection if a ping is not acknowledged in this time. The default, also for
+   * 0, is 20000.
+   */
   readonly keepaliveTimeoutMs?: number;
-  /** Told of every call that is over; costs one look at the clock per call. */
+  /** Called for every settled call. Costs one clock read per call. */
   readonly onHandled?: HandledListener;
   /** Follows {@link onHandled} for a call whose response had to wait for the client. */
   readonly onSent?: SentListener;
-  /** Keeps {@link MethodStats.handlingSeconds}; default false. */
+  /** Records {@link MethodStats.handlingSeconds}; default false. */
   readonly measuresHandling?: boolean;
   /** The other limits of HTTP/2, by default {@link defaultLimits}. */
   readonly limits?: Partial<Http2Limits>;
@@ -61,11 +70,11 @@ const defaultKeepaliveMinTimeMs = 5000;
 const unsetKeepaliveMinTimeMs = 300_000;
 const defaultKeepaliveIntervalMs = 7_200_000;
 const defaultKeepaliveTimeoutMs = 20_000;
-/** grpc-go does not ping more often than this whatever is asked. */
+/** grpc-go's lower bound for the keepalive interval. */
 const minKeepaliveIntervalMs = 1000;
 /** The default buckets of Go's Prometheus client. */
 const handlingBoundsSeconds = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
-/** How often the limits of time are looked at. */
+/** How often timeouts are checked. */
 const checkPeriodMs = 1000;
 
 export class GrpcServer {
@@ -91,7 +100,7 @@ export class GrpcServer {
     this.#measuresHandling = options.measuresHandling ?? false;
     const intervalMs = options.keepaliveIntervalMs ?? 0;
     const timeoutMs = options.keepaliveTimeoutMs ?? 0;
-    // etcd passes the pair on only when both are set; else grpc's defaults hold.
+    // etcd applies the two values only if both are set; otherwise grpc-go's defaults apply.
     const keepalive = intervalMs > 0 && timeoutMs > 0;
     const minTimeMs = options.keepaliveMinTimeMs ?? defaultKeepaliveMinTimeMs;
     this.#shared = {
@@ -120,7 +129,7 @@ export class GrpcServer {
     };
   }
 
-  /** Registers a method; `path` is `/service/method`. Before the first connection. */
+  /** Registers a method; `path` is `/service/method`. Call it before the first connection. */
   unary(path: string, handler: UnaryHandler): void {
     this.#routes.set(path, { type: "unary", stats: this.#addMethod(path, "unary"), handler });
   }
@@ -133,22 +142,22 @@ export class GrpcServer {
     this.#routes.set(path, { type: "bidi_stream", stats: this.#addMethod(path, "bidi_stream"), handler });
   }
 
-  /** A method with its handler and counters, for callers within the process (the JSON gateway). */
+  /** A method with its handler and counters, for in-process callers (the JSON gateway). */
   route(path: string): Route | undefined {
     return this.#routes.get(path);
   }
 
-  /** Largest message accepted, bytes; callers within the process keep to it as well. */
+  /** Largest message accepted, in bytes. In-process callers enforce it too. */
   get maxReceiveBytes(): number {
     return this.#shared.maxReceiveBytes;
   }
 
-  /** To be told of calls from within the process as of all others; see {@link GrpcServerOptions.onHandled}. */
+  /** In-process callers report their calls to this listener too; see {@link GrpcServerOptions.onHandled}. */
   get onHandled(): HandledListener | undefined {
     return this.#shared.onHandled;
   }
 
-  /** Counts message bytes of a caller within the process. */
+  /** Counts the message bytes of an in-process call. */
   countLocal(receivedBytes: number, sentBytes: number): void {
     this.#shared.receivedBytes += receivedBytes;
     this.#shared.sentBytes += sentBytes;
@@ -175,32 +184,35 @@ export class GrpcServer {
   }
 
   /**
-   * Serves one connection that speaks HTTP/2; `firstBytes` are what a sniffer already read (borrowed). A server that is
-   * draining or closed closes it.
+   * Serves one HTTP/2 connection. `firstBytes` (borrowed) were already read to detect the protocol. A draining or
+   * closed server closes the connection.
    *
-   * @param service - what it serves; default: calls alone.
+   * @param service - the protocols to serve; by default only gRPC.
    */
   handleConnection(connection: Connection, firstBytes?: Uint8Array, service?: ConnectionService): void {
     if (this.#closed || this.#draining !== undefined) {
       connection.destroy();
       return;
     }
-    const served = new ServerConnection(connection, this.#shared, service);
-    this.#connections.add(served);
-    if (this.#holdsWindows) served.session.holdWindow(true);
+    const serverConnection = new ServerConnection(connection, this.#shared, service);
+    this.#connections.add(serverConnection);
+    if (this.#holdsWindows) serverConnection.session.holdWindow(true);
     this.#checking ??= this.#shared.clock.setTicker(() => this.#check(), checkPeriodMs);
-    served.session.start(firstBytes);
+    serverConnection.session.start(firstBytes);
   }
 
-  /** While true no client may send more than its connection's window; whoever takes the requests has enough of them. */
+  /**
+   * Backpressure: while true, connection windows are not replenished, so each client can send at most its remaining
+   * window.
+   */
   holdWindows(holds: boolean): void {
     this.#holdsWindows = holds;
     for (const { session } of this.#connections) session.holdWindow(holds);
   }
 
   /**
-   * Graceful stop: GOAWAY in two steps, running calls finish; resolves when every connection is gone. Streams that never
-   * end by themselves keep it waiting: the caller has a limit of time and calls {@link close} then.
+   * Graceful shutdown: sends GOAWAY in two steps and lets in-flight calls finish. Resolves when all connections have
+   * closed. Long-lived streams delay it indefinitely, so the caller must call {@link close} after a timeout.
    */
   drain(): Promise<void> {
     this.#draining ??= new Promise((resolve) => {
@@ -211,7 +223,7 @@ export class GrpcServer {
     return this.#draining;
   }
 
-  /** Closes every connection at once; running calls are cancelled. */
+  /** Closes every connection immediately and cancels in-flight calls. */
   close(): void {
     this.#closed = true;
     for (const connection of this.#connections) connection.session.destroy();

@@ -1,17 +1,17 @@
 /**
- * A message that goes to many calls, laid out as it travels: frame header, gRPC prefix, message. Sending it to one more call
- * costs one copy, and that stream's number in the frame header of the copy.
+ * A message that is sent on many calls, stored in wire format. Sending it on a call costs one copy and writing the
+ * stream identifier into the copied frame header.
  *
  *     DATA frame header (9, stream 0) | prefix (5) | message
  */
 import { defaultMaxFrameSize, Flag, FrameType, frameHeaderSize, writeFrameHeader } from "../http2/frame.ts";
 import { prefixSize, writePrefix } from "./message-reader.ts";
 
-/** Larger ones do not fit into one frame of every peer. */
+/** The largest message that fits in one frame with the default SETTINGS_MAX_FRAME_SIZE. */
 export const sharedMessageMax = defaultMaxFrameSize - prefixSize;
 
 export class SharedMessage {
-  /** Never changed. */
+  /** Immutable. */
   readonly frame: Uint8Array;
 
   /** @param size - bytes of all parts, at most {@link sharedMessageMax}. */

@@ -1,15 +1,15 @@
-/** gRPC statuses as they travel: the error a client sees, and the percent-encoding of `grpc-message`. */
+/** gRPC statuses: the error that a client sees, and the percent-encoding of `grpc-message`. */
 import { Code, codeName } from "../wire/errors.ts";
 
 /** The message of an evicted call, whose code is `Unavailable`. */
 export const evictedMessage = "etcdserver: the stream was evicted because other clients need the resources it holds";
 
-/** A call that ended with a status other than OK. `message` is the peer's text, nothing added. */
+/** A call ended with a status other than OK. `message` is the server's status message, unchanged. */
 export class GrpcError extends Error {
   override readonly name = "GrpcError";
-  /** gRPC status code; numbers outside the table stay as the peer sent them. */
+  /** The gRPC status code. Unknown codes are kept as received. */
   readonly code: number;
-  /** No server has begun with the call: sending it again elsewhere is safe, whatever it does. */
+  /** No server has processed the call, so it is safe to retry even if it is not idempotent. */
   readonly isUnsent: boolean;
 
   constructor(code: number, message: string, options: ErrorOptions & { readonly isUnsent?: boolean } = {}) {
@@ -24,7 +24,7 @@ export class GrpcError extends Error {
   }
 }
 
-/** The status a client makes of an HTTP error without gRPC status (grpc's http-grpc-status-mapping). */
+/** The gRPC code for an HTTP error without `grpc-status` (gRPC's http-grpc-status-mapping). */
 export function codeOfHttpStatus(status: number): Code {
   switch (status) {
     case 400:
@@ -47,7 +47,7 @@ export function codeOfHttpStatus(status: number): Code {
 
 const hexDigits = "0123456789ABCDEF";
 
-/** UTF-8 with everything but printable ASCII, and `%`, percent-encoded; a byte string. */
+/** Encodes as UTF-8 and percent-encodes `%` and every byte that is not printable ASCII. */
 export function encodeMessage(message: string): string {
   let plain = true;
   for (let index = 0; index < message.length && plain; index++) plain = isPlain(message.charCodeAt(index));
@@ -63,7 +63,7 @@ function isPlain(byte: number): boolean {
   return byte >= 0x20 && byte <= 0x7e && byte !== 0x25;
 }
 
-/** The reverse; a broken escape stays as it is, as in grpc-go. */
+/** Reverses {@link encodeMessage}. As in grpc-go, an invalid escape is left unchanged. */
 export function decodeMessage(encoded: string): string {
   if (!encoded.includes("%")) return encoded;
   const bytes: number[] = [];

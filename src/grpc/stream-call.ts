@@ -7,7 +7,7 @@ import type { BidiHandler, ServerStreamHandler, StreamCall } from "./calls.ts";
 import { type CallStart, ServerCall } from "./server-call.ts";
 import type { SharedMessage } from "./shared-message.ts";
 
-/** `send` says stop when more than this waits in the stream. */
+/** `send` returns false when more than this is queued in the stream. */
 export const sendHighWaterBytes = 64 * 1024;
 
 abstract class StreamingCall extends ServerCall implements StreamCall {
@@ -43,12 +43,12 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
   }
 
   onClose(callback: () => void): void {
-    const earlier = this.#closeCallback;
+    const previous = this.#closeCallback;
     this.#closeCallback =
-      earlier === undefined
+      previous === undefined
         ? callback
         : () => {
-            earlier();
+            previous();
             callback();
           };
     if (this.#ended) this.#callClose();
@@ -63,7 +63,7 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
     this.countSent(message.length);
     if (this.compresses(message.length)) {
       this.queueCompressed(message);
-      return this.#queued();
+      return this.#afterEnqueue();
     }
     if (this.beginMessage(message.length)) {
       const { output } = this.session;
@@ -73,7 +73,7 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
     }
     this.queuePrefix(message.length);
     this.session.enqueue(this, message);
-    return this.#queued();
+    return this.#afterEnqueue();
   }
 
   sendParts(parts: readonly Uint8Array[], size: number): boolean {
@@ -90,7 +90,7 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
     }
     this.queuePrefix(size);
     for (const part of parts) this.session.enqueue(this, part);
-    return this.#queued();
+    return this.#afterEnqueue();
   }
 
   beginPieces(size: number): void {
@@ -100,12 +100,12 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
     this.missingBytes = size;
   }
 
-  sendPiece(piece: Uint8Array): boolean {
+  sendPiece(chunk: Uint8Array): boolean {
     if (this.over) return true;
-    assert(piece.length <= this.missingBytes, "pieces do not exceed the announced size");
-    this.missingBytes -= piece.length;
-    this.session.enqueue(this, piece);
-    return this.#queued();
+    assert(chunk.length <= this.missingBytes, "chunks do not exceed the announced size");
+    this.missingBytes -= chunk.length;
+    this.session.enqueue(this, chunk);
+    return this.#afterEnqueue();
   }
 
   sendShared(message: SharedMessage): boolean {
@@ -120,7 +120,7 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
       return true;
     }
     session.enqueue(this, message.payload);
-    return this.#queued();
+    return this.#afterEnqueue();
   }
 
   sendEach(next: () => Uint8Array | undefined): void {
@@ -144,7 +144,7 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
     this.session.enqueue(this, message);
   }
 
-  #queued(): boolean {
+  #afterEnqueue(): boolean {
     this.session.pumpStream(this);
     this.#needsDrain = this.queuedBytes > sendHighWaterBytes || (this.#needsDrain && this.queuedBytes > 0);
     return !this.#needsDrain;
@@ -176,7 +176,7 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
   }
 
   protected cutOff(): void {
-    // `onClose` is the one callback for every end.
+    // Streaming calls report cancellation through `onClose`.
   }
 
   protected ended(): void {
@@ -199,7 +199,7 @@ export class BidiServerCall extends StreamingCall {
     this.#handler = handler;
   }
 
-  /** Runs the handler; the call is registered by now. */
+  /** Runs the handler. The call must already be registered with the session. */
   open(): void {
     this.#handler(this);
   }
@@ -212,7 +212,7 @@ export class BidiServerCall extends StreamingCall {
 
 export class ServerStreamServerCall extends StreamingCall {
   readonly #handler: ServerStreamHandler;
-  /** The one request, kept until the client has finished: only then is it certain that there is no second. */
+  /** The single request, held until the client half-closes, which proves that no second request follows. */
   #request: Uint8Array | undefined = undefined;
 
   constructor(start: CallStart, handler: ServerStreamHandler) {

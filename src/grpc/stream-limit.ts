@@ -1,16 +1,17 @@
-/** Bounds the number of open streams of a server. Each takes memory, whatever its client sends or reads. */
+/** Bounds the number of open streams of a server. Each uses memory even if its client sends and reads nothing. */
 import type { Steps, WorkMeter } from "../base/steps.ts";
 import { type ClientBudget, evictionUnits } from "../http2/client-budget.ts";
 import type { Http2Stream } from "../http2/stream.ts";
 import { ServerCall } from "./server-call.ts";
 import type { ServerConnection } from "./server-connection.ts";
 
-/** An open stream with its call. */
+/** Approximate memory of an open stream and its call. */
 const streamBytes = 2048;
 
 /**
- * Evicts the streams above the limit from the connections that have more than a common level: first the streams that have sent no
- * request, then the newest, down to that level. Meanwhile, connections with more than the average open no further streams.
+ * Evicts the streams above the limit, from the connections whose stream count exceeds a common level: first the streams
+ * that have sent no request, then the newest, down to that level. Meanwhile, connections at or above the average cannot
+ * open streams.
  */
 export function* limitStreams(all: Iterable<ServerConnection>, budget: ClientBudget, meter: WorkMeter): Steps<void> {
   const connections = [...all].filter(({ session }) => !session.closing);
@@ -39,7 +40,7 @@ export function* limitStreams(all: Iterable<ServerConnection>, budget: ClientBud
   for (const connection of connections) connection.refusesStreams = false;
 }
 
-/** The highest level above which the counts add up to `excess`. */
+/** The highest level such that capping every count at it removes at least `excess` streams. */
 function levelFor(counts: number[], excess: number): number {
   counts.sort((a, b) => b - a);
   let sum = 0;

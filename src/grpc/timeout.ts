@@ -1,6 +1,6 @@
 /** The `grpc-timeout` header: one to eight digits and a unit (H, M, S, m, u, n). */
 
-/** Milliseconds, or the text grpc-go has for what is wrong. */
+/** The timeout in milliseconds, or grpc-go's error message if it is malformed. */
 export function parseTimeout(text: string): number | string {
   const last = text.length - 1;
   if (last < 1) return `transport: timeout string is too short: ${JSON.stringify(text)}`;
@@ -39,7 +39,7 @@ function unitMs(character: number): number {
 
 const maxDigits = 99_999_999;
 
-/** The shortest header value that is not less than `ms`. */
+/** Formats a timeout in the finest unit that fits in eight digits, rounding up. */
 export function formatTimeout(ms: number): string {
   if (ms <= 0) return "0n";
   const micros = Math.ceil(ms * 1000);

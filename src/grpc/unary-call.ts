@@ -6,11 +6,11 @@ import type { PieceReader, UnaryCall, UnaryHandler } from "./calls.ts";
 import { prefixSize, writePrefix } from "./message-reader.ts";
 import { type CallStart, ServerCall } from "./server-call.ts";
 
-/** Size of the pieces asked of a chunked answer: one turn's share of a stream. */
-const pieceBytes = 64 * 1024;
+/** Chunk size of a chunked response: what a stream may send before the next stream is served. */
+const chunkBytes = 64 * 1024;
 
-/** An answer that is produced piece by piece. */
-interface Source {
+/** A response that is produced in chunks. */
+interface ChunkSource {
   readonly next: PieceReader;
   readonly done: () => void;
   left: number;
@@ -21,7 +21,7 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
   readonly #handler: UnaryHandler;
   #requested = false;
   #cancelCallback: (() => void) | undefined = undefined;
-  #source: Source | undefined = undefined;
+  #source: ChunkSource | undefined = undefined;
 
   constructor(start: CallStart, handler: UnaryHandler) {
     super(start);
@@ -33,12 +33,12 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
       callback();
       return;
     }
-    const earlier = this.#cancelCallback;
-    if (earlier === undefined) {
+    const previous = this.#cancelCallback;
+    if (previous === undefined) {
       this.#cancelCallback = callback;
     } else {
       this.#cancelCallback = () => {
-        earlier();
+        previous();
         callback();
       };
     }
@@ -60,28 +60,28 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
       this.queuePrefix(message.length);
       this.session.enqueueWhole(this, message);
     }
-    this.#answered(message.length);
+    this.#completeResponse(message.length);
   }
 
   respondWith(size: number, write: (target: Uint8Array, offset: number) => number): void {
     if (this.over || this.refuseTooLarge(size)) return;
     if (this.compresses(size)) {
       const message = new Uint8Array(size);
-      assert(write(message, 0) === size, "a response is not as long as was said");
+      assert(write(message, 0) === size, "the encoded response has the declared size");
       this.queueCompressed(message);
     } else if (this.beginMessage(size)) {
       const { output } = this.session;
       output.position = write(output.bytes, output.position);
     } else {
-      // Not cleared first, as every byte is written: the assertion keeps other memory from leaking out.
+      // Not zeroed, because every byte is written. The assertion prevents uninitialized memory from leaking.
       const message = Buffer.allocUnsafeSlow(prefixSize + size);
       writePrefix(message, 0, size);
       const end = write(message, prefixSize);
-      assert(end === message.length, "a response is not as long as was said");
+      assert(end === message.length, "the encoded response has the declared size");
       this.openResponse();
       this.session.enqueue(this, message);
     }
-    this.#answered(size);
+    this.#completeResponse(size);
   }
 
   respondChunked(size: number, next: PieceReader, done: () => void): void {
@@ -91,36 +91,39 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
     }
     this.queuePrefix(size);
     this.#source = { next, done, left: size, isWaiting: false };
-    if (this.#pull()) this.#answered(size);
+    if (this.#pull()) this.#completeResponse(size);
   }
 
-  #answered(size: number): void {
+  #completeResponse(size: number): void {
     this.countSent(size);
     this.settleOk();
     if (this.queuedBytes > 0) this.session.pumpStream(this);
   }
 
-  /** Queues the next piece of a chunked answer; false when the producer broke its promise and the stream is reset. */
+  /**
+   * Queues the next chunk of a chunked response. Returns false, after resetting the stream, if the producer violates
+   * the declared size.
+   */
   #pull(): boolean {
     const source = this.#source;
     if (source === undefined || source.left === 0 || source.isWaiting) return true;
     const resume = (): void => this.#resume(source);
     // A large value is loaded only now, so the connection may have filled since the read was admitted.
-    if (this.heldBytes < pieceBytes && this.waitForConnection(resume)) return (source.isWaiting = true);
-    const piece = source.next(Math.min(pieceBytes, source.left), resume);
-    if (piece === "later") return (source.isWaiting = true);
-    if (piece === undefined || piece.length === 0 || piece.length > source.left) {
-      // The size is already out, so the client must not take what it has for an answer.
+    if (this.heldBytes < chunkBytes && this.waitForConnection(resume)) return (source.isWaiting = true);
+    const chunk = source.next(Math.min(chunkBytes, source.left), resume);
+    if (chunk === "later") return (source.isWaiting = true);
+    if (chunk === undefined || chunk.length === 0 || chunk.length > source.left) {
+      // The length prefix is already sent, so reset the stream to make the client discard the partial message.
       this.session.resetStream(this, ErrorCode.internalError);
       this.onAborted("aborted", ErrorCode.internalError);
       return false;
     }
-    source.left -= piece.length;
-    this.session.enqueue(this, piece);
+    source.left -= chunk.length;
+    this.session.enqueue(this, chunk);
     return true;
   }
 
-  #resume(source: Source): void {
+  #resume(source: ChunkSource): void {
     source.isWaiting = false;
     if (this.#source === source && this.#pull()) this.session.pumpStream(this);
   }
@@ -131,7 +134,7 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
   }
 
   protected takeMessage(message: Uint8Array): void {
-    if (this.#requested) return; // like grpc-go, a second request is not looked at
+    if (this.#requested) return; // like grpc-go, ignore a second request
     this.#requested = true;
     this.method.started++;
     this.method.messagesReceived++;

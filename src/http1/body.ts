@@ -1,11 +1,11 @@
 /**
- * The body of an HTTP/1.1 message (RFC 9112 sections 6 and 7): none, so many bytes, chunks, or all up to the end of the
- * connection.
+ * The body of an HTTP/1.1 message (RFC 9112 sections 6 and 7): absent, of fixed length, chunked, or delimited by the
+ * close of the connection.
  *
  * ```text
- * 1a\r\n            size in hex, perhaps ;extensions
+ * 1a\r\n            chunk size in hex, optionally ;extensions
  * <26 bytes>\r\n
- * 0\r\n             the last one, then trailer fields (passed over) and an empty line
+ * 0\r\n             the last chunk, then trailer fields (ignored) and an empty line
  * \r\n
  * ```
  */
@@ -21,7 +21,7 @@ const none: Framing = { kind: "none" };
 const chunked: Framing = { kind: "chunked" };
 const close: Framing = { kind: "close" };
 
-/** Most bytes of a chunk's size line, or of all trailer fields. */
+/** Maximum length of a chunk-size line, and of the whole trailer section. */
 const lineBytesMax = 4096;
 
 /** @throws {HttpSyntaxError} */
@@ -47,40 +47,40 @@ function declaredFraming(fields: Fields): Framing | undefined {
   return { kind: "length", size: Number(length) };
 }
 
-/** Takes the framing off a body. */
+/** Decodes a message body, removing its framing. */
 export class BodyReader {
   /** The body is complete. */
   done: boolean;
   readonly #kind: Framing["kind"];
-  /** Bytes of the body, or of the present chunk, that are still to come. */
-  #left = 0;
+  /** Bytes remaining in the body or the current chunk. */
+  #remaining = 0;
   #state: "size" | "extension" | "data" | "dataEnd" | "trailer" = "size";
   #lineBytes = 0;
   #digits = 0;
 
   constructor(framing: Framing) {
     this.#kind = framing.kind;
-    if (framing.kind === "length") this.#left = framing.size;
+    if (framing.kind === "length") this.#remaining = framing.size;
     this.done = framing.kind === "none" || (framing.kind === "length" && framing.size === 0);
   }
 
-  /** True when the end of the connection is the end of the body and not a loss. */
+  /** The body is close-delimited, so the end of the connection completes it. */
   get endsWithConnection(): boolean {
     return this.#kind === "close";
   }
 
   /**
-   * Gives the payload in `chunk` from `position` on to `sink`, as views.
+   * Passes the payload in `chunk`, from `position` on, to `sink` as views.
    *
-   * @returns the position after the body, or the chunk's end when the body goes on.
+   * @returns the position after the body, or the end of `chunk` if the body continues.
    * @throws {HttpSyntaxError}
    */
   push(chunk: Uint8Array, position: number, sink: (view: Uint8Array) => void): number {
     if (this.#kind === "chunked") return this.#pushChunked(chunk, position, sink);
     if (this.done || position === chunk.length) return position;
-    const count = this.#kind === "close" ? chunk.length - position : Math.min(this.#left, chunk.length - position);
-    this.#left -= count;
-    if (this.#kind === "length" && this.#left === 0) this.done = true;
+    const count = this.#kind === "close" ? chunk.length - position : Math.min(this.#remaining, chunk.length - position);
+    this.#remaining -= count;
+    if (this.#kind === "length" && this.#remaining === 0) this.done = true;
     sink(chunk.subarray(position, position + count));
     return position + count;
   }
@@ -91,16 +91,16 @@ export class BodyReader {
         this.#frameByte(chunk[position++]);
         continue;
       }
-      const count = Math.min(this.#left, chunk.length - position);
-      this.#left -= count;
-      if (this.#left === 0) this.#enter("dataEnd");
+      const count = Math.min(this.#remaining, chunk.length - position);
+      this.#remaining -= count;
+      if (this.#remaining === 0) this.#enter("dataEnd");
       sink(chunk.subarray(position, position + count));
       position += count;
     }
     return position;
   }
 
-  /** One byte that is not payload. */
+  /** Consumes one byte of chunk framing. */
   #frameByte(byte: number): void {
     if (++this.#lineBytes > lineBytesMax) throw new HttpSyntaxError("chunk header too long");
     switch (this.#state) {
@@ -122,7 +122,7 @@ export class BodyReader {
     const digit = hexDigit(byte);
     if (digit >= 0) {
       if (++this.#digits > 12) throw new HttpSyntaxError("chunk too large");
-      this.#left = this.#left * 16 + digit;
+      this.#remaining = this.#remaining * 16 + digit;
     } else if (byte === newline) {
       this.#sizeDone();
     } else if (byte === carriageReturn || byte === semicolon || byte === space) {
@@ -134,10 +134,10 @@ export class BodyReader {
 
   #sizeDone(): void {
     if (this.#digits === 0) throw new HttpSyntaxError("empty chunk length");
-    this.#enter(this.#left === 0 ? "trailer" : "data");
+    this.#enter(this.#remaining === 0 ? "trailer" : "data");
   }
 
-  /** `#digits` counts the bytes of the trailer's present line. */
+  /** In the trailer section, `#digits` counts the bytes of the current line. */
   #trailerByte(byte: number): void {
     if (byte === newline) {
       if (this.#digits === 0) this.done = true;
@@ -165,18 +165,17 @@ function hexDigit(byte: number): number {
   return lower >= 0x61 && lower <= 0x66 ? lower - 0x57 : -1;
 }
 
-/** Longest head of a chunk that {@link writeChunkHead} writes: eight hex digits and a line break. */
+/** Longest chunk-size line that {@link writeChunkHeader} writes: eight hex digits and CRLF. */
 export const chunkHeadBytes = 10;
-/** The line break after a chunk. */
+/** The CRLF after a chunk's data. */
 export const chunkTailBytes = 2;
 /** Ends a chunked body. */
 export const lastChunk: Uint8Array = Buffer.from("0\r\n\r\n", "latin1");
 
 /**
- * Writes a chunk's head so that it ends at `end`: the payload stands there already, and its size gives the number of
- * digits.
+ * Writes a chunk-size line backwards so that it ends at `end`, where the payload already is.
  *
- * @returns where the head begins, at least `end - chunkHeadBytes`.
+ * @returns the start of the line, at least `end - chunkHeaderBytes`.
  */
 export function writeChunkHead(size: number, target: Uint8Array, end: number): number {
   target[--end] = newline;
@@ -189,7 +188,7 @@ export function writeChunkHead(size: number, target: Uint8Array, end: number): n
   return end;
 }
 
-/** Writes the line break after a chunk at `offset`; returns the end. */
+/** Writes the CRLF after a chunk's data at `offset` and returns the end offset. */
 export function writeChunkTail(target: Uint8Array, offset: number): number {
   target[offset++] = carriageReturn;
   target[offset++] = newline;

@@ -1,6 +1,6 @@
 /**
- * The dialing side of HTTP/1.1: one request on one connection. Connections are not used again, as the traffic that counts
- * flows in streams that stay open; but those of requests that say so are, see idle-connections.ts.
+ * The HTTP/1.1 client. By default each request has its own connection, because most peer traffic uses long-lived
+ * streams. Requests marked `isFrequent` reuse connections; see idle-connections.ts.
  */
 import { asError } from "../base/errors.ts";
 import type { Url } from "../base/url.ts";
@@ -12,40 +12,43 @@ import { BodyReader, responseFraming } from "./body.ts";
 import { encodeHead, HeadReader, HttpSyntaxError, type ResponseHead } from "./head.ts";
 import { IdleConnections } from "./idle-connections.ts";
 
-/** How this program names itself, to other members too. */
+/** The User-Agent of all requests, including those to peers. */
 export const userAgent = "quorate";
 
-/** Opens a connection to a server; TLS replaces it. `url` is its URL, `address` what its host and port are. */
+/** Opens a connection to the server at `url`, whose host and port are `address`. TLS supplies its own implementation. */
 export type Dial = (url: Url, address: Address, timeoutMs: number) => Promise<Connection>;
 
 export interface HttpRequest {
   readonly method: "GET" | "POST" | "PUT";
   /** Scheme, host and port of a peer. */
   readonly base: Url;
-  /** With query; for a proxy, which is `base` then, the whole URL. */
+  /** Path and query. If `base` is a proxy, the absolute URL. */
   readonly path: string;
-  /** Default: that of `base`. */
+  /** Defaults to the authority of `base`. */
   readonly host?: string | undefined;
-  /** Besides Host, User-Agent and those that `body` needs. */
+  /** In addition to Host, User-Agent and the framing fields. */
   readonly fields: readonly (readonly [string, string])[];
-  /** Sent with its length. */
+  /** Sent with Content-Length. */
   readonly body?: Uint8Array | undefined;
-  /** The caller sends a body of its own in chunks, from `connected` on. */
+  /** The caller writes a chunked body itself, starting in `connected`. */
   readonly streamsBody?: boolean | undefined;
-  /** A frequent request: it may reuse a connection, which is kept for the next. Not with `streamsBody`. */
+  /**
+   * The request may reuse a keep-alive connection, and its connection is kept for the next. Incompatible with
+   * `streamsBody`.
+   */
   readonly isFrequent?: boolean | undefined;
 }
 
-/** What comes of a request. After `ended` or `failed`, which is called exactly once, nothing comes. */
+/** Callbacks for one request. Exactly one of `ended` and `failed` is called, as the last callback. */
 export interface ResponseHandlers {
-  /** The head is sent: with `streamsBody` the chunks may follow, written to `connection`. */
+  /** The request headers are sent. With `streamsBody`, the caller may now write chunks to `connection`. */
   connected?(connection: Connection): void;
   head(head: ResponseHead): void;
   /** Borrowed until the call returns. */
   data(view: Uint8Array): void;
   ended(): void;
   failed(error: Error): void;
-  /** What was written to the connection has been taken. */
+  /** The connection's write buffer has drained. */
   drained?(): void;
 }
 
@@ -67,9 +70,9 @@ export class HttpDialer {
   }
 
   send(request: HttpRequest, handlers: ResponseHandlers): HttpExchange {
-    const exchange = new HttpExchange(request, handlers, this.clock, (self, kept) => {
+    const exchange = new HttpExchange(request, handlers, this.clock, (self, reusable) => {
       this.#open.delete(self);
-      if (kept !== undefined) this.#idle.keep(request.base.toString(), kept);
+      if (reusable !== undefined) this.#idle.keep(request.base.toString(), reusable);
     });
     this.#open.add(exchange);
     const idle = request.isFrequent === true ? this.#idle.take(request.base.toString()) : undefined;
@@ -93,50 +96,53 @@ export class HttpDialer {
   }
 }
 
-/** From a peer, 403 and 410 mean that this member was removed, which stops it. A peer also sends its cluster ID. */
+/**
+ * From a peer, 403 and 410 mean that this member was removed and must stop. Unlike a proxy, a peer also sends its
+ * cluster ID.
+ */
 function isDenialByProxy({ status, fields }: ResponseHead): boolean {
   return (status === 403 || status === 410) && !fields.has("x-etcd-cluster-id");
 }
 
 /** One request in flight. */
 export class HttpExchange {
-  /** Monotonic time of the last byte that came; the time of connecting before. */
+  /** Monotonic time of the last byte received, or of connecting if none was. */
   lastReceivedMs: number;
   /** The connection is reused, so it may have broken unnoticed. */
   isReused = false;
   readonly #request: HttpRequest;
   readonly #handlers: ResponseHandlers;
   readonly #clock: Clock;
-  /** With the connection, when it can take another request. */
-  readonly #over: (self: HttpExchange, kept: Connection | undefined) => void;
+  /** Called when the exchange ends, with the connection if it can be reused. */
+  readonly #onFinished: (self: HttpExchange, reusable: Connection | undefined) => void;
   readonly #head = new HeadReader();
   #connection: Connection | undefined;
   #body: BodyReader | undefined;
   #timer: Timer | undefined;
-  #isOver = false;
-  /** The other side goes on with the connection. */
-  #isKept = false;
+  #isFinished = false;
+  /** The connection can be reused after this response. */
+  #isKeepAlive = false;
 
   constructor(
     request: HttpRequest,
     handlers: ResponseHandlers,
     clock: Clock,
-    over: (self: HttpExchange, kept: Connection | undefined) => void,
+    onFinished: (self: HttpExchange, reusable: Connection | undefined) => void,
   ) {
     this.#request = request;
     this.#handlers = handlers;
     this.#clock = clock;
-    this.#over = over;
+    this.#onFinished = onFinished;
     this.lastReceivedMs = clock.monotonic();
   }
 
-  /** The connection is not there yet; the dial has its own time limit. */
+  /** The connection is not established yet. Dialing has its own timeout. */
   get isDialing(): boolean {
     return this.#connection === undefined;
   }
 
   start(connection: Connection): void {
-    if (this.#isOver) {
+    if (this.#isFinished) {
       connection.setHandlers({ data() {}, end() {}, drained() {}, closed() {} });
       connection.destroy();
       return;
@@ -153,21 +159,21 @@ export class HttpExchange {
     this.#handlers.connected?.(connection);
   }
 
-  /** Fails the request unless it is over within `ms` from now; replaces an earlier limit. */
+  /** Fails the request unless it ends within `ms` from now. Replaces an earlier timeout. */
   expireIn(ms: number, message: string): void {
     this.#timer?.cancel();
-    this.#timer = this.#isOver ? undefined : this.#clock.setTimer(() => this.fail(timedOut(message)), ms);
+    this.#timer = this.#isFinished ? undefined : this.#clock.setTimer(() => this.fail(timedOut(message)), ms);
   }
 
-  /** Gives up; the handlers hear of it. */
+  /** Aborts the request and calls the `failed` handler. */
   fail(error: Error): void {
     if (!this.cancel()) return;
     this.#handlers.failed(error);
   }
 
-  /** Gives up silently. False when it was over already. */
+  /** Aborts the request without calling a handler. Returns false if it had already ended. */
   cancel(): boolean {
-    if (this.#isOver) return false;
+    if (this.#isFinished) return false;
     this.#finish(undefined);
     this.#connection?.destroy();
     return true;
@@ -185,7 +191,7 @@ export class HttpExchange {
   }
 
   readonly #onData = (chunk: Uint8Array): void => {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     this.lastReceivedMs = this.#clock.monotonic();
     try {
       let position = 0;
@@ -193,30 +199,30 @@ export class HttpExchange {
         position = this.#head.push(chunk, position);
         if (position < 0) return;
         this.#receiveHead(this.#head.response());
-        if (this.#isOver) return;
+        if (this.#isFinished) return;
       }
       position = this.#body.push(chunk, position, this.#sink);
       if (!this.#body.done) return;
-      if (this.#isKept && position === chunk.length) this.#endKept();
+      if (this.#isKeepAlive && position === chunk.length) this.#endAndKeepAlive();
       else this.#end();
     } catch (error) {
-      if (!(error instanceof HttpSyntaxError)) throw error; // not the peer's fault
+      if (!(error instanceof HttpSyntaxError)) throw error; // a local bug, not a malformed response
       this.fail(error);
     }
   };
 
   readonly #sink = (view: Uint8Array): void => {
-    if (!this.#isOver) this.#handlers.data(view);
+    if (!this.#isFinished) this.#handlers.data(view);
   };
 
   #receiveHead(head: ResponseHead): void {
-    if (head.status < 200) return; // 100 Continue: the real one follows
+    if (head.status < 200) return; // interim (1xx) response; the final response follows
     if (this.#connection?.proxyFields !== undefined && isDenialByProxy(head)) {
       this.fail(new NetworkError("EPROXY", `the proxy responded with status ${head.status}`));
       return;
     }
     this.#body = new BodyReader(responseFraming(head.status, head.fields));
-    this.#isKept = this.#request.isFrequent === true && head.fields.get("connection")?.toLowerCase() !== "close";
+    this.#isKeepAlive = this.#request.isFrequent === true && head.fields.get("connection")?.toLowerCase() !== "close";
     this.#handlers.head(head);
   }
 
@@ -226,7 +232,7 @@ export class HttpExchange {
   };
 
   #onClosed(error: NetworkError | undefined): void {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     if (error === undefined) this.#onEnd();
     else this.fail(error);
   }
@@ -235,16 +241,16 @@ export class HttpExchange {
     if (this.cancel()) this.#handlers.ended();
   }
 
-  #endKept(): void {
-    if (this.#isOver) return;
+  #endAndKeepAlive(): void {
+    if (this.#isFinished) return;
     this.#finish(this.#connection);
     this.#handlers.ended();
   }
 
-  #finish(kept: Connection | undefined): void {
-    this.#isOver = true;
+  #finish(reusable: Connection | undefined): void {
+    this.#isFinished = true;
     this.#timer?.cancel();
-    this.#over(this, kept);
+    this.#onFinished(this, reusable);
   }
 }
 
@@ -252,7 +258,7 @@ function timedOut(message: string): NetworkError {
   return new NetworkError("ETIMEDOUT", message);
 }
 
-/** Where a peer URL points. */
+/** The socket address of a peer URL. */
 export function addressOf({ scheme, opaque, host, path, hostname, port }: Url): Address {
   if (scheme === "unix" || scheme === "unixs") return { path: opaque || host + path };
   return { host: hostname, port: port === "" ? (scheme === "https" ? 443 : 80) : Number(port) };

@@ -1,4 +1,7 @@
-/** Detects a sender that is too slow ever to finish a message, but not silent enough for the connection's timeout. */
+/**
+ * Detects a slow-drip (Slowloris) sender: too slow ever to finish a message, but active enough to avoid the idle
+ * timeout.
+ */
 import { dripBytesMin, dripTimeoutMs } from "./limits.ts";
 
 export class DripDetector {

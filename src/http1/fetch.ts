@@ -11,7 +11,7 @@ export interface HttpResponse {
 }
 
 export interface FetchLimits {
-  /** Undefined: as long as the connection lives. */
+  /** Undefined means no timeout. */
   readonly timeoutMs: number | undefined;
   readonly bodyBytesMax: number;
 }

@@ -1,6 +1,6 @@
 /**
- * The head of an HTTP/1.1 message (RFC 9112 sections 2-5): a request or status line, fields, an empty line. Functions
- * over bytes; the connections in this folder do the reading.
+ * Parses and encodes the head of an HTTP/1.1 message (RFC 9112 sections 2-5): the start line, the header fields and an
+ * empty line. No I/O happens here.
  */
 import { asBuffer, copyBytes, emptyBytes } from "../base/bytes.ts";
 import { headBytesMax } from "./limits.ts";
@@ -15,12 +15,12 @@ export class HttpSyntaxError extends Error {
   }
 }
 
-/** Field names in lower case; a field that comes twice has its values joined with `, `. */
+/** Names are lowercase. The values of a repeated field are joined with `, `. */
 export type Fields = ReadonlyMap<string, string>;
 
 export interface RequestHead {
   readonly method: string;
-  /** Path with query, or an absolute URL, as it came. */
+  /** The request target as received: path and query, or an absolute URL. */
   readonly target: string;
   /** Minor version of HTTP/1. */
   readonly minor: number;
@@ -29,21 +29,21 @@ export interface RequestHead {
 
 export interface ResponseHead {
   readonly status: number;
-  /** `404 Not Found`, as it came. */
+  /** Status code and reason phrase as received, such as `404 Not Found`. */
   readonly statusLine: string;
   readonly fields: Fields;
 }
 
-/** Collects bytes until a head is complete; serves one head after the other. */
+/** Buffers bytes until a message head is complete. Reusable for consecutive messages. */
 export class HeadReader {
   #bytes: Uint8Array = emptyBytes;
   #lines: string[] = [];
 
   /**
-   * Takes bytes from `position` on.
+   * Reads `chunk` from `position` on.
    *
-   * @returns where the body starts in `chunk`, or -1 when more is needed.
-   * @throws {HttpSyntaxError} when the head is too large.
+   * @returns the offset of the body in `chunk`, or -1 if the head is incomplete.
+   * @throws {HttpSyntaxError} if the head is too large.
    */
   push(chunk: Uint8Array, position: number): number {
     const before = this.#bytes.length;
@@ -74,19 +74,20 @@ export class HeadReader {
 }
 
 /**
- * Where the first empty line ends, or -1. Lines end with LF or CRLF (RFC 9112 section 2.2): people write requests by hand.
+ * The offset after the first empty line, or -1. Lines may end with CRLF or, as in hand-typed requests, a bare LF (RFC
+ * 9112 section 2.2).
  *
- * @param from - the line end before the empty line is not earlier.
+ * @param from - where to start searching for the line end that precedes the empty line.
  */
 function endOfHead(bytes: Buffer, from: number): number {
-  const usual = bytes.indexOf("\n\r\n", from);
-  const bare = (usual < 0 ? bytes : bytes.subarray(0, usual + 1)).indexOf("\n\n", from);
+  const crlf = bytes.indexOf("\n\r\n", from);
+  const bare = (crlf < 0 ? bytes : bytes.subarray(0, crlf + 1)).indexOf("\n\n", from);
   if (bare >= 0) return bare + 2;
-  return usual < 0 ? -1 : usual + 3;
+  return crlf < 0 ? -1 : crlf + 3;
 }
 
-/** Without blanks and tabs around. By hand: a pattern for it takes the square of the length on many blanks. */
-function trimmed(text: string): string {
+/** Trims spaces and tabs. A regular expression would take quadratic time on a long run of spaces. */
+function trimWhitespace(text: string): string {
   let start = 0;
   let end = text.length;
   while (start < end && (text[start] === " " || text[start] === "\t")) start++;
@@ -101,15 +102,15 @@ function parseFields(lines: readonly string[]): Fields {
     if (match === null) throw new HttpSyntaxError("malformed header field");
     const name = match[1].toLowerCase();
     const earlier = fields.get(name);
-    const value = trimmed(match[2]);
+    const value = trimWhitespace(match[2]);
     fields.set(name, earlier === undefined ? value : `${earlier}, ${value}`);
   }
   return fields;
 }
 
-/** Bytes of a head. Names and values are ours and hold no line breaks. */
-export function encodeHead(first: string, fields: Iterable<readonly [string, string]>): Buffer {
-  let text = `${first}\r\n`;
+/** Encodes a start line and fields. The caller guarantees that they contain no line breaks. */
+export function encodeHead(startLine: string, fields: Iterable<readonly [string, string]>): Buffer {
+  let text = `${startLine}\r\n`;
   for (const [name, value] of fields) text += `${name}: ${value}\r\n`;
   return Buffer.from(`${text}\r\n`, "latin1");
 }
@@ -131,7 +132,7 @@ const statusTexts: Readonly<Record<number, string>> = {
   501: "Not Implemented",
 };
 
-/** Go's text of a status; empty for statuses that are not used here. */
+/** The reason phrase that Go's net/http uses; empty for statuses that are not used here. */
 export function statusText(status: number): string {
   return statusTexts[status] ?? "";
 }

@@ -3,14 +3,14 @@ import { ManualClock } from "../../test/support/manual-clock.ts";
 import type { Connection, ConnectionHandlers } from "../platform/network.ts";
 import { IdleConnections } from "./idle-connections.ts";
 
-interface Fake {
+interface FakeConnection {
   readonly connection: Connection;
   handlers: ConnectionHandlers | undefined;
   isDestroyed: boolean;
 }
 
-function fake(): Fake {
-  const state: Fake = {
+function fake(): FakeConnection {
+  const state: FakeConnection = {
     connection: {
       setHandlers: (handlers: ConnectionHandlers) => (state.handlers = handlers),
       destroy: () => (state.isDestroyed = true),
@@ -21,16 +21,16 @@ function fake(): Fake {
   return state;
 }
 
-test("the newest connection to a place is taken first, and each once", () => {
+test("the newest connection to an origin is reused first, and each only once", () => {
   const idle = new IdleConnections(new ManualClock());
-  const [a, b, elsewhere] = [fake(), fake(), fake()];
+  const [a, b, otherOrigin] = [fake(), fake(), fake()];
   idle.keep("x", a.connection);
   idle.keep("x", b.connection);
-  idle.keep("y", elsewhere.connection);
+  idle.keep("y", otherOrigin.connection);
   expect([idle.take("x"), idle.take("x"), idle.take("x")]).toEqual([b.connection, a.connection, undefined]);
 });
 
-test("one that has waited for long, or to which anything comes, is given up", () => {
+test("a connection that is idle too long or ended by the server is closed", () => {
   const clock = new ManualClock();
   const idle = new IdleConnections(clock);
   const [old, older, ended] = [fake(), fake(), fake()];
@@ -44,7 +44,7 @@ test("one that has waited for long, or to which anything comes, is given up", ()
   expect([idle.take("x"), ended.isDestroyed]).toEqual([undefined, true]);
 });
 
-test("there are never more than etcd keeps, and none once it is closed", () => {
+test("the pool holds at most 1024 connections per origin, as etcd does, and none after close", () => {
   const idle = new IdleConnections(new ManualClock());
   const all = Array.from({ length: 1_025 }, fake);
   for (const { connection } of all) idle.keep("x", connection);

@@ -1,14 +1,14 @@
 /**
- * Idle connections that wait for the next request to the same server. The newest is taken first.
+ * A pool of keep-alive connections, by origin. The newest is reused first.
  *
- * There is no timer for each: the other side drops what is silent for {@link connectionTimeoutMs}, and what has waited
- * for more than a part of that is not used any more, as a request could cross its end.
+ * Connections have no timers. The server closes a connection that is idle for {@link connectionTimeoutMs}, and the pool
+ * discards it shortly before then, because a request could race with the close.
  */
 import type { Clock } from "../platform/clock.ts";
 import type { Connection } from "../platform/network.ts";
 import { connectionTimeoutMs } from "./limits.ts";
 
-/** To one place. As many as etcd keeps. */
+/** Per origin; the same limit as etcd's. */
 const connectionsMax = 1024;
 /** Long enough for requests that repeat every four seconds: probes and version checks. */
 const idleMsMax = connectionTimeoutMs - 500;
@@ -20,7 +20,7 @@ interface Idle {
 
 export class IdleConnections {
   readonly #clock: Clock;
-  /** By place, oldest first. */
+  /** By origin, oldest first. */
   readonly #idle = new Map<string, Idle[]>();
   #isClosed = false;
 
@@ -28,30 +28,30 @@ export class IdleConnections {
     this.#clock = clock;
   }
 
-  /** Its handlers are the caller's to set. */
-  take(place: string): Connection | undefined {
-    const idle = this.#idle.get(place);
+  /** Removes a connection from the pool. The caller must set its handlers. */
+  take(origin: string): Connection | undefined {
+    const idle = this.#idle.get(origin);
     const newest = idle?.pop();
     if (idle === undefined || newest === undefined) return undefined;
     if (!this.#isStale(newest)) return newest.connection;
-    // The others have waited for longer.
-    this.#idle.delete(place);
+    // The remaining connections have been idle even longer.
+    this.#idle.delete(origin);
     for (const { connection } of [...idle, newest]) connection.destroy();
     return undefined;
   }
 
-  keep(place: string, connection: Connection): void {
+  keep(origin: string, connection: Connection): void {
     if (this.#isClosed) return connection.destroy();
-    let idle = this.#idle.get(place);
-    if (idle === undefined) this.#idle.set(place, (idle = []));
+    let idle = this.#idle.get(origin);
+    if (idle === undefined) this.#idle.set(origin, (idle = []));
     const oldest = idle[0];
     if (oldest !== undefined && (idle.length >= connectionsMax || this.#isStale(oldest))) {
       idle.shift();
       oldest.connection.destroy();
     }
     idle.push({ connection, sinceMs: this.#clock.monotonic() });
-    const drop = (): void => this.#drop(place, connection);
-    // Nothing is to come: whatever does is the end.
+    const drop = (): void => this.#drop(origin, connection);
+    // An idle connection expects no input, so any event closes it.
     connection.setHandlers({ data: drop, end: drop, drained() {}, closed: drop });
   }
 
@@ -61,9 +61,9 @@ export class IdleConnections {
     this.#idle.clear();
   }
 
-  #drop(place: string, connection: Connection): void {
-    const idle = this.#idle.get(place) ?? [];
-    const at = idle.findIndex((one) => one.connection === connection);
+  #drop(origin: string, connection: Connection): void {
+    const idle = this.#idle.get(origin) ?? [];
+    const at = idle.findIndex((entry) => entry.connection === connection);
     if (at >= 0) idle.splice(at, 1);
     connection.destroy();
   }

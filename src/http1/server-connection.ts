@@ -1,9 +1,9 @@
 /**
- * The accepting side of HTTP/1.1: requests of one connection, one after the other. Each becomes an {@link Exchange},
- * which responds immediately, later, or with a stream that takes the connection over.
+ * The HTTP/1.1 server side of one connection. It handles requests sequentially. Each becomes an {@link Exchange}, which
+ * responds immediately, later, or with a stream that takes over the connection.
  *
- * A connection that is silent for five seconds while we wait for it is dropped, as etcd's peer listener does; so is one
- * whose head or body comes byte by byte without end.
+ * Like etcd's peer listener, it closes a connection that sends nothing for five seconds while input is expected. It
+ * also closes a connection whose headers or body arrive too slowly.
  */
 import { emptyBytes } from "../base/bytes.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
@@ -14,7 +14,7 @@ import { BodyReader, requestFraming } from "./body.ts";
 import { DripDetector } from "./drip-detector.ts";
 import { encodeHead, HeadReader, HttpSyntaxError, statusText, type RequestHead } from "./head.ts";
 
-/** Where the body of a request goes. */
+/** Callbacks for a request body. */
 export interface BodyHandlers {
   /** Borrowed until the call returns. */
   data(view: Uint8Array): void;
@@ -35,14 +35,14 @@ export class Http1Connection {
   readonly #head = new HeadReader();
   readonly #body = new DripDetector();
   #exchange: Exchange | undefined;
-  /** Received after the current request. */
-  #ahead: Uint8Array = emptyBytes;
-  #lastMovedMs: number;
-  /** When the head that is being read began; undefined while none is. */
+  /** Pipelined bytes received after the current request. */
+  #pipelined: Uint8Array = emptyBytes;
+  #lastActivityMs: number;
+  /** When the current request's headers began to arrive; undefined unless they are incomplete. */
   #headSinceMs: number | undefined;
   #isEnding = false;
   #droppedBytes = 0;
-  #watch: Timer | undefined;
+  #timer: Timer | undefined;
 
   constructor(options: {
     connection: Connection;
@@ -54,8 +54,8 @@ export class Http1Connection {
     this.#clock = options.clock;
     this.#handler = options.handler;
     this.#closed = options.closed;
-    this.#lastMovedMs = this.#clock.monotonic();
-    this.#watch = this.#clock.setTicker(this.#checkLife, connectionTimeoutMs / 5);
+    this.#lastActivityMs = this.#clock.monotonic();
+    this.#timer = this.#clock.setTicker(this.#checkTimeouts, connectionTimeoutMs / 5);
     this.#connection.setHandlers({
       data: (chunk) => this.receive(chunk),
       end: () => this.#onEnd(),
@@ -64,18 +64,18 @@ export class Http1Connection {
     });
   }
 
-  /** Takes bytes of the connection; borrowed. */
+  /** Handles received bytes, which are borrowed. */
   receive(chunk: Uint8Array): void {
-    this.#lastMovedMs = this.#clock.monotonic();
-    this.#body.received(chunk.length, this.#lastMovedMs);
+    this.#lastActivityMs = this.#clock.monotonic();
+    this.#body.received(chunk.length, this.#lastActivityMs);
     if (this.#isEnding) return this.#drop(chunk.length);
     try {
-      if (this.#ahead.length > 0) this.#putAside(chunk);
+      if (this.#pipelined.length > 0) this.#bufferPipelined(chunk);
       else this.#consume(chunk);
     } catch (error) {
       if (!(error instanceof HttpSyntaxError)) throw error;
       this.#exchange?.abort(error);
-      this.#refuse(error);
+      this.#reject(error);
     }
   }
 
@@ -87,7 +87,7 @@ export class Http1Connection {
     let position = 0;
     while (position < chunk.length && !this.#isEnding) {
       if (this.#exchange === undefined) {
-        this.#headSinceMs ??= this.#lastMovedMs;
+        this.#headSinceMs ??= this.#lastActivityMs;
         position = this.#head.push(chunk, position);
         if (position < 0) return;
         this.#headSinceMs = undefined;
@@ -96,50 +96,51 @@ export class Http1Connection {
       const exchange = this.#exchange;
       if (exchange === undefined) continue; // already responded to
       position = exchange.receive(chunk, position);
-      if (position < chunk.length && this.#exchange === exchange) return this.#putAside(chunk.subarray(position));
+      if (position < chunk.length && this.#exchange === exchange)
+        return this.#bufferPipelined(chunk.subarray(position));
     }
   }
 
-  /** The next request arrived before this one's response. */
-  #putAside(rest: Uint8Array): void {
-    if (this.#ahead.length + rest.length > headBytesMax) throw new HttpSyntaxError("too many requests ahead", 431);
-    this.#ahead = Buffer.concat([this.#ahead, rest]);
+  /** Buffers a pipelined request that arrived before the current response was sent. */
+  #bufferPipelined(rest: Uint8Array): void {
+    if (this.#pipelined.length + rest.length > headBytesMax) throw new HttpSyntaxError("too many requests ahead", 431);
+    this.#pipelined = Buffer.concat([this.#pipelined, rest]);
   }
 
   #begin(head: RequestHead): void {
     if (head.minor > 0 && !head.fields.has("host")) throw new HttpSyntaxError("missing required Host header");
     const exchange = new Exchange(head, new BodyReader(requestFraming(head.fields)), this.#connection, {
       date: () => new Date(this.#clock.now()).toUTCString(),
-      answered: (keep) => this.#answered(keep),
-      taken: () => this.#handOver(),
+      responded: (keepAlive) => this.#onResponded(keepAlive),
+      detached: () => this.#detach(),
     });
     this.#exchange = exchange;
-    this.#body.reset(this.#lastMovedMs);
+    this.#body.reset(this.#lastActivityMs);
     this.#handler(exchange);
   }
 
-  #answered(keep: boolean): void {
+  #onResponded(keepAlive: boolean): void {
     this.#exchange = undefined;
-    this.#lastMovedMs = this.#clock.monotonic();
-    if (!keep) return this.#end();
-    if (this.#ahead.length > 0) this.#clock.nextTurn(this.#nextAhead); // not from within the handler's response
+    this.#lastActivityMs = this.#clock.monotonic();
+    if (!keepAlive) return this.#end();
+    if (this.#pipelined.length > 0) this.#clock.nextTurn(this.#handlePipelined); // not reentrantly from the handler's call to respond
   }
 
-  readonly #nextAhead = (): void => {
-    const ahead = this.#ahead;
-    this.#ahead = emptyBytes;
-    this.receive(ahead);
+  readonly #handlePipelined = (): void => {
+    const pipelined = this.#pipelined;
+    this.#pipelined = emptyBytes;
+    this.receive(pipelined);
   };
 
-  /** A stream owns the connection now and watches it itself. */
-  #handOver(): void {
-    this.#watch?.cancel();
-    this.#watch = undefined;
+  /** A stream takes over the connection and its timeouts. */
+  #detach(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
     this.#closed(this);
   }
 
-  /** Go's response to a malformed request. */
-  #refuse(error: HttpSyntaxError): void {
+  /** Responds to a malformed request as Go's net/http does. */
+  #reject(error: HttpSyntaxError): void {
     const status = `${error.status} ${statusText(error.status)}`;
     const fields: HeaderFields = [
       ["Content-Type", "text/plain; charset=utf-8"],
@@ -153,8 +154,8 @@ export class Http1Connection {
   #end(): void {
     this.#isEnding = true;
     this.#connection.end();
-    this.#watch?.cancel();
-    this.#watch = this.#clock.setTimer(() => this.#connection.destroy(), lingerMs);
+    this.#timer?.cancel();
+    this.#timer = this.#clock.setTimer(() => this.#connection.destroy(), lingerMs);
   }
 
   /** The client keeps sending after its response, or before reading it. */
@@ -173,39 +174,39 @@ export class Http1Connection {
   }
 
   #onClosed(): void {
-    this.#watch?.cancel();
+    this.#timer?.cancel();
     this.#exchange?.abort(new Error("connection closed"));
     this.#exchange = undefined;
     this.#closed(this);
   }
 
-  /** Silence counts while the peer has to speak, and while it takes nothing of what we say. */
-  readonly #checkLife = (): void => {
+  /** Idle time counts while the server is waiting for input, and while the client is not reading the response. */
+  readonly #checkTimeouts = (): void => {
     const exchange = this.#exchange;
-    const isOurTurn = exchange !== undefined && (exchange.isComplete || exchange.isPaused);
+    const isWaitingForServer = exchange !== undefined && (exchange.isComplete || exchange.isPaused);
     const nowMs = this.#clock.monotonic();
-    if (isOurTurn && this.#connection.waitingBytes === 0) this.#lastMovedMs = nowMs;
-    const isSilent = nowMs - this.#lastMovedMs > connectionTimeoutMs;
+    if (isWaitingForServer && this.#connection.waitingBytes === 0) this.#lastActivityMs = nowMs;
+    const isIdle = nowMs - this.#lastActivityMs > connectionTimeoutMs;
     const isDripping = this.#headSinceMs !== undefined && nowMs - this.#headSinceMs > headTimeoutMs;
-    if (exchange === undefined || isOurTurn) this.#body.reset(nowMs);
-    if (isSilent || isDripping || this.#body.isDripping(nowMs)) this.#connection.destroy();
+    if (exchange === undefined || isWaitingForServer) this.#body.reset(nowMs);
+    if (isIdle || isDripping || this.#body.isDripping(nowMs)) this.#connection.destroy();
   };
 }
 
 interface ExchangeOwner {
   date(): string;
-  answered(keep: boolean): void;
-  taken(): void;
+  responded(keepAlive: boolean): void;
+  detached(): void;
 }
 
-/** One request and its response. Respond exactly once: {@link respond}, {@link stream}, or {@link drop}. */
+/** One request and its response. Respond exactly once, with {@link respond} or {@link stream}. */
 export class Exchange {
   readonly method: string;
   /** Without the query; always starts with `/`. */
   readonly path: string;
   /** With its `?`; empty without one. */
   readonly query: string;
-  /** HTTP/1.0 has no chunks and no second request. */
+  /** HTTP/1.0, which has no chunked encoding and no persistent connections. */
   readonly isOld: boolean;
   isPaused = false;
   readonly #head: RequestHead;
@@ -214,12 +215,12 @@ export class Exchange {
   readonly #owner: ExchangeOwner;
   #body: BodyHandlers | undefined;
   #aborted: Error | undefined;
-  #isAnswered = false;
+  #hasResponded = false;
 
   constructor(head: RequestHead, reader: BodyReader, connection: Connection, owner: ExchangeOwner) {
     this.#head = head;
     this.method = head.method;
-    const [path, query] = partsOf(head.target);
+    const [path, query] = splitTarget(head.target);
     this.path = path;
     this.query = query;
     this.isOld = head.minor === 0;
@@ -237,12 +238,12 @@ export class Exchange {
     return this.#connection.remote;
   }
 
-  /** @param name - in lower case. */
+  /** @param name - lowercase. */
   field(name: string): string | undefined {
     return this.#head.fields.get(name);
   }
 
-  /** Starts the body; call it within the handler. Without it the body is thrown away. */
+  /** Starts reading the body. Call it synchronously in the handler, or the body is discarded. */
   readBody(handlers: BodyHandlers): void {
     this.#body = handlers;
     if (!this.#reader.done && this.field("expect")?.toLowerCase() === "100-continue") {
@@ -251,7 +252,7 @@ export class Exchange {
     if (this.#reader.done) handlers.end();
   }
 
-  /** Stops reading the connection, for a body that comes faster than it can be stored. */
+  /** Pauses the connection when the body arrives faster than it can be stored. */
   pause(): void {
     this.isPaused = true;
     this.#connection.pause();
@@ -262,53 +263,56 @@ export class Exchange {
     this.#connection.resume();
   }
 
-  /** Responds with a whole body. Ignored when the peer has gone. */
+  /** Responds with a complete body. Ignored if the client has disconnected. */
   respond(status: number, fields: HeaderFields, body: Uint8Array = emptyBytes): void {
-    if (this.#isAnswered || this.#aborted !== undefined) return;
-    this.#isAnswered = true;
-    // A body that we do not want to read to its end ends the connection.
-    const keep = this.#reader.done && !this.isOld && this.field("connection")?.toLowerCase() !== "close";
+    if (this.#hasResponded || this.#aborted !== undefined) return;
+    this.#hasResponded = true;
+    // If the request body has not been read completely, the connection is closed.
+    const keepAlive = this.#reader.done && !this.isOld && this.field("connection")?.toLowerCase() !== "close";
     const all: (readonly [string, string])[] = [...fields, ["Date", this.#owner.date()]];
     if (status !== 204) all.push(["Content-Length", String(body.length)]);
-    if (!keep) all.push(["Connection", "close"]);
+    if (!keepAlive) all.push(["Connection", "close"]);
     const head = encodeHead(`HTTP/1.1 ${status} ${statusText(status)}`, all);
     this.#connection.write(this.method === "HEAD" ? head : Buffer.concat([head, body]));
     if (this.isPaused) this.resume();
-    this.#owner.answered(keep);
+    this.#owner.responded(keepAlive);
   }
 
-  /** Responds with 200 and an open-ended chunked body; the connection belongs to the caller from now on, who limits the number of such connections. */
+  /**
+   * Responds with 200 and an open-ended chunked body. The caller takes ownership of the connection and must limit the
+   * number of such connections.
+   */
   stream(fields: HeaderFields): Connection {
-    this.#isAnswered = true;
+    this.#hasResponded = true;
     const all = [...fields, ["Date", this.#owner.date()], ["Transfer-Encoding", "chunked"]] as const;
-    this.#owner.taken();
+    this.#owner.detached();
     if (this.#connection.slot !== undefined) this.#connection.slot.isExempt = true;
     this.#connection.write(encodeHead("HTTP/1.1 200 OK", all as HeaderFields));
     return this.#connection;
   }
 
-  /** For the connection: body bytes from `position` on; returns where they end. */
+  /** Called by the connection with body bytes from `position` on. Returns the offset after the bytes consumed. */
   receive(chunk: Uint8Array, position: number): number {
     if (this.#reader.done) return position;
     const end = this.#reader.push(chunk, position, this.#sink);
-    if (this.#reader.done && !this.#isAnswered) this.#body?.end();
+    if (this.#reader.done && !this.#hasResponded) this.#body?.end();
     return end;
   }
 
   readonly #sink = (view: Uint8Array): void => {
-    if (!this.#isAnswered) this.#body?.data(view);
+    if (!this.#hasResponded) this.#body?.data(view);
   };
 
-  /** For the connection: the peer has gone. */
+  /** Called by the connection when the client has disconnected. */
   abort(error: Error): void {
-    if (this.#isAnswered || this.#aborted !== undefined) return;
+    if (this.#hasResponded || this.#aborted !== undefined) return;
     this.#aborted = error;
     if (!this.#reader.done) this.#body?.failed(error);
   }
 }
 
 /** Path and query. */
-function partsOf(target: string): [string, string] {
+function splitTarget(target: string): [string, string] {
   const path = target.startsWith("/") ? target : target.replace(/^[a-z]+:\/\/[^/]*/i, "");
   const query = path.indexOf("?");
   const bare = query < 0 ? path : path.slice(0, query);

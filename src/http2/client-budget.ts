@@ -14,7 +14,7 @@ import type { Clock, Timer } from "../platform/clock.ts";
 import type { TlsIdentity } from "../platform/network.ts";
 import { type Slicer, slicerOf } from "../platform/slicer.ts";
 
-/** What the holder kept from other clients: memory, database pages, or a place among the open streams. */
+/** The resource that the holder withheld from other clients: memory, database pages, or a stream slot. */
 export const evictionReasons = ["memory", "database", "streams"] as const;
 export type EvictionReason = (typeof evictionReasons)[number];
 
@@ -25,13 +25,13 @@ export interface Holder {
   readonly path: string | undefined;
   /** The memory that {@link ClientBudget.update} charges. */
   readonly heldBytes: number;
-  /** The size of the pieces that it has charged with {@link ClientBudget.retain}. */
+  /** The size of the chunks that it has charged with {@link ClientBudget.retain}. */
   readonly queuedBytes: number;
   /** @returns the bytes that the client has read or sent since the last call; Infinity if it is waiting for the server. */
   takeProgress(): number;
   /** For how long {@link takeProgress} can report nothing although the client reads steadily. Default 0. */
   readonly progressDelayMs?: number;
-  /** Drops what it holds and ends with an error after which clients retry. */
+  /** Releases its memory and ends with an error that clients retry. */
   terminate(): void;
 }
 
@@ -51,7 +51,7 @@ export const stallMs = 1000;
 const progressBytesMin = 64 * 1024;
 
 // Shares of the limit.
-const crowdedShare = 1 / 2;
+const backpressureShare = 1 / 2;
 const evictedToShare = 5 / 8;
 export const pressureShare = 3 / 4;
 const fullShare = 7 / 8;
@@ -65,13 +65,13 @@ export const evictionUnits = 8;
 
 /** A response up to this size never waits for memory, and a holder of no more is evicted last. */
 const reserveBytes = 16 * 1024;
-/** A stream with a larger backlog gets no further response; the second limit applies above {@link crowdedShare}. */
+/** A stream with a larger backlog gets no further response; the second limit applies above {@link backpressureShare}. */
 const backlogBytesMax = 1024 * 1024;
-const crowdedBacklogBytesMax = 64 * 1024;
-/** A piece of at least this size is charged once, however many queues contain it. */
+const backpressureBacklogBytesMax = 64 * 1024;
+/** A chunk of at least this size is charged once, however many queues contain it. */
 export const sharedPieceBytesMin = 4096;
-/** The heap size of an empty piece. */
-const pieceBytesMin = 128;
+/** The heap size of an empty chunk. */
+const chunkBytesMin = 128;
 
 export class ClientBudget {
   readonly limitBytes: number;
@@ -108,27 +108,28 @@ export class ClientBudget {
    * @param isBulk - the stream has recently had a backlog. It leaves some memory to the streams that have not.
    */
   admits(bytes: number, backlogBytes: number, isBulk: boolean): boolean {
-    if (backlogBytes > crowdedBacklogBytesMax) return backlogBytes < backlogBytesMax && !this.#exceeds(crowdedShare);
+    if (backlogBytes > backpressureBacklogBytesMax)
+      return backlogBytes < backlogBytesMax && !this.#exceeds(backpressureShare);
     return isReserved(backlogBytes + bytes) || !this.#exceeds(isBulk ? pressureShare : fullShare);
   }
 
-  /** Charges a queued piece until {@link release}. Its holder must then be passed to {@link update}. */
-  retain(piece: Uint8Array): void {
-    if (piece.length >= sharedPieceBytesMin) {
-      const references = this.#references.get(piece) ?? 0;
-      this.#references.set(piece, references + 1);
+  /** Charges a queued chunk until {@link release}. Its holder must then be passed to {@link update}. */
+  retain(chunk: Uint8Array): void {
+    if (chunk.length >= sharedPieceBytesMin) {
+      const references = this.#references.get(chunk) ?? 0;
+      this.#references.set(chunk, references + 1);
       if (references > 0) return;
     }
-    this.bytes += Math.max(piece.length, pieceBytesMin);
+    this.bytes += Math.max(chunk.length, chunkBytesMin);
   }
 
-  release(piece: Uint8Array): void {
-    if (piece.length >= sharedPieceBytesMin) {
-      const references = this.#references.get(piece)!;
-      if (references > 1) return void this.#references.set(piece, references - 1);
-      this.#references.delete(piece);
+  release(chunk: Uint8Array): void {
+    if (chunk.length >= sharedPieceBytesMin) {
+      const references = this.#references.get(chunk)!;
+      if (references > 1) return void this.#references.set(chunk, references - 1);
+      this.#references.delete(chunk);
     }
-    this.bytes -= Math.max(piece.length, pieceBytesMin);
+    this.bytes -= Math.max(chunk.length, chunkBytesMin);
   }
 
   /**
@@ -136,7 +137,7 @@ export class ClientBudget {
    * already allocated, and it could otherwise never be delivered. Only one response is exempt at a time.
    */
   exempt(holder: Holder, bytes: number): void {
-    if (bytes > this.limitBytes * crowdedShare) this.#exempt ??= { holder, bytes };
+    if (bytes > this.limitBytes * backpressureShare) this.#exempt ??= { holder, bytes };
   }
 
   /**

@@ -1,6 +1,6 @@
 /**
- * A plain HTTP/2 client over one connection: requests by streams that the caller derives from {@link Http2Stream}. The
- * gRPC client stands on it; a load generator uses it raw.
+ * A plain HTTP/2 client over one connection. The caller makes requests with subclasses of {@link Http2Stream}. The gRPC
+ * client is built on it, and the load generator uses it directly.
  */
 import type { Clock } from "../platform/clock.ts";
 import type { Connection, NetworkError } from "../platform/network.ts";
@@ -40,7 +40,7 @@ export class Http2Client implements SessionOwner {
   #goingAway = false;
   #goAwayReason = "";
 
-  /** Takes over `connection` and sends the preface. */
+  /** Takes ownership of `connection` and sends the connection preface. */
   constructor(connection: Connection, options: Http2ClientOptions) {
     this.#options = options;
     this.session = new Http2Session(connection, {
@@ -54,22 +54,22 @@ export class Http2Client implements SessionOwner {
     this.session.start();
   }
 
-  /** False once closed, told to go away, or out of stream identifiers: no request may be sent. */
+  /** False once the connection is closed, has received GOAWAY, or has run out of stream identifiers. */
   get usable(): boolean {
     return !this.#goingAway && this.session.canOpen;
   }
 
-  /** What the server's GOAWAY said, empty when it said nothing. */
+  /** The debug data of the server's GOAWAY, or "". */
   get goAwayReason(): string {
     return this.#goAwayReason;
   }
 
-  /** The server's limit leaves room for one more stream. */
+  /** The server's SETTINGS_MAX_CONCURRENT_STREAMS allows another stream. */
   get hasRoom(): boolean {
     return this.session.streamCount < this.session.peer.maxConcurrentStreams;
   }
 
-  /** Registers a stream (made with `session.nextStreamId()`) and sends its request headers. */
+  /** Registers a stream (created with `session.nextStreamId()`) and sends its request headers. */
   sendRequest(stream: Http2Stream, headers: PreparedHeaders, endStream: boolean): void {
     const { session } = this;
     session.register(stream);
@@ -79,7 +79,7 @@ export class Http2Client implements SessionOwner {
       const before = encoder.version;
       const target = new Uint8Array(encoder.sizeBound(headers.fields));
       block = target.subarray(0, encoder.encode(headers.fields, target, 0));
-      // A block that added entries, or announced a table size, is right only once.
+      // A block that adds table entries or updates the table size cannot be reused.
       headers.block = before === encoder.version ? block : undefined;
       headers.version = encoder.version;
     }
@@ -88,7 +88,7 @@ export class Http2Client implements SessionOwner {
   }
 
   accept(session: Http2Session): void {
-    // Only a server is asked; a pushed stream ends the connection before it gets here.
+    // Unreachable in a client: PUSH_PROMISE is a connection error.
     session.destroy();
   }
 

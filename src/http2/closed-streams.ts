@@ -1,26 +1,26 @@
 /**
- * The streams that closed lately. A frame for a closed stream is an error of the peer, unless we reset the stream: then
- * what was in flight is expected and ignored.
+ * Recently closed streams. A frame for a closed stream is a protocol violation, unless this endpoint reset the stream:
+ * frames that were already in flight are then ignored (RFC 9113 section 5.1).
  */
 
-/** How many are remembered; a frame for an older one is taken for an error of the peer. */
-const remembered = 128;
+/** Number of closed streams that are tracked. */
+const capacity = 128;
 
 export class ClosedStreams {
-  /** A ring of identifiers, negative when we reset the stream. */
-  readonly #ring = new Int32Array(remembered);
+  /** Ring buffer of stream identifiers, negated if this endpoint reset the stream. */
+  readonly #ring = new Int32Array(capacity);
   #next = 0;
 
-  add(id: number, resetByUs: boolean): void {
-    this.#ring[this.#next] = resetByUs ? -id : id;
-    this.#next = (this.#next + 1) % remembered;
+  add(id: number, wasResetLocally: boolean): void {
+    this.#ring[this.#next] = wasResetLocally ? -id : id;
+    this.#next = (this.#next + 1) % capacity;
   }
 
   wasResetByUs(id: number): boolean {
     return this.#ring.includes(-id);
   }
 
-  /** It closed in the ordinary way. */
+  /** The stream closed without a reset by this endpoint. */
   wasClosed(id: number): boolean {
     return this.#ring.includes(id);
   }

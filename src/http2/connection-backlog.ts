@@ -1,12 +1,13 @@
 /**
- * The responses that wait for one connection, and the reads that wait for them to leave. A client that requests more than its
- * connection carries thus delays only itself, instead of filling the client budget until its streams are evicted.
+ * The responses queued on one connection, and the reads that wait for that backlog to drain. A client that requests
+ * more than its connection can carry thus delays only itself, instead of filling the client budget until its streams
+ * are evicted.
  */
 import type { Steps } from "../base/steps.ts";
 import type { Slicer } from "../platform/slicer.ts";
 import { pressureShare } from "./client-budget.ts";
 
-const crowdedBytesMax = 16 * 1024 * 1024;
+const highWaterBytesMax = 16 * 1024 * 1024;
 
 interface CountedStream {
   listedBytes: number;
@@ -21,23 +22,23 @@ export class ConnectionBacklog {
   /** Above this the client budget evicts stalled streams, so reads never wait for those indefinitely. */
   readonly #heldBytesMax: number;
   readonly #slicer: Slicer;
-  readonly #crowdedBytes: number;
+  readonly #highWaterBytes: number;
   readonly #waiters = new Map<CountedStream, () => void>();
   #isWaking = false;
 
   constructor(slicer: Slicer, budgetBytes = Infinity) {
     this.#slicer = slicer;
-    this.#crowdedBytes = Math.min(crowdedBytesMax, budgetBytes / 4);
+    this.#highWaterBytes = Math.min(highWaterBytesMax, budgetBytes / 4);
     this.#heldBytesMax = budgetBytes * pressureShare;
   }
 
-  /** Watch streams with a backlog wait. They stop earlier than reads, so that a catch-up does not delay reads. */
+  /** While true, unsynced watch streams wait. They stop earlier than reads, so that catching up does not delay reads. */
   get isCrowded(): boolean {
-    return this.bytes > this.#crowdedBytes;
+    return this.bytes > this.#highWaterBytes;
   }
 
   get #isFull(): boolean {
-    return this.bytes > 2 * this.#crowdedBytes || this.#heldBytes > this.#heldBytesMax;
+    return this.bytes > 2 * this.#highWaterBytes || this.#heldBytes > this.#heldBytesMax;
   }
 
   /** Sets a stream's part of the backlog. */
@@ -69,7 +70,7 @@ export class ConnectionBacklog {
     this.count(stream, 0, 0);
   }
 
-  /** One per step, so that its response is counted before the next is woken. */
+  /** Wakes one read per step, so that its response is counted before the next is woken. */
   *#wake(): Steps<void> {
     for (const [stream, retry] of this.#waiters) {
       if (this.#isFull) break;

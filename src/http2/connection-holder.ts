@@ -1,4 +1,4 @@
-/** Charges a connection for the frames that its socket has not taken. They belong to no stream any more. */
+/** Charges a connection for the frames buffered in its socket, which no longer belong to a stream. */
 import type { Address } from "../platform/address.ts";
 import type { Connection, TlsIdentity } from "../platform/network.ts";
 import type { Holder } from "./client-budget.ts";

@@ -1,6 +1,6 @@
 /**
- * Frames that flow control does not hold back, written into the connection's output. A peer that makes us answer and
- * never reads is cut off.
+ * Writes the frames that are not subject to flow control. A peer that provokes such frames without reading them is
+ * disconnected.
  */
 import type { ErrorCode } from "./error-code.ts";
 import {
@@ -23,16 +23,16 @@ const pingSize = 8;
 export class ControlFrames {
   readonly #output: Output;
   readonly #limits: Http2Limits;
-  readonly #cutOff: () => void;
+  readonly #destroyConnection: () => void;
 
-  /** @param cutOff - closes the connection at once. */
-  constructor(output: Output, limits: Http2Limits, cutOff: () => void) {
+  /** @param destroyConnection - closes the connection immediately. */
+  constructor(output: Output, limits: Http2Limits, destroyConnection: () => void) {
     this.#output = output;
     this.#limits = limits;
-    this.#cutOff = cutOff;
+    this.#destroyConnection = destroyConnection;
   }
 
-  /** What an end says first: a client its preface, both their SETTINGS and the connection's window. */
+  /** Writes the connection preface (RFC 9113 section 3.4) and enlarges the connection window. */
   start({ isServer }: { isServer: boolean }): void {
     const { maxConcurrentStreams, streamWindow, maxHeaderListSize, connectionWindow } = this.#limits;
     if (!isServer) this.#output.append(clientPreface);
@@ -60,7 +60,7 @@ export class ControlFrames {
     output.position = writeUint32(output.bytes, writeUint32(output.bytes, output.position, word), 0);
   }
 
-  /** Sends the payload of a PING back, `bytes[start, start + 8)`. */
+  /** Acknowledges a PING, echoing its payload `bytes[start, start + 8)`. */
   pingAcknowledged(bytes: Uint8Array, start: number): void {
     this.reserve(frameHeaderSize + pingSize);
     this.#header(pingSize, FrameType.ping, Flag.ack, 0);
@@ -80,10 +80,10 @@ export class ControlFrames {
     this.#output.append(goAwayFrame(lastStreamId, code, debug));
   }
 
-  /** Room for `size` bytes. */
+  /** Reserves `size` bytes of output. Closes the connection if too much is unsent. */
   reserve(size: number): void {
     const output = this.#output;
-    if (output.blocked && output.waitingBytes > this.#limits.maxUnsentBytes) this.#cutOff();
+    if (output.blocked && output.waitingBytes > this.#limits.maxUnsentBytes) this.#destroyConnection();
     output.reserve(size);
   }
 

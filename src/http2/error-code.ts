@@ -1,4 +1,4 @@
-/** Error codes of RFC 9113 section 7 and the two kinds of HTTP/2 error that carry them. */
+/** The error codes of RFC 9113 section 7, and connection errors. */
 
 export const ErrorCode = {
   noError: 0x0,
@@ -19,8 +19,8 @@ export const ErrorCode = {
 export type ErrorCode = (typeof ErrorCode)[keyof typeof ErrorCode];
 
 /**
- * The peer broke the protocol so that the connection cannot go on: it ends with GOAWAY and this code. `message` goes
- * into the GOAWAY's debug data.
+ * A connection error (RFC 9113 section 5.4.1): the connection is closed with a GOAWAY that carries `code`, and
+ * `message` as debug data.
  */
 export class ConnectionError extends Error {
   override readonly name = "ConnectionError";

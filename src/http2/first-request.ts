@@ -1,6 +1,6 @@
 /**
- * What a client asks for first, read from the bytes that it sent before we said anything. Callers of gRPC wait for our
- * SETTINGS before they ask; browsers, curl and probes do not.
+ * Peeks at a client's first request in the bytes that it sent before the server's preface. gRPC clients wait for the
+ * server's SETTINGS before they send a request; browsers, curl and probes do not.
  */
 import { ConnectionError } from "./error-code.ts";
 import { Flag, frameHeaderSize, FrameType, readUint31, streamIdOffset } from "./frame.ts";
@@ -9,19 +9,19 @@ import { HpackDecoder } from "./hpack-decoder.ts";
 import { defaultLimits } from "./limits.ts";
 import { clientPreface } from "./preface.ts";
 
-/** What precedes the header block when the frame carries a priority. */
+/** Size of the priority fields that precede the header block if the PRIORITY flag is set. */
 const priorityBytes = 5;
 
 export interface FirstRequest {
   /** Path and query. */
   readonly target: string;
-  /** Empty when the client did not say. */
+  /** Empty if the header is absent. */
   readonly contentType: string;
 }
 
 /**
- * @param bytes - all that the client has sent, its preface included; borrowed.
- * @returns undefined while no request is complete, and for one whose head takes several frames.
+ * @param bytes - everything that the client has sent, including its preface; borrowed.
+ * @returns undefined until a HEADERS frame is complete, and if the header block continues in CONTINUATION frames.
  */
 export function firstRequest(bytes: Uint8Array): FirstRequest | undefined {
   let start = clientPreface.length;
@@ -31,14 +31,14 @@ export function firstRequest(bytes: Uint8Array): FirstRequest | undefined {
     const end = body + size;
     if (end > bytes.length) return undefined;
     if (bytes[start + 3] === FrameType.headers && readUint31(bytes, start + streamIdOffset) > 0) {
-      return readHead(bytes, body, end, bytes[start + 4]);
+      return readHeaders(bytes, body, end, bytes[start + 4]);
     }
     start = end;
   }
   return undefined;
 }
 
-function readHead(bytes: Uint8Array, body: number, end: number, flags: number): FirstRequest | undefined {
+function readHeaders(bytes: Uint8Array, body: number, end: number, flags: number): FirstRequest | undefined {
   if ((flags & Flag.endHeaders) === 0) return undefined;
   let [from, to] = [body, end];
   if ((flags & Flag.padded) !== 0) to -= bytes[from++];
@@ -53,7 +53,7 @@ function readHead(bytes: Uint8Array, body: number, end: number, flags: number): 
       else if (kind === FieldKind.contentType) request = { ...request, contentType: value };
     }
   } catch (error) {
-    // The session that gets these bytes later says what is wrong with them.
+    // The session that later reads these bytes reports the error.
     if (error instanceof ConnectionError) return undefined;
     throw error;
   }

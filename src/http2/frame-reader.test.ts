@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { defaultMaxFrameSize, frameHeaderSize, FrameType, writeFrameHeader } from "./frame.ts";
 import { FrameReader } from "./frame-reader.ts";
 
-/** One frame behind the other, each filled with its number. */
+/** Consecutive DATA frames, each filled with its ordinal number. */
 function framesOf(sizes: readonly number[]): Uint8Array {
   const bytes = new Uint8Array(sizes.reduce((sum, size) => sum + frameHeaderSize + size, 0));
   let at = 0;
@@ -14,8 +14,8 @@ function framesOf(sizes: readonly number[]): Uint8Array {
   return bytes;
 }
 
-/** What its frames are, copied while they may be looked at. */
-function collecting(): { reader: FrameReader; received: Uint8Array[] } {
+/** A reader that copies each frame, since frames are only borrowed. */
+function collectingReader(): { reader: FrameReader; received: Uint8Array[] } {
   const received: Uint8Array[] = [];
   const sink = {
     closing: false,
@@ -24,16 +24,16 @@ function collecting(): { reader: FrameReader; received: Uint8Array[] } {
   return { reader: new FrameReader(sink, { expectsPreface: false }), received };
 }
 
-test("frames arrive whole wherever chunks cut them, also of connections that receive by turns", () => {
+test("frames are reassembled however chunks split them, also when two connections share a read buffer", () => {
   const sizes = [5, 0, defaultMaxFrameSize, 1500, 60, defaultMaxFrameSize, 300, 2000, defaultMaxFrameSize];
-  const [one, other] = [framesOf(sizes), framesOf(sizes.toReversed())];
+  const [forward, reversed] = [framesOf(sizes), framesOf(sizes.toReversed())];
   for (const chunkSize of [1, 8, 9, 10, 100, 1033, 5000, defaultMaxFrameSize, 40_000]) {
-    const [a, b] = [collecting(), collecting()];
+    const [a, b] = [collectingReader(), collectingReader()];
     const shared = new Uint8Array(chunkSize);
-    for (let at = 0; at < one.length; at += chunkSize) {
+    for (let at = 0; at < forward.length; at += chunkSize) {
       for (const [bytes, { reader }] of [
-        [one, a],
-        [other, b],
+        [forward, a],
+        [reversed, b],
       ] as const) {
         const chunk = bytes.subarray(at, at + chunkSize);
         shared.set(chunk);
@@ -41,8 +41,8 @@ test("frames arrive whole wherever chunks cut them, also of connections that rec
       }
     }
     shared.fill(0xff);
-    expect(Buffer.concat(a.received).equals(one)).toBe(true);
-    expect(Buffer.concat(b.received).equals(other)).toBe(true);
+    expect(Buffer.concat(a.received).equals(forward)).toBe(true);
+    expect(Buffer.concat(b.received).equals(reversed)).toBe(true);
     expect(a.received).toHaveLength(sizes.length);
     expect(a.reader.unfinishedSinceMs).toBeUndefined();
   }

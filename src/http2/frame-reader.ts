@@ -1,17 +1,16 @@
 /**
- * Cuts received bytes into frames. A chunk is borrowed: whole frames are handed over where they lie, a partial one is
- * copied and completed by the next chunk. On a server's side the client's preface comes first.
+ * Splits received bytes into frames. Chunks are borrowed: complete frames are delivered in place, and a partial frame
+ * is copied and completed from the next chunk. A server first reads the client's connection preface.
  */
 import { ConnectionError, ErrorCode } from "./error-code.ts";
 import { defaultMaxFrameSize, frameHeaderSize } from "./frame.ts";
 import { PartialFrame } from "./partial-frame.ts";
 import { clientPreface } from "./preface.ts";
 
-/** Takes the frames. */
 export interface FrameSink {
-  /** No further frame is wanted. */
+  /** Stops the reader permanently. */
   readonly closing: boolean;
-  /** No further frame is wanted for now. */
+  /** Pauses the reader. */
   readonly mustWait?: boolean;
   /** Handles the frame at `bytes[offset, end)`, header included, borrowed until this returns. */
   frame(bytes: Uint8Array, offset: number, end: number): void;
@@ -29,14 +28,14 @@ export class FrameReader {
     this.#prefaceDone = expectsPreface ? 0 : clientPreface.length;
   }
 
-  /** When the frame began whose end has not come; undefined when there is none. */
+  /** When the incomplete frame began to arrive; undefined if there is none. */
   get unfinishedSinceMs(): number | undefined {
     return this.#partial.length > 0 ? this.#beganMs : undefined;
   }
 
   /**
-   * @returns the bytes consumed: all, unless the sink must wait.
-   * @throws {ConnectionError} for a wrong preface or a frame that is too large, and what the sink throws.
+   * @returns the number of bytes consumed: all, unless the sink must wait.
+   * @throws {ConnectionError} for an invalid preface or an oversized frame. Errors of the sink propagate.
    */
   read(chunk: Uint8Array, nowMs: number): number {
     let position = this.#prefaceDone < clientPreface.length ? this.#readPreface(chunk) : 0;
@@ -44,7 +43,7 @@ export class FrameReader {
     const end = chunk.length;
     const sink = this.#sink;
     while (!sink.closing && end - position >= frameHeaderSize) {
-      const next = position + frameHeaderSize + lengthOf(chunk, position);
+      const next = position + frameHeaderSize + payloadLength(chunk, position);
       if (next > end) break;
       if (sink.mustWait === true) return position;
       sink.frame(chunk, position, next);
@@ -67,7 +66,7 @@ export class FrameReader {
     return position;
   }
 
-  /** Completes the partial frame from `chunk` and hands it over; returns where the next frame begins. */
+  /** Completes the partial frame from `chunk` and delivers it. Returns the offset of the next frame. */
   #completeFrame(chunk: Uint8Array, start: number): number {
     const partial = this.#partial;
     let position = start;
@@ -75,19 +74,19 @@ export class FrameReader {
       position += partial.fill(chunk, position, frameHeaderSize);
       if (!partial.hasHeader) return position;
     }
-    const wanted = frameHeaderSize + lengthOf(partial.bytes, 0);
-    position += partial.fill(chunk, position, wanted);
-    if (partial.length === wanted) {
+    const frameSize = frameHeaderSize + payloadLength(partial.bytes, 0);
+    position += partial.fill(chunk, position, frameSize);
+    if (partial.length === frameSize) {
       const frame = partial.take();
-      this.#sink.frame(frame, 0, wanted);
+      this.#sink.frame(frame, 0, frameSize);
       partial.back(frame);
     }
     return position;
   }
 }
 
-/** Of a frame's payload. @throws {ConnectionError} above what we announced. */
-function lengthOf(bytes: Uint8Array, offset: number): number {
+/** The frame's payload length. @throws {ConnectionError} if it exceeds SETTINGS_MAX_FRAME_SIZE. */
+function payloadLength(bytes: Uint8Array, offset: number): number {
   const length = (bytes[offset] << 16) | (bytes[offset + 1] << 8) | bytes[offset + 2];
   if (length > defaultMaxFrameSize) throw new ConnectionError(ErrorCode.frameSizeError, "frame too large");
   return length;

@@ -1,8 +1,8 @@
 /**
- * The receiving half of a session: what each frame of the peer means (RFC 9113 section 6), for its stream, for flow control
- * and for the session's owner. Order, sizes and states are checked here; how often a frame may come is in `limits.ts`.
+ * The receiving half of a session: applies each frame (RFC 9113 section 6) to its stream, to flow control and to the
+ * session's owner. It validates order, sizes and stream states; the rate limits are in `rate-limits.ts`.
  *
- * A {@link ConnectionError} thrown from here ends the connection with GOAWAY; an error of one stream resets that.
+ * A {@link ConnectionError} thrown here closes the connection with GOAWAY. A stream error resets only that stream.
  */
 import { ConnectionError, ErrorCode } from "./error-code.ts";
 import { Flag, FrameType, frameHeaderSize, maxWindowSize, readUint31, readUint32 } from "./frame.ts";
@@ -17,12 +17,12 @@ import type { SessionStreams } from "./session-streams.ts";
 import type { Http2Stream } from "./stream.ts";
 
 const prioritySize = 5;
-/** Of GOAWAY's debug data; the rest is cut off. */
+/** GOAWAY debug data is truncated to this size. */
 const debugBytesMax = 1024;
 
 export class FrameReceiver implements FrameSink {
   readonly meters: FrameRateLimits;
-  /** The peer's first SETTINGS frame has come. */
+  /** The peer's first SETTINGS frame has arrived. */
   settingsSeen = false;
   readonly #session: Http2Session;
   readonly #streams: SessionStreams;
@@ -34,7 +34,7 @@ export class FrameReceiver implements FrameSink {
   /** When the open header block began, monotonic. */
   #blockBeganMs = 0;
   #blockSelfDependent = false;
-  /** Of the connection's window, not yet given back. */
+  /** Bytes of the connection window that are used and not yet returned by WINDOW_UPDATE. */
   #receivedBytes = 0;
   #holdsWindow = false;
 
@@ -57,7 +57,7 @@ export class FrameReceiver implements FrameSink {
     return this.#session.closing;
   }
 
-  /** When the header block began whose end has not come; undefined when there is none. */
+  /** When the incomplete header block began to arrive; undefined if there is none. */
   get unfinishedSinceMs(): number | undefined {
     return this.#block.stream === 0 ? undefined : this.#blockBeganMs;
   }
@@ -108,7 +108,7 @@ export class FrameReceiver implements FrameSink {
         this.#continuation(bytes, start, end, flags, id);
         break;
       default:
-        // Unknown types are ignored (RFC 9113 section 4.1), but not without end.
+        // Unknown frame types are ignored (RFC 9113 section 4.1), but rate-limited.
         this.meters.idleFrame(this.#session.now, "too many unknown frames");
     }
   }
@@ -130,7 +130,7 @@ export class FrameReceiver implements FrameSink {
     if (from === to && !endStream) this.meters.emptyData(session.now);
     const stream = this.#streams.open.get(id);
     if (stream === undefined) {
-      this.#lateData(id);
+      this.#dataWithoutStream(id);
       return;
     }
     if (stream.receivedEnd) {
@@ -149,38 +149,35 @@ export class FrameReceiver implements FrameSink {
     if (endStream) session.closeWhenDone(stream);
   }
 
-  /**
-   * True: what the peer may send is not made more until this is false again, or its window is used up. Whoever takes the
-   * data has no room for it.
-   */
+  /** Backpressure: while true, the connection window is not replenished. */
   set holdsWindow(holds: boolean) {
     this.#holdsWindow = holds;
-    if (!holds) this.#giveBack();
+    if (!holds) this.#replenishWindow();
   }
 
   get holdsWindow(): boolean {
     return this.#holdsWindow;
   }
 
-  /** The connection window is given back as data arrives: a slow handler holds up its own stream only. */
+  /** The connection window is replenished as data arrives, so a slow handler blocks only its own stream. */
   #receiveOnConnection(size: number): void {
     this.#receivedBytes += size;
     if (this.#receivedBytes > this.#limits.connectionWindow) {
       throw new ConnectionError(ErrorCode.flowControlError, "connection window exceeded");
     }
-    this.#giveBack();
+    this.#replenishWindow();
   }
 
-  #giveBack(): void {
+  #replenishWindow(): void {
     if (this.#receivedBytes < this.#limits.connectionWindow / 4 || this.#holdsWindow || this.closing) return;
     this.#session.control.windowUpdate(0, this.#receivedBytes);
     this.#receivedBytes = 0;
   }
 
-  /** For a stream that is not open: the end of the connection when it never was. */
-  #lateData(id: number): void {
+  /** Handles DATA for a stream that is not open. On an idle stream it is a connection error. */
+  #dataWithoutStream(id: number): void {
     if (this.#streams.isIdle(id)) throw protocolError("DATA on an idle stream");
-    // After many resets at once, data is also in flight for streams that are no longer remembered.
+    // After a burst of resets, data is also in flight for streams that are no longer tracked.
     if (this.#streams.closed.wasClosed(id)) this.#session.streamError(id, ErrorCode.streamClosed);
   }
 
@@ -219,7 +216,7 @@ export class FrameReceiver implements FrameSink {
 
   /** A complete header block: a new stream (server), a response, or trailers. */
   #headerBlock(bytes: Uint8Array, start: number, end: number, id: number, endStream: boolean): void {
-    // Decoded even when the stream is refused: both sides' tables must stay equal.
+    // Decode even if the stream will be refused, to keep the HPACK dynamic table synchronized.
     const list = this.#decoder.decode(bytes, start, end);
     if (list.truncated) {
       this.meters.oversizedHeaders(this.#session.now, this.#decoder.listSize / this.#limits.maxHeaderListSize);
@@ -227,13 +224,13 @@ export class FrameReceiver implements FrameSink {
     const selfDependent = this.#blockSelfDependent;
     this.#blockSelfDependent = false;
     const stream = this.#streams.open.get(id);
-    if (stream !== undefined) this.#furtherHeaders(stream, list, endStream);
+    if (stream !== undefined) this.#headersOnOpenStream(stream, list, endStream);
     else if (this.#isServer) this.#newStream(id, list, endStream, selfDependent);
     else if (this.#streams.isIdle(id)) throw protocolError("HEADERS on an idle stream");
-    // Else an answer that crossed our reset.
+    // Otherwise the response was in flight when this client reset the stream.
   }
 
-  #furtherHeaders(stream: Http2Stream, list: HeaderList, endStream: boolean): void {
+  #headersOnOpenStream(stream: Http2Stream, list: HeaderList, endStream: boolean): void {
     const session = this.#session;
     if (stream.receivedEnd) {
       session.streamError(stream.id, ErrorCode.streamClosed);
@@ -253,7 +250,7 @@ export class FrameReceiver implements FrameSink {
     const session = this.#session;
     if (id % 2 === 0) throw protocolError("even stream identifier");
     if (id <= streams.lastOfPeer) {
-      if (streams.closed.wasResetByUs(id)) return; // trailers that crossed our reset
+      if (streams.closed.wasResetByUs(id)) return; // trailers that were in flight when the stream was reset
       const code = streams.closed.wasClosed(id) ? ErrorCode.streamClosed : ErrorCode.protocolError;
       throw new ConnectionError(code, "HEADERS on a closed stream");
     }
@@ -298,15 +295,15 @@ export class FrameReceiver implements FrameSink {
     const session = this.#session;
     this.meters.settings(session.now);
     const change = session.peer.take(bytes, start, end);
-    if (change !== 0) this.#moveWindows(change);
+    if (change !== 0) this.#adjustWindows(change);
     this.settingsSeen = true;
     session.control.settingsAcknowledged();
     this.#owner.settingsReceived(session);
     session.scheduler.run();
   }
 
-  /** The peer's initial window changed: so do those of all its streams. */
-  #moveWindows(change: number): void {
+  /** Adjusts every stream's send window after SETTINGS_INITIAL_WINDOW_SIZE changed (RFC 9113 section 6.9.2). */
+  #adjustWindows(change: number): void {
     for (const stream of this.#streams.open.all()) {
       if (stream.sendWindow + change > maxWindowSize) {
         throw new ConnectionError(ErrorCode.flowControlError, "INITIAL_WINDOW_SIZE overflows a window");

@@ -13,7 +13,7 @@
  */
 
 export const frameHeaderSize = 9;
-/** Of the stream identifier in a frame header. */
+/** Offset of the stream identifier in a frame header. */
 export const streamIdOffset = 5;
 
 export const FrameType = {
@@ -40,7 +40,7 @@ export const SettingId = {
   maxHeaderListSize: 0x6,
 } as const;
 
-/** Defaults that hold until the peer's SETTINGS say otherwise. */
+/** Initial values, which apply until the peer's SETTINGS change them. */
 export const defaultWindowSize = 65_535;
 export const defaultMaxFrameSize = 16_384;
 export const defaultHeaderTableSize = 4096;
@@ -49,7 +49,7 @@ export const maxWindowSize = 0x7fff_ffff;
 export const maxMaxFrameSize = 0xff_ffff;
 export const maxStreamId = 0x7fff_ffff;
 
-/** Writes a frame header and returns the offset behind it. `target` must have room. */
+/** Writes a frame header and returns the offset after it. `target` must be large enough. */
 export function writeFrameHeader(
   target: Uint8Array,
   offset: number,
@@ -70,7 +70,7 @@ export function writeFrameHeader(
   return offset + frameHeaderSize;
 }
 
-/** Writes a big-endian u32 and returns the offset behind it. */
+/** Writes a big-endian u32 and returns the offset after it. */
 export function writeUint32(target: Uint8Array, offset: number, value: number): number {
   target[offset] = value >>> 24;
   target[offset + 1] = value >>> 16;
@@ -104,7 +104,7 @@ export function settingsFrame(settings: readonly Setting[]): Uint8Array {
   return frame;
 }
 
-/** A GOAWAY frame, owned; `debug` is cut to 1 KiB. */
+/** A GOAWAY frame, owned. `debug` is truncated to 1 KiB. */
 export function goAwayFrame(lastStreamId: number, code: number, debug: string): Uint8Array {
   const text = Buffer.from(debug, "utf8").subarray(0, 1024);
   const frame = new Uint8Array(frameHeaderSize + 8 + text.length);

@@ -1,10 +1,13 @@
-/** A header block that comes in a HEADERS frame and CONTINUATION frames, put together under its limits. */
+/** Reassembles a header block from a HEADERS frame and its CONTINUATION frames, within the size and frame limits. */
 import { emptyBytes } from "../base/bytes.ts";
 import { ConnectionError, ErrorCode } from "./error-code.ts";
 import type { Http2Limits } from "./limits.ts";
 
 export class HeaderBlock {
-  /** Stream whose block is open: nothing but its CONTINUATION may come. 0 = none. */
+  /**
+   * The stream whose block is incomplete, or 0. Until it is complete, only that stream's CONTINUATION frames are
+   * allowed.
+   */
   stream = 0;
   endsStream = false;
   length = 0;
@@ -25,7 +28,7 @@ export class HeaderBlock {
     this.#append(bytes, start, end);
   }
 
-  /** Goes on with a CONTINUATION frame. @throws {ConnectionError} without HEADERS before it, or above a limit. */
+  /** Appends a CONTINUATION frame. @throws {ConnectionError} without a preceding HEADERS frame, or above a limit. */
   continueWith(bytes: Uint8Array, start: number, end: number): void {
     if (this.stream === 0) throw new ConnectionError(ErrorCode.protocolError, "CONTINUATION without HEADERS");
     if (++this.#continuations > this.#limits.maxContinuations) {
@@ -34,7 +37,7 @@ export class HeaderBlock {
     this.#append(bytes, start, end);
   }
 
-  /** Ends the block and gives its bytes away, `[0, length)`. */
+  /** Ends the block and returns its buffer, valid in `[0, length)`. The caller owns it. */
   close(): Uint8Array {
     const bytes = this.#bytes;
     this.stream = 0;

@@ -1,9 +1,9 @@
 /**
- * Header fields as HPACK tables hold them. A field that came from a table is handed on as it lies there, so a request
- * whose fields are all indexed makes no strings at all. The kind of a name is looked up once, when the field is made.
+ * Header fields as HPACK tables store them. An indexed field is passed on by reference, so a request whose fields are
+ * all indexed allocates no strings. A field's kind is determined once, when the field is created.
  */
 
-/** What a name means to the layers above; `ordinary` is everything without a meaning of its own. */
+/** Classifies field names for the layers above. `ordinary` is any name without special handling. */
 export const FieldKind = {
   ordinary: 0,
   method: 1,
@@ -19,7 +19,10 @@ export const FieldKind = {
   grpcAcceptEncoding: 11,
   grpcStatus: 12,
   grpcMessage: 13,
-  /** Of one HTTP/1 connection (`connection`, `transfer-encoding`, ...): malformed in HTTP/2. */
+  /**
+   * A connection-specific field such as `connection` or `transfer-encoding`: malformed in HTTP/2 (RFC 9113 section
+   * 8.2.2).
+   */
   connectionSpecific: 14,
   /** An unknown pseudo-header, an upper-case or illegal name, or an illegal value: malformed. */
   malformed: 15,
@@ -33,7 +36,7 @@ export class HeaderField {
   readonly kind: FieldKind;
   readonly name: string;
   readonly value: string;
-  /** As HPACK counts it (RFC 7541 section 4.1): both lengths and 32. */
+  /** The entry size of RFC 7541 section 4.1: the lengths of name and value plus 32. */
   readonly size: number;
 
   constructor(name: string, value: string, kind: FieldKind) {
@@ -79,7 +82,7 @@ export function fieldKind(name: string): FieldKind {
   return name.endsWith("-bin") ? FieldKind.binary : FieldKind.ordinary;
 }
 
-/** True unless the value holds NUL, CR or LF (RFC 9113 section 8.2.1). */
+/** True unless the value contains NUL, CR or LF (RFC 9113 section 8.2.1). */
 export function isLegalValue(value: string): boolean {
   for (let index = 0; index < value.length; index++) {
     const character = value.charCodeAt(index);
@@ -88,7 +91,7 @@ export function isLegalValue(value: string): boolean {
   return true;
 }
 
-/** The static table (RFC 7541 appendix A), first entry at index 1 of the format, 0 here. */
+/** The static table (RFC 7541 appendix A). HPACK index 1 is array index 0. */
 export const staticTable: readonly HeaderField[] = [
   [":authority", ""],
   [":method", "GET"],

@@ -1,6 +1,6 @@
 /**
- * HPACK decoder (RFC 7541 section 3 and 6). Decodes fields directly (a cache of whole blocks measured slower) and hands
- * indexed ones on without making strings.
+ * HPACK decoder (RFC 7541 sections 3 and 6). It decodes field by field (caching whole blocks measured slower) and
+ * allocates no strings for indexed fields.
  */
 import { ConnectionError, ErrorCode } from "./error-code.ts";
 import { FieldKind, HeaderField, fieldKind, isLegalValue, staticTable } from "./header-field.ts";
@@ -9,19 +9,19 @@ import { huffmanDecode } from "./huffman.ts";
 
 const staticCount = 61;
 
-/** The fields of one decoded block; reused for the next one, so take what is kept before the decoder runs again. */
+/** The fields of one decoded block. The next decode reuses the list, so callers must copy what they keep. */
 export interface HeaderList {
   readonly fields: readonly HeaderField[];
   /** Only the first `count` fields belong to the block. */
   readonly count: number;
-  /** True when the list was larger than the limit: the rest of it was decoded for the table's sake and dropped. */
+  /** The list exceeded the size limit. The remaining fields were decoded to update the dynamic table, then dropped. */
   readonly truncated: boolean;
 }
 
 export interface HpackDecoderOptions {
-  /** The table size we announce in SETTINGS; default 4096. */
+  /** The local SETTINGS_HEADER_TABLE_SIZE; default 4096. */
   readonly tableSizeLimit?: number;
-  /** Largest list, in HPACK's count (name + value + 32 each). */
+  /** Maximum header list size: the sum of name length + value length + 32 over all fields. */
   readonly maxListSize: number;
 }
 
@@ -36,7 +36,7 @@ export class HpackDecoder implements HeaderList {
   #source: Uint8Array = new Uint8Array(0);
   #position = 0;
   #end = 0;
-  /** Room for decoded Huffman text; grows to the longest string seen, which the block limit bounds. */
+  /** Buffer for decoded strings. It grows to the longest string seen, which the header block limit bounds. */
   #scratch: Buffer = Buffer.alloc(256);
 
   constructor(options: HpackDecoderOptions) {
@@ -45,7 +45,7 @@ export class HpackDecoder implements HeaderList {
     this.#maxListSize = options.maxListSize;
   }
 
-  /** The size of the last list in HPACK's count, including the fields that were dropped. */
+  /** The size of the last header list, including the fields that were dropped. */
   get listSize(): number {
     return this.#listSize;
   }
@@ -79,9 +79,9 @@ export class HpackDecoder implements HeaderList {
         this.#table.add(field);
         this.#emit(field);
       } else if (first >= 0x20) {
-        throw broken("table size update inside a header block");
+        throw compressionError("table size update inside a header block");
       } else {
-        // Without indexing and never indexed differ only for an intermediary.
+        // "Without indexing" and "never indexed" literals differ only for intermediaries.
         this.#emit(this.#literal(4));
       }
     }
@@ -97,19 +97,19 @@ export class HpackDecoder implements HeaderList {
     this.fields[this.count++] = field;
   }
 
-  /** Updates may stand only at the start of a block. */
+  /** Dynamic table size updates are allowed only at the start of a block (RFC 7541 section 4.2). */
   #decodeSizeUpdates(): void {
     while (this.#position < this.#end && (this.#source[this.#position] & 0xe0) === 0x20) {
       const size = this.#integer(5);
-      if (size > this.#tableSizeLimit) throw broken("table size update above the announced limit");
+      if (size > this.#tableSizeLimit) throw compressionError("table size update above the announced limit");
       this.#table.resize(size);
     }
   }
 
   #field(index: number): HeaderField {
-    if (index === 0) throw broken("field index 0");
+    if (index === 0) throw compressionError("field index 0");
     const field = index <= staticCount ? staticTable[index - 1] : this.#table.at(index - staticCount - 1);
-    if (field === undefined) throw broken("field index beyond the table");
+    if (field === undefined) throw compressionError("field index beyond the table");
     return field;
   }
 
@@ -123,34 +123,34 @@ export class HpackDecoder implements HeaderList {
     } else {
       const named = this.#field(nameIndex);
       name = named.name;
-      // A bad value made that entry malformed, not its name.
+      // The entry may be malformed only because of its value, so classify the name again.
       kind = named.kind === FieldKind.malformed ? fieldKind(name) : named.kind;
     }
     const value = this.#string();
     return new HeaderField(name, value, isLegalValue(value) ? kind : FieldKind.malformed);
   }
 
-  /** An integer with a prefix of `bits` (RFC 7541 section 5.1), below 2^28: nothing here may be larger. */
+  /** Decodes an integer with a `bits`-bit prefix (RFC 7541 section 5.1). More than 28 continuation bits are an error. */
   #integer(bits: number): number {
     const prefix = (1 << bits) - 1;
     let value = this.#source[this.#position++] & prefix;
     if (value < prefix) return value;
     for (let shift = 0; shift < 28; shift += 7) {
-      if (this.#position >= this.#end) throw broken("header block ends inside an integer");
+      if (this.#position >= this.#end) throw compressionError("header block ends inside an integer");
       const byte = this.#source[this.#position++];
       value += (byte & 0x7f) << shift;
       if (byte < 0x80) return value;
     }
-    throw broken("integer too large");
+    throw compressionError("integer too large");
   }
 
   #string(): string {
-    if (this.#position >= this.#end) throw broken("header block ends before a string");
+    if (this.#position >= this.#end) throw compressionError("header block ends before a string");
     const huffman = this.#source[this.#position] >= 0x80;
     const length = this.#integer(7);
     const start = this.#position;
     const end = start + length;
-    if (end > this.#end) throw broken("header block ends inside a string");
+    if (end > this.#end) throw compressionError("header block ends inside a string");
     this.#position = end;
     if (huffman) return this.#huffmanString(start, end);
     if (this.#scratch.length < length) this.#scratch = Buffer.alloc(length * 2);
@@ -159,14 +159,14 @@ export class HpackDecoder implements HeaderList {
   }
 
   #huffmanString(start: number, end: number): string {
-    const room = ((end - start) * 8) / 5 + 1;
-    if (this.#scratch.length < room) this.#scratch = Buffer.alloc(room * 2);
+    const maxLength = ((end - start) * 8) / 5 + 1;
+    if (this.#scratch.length < maxLength) this.#scratch = Buffer.alloc(maxLength * 2);
     const length = huffmanDecode(this.#source, start, end, this.#scratch);
-    if (length < 0) throw broken("invalid Huffman code");
+    if (length < 0) throw compressionError("invalid Huffman code");
     return this.#scratch.toString("latin1", 0, length);
   }
 }
 
-function broken(message: string): ConnectionError {
+function compressionError(message: string): ConnectionError {
   return new ConnectionError(ErrorCode.compressionError, message);
 }

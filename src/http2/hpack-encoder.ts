@@ -6,10 +6,10 @@ import { DynamicTable } from "./hpack-table.ts";
 import { huffmanEncode, huffmanSize } from "./huffman.ts";
 import { defaultHeaderTableSize } from "./frame.ts";
 
-/** Name and value, byte strings; names in lower case. */
+/** Lowercase name and value, both byte strings. */
 export type HeaderPair = readonly [name: string, value: string];
 
-/** First index of each name in the static table, and of each whole field. */
+/** The first static table index of each name, and of each name-value pair. */
 const staticNames = new Map<string, number>();
 const staticFields = new Map<string, number>();
 for (const [position, { name, value }] of staticTable.entries()) {
@@ -24,14 +24,14 @@ function isWorthIndexing(name: string): boolean {
 
 export class HpackEncoder {
   readonly #table = new DynamicTable(defaultHeaderTableSize);
-  /** The smallest and the last limit since the previous block; announced at the start of the next. */
+  /** The smallest and the latest size limit since the previous block. The next block signals both (RFC 7541 section 4.2). */
   #smallestLimit = -1;
   #lastLimit = -1;
 
-  /** Changes whenever the table does: blocks of indexed fields encoded before are then void. */
+  /** Changes whenever the dynamic table does, which invalidates previously encoded blocks. */
   version = 0;
 
-  /** Follows the peer's SETTINGS_HEADER_TABLE_SIZE; we never use more than 4096 bytes. */
+  /** Applies the peer's SETTINGS_HEADER_TABLE_SIZE, capped at 4096 bytes. */
   setTableSizeLimit(size: number): void {
     const limit = Math.min(size, defaultHeaderTableSize);
     if (this.#lastLimit < 0 && limit === this.#table.sizeLimit) return;
@@ -40,14 +40,17 @@ export class HpackEncoder {
     this.version++;
   }
 
-  /** Most bytes {@link encode} may write for these fields. */
+  /** An upper bound on the bytes that {@link encode} writes for these fields. */
   sizeBound(fields: readonly HeaderPair[]): number {
     let bound = 16;
     for (const [name, value] of fields) bound += name.length + value.length + 16;
     return bound;
   }
 
-  /** Encodes one block at `offset` of `target` and returns the offset behind it. Blocks must be sent in this order. */
+  /**
+   * Encodes one block at `offset` of `target` and returns the offset after it. Blocks must be sent in the order of
+   * encoding.
+   */
   encode(fields: readonly HeaderPair[], target: Uint8Array, offset: number): number {
     let position = this.#encodeSizeUpdates(target, offset);
     for (const [name, value] of fields) position = this.#encodeField(name, value, target, position);
@@ -94,7 +97,7 @@ export class HpackEncoder {
   }
 }
 
-/** Writes an integer with a prefix of `bits` below the `pattern` (RFC 7541 section 5.1). */
+/** Writes an integer with a `bits`-bit prefix (RFC 7541 section 5.1). `pattern` supplies the high bits of the first byte. */
 export function encodeInteger(
   value: number,
   bits: number,
@@ -125,7 +128,7 @@ export function encodeString(text: string, target: Uint8Array, offset: number): 
   return writeLatin1(text, target, encodeInteger(text.length, 7, 0x00, target, offset));
 }
 
-/** Writes a byte string and returns the offset behind it. */
+/** Writes a byte string and returns the offset after it. */
 export function writeLatin1(text: string, target: Uint8Array, offset: number): number {
   for (let index = 0; index < text.length; index++) target[offset + index] = text.charCodeAt(index);
   return offset + text.length;

@@ -1,10 +1,14 @@
 /**
- * The dynamic table of HPACK (RFC 7541 section 2.3.2 and 4), the same for both directions: a ring, newest entry first.
+ * The HPACK dynamic table (RFC 7541 sections 2.3.2 and 4) of both encoder and decoder: a ring buffer, indexed from the
+ * newest entry.
  */
 import type { HeaderField } from "./header-field.ts";
 
 export class DynamicTable {
-  /** Power of two; grows with the limit. Every entry counts at least 32 bytes, which bounds the number of them. */
+  /**
+   * Its length is a power of two and grows with the size limit. Each entry counts at least 32 bytes, which bounds their
+   * number.
+   */
   #ring: (HeaderField | undefined)[];
   #mask: number;
   /** Entries ever added; the newest is at `(#added - 1) & #mask`. */
@@ -39,7 +43,7 @@ export class DynamicTable {
     return this.#ring[(this.#added - 1 - position) & this.#mask];
   }
 
-  /** Adds an entry, evicting the oldest ones. One larger than the whole table empties it. */
+  /** Adds an entry, evicting the oldest entries as needed. An entry larger than the size limit empties the table. */
   add(field: HeaderField): void {
     this.#evictTo(this.#sizeLimit - field.size);
     if (field.size > this.#sizeLimit) return;

@@ -9,7 +9,7 @@ import { huffmanDecode, huffmanEncode, huffmanSize } from "./huffman.ts";
 const hex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text.replaceAll(" ", ""), "hex"));
 const lines = (list: HeaderList): string[] =>
   list.fields.slice(0, list.count).map(({ name, value }) => `${name}: ${value}`);
-const roomy = 1 << 20;
+const largeLimit = 1 << 20;
 
 // RFC 7541 appendix C: a sequence of blocks on one table, and the fields of each.
 const firstRequest = [":method: GET", ":scheme: http", ":path: /", ":authority: www.example.com"];
@@ -67,7 +67,7 @@ test.each([
   ["C.5 responses without Huffman, with eviction", 256, plainResponses, responses],
   ["C.6 responses with Huffman, with eviction", 256, huffmanResponses, responses],
 ])("decodes RFC 7541 %s", (_name, tableSizeLimit, blocks, expected) => {
-  const decoder = new HpackDecoder({ tableSizeLimit, maxListSize: roomy });
+  const decoder = new HpackDecoder({ tableSizeLimit, maxListSize: largeLimit });
   for (const [index, block] of blocks.entries()) {
     const bytes = hex(block);
     expect(lines(decoder.decode(bytes, 0, bytes.length))).toEqual(expected[index]);
@@ -85,7 +85,7 @@ test.each([
   ["C.2.4 indexed", "82", ":method: GET"],
 ])("decodes RFC 7541 %s", (_name, block, expected) => {
   const bytes = hex(block);
-  expect(lines(new HpackDecoder({ maxListSize: roomy }).decode(bytes, 0, bytes.length))).toEqual([expected]);
+  expect(lines(new HpackDecoder({ maxListSize: largeLimit }).decode(bytes, 0, bytes.length))).toEqual([expected]);
 });
 
 test("the encoder writes the bytes of RFC 7541 C.4", () => {
@@ -104,7 +104,7 @@ test("the encoder writes the bytes of RFC 7541 C.4", () => {
 const byteString = fc.uint8Array({ maxLength: 60 }).map((bytes) => Buffer.from(bytes).toString("latin1"));
 const fieldName = fc.constantFrom(":path", ":authority", "te", "cookie", "x-a", "x-b", "grpc-timeout", "token");
 
-test("property: what the encoder writes, the decoder reads, whatever happens to the table size", () => {
+test("property: header lists round-trip across any sequence of table size changes", () => {
   const step = fc.record({
     fields: fc.array(fc.tuple(fieldName, fc.oneof(byteString, fc.constantFrom("a", "b"))), { maxLength: 12 }),
     limits: fc.array(fc.integer({ min: 0, max: 5000 }), { maxLength: 3 }),
@@ -112,7 +112,7 @@ test("property: what the encoder writes, the decoder reads, whatever happens to 
   fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
       const encoder = new HpackEncoder();
-      const decoder = new HpackDecoder({ maxListSize: roomy });
+      const decoder = new HpackDecoder({ maxListSize: largeLimit });
       for (const { fields, limits } of steps) {
         for (const limit of limits) encoder.setTableSizeLimit(limit);
         const target = new Uint8Array(encoder.sizeBound(fields) + 3);
@@ -124,7 +124,7 @@ test("property: what the encoder writes, the decoder reads, whatever happens to 
   );
 });
 
-test("property: Huffman decodes what it encoded, in the size it said", () => {
+test("property: Huffman coding round-trips, and huffmanSize predicts the encoded size", () => {
   fc.assert(
     fc.property(byteString, (text) => {
       const target = new Uint8Array(huffmanSize(text) + 1);
@@ -140,7 +140,7 @@ test("property: Huffman decodes what it encoded, in the size it said", () => {
 test("property: arbitrary bytes either decode or end with COMPRESSION_ERROR", () => {
   fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 80 }), { maxLength: 5 }), (blocks) => {
-      const decoder = new HpackDecoder({ maxListSize: roomy });
+      const decoder = new HpackDecoder({ maxListSize: largeLimit });
       try {
         for (const block of blocks) decoder.decode(block, 0, block.length);
       } catch (error) {
@@ -156,19 +156,19 @@ test.each([
   ["index 0", "80"],
   ["an index beyond the tables", "be"],
   ["a size update above the announced limit", "3fe2 1f"],
-  ["a size update behind a field", "8220"],
-  ["an integer without end", "ff80 8080 8080 8001"],
-  ["an integer cut off", "ff80"],
+  ["a size update after a field", "8220"],
+  ["an overlong integer", "ff80 8080 8080 8001"],
+  ["a truncated integer", "ff80"],
   ["a string longer than the block", "0005 61"],
-  ["end-of-string inside Huffman text", "0085 ffff ffff fc00"],
+  ["EOS inside a Huffman string", "0085 ffff ffff fc00"],
   ["Huffman padding of eight bits", "0082 1fff 00"],
   ["Huffman padding of zeros", "0081 1800"],
-])("refuses %s", (_name, block) => {
+])("rejects %s", (_name, block) => {
   const bytes = hex(block);
-  expect(() => new HpackDecoder({ maxListSize: roomy }).decode(bytes, 0, bytes.length)).toThrow(ConnectionError);
+  expect(() => new HpackDecoder({ maxListSize: largeLimit }).decode(bytes, 0, bytes.length)).toThrow(ConnectionError);
 });
 
-test("a list above the limit is cut, and the table still follows the encoder", () => {
+test("a header list above the limit is truncated, and the dynamic table stays synchronized", () => {
   const decoder = new HpackDecoder({ maxListSize: 100 });
   // An HPACK bomb: a large entry, then many references to it.
   const encoder = new HpackEncoder();
@@ -187,7 +187,7 @@ test("a list above the limit is cut, and the table still follows the encoder", (
 test("illegal names and values are marked malformed", () => {
   const kinds = (pair: HeaderPair): number => {
     const target = new Uint8Array(200);
-    return new HpackDecoder({ maxListSize: roomy }).decode(target, 0, new HpackEncoder().encode([pair], target, 0))
+    return new HpackDecoder({ maxListSize: largeLimit }).decode(target, 0, new HpackEncoder().encode([pair], target, 0))
       .fields[0].kind;
   };
   expect(kinds(["X-Upper", "a"])).toBe(FieldKind.malformed);

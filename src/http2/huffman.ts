@@ -1,13 +1,13 @@
 /**
  * The static Huffman code of HPACK (RFC 7541 appendix B). The code is canonical: codes of one length are consecutive in
- * the order of their symbols, and each longer length continues where the shorter one stopped. So the lengths say it all;
- * the codes and the decoding table are computed when they are first needed (a command line may never need them).
+ * symbol order, and each length continues where the previous one ended. The code lengths therefore determine the codes.
+ * The codes and the decoding table are computed lazily, because a CLI command may never need them.
  *
- * Decoding goes four bits at a time through a table of the 256 inner nodes of the code tree; the shortest code has five
- * bits, so a step completes at most one symbol.
+ * Decoding consumes four bits at a time through a table of the 256 inner nodes of the code tree. The shortest code has
+ * five bits, so a step emits at most one symbol.
  */
 
-/** Code length of each byte value; the 257th symbol, end of string, has 30 bits, all ones. */
+/** Code length of each byte value. The 257th symbol, EOS, is 30 one bits. */
 const codeLengths: readonly number[] = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28,
   28, 28, 28, 6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6, 5, 5, 5, 6, 6, 6, 6, 6, 6, 6, 7, 8, 15, 6, 12, 10,
@@ -99,9 +99,10 @@ let decoding: DecodingTable | undefined;
 let encoding: Uint32Array | undefined;
 
 /**
- * Decodes `source[start, end)` into `target` from its start. `target` needs room for `(end - start) * 8 / 5` bytes.
+ * Decodes `source[start, end)` to the start of `target`, which must hold `(end - start) * 8 / 5` bytes.
  *
- * @returns the number of bytes, or -1 when the input holds end-of-string, or its padding is longer than seven bits or not all ones.
+ * @returns the decoded length, or -1 if the input contains EOS or its padding is longer than seven bits or not all
+ * ones.
  */
 export function huffmanDecode(source: Uint8Array, start: number, end: number, target: Uint8Array): number {
   decoding ??= buildDecodingTable();
@@ -132,7 +133,7 @@ export function huffmanSize(text: string): number {
   return (bits + 7) >>> 3;
 }
 
-/** Encodes `text` (each character one byte) at `offset` and returns the offset behind it. */
+/** Encodes `text` (each character one byte) at `offset` and returns the offset after it. */
 export function huffmanEncode(text: string, target: Uint8Array, offset: number): number {
   encoding ??= computeCodes();
   let pending = 0; // the low `count` bits are not yet written
@@ -141,7 +142,7 @@ export function huffmanEncode(text: string, target: Uint8Array, offset: number):
   for (let index = 0; index < text.length; index++) {
     const symbol = text.charCodeAt(index) & 0xff;
     const code = encoding[symbol];
-    // In two parts, so that at most 7 + 16 bits are pending and nothing leaves the 32-bit range.
+    // At most 16 bits at a time, so that no more than 7 + 16 bits are pending and the value fits in 32 bits.
     for (let left = codeLengths[symbol]; left > 0;) {
       const take = Math.min(left, 16);
       left -= take;

@@ -1,47 +1,56 @@
 /**
- * Every limit of an HTTP/2 session, with its reason. A peer that goes beyond one is told ENHANCE_YOUR_CALM (or the code
- * RFC 9113 names) and disconnected; nothing a peer sends makes us hold memory or burn time without bound.
+ * The limits of an HTTP/2 session. A peer that exceeds one is disconnected with ENHANCE_YOUR_CALM, or gets the error
+ * code that RFC 9113 prescribes. No input can consume unbounded memory or CPU time.
  */
 
-/** A rate: `burst` events at once, refilled with `perSecond`. */
+/** Token bucket parameters: capacity `burst`, refilled at `perSecond`. */
 export interface Rate {
   readonly burst: number;
   readonly perSecond: number;
 }
 
 export interface Http2Limits {
-  /** Streams the peer may have open at once; announced. Beyond it: REFUSED_STREAM. */
+  /** SETTINGS_MAX_CONCURRENT_STREAMS. Further streams get REFUSED_STREAM. */
   readonly maxConcurrentStreams: number;
-  /** Decoded header list, HPACK's count; announced. Beyond it: the stream is reset with FRAME_SIZE_ERROR, as grpc-go does. */
+  /** SETTINGS_MAX_HEADER_LIST_SIZE. A larger decoded list resets the stream with FRAME_SIZE_ERROR, as in grpc-go. */
   readonly maxHeaderListSize: number;
-  /** Encoded header block over all its frames. Bounds the memory of CONTINUATION and the time of one decode. */
+  /**
+   * Size of an encoded header block across all its frames. Bounds the memory for CONTINUATION frames and the time of
+   * one decode.
+   */
   readonly maxHeaderBlockBytes: number;
-  /** CONTINUATION frames of one block (many tiny ones cost more than their bytes). */
+  /** CONTINUATION frames per header block. Tiny frames cost more than their size suggests. */
   readonly maxContinuations: number;
-  /** Stream window we announce. At least one whole request, so that unary calls need no WINDOW_UPDATE. */
+  /** SETTINGS_INITIAL_WINDOW_SIZE. It holds at least one whole request, so unary calls need no WINDOW_UPDATE. */
   readonly streamWindow: number;
-  /** Connection window we announce; refilled as data arrives, never waiting for a handler (as grpc-go does). */
+  /** The connection's receive window. As in grpc-go, it is replenished as data arrives, without waiting for handlers. */
   readonly connectionWindow: number;
   /** Resets that the peer provokes with stream errors, and its RST_STREAM frames beyond one per stream. */
   readonly resets: Rate;
   readonly settings: Rate;
-  /** PING without any answer of ours in between; gRPC's stricter policy stands above this one. */
+  /** PING frames. gRPC applies its stricter keepalive policy in addition. */
   readonly pings: Rate;
-  /** DATA frames that carry nothing and end nothing. */
+  /** Empty DATA frames without END_STREAM. */
   readonly emptyData: Rate;
-  /** PRIORITY, unknown and other frames that have no effect; WINDOW_UPDATE beyond what our DATA explains. */
+  /**
+   * PRIORITY, unknown and other frames that have no effect, and WINDOW_UPDATE frames beyond the allowance for sent
+   * frames.
+   */
   readonly idleFrames: Rate;
-  /** Bytes of responses that wait for the connection, not for their stream's window; above it new streams are refused. */
+  /**
+   * Response bytes that wait for the connection rather than for their stream's window. Above this, new streams are
+   * refused.
+   */
   readonly refuseAboveQueuedBytes: number;
-  /** A client closes a connection on which more than this waits. A server has a `ClientBudget` instead. */
+  /** A client closes a connection with more queued bytes than this. A server has a `ClientBudget` instead. */
   readonly maxQueuedBytes: number;
   /** Bytes not subject to flow control (headers, acknowledgements) that wait for the socket; above it the connection is closed. */
   readonly maxUnsentBytes: number;
-  /** The client preface and SETTINGS must be complete after this. */
+  /** Time allowed for the client's connection preface, including its SETTINGS frame. */
   readonly prefaceTimeoutMs: number;
-  /** A header block or frame that has begun must be complete after this. */
+  /** Time allowed to complete a frame or header block after its first byte. */
   readonly frameTimeoutMs: number;
-  /** A socket that takes nothing for this long although bytes wait is closed. */
+  /** The connection is closed if the socket accepts no pending bytes for this long. */
   readonly stallTimeoutMs: number;
 }
 
@@ -80,7 +89,7 @@ export class RateMeter {
     this.#tokens = rate.burst;
   }
 
-  /** Counts one event; false when it is one too many. @param nowMs - monotonic. */
+  /** Counts one event. Returns false if it exceeds the rate. @param nowMs - monotonic. */
   allow(nowMs: number): boolean {
     if (this.#tokens < 1) {
       const refill = ((nowMs - this.#refilledMs) * this.#rate.perSecond) / 1000;
@@ -95,5 +104,5 @@ export class RateMeter {
   }
 }
 
-/** Most queued bytes one stream sends before the next one has its turn. */
+/** Maximum queued bytes that one stream sends before the next stream is served. */
 export const sliceBytes = 64 * 1024;

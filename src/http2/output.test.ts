@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import type { Connection } from "../platform/network.ts";
 import { BufferPool, FlushQueue, Output, outputBufferSize } from "./output.ts";
 
-/** A socket whose buffer is never full: the system takes every write at once. */
+/** A socket whose buffer is never full: the kernel accepts every write immediately. */
 class EagerSocket {
   waitingBytes = 0;
   readonly written: Buffer[] = [];
@@ -13,15 +13,15 @@ class EagerSocket {
   }
 
   cork(): void {
-    // Nothing waits.
+    // Nothing is buffered.
   }
 
   uncork(): void {
-    // Nothing waits.
+    // Nothing is buffered.
   }
 }
 
-test("megabytes of one turn reach a socket that takes everything at once, in order", async () => {
+test("megabytes written in one iteration reach a socket that never blocks, in order", async () => {
   const socket = new EagerSocket();
   const output = new Output(socket as unknown as Connection, new BufferPool(), new FlushQueue());
   const size = 16_384;
@@ -38,8 +38,8 @@ test("megabytes of one turn reach a socket that takes everything at once, in ord
   for (let index = 0; index < count; index++) expect(all[index * size]).toBe(index & 0xff);
 });
 
-/** A socket that takes nothing before the write returns, as one under TLS, and is never full. */
-class LateSocket extends EagerSocket {
+/** A socket that completes writes asynchronously, as a TLS socket does, and is never full. */
+class AsyncSocket extends EagerSocket {
   override write(bytes: Uint8Array): boolean {
     this.waitingBytes += bytes.length;
     return super.write(bytes);
@@ -60,8 +60,8 @@ class CountingPool extends BufferPool {
   }
 }
 
-test("a socket that takes everything a little later gets its buffers back to the pool, however much is sent", async () => {
-  const socket = new LateSocket();
+test("buffers return to the pool when a socket completes its writes asynchronously", async () => {
+  const socket = new AsyncSocket();
   const pool = new CountingPool();
   const output = new Output(socket as unknown as Connection, pool, new FlushQueue());
   for (let index = 0; index < 1000; index++) {
@@ -75,9 +75,9 @@ test("a socket that takes everything a little later gets its buffers back to the
   }
 });
 
-test("a connection with little to say borrows small buffers, and large ones while it has much", async () => {
+test("a quiet connection borrows small buffers, and large ones only while it is busy", async () => {
   const sizes: number[] = [];
-  class NotingPool extends BufferPool {
+  class RecordingPool extends BufferPool {
     override take(isLarge: boolean): Uint8Array {
       const buffer = super.take(isLarge);
       sizes.push(buffer.length);
@@ -85,8 +85,8 @@ test("a connection with little to say borrows small buffers, and large ones whil
     }
   }
   const socket = new EagerSocket();
-  const output = new Output(socket as unknown as Connection, new NotingPool(), new FlushQueue());
-  const turn = async (size: number, count: number): Promise<number[]> => {
+  const output = new Output(socket as unknown as Connection, new RecordingPool(), new FlushQueue());
+  const writeAndFlush = async (size: number, count: number): Promise<number[]> => {
     sizes.length = 0;
     for (let index = 0; index < count; index++) {
       output.reserve(size);
@@ -95,10 +95,10 @@ test("a connection with little to say borrows small buffers, and large ones whil
     await Promise.resolve();
     return [...sizes];
   };
-  expect(await turn(100, 1)).toEqual([4096]);
-  expect(await turn(100, 100)).toEqual([4096, outputBufferSize]);
-  expect(await turn(100, 100)).toEqual([outputBufferSize]);
-  expect(await turn(100, 1)).toEqual([outputBufferSize]);
-  expect(await turn(100, 1)).toEqual([4096]);
-  expect(await turn(10_000, 1)).toEqual([outputBufferSize]);
+  expect(await writeAndFlush(100, 1)).toEqual([4096]);
+  expect(await writeAndFlush(100, 100)).toEqual([4096, outputBufferSize]);
+  expect(await writeAndFlush(100, 100)).toEqual([outputBufferSize]);
+  expect(await writeAndFlush(100, 1)).toEqual([outputBufferSize]);
+  expect(await writeAndFlush(100, 1)).toEqual([4096]);
+  expect(await writeAndFlush(10_000, 1)).toEqual([outputBufferSize]);
 });

@@ -1,23 +1,25 @@
 /**
- * What waits to be written to one connection. Frames are written straight into a pooled buffer; everything of one turn
- * of the loop leaves in one write. A buffer is used again only after the socket has taken it; an idle connection holds none.
+ * The write buffer of one connection. Frames are encoded directly into a pooled buffer, and everything produced by one
+ * event loop callback is sent in one write. A buffer is reused only after the socket has accepted it, and an idle
+ * connection holds none.
  *
  *     reserve(n) → bytes/position: write up to n bytes, advance position → ... → flush (in a microtask, by FlushQueue)
  */
 import type { Connection } from "../platform/network.ts";
 import { emptyBytes } from "../base/bytes.ts";
 
-/** Size of a large buffer: four full frames, about what the kernel takes in one call. */
+/** Size of a large buffer: four full frames, about what the kernel accepts in one system call. */
 export const outputBufferSize = 64 * 1024 + 512;
 /**
- * Size of a small one, for a connection with little to say. Of a turn that writes to a thousand connections only these stay in
- * the processor's cache, and the pool holds enough of them: with large ones alone it ran dry, and the collector after it.
+ * Size of a small buffer, for a quiet connection. When one iteration writes to a thousand connections, small buffers
+ * stay in the CPU cache and the pool has enough of them. Large buffers would exhaust the pool and load the garbage
+ * collector.
  */
 const smallBufferSize = 4096;
 /** Free buffers kept by a pool: 32 MiB at most of each size. */
 const pooledLargeMax = 512;
 const pooledSmallMax = 8192;
-/** A turn that produced this much is flushed without waiting for its end, so that backpressure can be seen. */
+/** This much output is flushed without waiting for the end of the callback, so that backpressure is detected. */
 const flushAtBytes = 1024 * 1024;
 
 /** Buffers shared by the connections of one server or client. */
@@ -25,7 +27,6 @@ export class BufferPool {
   readonly #large: Uint8Array[] = [];
   readonly #small: Uint8Array[] = [];
 
-  /** A large buffer, or a small one. */
   take(isLarge: boolean): Uint8Array {
     return isLarge
       ? (this.#large.pop() ?? Buffer.allocUnsafeSlow(outputBufferSize))
@@ -41,10 +42,10 @@ export class BufferPool {
   }
 }
 
-/** What waits for it runs soon. `queueMicrotask` does the same at ten times the cost, as Node.js keeps a context for it. */
+/** Schedules a microtask. `queueMicrotask` costs ten times as much, because Node.js tracks an async context for it. */
 const endOfCallback = Promise.resolve();
 
-/** Flushes, at the end of the present callback, every output that was written to. */
+/** Flushes every output that was written to, at the end of the current callback. */
 export class FlushQueue {
   #waiting: Output[] = [];
   #spare: Output[] = [];
@@ -52,7 +53,7 @@ export class FlushQueue {
     const outputs = this.#waiting;
     this.#waiting = this.#spare;
     for (const output of outputs) output.flush();
-    // Mostly there is one, and setting the length would cost more.
+    // There is usually one element, and popping it is cheaper than setting the length.
     while (outputs.length > 0) outputs.pop();
     this.#spare = outputs;
   };
@@ -76,12 +77,12 @@ export class Output {
   #start = 0;
   #queued = false;
   #closed = false;
-  /** Contents of filled buffers, not yet given to the connection. */
+  /** Contents of filled buffers, not yet written to the connection. */
   readonly #full: Uint8Array[] = [];
   #fullBytes = 0;
   /** Filled buffers whose contents are in `#full` or still waiting in the connection. */
   readonly #held: Uint8Array[] = [];
-  /** The turn before, or this one, had more than a small buffer takes: the next is a large one. */
+  /** The current or previous flush was too big for a small buffer, so the next buffer is large. */
   #isBusy = false;
   #written = 0;
 
@@ -92,12 +93,12 @@ export class Output {
     this.#queue = queue;
   }
 
-  /** Bytes not yet taken by the system. */
+  /** Bytes that the kernel has not accepted yet. */
   get waitingBytes(): number {
     return this.#fullBytes + this.position - this.#start + this.#connection.waitingBytes;
   }
 
-  /** Makes room for `size` contiguous bytes (at most {@link outputBufferSize}) at `bytes[position]` and schedules a flush. */
+  /** Reserves `size` contiguous bytes (at most {@link outputBufferSize}) at `bytes[position]` and schedules a flush. */
   reserve(size: number): void {
     if (this.bytes.length - this.position < size) this.#nextBuffer(size);
     if (!this.#queued) {
@@ -106,7 +107,7 @@ export class Output {
     }
   }
 
-  /** Copies `source` behind what is there. */
+  /** Appends a copy of `source`. */
   append(source: Uint8Array): void {
     for (let offset = 0; offset < source.length; offset += outputBufferSize) {
       const part = source.subarray(offset, offset + outputBufferSize);
@@ -116,46 +117,46 @@ export class Output {
     }
   }
 
-  /** Gives everything to the connection now. */
+  /** Writes everything to the connection now. */
   flush(): void {
     this.#queued = false;
     if (this.#closed) return;
     const connection = this.#connection;
-    let taken = true;
+    let isAccepted = true;
     if (this.#full.length > 0) {
       connection.cork();
-      for (const part of this.#full) taken = this.#write(part) && taken;
+      for (const part of this.#full) isAccepted = this.#write(part) && isAccepted;
       this.#full.length = 0;
       this.#fullBytes = 0;
-      taken = this.#writeTail() && taken;
+      isAccepted = this.#writeTail() && isAccepted;
       connection.uncork();
     } else {
       this.#isBusy = this.position - this.#start > smallBufferSize / 2;
-      taken = this.#writeTail();
+      isAccepted = this.#writeTail();
     }
     if (connection.waitingBytes === 0) return this.#release();
-    if (taken) return;
+    if (isAccepted) return;
     this.blocked = true;
     this.#onBlocked?.();
   }
 
-  /** Bytes that the system has taken since the start; standing still while bytes wait means a stalled peer. */
+  /** Total bytes that the kernel has accepted. If this stays constant while bytes are waiting, the peer is stalled. */
   get takenBytes(): number {
     return this.#written - this.#connection.waitingBytes;
   }
 
-  /** The socket took everything it had refused before. */
+  /** The socket has drained after signalling backpressure. */
   drained(): void {
     this.blocked = false;
     this.emptied();
   }
 
-  /** The socket holds nothing any more. */
+  /** The socket's write buffer is empty. */
   emptied(): void {
     if (this.#full.length === 0 && this.#connection.waitingBytes === 0) this.#release();
   }
 
-  /** The connection is gone: nothing is written any more, buffers are dropped. */
+  /** The connection is closed: drops the buffers and ignores further writes. */
   close(): void {
     this.#closed = true;
     this.bytes = emptyBytes;
@@ -188,12 +189,12 @@ export class Output {
     this.bytes = emptyBytes;
     this.position = 0;
     this.#start = 0;
-    // Before the new buffer is taken: a socket that takes everything at once makes the flush release what is empty.
+    // Flush before taking the new buffer, because a flush that completes immediately would release it as empty.
     if (this.#fullBytes >= flushAtBytes) this.flush();
     this.bytes = this.#pool.take(this.#isBusy);
   }
 
-  /** The socket holds nothing: every buffer is free again. */
+  /** Returns the buffers to the pool. The socket's write buffer must be empty. */
   #release(): void {
     for (let buffer = this.#held.pop(); buffer !== undefined; buffer = this.#held.pop()) this.#pool.give(buffer);
     if (this.bytes.length > 0 && this.position === this.#start) {

@@ -1,16 +1,13 @@
-/**
- * The beginning of a frame whose rest is still to come. Received chunks are borrowed, so what a chunk's end cuts off is
- * copied here and completed from the next one.
- */
+/** Buffers an incomplete frame. Received chunks are borrowed, so a frame that is split across chunks is copied here. */
 import { emptyBytes } from "../base/bytes.ts";
 import { defaultMaxFrameSize, frameHeaderSize } from "./frame.ts";
 
-/** A buffer above this is not kept for the next time: ten thousand idle connections would add up. */
-const keptBytes = 1024;
+/** A connection does not keep a larger buffer between frames: ten thousand idle connections would use too much memory. */
+const retainedBytesMax = 1024;
 const frameBytesMax = frameHeaderSize + defaultMaxFrameSize;
-/** Up to here a loop is faster than a view with a native copy. */
+/** Up to this size, a loop is faster than creating a view for a native copy. */
 const loopBytesMax = 64;
-/** Larger buffers that no connection needs now. Every chunk of a long message begins one and completes another. */
+/** A pool of larger buffers. Every chunk of a long message completes one partial frame and starts another. */
 const spares: Uint8Array[] = [];
 const sparesMax = 64;
 
@@ -29,11 +26,11 @@ export class PartialFrame {
     this.length = size;
   }
 
-  /** Copies from `chunk[start, …)` until `wanted` bytes are here; returns how many it took. */
-  fill(chunk: Uint8Array, start: number, wanted: number): number {
-    const take = Math.min(wanted - this.length, chunk.length - start);
+  /** Copies from `chunk[start, …)` until `targetLength` bytes are buffered. Returns the number of bytes copied. */
+  fill(chunk: Uint8Array, start: number, targetLength: number): number {
+    const take = Math.min(targetLength - this.length, chunk.length - start);
     if (take <= 0) return 0;
-    this.#grow(wanted);
+    this.#grow(targetLength);
     this.bytes.set(chunk.subarray(start, start + take), this.length);
     this.length += take;
     return take;
@@ -43,7 +40,7 @@ export class PartialFrame {
     return this.length >= frameHeaderSize;
   }
 
-  /** Empties it. The returned bytes are the caller's until it gives them {@link back}. */
+  /** Empties the buffer. The caller owns the returned bytes until it passes them to {@link recycle}. */
   take(): Uint8Array {
     const { bytes } = this;
     this.length = 0;
@@ -51,16 +48,16 @@ export class PartialFrame {
     return bytes;
   }
 
-  /** What {@link take} returned is used up. */
+  /** Returns the buffer from {@link take} for reuse. */
   back(bytes: Uint8Array): void {
-    if (bytes.length > keptBytes) giveSpare(bytes);
+    if (bytes.length > retainedBytesMax) releaseSpare(bytes);
     else if (this.length === 0) this.bytes = bytes;
   }
 
   #grow(size: number): void {
     const { bytes, length } = this;
     if (bytes.length >= size) return;
-    const grown = size > keptBytes ? takeSpare() : new Uint8Array(Math.max(size, 256));
+    const grown = size > retainedBytesMax ? takeSpare() : new Uint8Array(Math.max(size, 256));
     grown.set(bytes.subarray(0, length));
     this.bytes = grown;
   }
@@ -70,6 +67,6 @@ function takeSpare(): Uint8Array {
   return spares.pop() ?? new Uint8Array(frameBytesMax);
 }
 
-function giveSpare(bytes: Uint8Array): void {
+function releaseSpare(bytes: Uint8Array): void {
   if (spares.length < sparesMax) spares.push(bytes);
 }

@@ -1,4 +1,4 @@
-/** What the peer announced in SETTINGS (RFC 9113 section 6.5), with RFC 9113's values until it did. */
+/** The peer's SETTINGS (RFC 9113 section 6.5). They start with the initial values of the RFC. */
 import { ConnectionError, ErrorCode } from "./error-code.ts";
 import {
   SettingId,
@@ -20,10 +20,10 @@ export class PeerSettings {
   maxConcurrentStreams = 0xffff_ffff;
 
   /**
-   * Takes the payload of a SETTINGS frame, `bytes[start, end)`.
+   * Applies the payload of a SETTINGS frame, `bytes[start, end)`.
    *
-   * @returns by how much the initial window changed: the windows of all streams move by that. Once a frame, as it
-   * goes through all streams: 2730 changes in one frame would be work without measure.
+   * @returns the net change of the initial window size. The caller adjusts all stream windows once per frame, because a
+   * frame can hold 2730 changes and each adjustment visits every stream.
    * @throws {ConnectionError} for sizes and values that RFC 9113 forbids.
    */
   take(bytes: Uint8Array, start: number, end: number): number {
@@ -59,7 +59,7 @@ export class PeerSettings {
         // Larger frames than the output buffer holds would gain nothing.
         this.maxFrameSize = Math.min(value, sliceBytes);
         break;
-      default: // MAX_HEADER_LIST_SIZE is advice, and our lists are small; unknown settings are ignored.
+      default: // MAX_HEADER_LIST_SIZE is advisory and the lists sent here are small; unknown settings are ignored.
     }
   }
 }

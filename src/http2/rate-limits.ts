@@ -8,7 +8,7 @@ import { type Http2Limits, RateMeter } from "./limits.ts";
 /** WINDOW_UPDATE frames allowed per DATA frame sent: for the stream and the connection, each possibly in parts. */
 const windowUpdatesPerFrame = 16;
 /** Maximum accumulated allowance. */
-const windowUpdatesDueMax = 100_000;
+const windowUpdateAllowanceMax = 100_000;
 
 export class FrameRateLimits {
   readonly #resets: RateMeter;
@@ -17,7 +17,7 @@ export class FrameRateLimits {
   readonly #emptyData: RateMeter;
   readonly #idleFrames: RateMeter;
   /** The remaining WINDOW_UPDATE allowance, and the number of sent frames already credited to it. */
-  #windowUpdatesDue = 0;
+  #windowUpdateAllowance = 0;
   #framesSentSeen = 0;
   #freeResets = 0;
 
@@ -44,8 +44,8 @@ export class FrameRateLimits {
   }
 
   /**
-   * Counts one more reset for each further multiple of the limit that a header list has. Otherwise a slow server could not
-   * decode HPACK bombs fast enough for them to exceed the rate.
+   * Counts one more reset for each further multiple of the limit in a header list's size. Otherwise a slow server could
+   * not decode HPACK bombs fast enough for them to exceed the rate.
    */
   oversizedHeaders(nowMs: number, multiple: number): void {
     for (let counted = 2; counted <= multiple; counted++) this.reset(nowMs, "too many oversized header lists");
@@ -71,11 +71,11 @@ export class FrameRateLimits {
   /** Counts a WINDOW_UPDATE. Only those beyond the allowance for sent frames count against the rate limit. */
   windowUpdate(nowMs: number, framesSent: number): void {
     if (framesSent !== this.#framesSentSeen) {
-      const reasons = (framesSent - this.#framesSentSeen) * windowUpdatesPerFrame;
-      this.#windowUpdatesDue = Math.min(this.#windowUpdatesDue + reasons, windowUpdatesDueMax);
+      const allowance = (framesSent - this.#framesSentSeen) * windowUpdatesPerFrame;
+      this.#windowUpdateAllowance = Math.min(this.#windowUpdateAllowance + allowance, windowUpdateAllowanceMax);
       this.#framesSentSeen = framesSent;
     }
-    if (this.#windowUpdatesDue > 0) this.#windowUpdatesDue--;
+    if (this.#windowUpdateAllowance > 0) this.#windowUpdateAllowance--;
     else count(this.#idleFrames, nowMs, "too many WINDOW_UPDATE frames");
   }
 }

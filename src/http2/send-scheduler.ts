@@ -1,7 +1,8 @@
 /**
- * Data that could not be sent at once: a window is exhausted, the socket is full, or it is long. Streams with something
- * to send and an open window of their own stand in a line; each sends a slice and goes to the end of it. A connection
- * sends at most {@link turnBytes} of this kind per turn of the loop, so that one long answer delays nobody.
+ * Sends the data that could not be sent immediately because a window was exhausted, the socket was full, or the message
+ * was large. Streams with queued data and an open stream window are served round-robin, one slice each. A connection
+ * sends at most {@link iterationBytes} of queued data per event loop iteration, so a large response does not delay
+ * other clients.
  */
 import type { Steps } from "../base/steps.ts";
 import type { Clock } from "../platform/clock.ts";
@@ -13,18 +14,21 @@ import { sliceBytes } from "./limits.ts";
 import type { Http2Session } from "./session.ts";
 import type { Http2Stream } from "./stream.ts";
 
-/** Most queued bytes sent by one connection in one turn of the loop; more when nobody else has asked for anything lately. */
-const turnBytes = 128 * 1024;
-const latelyMs = 10;
+/**
+ * Maximum queued bytes that one connection sends per event loop iteration. It applies per run if no request has arrived
+ * recently.
+ */
+const iterationBytes = 128 * 1024;
+const recentRequestMs = 10;
 /** A long response is produced while it is sent, which may take more time than its bytes suggest. */
 const runMsMax = 2;
-/** Served entries at the head of a list are cut off when there are this many. */
+/** A queue is compacted when it starts with this many served entries. */
 const compactAt = 1024;
 
 /** What the sessions of one server share. */
 export interface SharedSending {
   readonly budget: ClientBudget;
-  /** When a request came last, on the monotonic clock. */
+  /** When the last request arrived, on the monotonic clock. */
   askedMs: number;
 }
 
@@ -36,15 +40,15 @@ export class SendScheduler {
   readonly #clock: Clock;
   readonly #slicer: Slicer;
   readonly #shared: SharedSending | undefined;
-  /** The line; served from `#head` on. */
-  #line: Http2Stream[] = [];
+  /** The round-robin queue of streams, served from `#head` on. */
+  #ready: Http2Stream[] = [];
   #head = 0;
   #scheduled = false;
-  /** A run has used the time of this iteration. */
-  #isLate = false;
+  /** A run has used up the time allowed in this iteration. */
+  #isOutOfTime = false;
   #running = false;
   #isWaitingForSlice = false;
-  /** In this turn of the loop. */
+  /** Bytes sent in this event loop iteration. */
   #sentBytes = 0;
 
   constructor(session: Http2Session, clock: Clock, shared: SharedSending | undefined) {
@@ -55,27 +59,27 @@ export class SendScheduler {
     this.backlog = new ConnectionBacklog(this.#slicer, shared?.budget.limitBytes);
   }
 
-  /** Puts a piece behind what the stream has queued; the bytes belong to it from now on. */
-  enqueue(stream: Http2Stream, piece: Uint8Array): void {
-    if (stream.queue === undefined) stream.queue = [piece];
-    else stream.queue.push(piece);
-    stream.queuedBytes += piece.length;
-    this.queuedBytes += piece.length;
-    this.#shared?.budget.retain(piece);
+  /** Appends a chunk to the stream's send queue, which takes ownership of it. */
+  enqueue(stream: Http2Stream, chunk: Uint8Array): void {
+    if (stream.queue === undefined) stream.queue = [chunk];
+    else stream.queue.push(chunk);
+    stream.queuedBytes += chunk.length;
+    this.queuedBytes += chunk.length;
+    this.#shared?.budget.retain(chunk);
   }
 
-  /** Lets a stream stand in line if it has something to send and may. */
+  /** Updates the backlog, and adds the stream to the round-robin queue if it has data and an open window. */
   line(stream: Http2Stream): void {
-    // A piece stays in memory until all of it is sent, and a paced response holds the value from which it is cut.
+    // A chunk stays in memory until all of it is sent, and a paced response holds the value from which it is cut.
     const heldBytes = stream.queuedBytes > 0 ? stream.heldBytes : 0;
     const bytes = stream.sendWindow > 0 ? stream.queuedBytes + stream.queueOffset + heldBytes : 0;
     this.backlog.count(stream, bytes, heldBytes);
     if (stream.listed || stream.listedBytes === 0) return;
     stream.listed = true;
-    this.#line.push(stream);
+    this.#ready.push(stream);
   }
 
-  /** Drops what a stream that closes has queued. */
+  /** Drops the send queue of a closing stream. */
   drop(stream: Http2Stream): void {
     this.backlog.remove(stream);
     this.#wakeReads();
@@ -88,41 +92,41 @@ export class SendScheduler {
   }
 
   clear(): void {
-    this.#line = [];
+    this.#ready = [];
     this.#head = 0;
   }
 
-  /** Serves the line until it is empty, or the connection's window, the socket or this turn's share is exhausted. */
+  /** Serves streams until none is ready, or the connection window, the socket or this iteration's share is exhausted. */
   run(): void {
     this.#wakeReads();
-    if (this.#running || this.#isWaitingForSlice || this.#line.length === this.#head) return;
+    if (this.#running || this.#isWaitingForSlice || this.#ready.length === this.#head) return;
     const session = this.#session;
     this.#running = true;
-    // Each window that the client opens leads here.
+    // Runs for every WINDOW_UPDATE, so the share must be tracked across runs.
     const startMs = this.#clock.monotonic();
-    const isShared = this.#shared !== undefined && startMs - this.#shared.askedMs < latelyMs;
-    const bytesMax = Math.min(turnBytes, this.#slicer.meter.bytesPerStep);
+    const isShared = this.#shared !== undefined && startMs - this.#shared.askedMs < recentRequestMs;
+    const bytesMax = Math.min(iterationBytes, this.#slicer.meter.bytesPerStep);
     const share = isShared ? bytesMax - this.#sentBytes : bytesMax;
     let budget = share;
-    while (this.#head < this.#line.length && session.sendWindow > 0 && budget > 0 && this.#maySend) {
-      const stream = this.#line[this.#head++];
+    while (this.#head < this.#ready.length && session.sendWindow > 0 && budget > 0 && this.#maySend) {
+      const stream = this.#ready[this.#head++];
       stream.listed = false;
       if (!stream.closed) {
         budget -= this.#sendSlice(stream, Math.min(budget, sliceBytes));
         this.line(stream);
       }
       if (this.#head > compactAt) {
-        this.#line.splice(0, this.#head);
+        this.#ready.splice(0, this.#head);
         this.#head = 0;
       }
-      this.#isLate = this.#clock.monotonic() - startMs >= runMsMax;
+      this.#isOutOfTime = this.#clock.monotonic() - startMs >= runMsMax;
     }
-    if (this.#head > 0 && this.#head === this.#line.length) {
-      this.#line.length = 0;
+    if (this.#head > 0 && this.#head === this.#ready.length) {
+      this.#ready.length = 0;
       this.#head = 0;
     }
     this.#sentBytes += share - budget;
-    if (this.#sentBytes > 0 || this.#isLate) this.#runNextTurn();
+    if (this.#sentBytes > 0 || this.#isOutOfTime) this.#runNextIteration();
     this.#running = false;
     this.#wakeReads();
   }
@@ -132,17 +136,17 @@ export class SendScheduler {
   }
 
   get #maySend(): boolean {
-    return !this.#isLate && !this.#session.output.blocked;
+    return !this.#isOutOfTime && !this.#session.output.blocked;
   }
 
-  #runNextTurn(): void {
+  #runNextIteration(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
     this.#clock.nextTurn(() => {
       this.#scheduled = false;
       this.#sentBytes = 0;
-      this.#isLate = false;
-      if (this.#line.length === this.#head) return;
+      this.#isOutOfTime = false;
+      if (this.#ready.length === this.#head) return;
       this.#isWaitingForSlice = true;
       this.#slicer.start("response sending", this.#runAsSlice(), () => undefined);
     });
@@ -155,18 +159,18 @@ export class SendScheduler {
     if (this.#slicer.meter.spendBytes(this.#sentBytes)) yield;
   }
 
-  /** Sends up to `most` bytes of a stream's queue; returns how many. */
-  #sendSlice(stream: Http2Stream, most: number): number {
+  /** Sends up to `maxBytes` of a stream's queue and returns the number of bytes sent. */
+  #sendSlice(stream: Http2Stream, maxBytes: number): number {
     const session = this.#session;
     let sent = 0;
-    while (stream.queuedBytes > 0 && sent < most) {
+    while (stream.queuedBytes > 0 && sent < maxBytes) {
       const windows = Math.min(session.sendWindow, stream.sendWindow);
-      const size = Math.min(stream.queuedBytes, session.peer.maxFrameSize, windows, most - sent);
+      const size = Math.min(stream.queuedBytes, session.peer.maxFrameSize, windows, maxBytes - sent);
       if (size <= 0) break;
       session.beginData(stream, size, false);
       this.#takeQueued(stream, size);
       sent += size;
-      // `onQueueEmpty` may queue the next piece of a long answer.
+      // `onQueueEmpty` may queue the next chunk of a large response.
       if (stream.queuedBytes === 0) stream.onQueueEmpty();
     }
     return sent;
@@ -176,16 +180,16 @@ export class SendScheduler {
   #takeQueued(stream: Http2Stream, size: number): void {
     const { output } = this.#session;
     const queue = stream.queue!;
-    let left = size;
-    while (left > 0) {
-      const piece = queue[stream.queueHead];
-      const take = Math.min(left, piece.length - stream.queueOffset);
-      output.bytes.set(piece.subarray(stream.queueOffset, stream.queueOffset + take), output.position);
+    let remaining = size;
+    while (remaining > 0) {
+      const chunk = queue[stream.queueHead];
+      const take = Math.min(remaining, chunk.length - stream.queueOffset);
+      output.bytes.set(chunk.subarray(stream.queueOffset, stream.queueOffset + take), output.position);
       output.position += take;
       stream.queueOffset += take;
-      left -= take;
-      if (stream.queueOffset === piece.length) {
-        this.#shared?.budget.release(piece);
+      remaining -= take;
+      if (stream.queueOffset === chunk.length) {
+        this.#shared?.budget.release(chunk);
         queue[stream.queueHead++] = emptyBytes;
         stream.queueOffset = 0;
       }

@@ -1,4 +1,4 @@
-/** Between a session and the server or client it belongs to: what it is made of, and what it tells. */
+/** The interface between a session and the server or client that owns it: options and callbacks. */
 import type { Clock } from "../platform/clock.ts";
 import type { NetworkError } from "../platform/network.ts";
 import type { HeaderList } from "./hpack-decoder.ts";
@@ -8,26 +8,27 @@ import type { BufferPool, FlushQueue } from "./output.ts";
 import type { SharedSending } from "./send-scheduler.ts";
 import type { Http2Session } from "./session.ts";
 
-/** What a session tells its server or client. */
+/** The callbacks of a session. */
 export interface SessionOwner {
   /**
-   * The peer opened a stream; `end` when it has no body. The owner registers a stream object ({@link Http2Session.register}),
-   * refuses ({@link Http2Session.rejectStream}) or answers at once ({@link Http2Session.answeredAtOnce}).
-   * `list` is valid until this returns.
+   * The peer opened a stream; `end` is its END_STREAM flag. The owner must register a stream object ({@link
+   * Http2Session.register}), reject the stream ({@link Http2Session.rejectStream}) or respond immediately ({@link
+   * Http2Session.closeUnregistered}). `list` is valid until this returns.
    */
   accept(session: Http2Session, id: number, list: HeaderList, end: boolean): void;
-  /** A PING came (the acknowledgement is already written). */
+  /** A PING arrived. Its acknowledgement is already written. */
   pingReceived(session: Http2Session): void;
-  /** Our PING with this first word of payload came back. */
+  /** The peer acknowledged the PING whose payload starts with `word`. */
   pongReceived(session: Http2Session, word: number): void;
   settingsReceived(session: Http2Session): void;
   goAwayReceived(session: Http2Session, lastStreamId: number, code: number, debug: string): void;
   /** The last open stream closed. */
   streamsGone(session: Http2Session): void;
   /**
-   * Exactly once, last: the connection is gone. A client's streams have been aborted; a server's may follow in slices.
+   * Called exactly once, last, when the connection has closed. A client's streams have been aborted; a server's may be
+   * aborted in later slices.
    *
-   * @param error - what the connection broke with; undefined for a proper end.
+   * @param error - the network error; undefined for a clean close.
    */
   sessionClosed(session: Http2Session, error: NetworkError | undefined): void;
 }

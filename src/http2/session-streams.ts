@@ -1,6 +1,6 @@
 /**
- * Which streams a connection has: those that are open, those that closed lately, and which identifiers were never used
- * (RFC 9113 section 5.1.1). Clients open odd ones, in rising order; nobody opens even ones, as nothing is pushed.
+ * The stream states of a connection: open, recently closed, or idle (RFC 9113 section 5.1.1). Clients open odd
+ * identifiers in increasing order. Even identifiers are never used, because there is no server push.
  */
 import { maxStreamId } from "./frame.ts";
 import { ClosedStreams } from "./closed-streams.ts";
@@ -10,11 +10,11 @@ import { StreamTable } from "./stream-table.ts";
 export class SessionStreams {
   readonly open = new StreamTable();
   readonly closed = new ClosedStreams();
-  /** The highest stream the peer opened. */
+  /** The highest stream identifier that the peer has opened. */
   lastOfPeer = 0;
-  /** The streams that either side has opened so far. */
+  /** The number of streams that either side has opened so far. */
   openedCount = 0;
-  /** Streams above this were told to go elsewhere by our GOAWAY. */
+  /** The last stream identifier of the GOAWAY that was sent. Higher streams are ignored. */
   acceptUpTo = maxStreamId;
   readonly #isServer: boolean;
   #nextId = 1;
@@ -36,14 +36,14 @@ export class SessionStreams {
     return id;
   }
 
-  /** Nobody has opened this stream yet, or ever may. */
+  /** Whether the stream is in the "idle" state: it has not been opened. */
   isIdle(id: number): boolean {
-    const isOfClient = id % 2 === 1;
-    if (this.#isServer) return isOfClient ? id > this.lastOfPeer : true;
-    return isOfClient ? id >= this.#nextId : id > this.lastOfPeer;
+    const isClientInitiated = id % 2 === 1;
+    if (this.#isServer) return isClientInitiated ? id > this.lastOfPeer : true;
+    return isClientInitiated ? id >= this.#nextId : id > this.lastOfPeer;
   }
 
-  /** @param reset - by us: what is in flight for it is expected, and ignored. */
+  /** @param reset - this endpoint reset the stream, so frames in flight for it are ignored. */
   close(stream: Http2Stream, reset: boolean): void {
     stream.closed = true;
     this.open.delete(stream);

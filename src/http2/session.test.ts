@@ -17,7 +17,7 @@ import { ErrorCode } from "./error-code.ts";
 import { Flag, FrameType } from "./frame.ts";
 
 const { data, headers, priority, resetStream, pushPromise, ping, goAway, windowUpdate, continuation } = FrameType;
-const eight = [1, 2, 3, 4, 5, 6, 7, 8];
+const pingPayload = [1, 2, 3, 4, 5, 6, 7, 8];
 
 test.each<[string, ErrorCode, (peer: RawPeer) => Uint8Array[]]>([
   ["DATA on stream 0", ErrorCode.protocolError, () => [frame(data, 0, 0, [1])]],
@@ -44,9 +44,9 @@ test.each<[string, ErrorCode, (peer: RawPeer) => Uint8Array[]]>([
   ],
   ["a header block that does not decode", ErrorCode.compressionError, () => [frame(headers, 4, 1, [0x80])]],
   [
-    "a header block interrupted",
+    "an interrupted header block",
     ErrorCode.protocolError,
-    (p) => [p.headers(1, "/t.S/Hang", 0), frame(ping, 0, 0, eight)],
+    (p) => [p.headers(1, "/t.S/Hang", 0), frame(ping, 0, 0, pingPayload)],
   ],
   [
     "CONTINUATION of another stream",
@@ -69,19 +69,19 @@ test.each<[string, ErrorCode, (peer: RawPeer) => Uint8Array[]]>([
   ["INITIAL_WINDOW_SIZE of 2^31", ErrorCode.flowControlError, () => [settings([4, 2 ** 31])]],
   ["MAX_FRAME_SIZE of 1", ErrorCode.protocolError, () => [settings([5, 1])]],
   ["PUSH_PROMISE", ErrorCode.protocolError, () => [frame(pushPromise, 4, 1, [0, 0, 0, 2])]],
-  ["PING on a stream", ErrorCode.protocolError, () => [frame(ping, 0, 1, eight)]],
+  ["PING on a stream", ErrorCode.protocolError, () => [frame(ping, 0, 1, pingPayload)]],
   ["PING of a wrong size", ErrorCode.frameSizeError, () => [frame(ping, 0, 0, [1])]],
-  ["GOAWAY on a stream", ErrorCode.protocolError, () => [frame(goAway, 0, 1, eight)]],
+  ["GOAWAY on a stream", ErrorCode.protocolError, () => [frame(goAway, 0, 1, pingPayload)]],
   ["GOAWAY too short", ErrorCode.frameSizeError, () => [frame(goAway, 0, 0, [1])]],
   ["WINDOW_UPDATE of 0 on the connection", ErrorCode.protocolError, () => [frame(windowUpdate, 0, 0, uint32(0))]],
   ["WINDOW_UPDATE beyond 2^31 - 1", ErrorCode.flowControlError, () => [frame(windowUpdate, 0, 0, uint32(0x7fff_ffff))]],
   ["WINDOW_UPDATE on an idle stream", ErrorCode.protocolError, () => [frame(windowUpdate, 0, 7, uint32(1))]],
   ["WINDOW_UPDATE of a wrong size", ErrorCode.frameSizeError, () => [frame(windowUpdate, 0, 0, [1])]],
   ["a frame above the announced size", ErrorCode.frameSizeError, () => [frame(data, 0, 1, [], 16_385)]],
-])("%s ends the connection with the right code", async (_name, code, frames) => {
+])("%s is a connection error with the correct code", async (_name, code, frames) => {
   const peer = new RawPeer();
-  const said = await peer.open(...frames(peer));
-  expect(goAwayCode(said)).toBe(code);
+  const replies = await peer.open(...frames(peer));
+  expect(goAwayCode(replies)).toBe(code);
   await peer.clock.advanceAsync(2000);
   expect(peer.server.connectionCount).toBe(0);
 });
@@ -126,7 +126,7 @@ test.each<[string, ErrorCode, (peer: RawPeer) => Uint8Array[]]>([
     ],
   ],
   [
-    "a pseudo-header behind a field",
+    "a pseudo-header after a regular field",
     ErrorCode.protocolError,
     (p) => [
       frame(
@@ -152,35 +152,39 @@ test.each<[string, ErrorCode, (peer: RawPeer) => Uint8Array[]]>([
     ErrorCode.protocolError,
     (p) => [frame(headers, 4, 1, p.headerBlock(requestFields("/t.S/Echo", ["connection", "close"])))],
   ],
-])("%s resets the stream with the right code and spares the others", async (_name, code, frames) => {
+])("%s is a stream error with the correct code and does not affect other streams", async (_name, code, frames) => {
   const peer = new RawPeer();
-  const said = await peer.open(...frames(peer));
-  expect(resetCodes(said, 1)).toEqual([code]);
-  expect(goAwayCode(said)).toBeUndefined();
+  const replies = await peer.open(...frames(peer));
+  expect(resetCodes(replies, 1)).toEqual([code]);
+  expect(goAwayCode(replies)).toBeUndefined();
   const after = await peer.say(peer.headers(9, "/t.S/Echo"), frame(data, 1, 9, message(Uint8Array.of(7))));
   expect(after.filter(({ type, id }) => type === data && id === 9).map(({ payload }) => payload[5])).toEqual([7]);
 });
 
-test("a wrong preface, or a first frame that is not SETTINGS, is a protocol error", async () => {
+test("an invalid preface, or a first frame that is not SETTINGS, is a protocol error", async () => {
   expect(goAwayCode(await new RawPeer().say(Buffer.from("GET / HTTP/1.1\r\n\r\n")))).toBe(ErrorCode.protocolError);
-  expect(goAwayCode(await new RawPeer().say(preface, frame(ping, 0, 0, eight)))).toBe(ErrorCode.protocolError);
+  expect(goAwayCode(await new RawPeer().say(preface, frame(ping, 0, 0, pingPayload)))).toBe(ErrorCode.protocolError);
 });
 
 test("unknown frame types and settings are ignored; PING and SETTINGS are acknowledged", async () => {
   const peer = new RawPeer();
-  const said = await peer.open(frame(0xfe, 0xff, 0, eight), settings([0xaaaa, 5]), frame(ping, 0, 0, eight));
-  expect(goAwayCode(said)).toBeUndefined();
-  expect(said.filter(({ type, flags }) => type === FrameType.settings && flags === 1).length).toBe(2);
-  expect(said.filter(({ type, flags }) => type === ping && flags === 1).map(({ payload }) => [...payload])).toEqual([
-    eight,
+  const replies = await peer.open(
+    frame(0xfe, 0xff, 0, pingPayload),
+    settings([0xaaaa, 5]),
+    frame(ping, 0, 0, pingPayload),
+  );
+  expect(goAwayCode(replies)).toBeUndefined();
+  expect(replies.filter(({ type, flags }) => type === FrameType.settings && flags === 1).length).toBe(2);
+  expect(replies.filter(({ type, flags }) => type === ping && flags === 1).map(({ payload }) => [...payload])).toEqual([
+    pingPayload,
   ]);
 });
 
-test("a request in single bytes, padded and continued, is served", async () => {
+test("a request with padding and CONTINUATION frames is served when it arrives byte by byte", async () => {
   const peer = new RawPeer();
   peer.near.pieceBytes = 1;
   const block = peer.headerBlock(requestFields("/t.S/Echo"));
-  const said = await peer.open(
+  const replies = await peer.open(
     frame(headers, Flag.padded | Flag.priority, 1, [2, 0, 0, 0, 0, 16, ...block.subarray(0, 5), 0, 0]),
     frame(continuation, 0, 1, block.subarray(5, 9)),
     frame(continuation, Flag.endHeaders, 1, block.subarray(9)),
@@ -188,18 +192,18 @@ test("a request in single bytes, padded and continued, is served", async () => {
     frame(data, Flag.padded, 1, [0, 2, 8]),
     frame(data, Flag.endStream, 1, [9]),
   );
-  const answer = said.filter(({ id }) => id === 1);
-  expect(answer.map(({ type, flags }) => [type, flags])).toEqual([
+  const response = replies.filter(({ id }) => id === 1);
+  expect(response.map(({ type, flags }) => [type, flags])).toEqual([
     [headers, Flag.endHeaders],
     [data, 0],
     [headers, Flag.endHeaders | Flag.endStream],
   ]);
-  expect([...answer[1].payload]).toEqual([0, 0, 0, 0, 2, 8, 9]);
+  expect([...response[1].payload]).toEqual([0, 0, 0, 0, 2, 8, 9]);
 });
 
 // ---- Flow control ----------------------------------------------------------------------------------------------------
 
-test("an answer obeys a tiny stream window, WINDOW_UPDATE by WINDOW_UPDATE", async () => {
+test("a response respects a tiny stream window and advances with each WINDOW_UPDATE", async () => {
   const peer = new RawPeer();
   await peer.say(preface, settings([4, 10]));
   const payload = Uint8Array.from({ length: 25 }, (_, index) => index);
@@ -220,7 +224,7 @@ test("an answer obeys a tiny stream window, WINDOW_UPDATE by WINDOW_UPDATE", asy
   expect(bodies.slice(5)).toEqual([...payload]);
 });
 
-test("many answers share a small connection window without loss", async () => {
+test("many responses share a small connection window without loss", async () => {
   const peer = new RawPeer();
   const requests: Uint8Array[] = [];
   for (let id = 1; id < 40; id += 2) {
@@ -238,22 +242,22 @@ test("many answers share a small connection window without loss", async () => {
   expect([...sizes.values()]).toEqual(Array.from({ length: 20 }, () => 15_005));
 });
 
-test("the server gives windows back, and refuses what exceeds them", async () => {
+test("the server replenishes the stream and connection windows", async () => {
   const peer = new RawPeer({ limits: { streamWindow: 100_000, connectionWindow: 200_000 } });
   const chunk = new Uint8Array(16_000);
-  const said = await peer.open(
+  const replies = await peer.open(
     peer.headers(1, "/t.S/Chat"),
     ...Array.from({ length: 6 }, () => frame(data, 0, 1, message(chunk.subarray(5)))),
   );
-  const updates = said.filter(({ type }) => type === windowUpdate).map(({ id }) => id);
+  const updates = replies.filter(({ type }) => type === windowUpdate).map(({ id }) => id);
   expect(updates).toContain(0);
   expect(updates).toContain(1);
-  expect(goAwayCode(said)).toBeUndefined();
+  expect(goAwayCode(replies)).toBeUndefined();
 });
 
 // ---- Hardening -------------------------------------------------------------------------------------------------------
 
-const calm = ErrorCode.enhanceYourCalm;
+const enhanceYourCalm = ErrorCode.enhanceYourCalm;
 const rate = { burst: 50, perSecond: 10 };
 const many = (count: number, make: (index: number) => Uint8Array): Uint8Array[] =>
   Array.from({ length: count }, (_, index) => make(index));
@@ -261,11 +265,11 @@ const many = (count: number, make: (index: number) => Uint8Array): Uint8Array[] 
 test.each<[string, (peer: RawPeer) => Uint8Array[]]>([
   ["repeated resets of one stream", (p) => [p.headers(1), ...many(60, () => frame(resetStream, 0, 1, uint32(8)))]],
   [
-    "stream errors of the peer",
+    "repeated stream errors",
     (p) => many(60, (n) => Buffer.concat([p.headers(2 * n + 1), frame(windowUpdate, 0, 2 * n + 1, uint32(0))])),
   ],
   ["SETTINGS flood", () => many(60, () => settings())],
-  ["PING flood", () => many(60, () => frame(ping, 0, 0, eight))],
+  ["PING flood", () => many(60, () => frame(ping, 0, 0, pingPayload))],
   ["empty DATA frames", (p) => [p.headers(1), ...many(60, () => frame(data, 0, 1, []))]],
   ["PRIORITY flood", () => many(60, () => frame(priority, 0, 1, [0, 0, 0, 3, 1]))],
   ["WINDOW_UPDATE flood on the connection", () => many(60, () => frame(windowUpdate, 0, 0, uint32(1)))],
@@ -279,60 +283,60 @@ test.each<[string, (peer: RawPeer) => Uint8Array[]]>([
     "CONTINUATION flood of bytes",
     (p) => [p.headers(1, "/t.S/Hang", 0), ...many(30, () => frame(continuation, 0, 1, new Uint8Array(16_000)))],
   ],
-])("%s is cut off with ENHANCE_YOUR_CALM", async (_name, frames) => {
+])("the server closes the connection with ENHANCE_YOUR_CALM on: %s", async (_name, frames) => {
   const peer = new RawPeer({
     limits: { resets: rate, settings: rate, pings: rate, emptyData: rate, idleFrames: rate },
   });
-  const said = await peer.open(...frames(peer));
-  expect(goAwayCode(said)).toBe(calm);
+  const replies = await peer.open(...frames(peer));
+  expect(goAwayCode(replies)).toBe(enhanceYourCalm);
   await peer.clock.advanceAsync(2000);
   expect(peer.server.connectionCount).toBe(0);
 });
 
-test("any number of requests may be cancelled at once", async () => {
+test("any number of requests may be cancelled in one burst", async () => {
   const peer = new RawPeer({ limits: { resets: rate } });
   await peer.open(...many(200, (n) => peer.headers(2 * n + 1)));
-  const said = await peer.say(...many(200, (n) => frame(resetStream, 0, 2 * n + 1, uint32(8))));
-  expect(goAwayCode(said)).toBeUndefined();
+  const replies = await peer.say(...many(200, (n) => frame(resetStream, 0, 2 * n + 1, uint32(8))));
+  expect(goAwayCode(replies)).toBeUndefined();
 });
 
 test("refused streams and their data in flight do not count against the client", async () => {
   const peer = new RawPeer({ maxConcurrentStreams: 1, limits: { resets: rate } });
   const ids = Array.from({ length: 300 }, (_, n) => 2 * n + 1);
   await peer.open(...ids.map((id) => peer.headers(id)));
-  const said = await peer.say(...ids.slice(1).map((id) => frame(data, 1, id, message(new Uint8Array(1)))));
-  expect(said).toEqual([]);
+  const replies = await peer.say(...ids.slice(1).map((id) => frame(data, 1, id, message(new Uint8Array(1)))));
+  expect(replies).toEqual([]);
   expect(peer.far.destroyed).toBe(false);
 });
 
-test("updates of windows that answers explain are no flood", async () => {
+test("WINDOW_UPDATE frames that follow responses do not count as a flood", async () => {
   const peer = new RawPeer({ limits: { idleFrames: { burst: 2, perSecond: 0 } } });
   await peer.open();
   for (let id = 1; id < 400; id += 2) {
-    const said = await peer.say(
+    const replies = await peer.say(
       peer.headers(id, "/t.S/Echo"),
       frame(data, 1, id, message(new Uint8Array(10))),
       frame(windowUpdate, 0, 0, uint32(1)),
       frame(windowUpdate, 0, 0, uint32(1)),
     );
-    expect(goAwayCode(said)).toBeUndefined();
+    expect(goAwayCode(replies)).toBeUndefined();
   }
 });
 
-test("settings that change the windows of all streams again and again count once a frame", async () => {
+test("repeated initial window changes in one SETTINGS frame are applied to the streams once", async () => {
   const peer = new RawPeer();
   await peer.open(...many(100, (n) => peer.headers(2 * n + 1)));
   // Each change alone is legal, and undone by the next.
-  const said = await peer.say(
+  const replies = await peer.say(
     settings(...many(2000, () => uint32(0)).map((_, n) => [4, n % 2 === 0 ? 0 : 70_000] as const)),
   );
-  expect(goAwayCode(said)).toBeUndefined();
-  const answer = await peer.say(peer.headers(1001, "/t.S/Big"), frame(data, 1, 1001, message(new Uint8Array(0))));
-  const sent = answer.filter(({ type, id }) => type === data && id === 1001);
+  expect(goAwayCode(replies)).toBeUndefined();
+  const response = await peer.say(peer.headers(1001, "/t.S/Big"), frame(data, 1, 1001, message(new Uint8Array(0))));
+  const sent = response.filter(({ type, id }) => type === data && id === 1001);
   expect(sent.reduce((sum, { payload }) => sum + payload.length, 0)).toBeLessThanOrEqual(70_000);
 });
 
-test("above the limit on open streams, the connection with the most loses some", async () => {
+test("above the server's limit on open streams, streams are evicted from the connection that has the most", async () => {
   const peer = new RawPeer({ maxHeldBytes: 300_000 });
   await peer.open(peer.headers(1));
   const [near, far] = connectionPair(peer.clock);
@@ -351,16 +355,16 @@ test("above the limit on open streams, the connection with the most loses some",
   expect(alive.some(({ type, id }) => type === data && id === 3)).toBe(true);
 });
 
-test("streams above the limit are refused, and accepted again when there is room", async () => {
+test("streams above MAX_CONCURRENT_STREAMS are refused, and accepted again after one closes", async () => {
   const peer = new RawPeer({ maxConcurrentStreams: 2 });
-  const said = await peer.open(peer.headers(1), peer.headers(3), peer.headers(5));
+  const replies = await peer.open(peer.headers(1), peer.headers(3), peer.headers(5));
   expect(
-    said
+    replies
       .find(({ type }) => type === FrameType.settings)!
       .payload.subarray(0, 6)
       .join(),
   ).toBe("0,3,0,0,0,2");
-  expect(resetCodes(said, 5)).toEqual([ErrorCode.refusedStream]);
+  expect(resetCodes(replies, 5)).toEqual([ErrorCode.refusedStream]);
   const after = await peer.say(
     frame(resetStream, 0, 1, uint32(8)),
     peer.headers(7, "/t.S/Echo"),
@@ -371,24 +375,24 @@ test("streams above the limit are refused, and accepted again when there is room
 
 test("a header list above the limit resets its stream only", async () => {
   const peer = new RawPeer({ limits: { maxHeaderListSize: 1000 } });
-  const said = await peer.open(
+  const replies = await peer.open(
     frame(headers, 4, 1, peer.headerBlock(requestFields("/t.S/Echo", ["x", "y".repeat(2000)]))),
   );
-  expect(resetCodes(said, 1)).toEqual([ErrorCode.frameSizeError]);
-  expect(goAwayCode(said)).toBeUndefined();
+  expect(resetCodes(replies, 1)).toEqual([ErrorCode.frameSizeError]);
+  expect(goAwayCode(replies)).toBeUndefined();
 });
 
 test("HPACK bombs end the connection even if only 20 are decoded per second", async () => {
   const peer = new RawPeer();
   const first = peer.headerBlock(requestFields("/t.S/Hang", ["x-bomb", "b".repeat(2000)]));
-  const said = await peer.open(frame(headers, 4, 1, first));
+  const replies = await peer.open(frame(headers, 4, 1, first));
   // Index 62 is the newest entry of the table.
   const bomb = new Uint8Array(16_000).fill(0x80 | 62);
-  for (let id = 3; id < 200 && goAwayCode(said) === undefined; id += 2) {
+  for (let id = 3; id < 200 && goAwayCode(replies) === undefined; id += 2) {
     await peer.clock.advanceAsync(50);
-    said.push(...(await peer.say(frame(headers, 4, id, bomb))));
+    replies.push(...(await peer.say(frame(headers, 4, id, bomb))));
   }
-  expect(goAwayCode(said)).toBe(calm);
+  expect(goAwayCode(replies)).toBe(enhanceYourCalm);
 });
 
 test("a client that sends no preface, or stops inside a frame or header block, is dropped", async () => {
@@ -401,7 +405,7 @@ test("a client that sends no preface, or stops inside a frame or header block, i
     await peer.clock.advanceAsync(50_000);
     expect(peer.server.connectionCount).toBe(1);
     await peer.clock.advanceAsync(15_000);
-    expect(goAwayCode(peer.heard())).toBe(calm);
+    expect(goAwayCode(peer.heard())).toBe(enhanceYourCalm);
   }
 });
 
@@ -420,7 +424,7 @@ test("a client that does not read costs bounded memory: new streams are refused,
   expect(peer.server.connectionCount).toBe(0);
 });
 
-test("a flood of frames that must be answered, never read, ends the connection", async () => {
+test("a flood of frames whose acknowledgements are never read closes the connection", async () => {
   const peer = new RawPeer({ limits: { maxUnsentBytes: 300_000, settings: { burst: 1e9, perSecond: 1 } } });
   await peer.open();
   peer.far.stalled = true;
@@ -432,64 +436,70 @@ test("a flood of frames that must be answered, never read, ends the connection",
   expect(peer.server.connectionCount).toBe(0);
 });
 
-test("a request that begins and does not arrive in time is answered DeadlineExceeded", async () => {
+test("an incomplete request ends with DeadlineExceeded at its deadline", async () => {
   const peer = new RawPeer();
   const block = peer.headerBlock(requestFields("/t.S/Echo", ["grpc-timeout", "100m"]));
   await peer.open(frame(headers, 4, 1, block), frame(data, 0, 1, [0, 0, 0, 0, 9, 1]));
   await peer.clock.advanceAsync(90);
   expect(peer.heard()).toEqual([]);
   await peer.clock.advanceAsync(50);
-  const said = peer.heard();
-  expect(said.map(({ type, id }) => [type, id])).toEqual([
+  const replies = peer.heard();
+  expect(replies.map(({ type, id }) => [type, id])).toEqual([
     [headers, 1],
     [resetStream, 1],
   ]);
-  expect(resetCodes(said, 1)).toEqual([ErrorCode.noError]);
+  expect(resetCodes(replies, 1)).toEqual([ErrorCode.noError]);
 });
 
 test("incomplete requests are bounded: their streams are evicted, not their connection", async () => {
   const peer = new RawPeer({ maxHeldBytes: 200_000 });
   const prefix = [0, 0, 0x10, 0, 0];
-  const said = await peer.open(
+  const replies = await peer.open(
     ...many(50, (n) => Buffer.concat([peer.headers(2 * n + 1), frame(data, 0, 2 * n + 1, [...prefix, 1, 2, 3])])),
   );
   expect(peer.server.budget.bytes).toBeLessThanOrEqual(300_000);
   await peer.clock.advanceAsync(1100);
   expect(peer.server.budget.bytes).toBeLessThanOrEqual(150_000);
   expect(peer.server.budget.evictions.memory).toBeLessThan(50);
-  expect(goAwayCode([...said, ...peer.heard()])).toBeUndefined();
+  expect(goAwayCode([...replies, ...peer.heard()])).toBeUndefined();
 });
 
-test("pings that come too soon end with too_many_pings; answers in between forgive them", async () => {
+test("pings that are too frequent cause too_many_pings, unless responses are sent in between", async () => {
   const pinging = new RawPeer();
   await pinging.open(pinging.headers(1));
-  let said = await pinging.say(frame(ping, 0, 0, eight), frame(ping, 0, 0, eight), frame(ping, 0, 0, eight));
-  expect(goAwayCode(said)).toBeUndefined();
-  said = await pinging.say(frame(ping, 0, 0, eight));
-  expect(goAwayCode(said)).toBe(calm);
-  expect(Buffer.from(said.find(({ type }) => type === goAway)!.payload.subarray(8)).toString()).toBe("too_many_pings");
+  let replies = await pinging.say(
+    frame(ping, 0, 0, pingPayload),
+    frame(ping, 0, 0, pingPayload),
+    frame(ping, 0, 0, pingPayload),
+  );
+  expect(goAwayCode(replies)).toBeUndefined();
+  replies = await pinging.say(frame(ping, 0, 0, pingPayload));
+  expect(goAwayCode(replies)).toBe(enhanceYourCalm);
+  expect(Buffer.from(replies.find(({ type }) => type === goAway)!.payload.subarray(8)).toString()).toBe(
+    "too_many_pings",
+  );
 
   const working = new RawPeer();
   await working.open();
   for (let id = 1; id < 60; id += 2) {
-    said = await working.say(
+    replies = await working.say(
       working.headers(id, "/t.S/Echo"),
       frame(data, 1, id, message(new Uint8Array(1))),
-      frame(ping, 0, 0, eight),
+      frame(ping, 0, 0, pingPayload),
     );
-    expect(goAwayCode(said)).toBeUndefined();
+    expect(goAwayCode(replies)).toBeUndefined();
   }
   const patient = new RawPeer();
   await patient.open(patient.headers(1));
   for (let n = 0; n < 10; n++) {
     await patient.clock.advanceAsync(5001);
-    expect(goAwayCode(await patient.say(frame(ping, 0, 0, eight)))).toBeUndefined();
+    expect(goAwayCode(await patient.say(frame(ping, 0, 0, pingPayload)))).toBeUndefined();
   }
 });
 
-test("a window that is held is given back when it is released", async () => {
+test("the connection window is replenished when holdWindows is turned off", async () => {
   const peer = new RawPeer();
-  const ofConnection = (frames: readonly { type: number; id: number }[]): number =>
+  const connectionUpdates = (frames: readonly { type: number; id: number }[]): number =>
     frames.filter(({ type, id }) => type === windowUpdate && id === 0).length;
   const part = new Uint8Array(16_384);
   const parts = (id: number): Uint8Array[] => [
@@ -497,13 +507,13 @@ test("a window that is held is given back when it is released", async () => {
     ...Array.from({ length: 200 }, () => frame(data, 0, id, part)),
   ];
   await peer.open();
-  expect(ofConnection(await peer.say(...parts(1), ...parts(3)))).toBe(1);
+  expect(connectionUpdates(await peer.say(...parts(1), ...parts(3)))).toBe(1);
   peer.server.holdWindows(true);
-  expect(ofConnection(await peer.say(...parts(5), ...parts(7)))).toBe(0);
-  expect((await peer.say(frame(ping, 0, 0, eight))).map(({ type }) => type)).toContain(ping);
+  expect(connectionUpdates(await peer.say(...parts(5), ...parts(7)))).toBe(0);
+  expect((await peer.say(frame(ping, 0, 0, pingPayload))).map(({ type }) => type)).toContain(ping);
   peer.server.holdWindows(false);
   await peer.clock.settle();
-  expect(ofConnection(peer.heard())).toBe(1);
+  expect(connectionUpdates(peer.heard())).toBe(1);
 });
 
 test("a unary call that sends only its headers ends at its deadline", async () => {
@@ -519,19 +529,19 @@ test("a unary call that sends only its headers ends at its deadline", async () =
 
 test("one response above the budget is delivered to a client that reads, but not a second at the same time", async () => {
   const peer = new RawPeer({ maxHeldBytes: 200_000 });
-  const ask = (id: number): Uint8Array[] => [
+  const bigRequest = (id: number): Uint8Array[] => [
     peer.headers(id, "/t.S/Big"),
     frame(data, 1, id, message(new Uint8Array(0))),
   ];
   const { handled } = peer.server.route("/t.S/Big")!.stats;
-  await peer.open(frame(windowUpdate, 0, 0, uint32(1 << 30)), ...ask(1), ...ask(3));
+  await peer.open(frame(windowUpdate, 0, 0, uint32(1 << 30)), ...bigRequest(1), ...bigRequest(3));
   for (let count = 0; count < 10; count++) {
     await peer.clock.advanceAsync(500);
     await peer.say(frame(windowUpdate, 0, 1, uint32(100_000)));
   }
   expect([handled[Code.OK], handled[Code.Unavailable], peer.server.budget.bytes]).toEqual([1, 1, 0]);
   // This response is never read.
-  await peer.say(...ask(5));
+  await peer.say(...bigRequest(5));
   await peer.clock.advanceAsync(500);
   expect(handled[Code.Unavailable]).toBe(1);
   await peer.clock.advanceAsync(1000);

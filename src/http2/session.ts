@@ -1,13 +1,14 @@
 /**
- * One HTTP/2 connection, server or client side (RFC 9113): its streams, flow control of what is sent, and its end. It knows
- * nothing of gRPC.
+ * One HTTP/2 connection, server or client side (RFC 9113): its streams, send-side flow control and shutdown. It is
+ * independent of gRPC.
  *
- * Receiving: `frame-reader.ts` cuts chunks into frames, `frame-receiver.ts` says what they mean. Sending: frames go straight
- * into the {@link Output}; a stream that cannot send at once queues, and the {@link SendScheduler} serves the queued streams
- * in turn. `session-streams.ts` knows which streams there are, `control-frames.ts` writes what flow control does not hold back.
+ * Receiving: `frame-reader.ts` splits chunks into frames and `frame-receiver.ts` applies them. Sending: frames are
+ * written directly to the {@link Output}. A stream that cannot send immediately queues its data, and the {@link
+ * SendScheduler} serves those streams round-robin. `session-streams.ts` tracks stream states, and `control-frames.ts`
+ * writes the frames that are not flow-controlled.
  *
- * Errors: a {@link ConnectionError} thrown while a frame is handled ends the connection with GOAWAY; a stream error resets
- * its stream. What a peer may do how often is in `limits.ts`.
+ * Errors: a {@link ConnectionError} thrown while a frame is handled closes the connection with GOAWAY, and a stream
+ * error resets its stream. Limits are in `limits.ts`.
  */
 import type { Steps } from "../base/steps.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
@@ -39,7 +40,7 @@ import type { SessionOptions, SessionOwner } from "./session-owner.ts";
 import { SessionStreams } from "./session-streams.ts";
 import type { Http2Stream } from "./stream.ts";
 
-/** After GOAWAY and our FIN the peer has this long to close before we do. */
+/** After GOAWAY and FIN, the socket is destroyed if the peer does not close it within this time. */
 const lingerMs = 1000;
 /** A lost connection with more streams aborts them in slices. */
 const abortedImmediatelyMax = 16;
@@ -52,13 +53,13 @@ export class Http2Session {
   now: number;
   /** SETTINGS of the peer. */
   readonly peer = new PeerSettings();
-  /** HEADERS and DATA frames sent; lets a ping policy see that there was something to acknowledge. */
+  /** Number of HEADERS and DATA frames sent, for the keepalive policy and the WINDOW_UPDATE allowance. */
   framesSent = 0;
-  /** What the peer lets us send on the whole connection. */
+  /** The connection's send window. */
   sendWindow = defaultWindowSize;
-  /** When the last bytes came, monotonic. */
+  /** When bytes last arrived, on the monotonic clock. */
   lastReceivedMs: number;
-  /** The connection is ending, or gone: nothing more is received. */
+  /** The connection is closing or closed, and input is ignored. */
   closing = false;
 
   // Shared with the receiving half and the scheduler.
@@ -77,7 +78,7 @@ export class Http2Session {
   readonly #openedMs: number;
   #closed = false;
   #lingerTimer: Timer | undefined;
-  /** When the socket last took something, and how much it had taken by then. */
+  /** The bytes that the socket has accepted, and when that number last changed. */
   #takenBytes = 0;
   #takenAtMs: number;
 
@@ -105,7 +106,7 @@ export class Http2Session {
     this.control.start({ isServer });
   }
 
-  /** Sets the connection's handlers; `firstBytes` are what was already read from it. */
+  /** Sets the connection's handlers. `firstBytes` were already read from it. */
   start(firstBytes: Uint8Array = emptyBytes): void {
     this.connection.setHandlers({
       data: (chunk) => this.receive(chunk),
@@ -117,7 +118,7 @@ export class Http2Session {
     if (firstBytes.length > 0) this.receive(firstBytes);
   }
 
-  /** While true the peer may send what its window holds, and no more. */
+  /** Backpressure: while true, the connection window is not replenished. */
   holdWindow(holds: boolean): void {
     this.#receiver.holdsWindow = holds;
   }
@@ -139,7 +140,7 @@ export class Http2Session {
     return this.scheduler.queuedBytes;
   }
 
-  /** The highest stream the peer opened. */
+  /** The highest stream identifier that the peer has opened. */
   get lastPeerStream(): number {
     return this.streams.lastOfPeer;
   }
@@ -165,7 +166,7 @@ export class Http2Session {
 
   // ---- Sending ---------------------------------------------------------------------------------------------------
 
-  /** Registers a stream that {@link SessionOwner.accept} made. */
+  /** Adds a new stream to the open streams. */
   register(stream: Http2Stream): void {
     this.streams.open.add(stream);
   }
@@ -182,8 +183,8 @@ export class Http2Session {
   }
 
   /**
-   * True when a message of `size` bytes may go out in one DATA frame at once; the caller then uses {@link beginData}.
-   * Otherwise it queues ({@link enqueue}).
+   * Whether `size` bytes can be sent immediately in one DATA frame, with {@link beginData}. Otherwise the caller must
+   * queue them.
    */
   canSendNow(stream: Http2Stream, size: number): boolean {
     return (
@@ -196,8 +197,8 @@ export class Http2Session {
   }
 
   /**
-   * Writes the header of a DATA frame and makes room for its `size` bytes, which the caller puts at
-   * `output.bytes[output.position]`, advancing the position by exactly `size`.
+   * Writes the header of a DATA frame and reserves its `size` bytes. The caller writes them at
+   * `output.bytes[output.position]` and advances the position by exactly `size`.
    */
   beginData(stream: Http2Stream, size: number, endStream: boolean): void {
     const { output } = this;
@@ -211,8 +212,8 @@ export class Http2Session {
   }
 
   /**
-   * Sends a DATA frame that other streams get too, header included, by a copy with this stream's number. Only what
-   * {@link canSendNow} allows.
+   * Sends a copy of a complete DATA frame that is shared between streams, with this stream's identifier. {@link
+   * canSendNow} must allow it.
    */
   sendFrame(stream: Http2Stream, frame: Uint8Array): void {
     const { output } = this;
@@ -256,18 +257,18 @@ export class Http2Session {
     }
   }
 
-  /** Queues a piece of a stream's data, which belongs to the session from now on; call {@link pumpStream} after the last piece. */
-  enqueue(stream: Http2Stream, piece: Uint8Array): void {
-    if (piece.length > 0 && !stream.closed) this.scheduler.enqueue(stream, piece);
+  /** Queues a chunk of a stream's data and takes ownership of it. Call {@link pumpStream} after the last chunk. */
+  enqueue(stream: Http2Stream, chunk: Uint8Array): void {
+    if (chunk.length > 0 && !stream.closed) this.scheduler.enqueue(stream, chunk);
   }
 
-  /** As {@link enqueue}, for the only message of a stream. @see ClientBudget.exempt */
+  /** Like {@link enqueue}, for the only message of a stream. @see ClientBudget.exempt */
   enqueueWhole(stream: Http2Stream, message: Uint8Array): void {
     this.enqueue(stream, message);
     if (!stream.closed) this.#budget?.exempt(stream, message.length);
   }
 
-  /** Sends of a stream's queue what may go at once; the rest follows as windows and socket allow. */
+  /** Sends as much of a stream's queue as possible now. The rest follows as the windows and the socket allow. */
   pumpStream(stream: Http2Stream): void {
     if (this.#budget === undefined && this.scheduler.queuedBytes > this.#limits.maxQueuedBytes) {
       this.fail(ErrorCode.enhanceYourCalm, "too much data waits for a slow reader");
@@ -289,7 +290,7 @@ export class Http2Session {
     if (!this.closing) this.#budget?.update(this.#holder);
   }
 
-  /** Ends our side with an empty DATA frame. */
+  /** Half-closes the stream with an empty DATA frame. */
   endStream(stream: Http2Stream): void {
     if (stream.closed || stream.sentEnd) return;
     this.beginData(stream, 0, true);
@@ -297,8 +298,8 @@ export class Http2Session {
   }
 
   /**
-   * Our side of a stream is finished (END_STREAM is written). A server that has not seen the peer's end resets the
-   * stream with NO_ERROR: what is still coming is of no use (RFC 9113 section 8.1, as grpc-go does).
+   * Call after END_STREAM is written. If the request is incomplete, a server resets the stream with NO_ERROR to stop
+   * the client from sending the rest (RFC 9113 section 8.1), as grpc-go does.
    */
   finished(stream: Http2Stream): void {
     stream.sentEnd = true;
@@ -311,25 +312,25 @@ export class Http2Session {
     }
   }
 
-  /** Ends a stream with RST_STREAM on our own account; `onAborted` is not called. */
+  /** Resets a stream on local initiative. `onAborted` is not called. */
   resetStream(stream: Http2Stream, code: ErrorCode): void {
     if (stream.closed) return;
     this.control.resetStream(stream.id, code);
     this.remove(stream, true);
   }
 
-  /** Refuses a stream that {@link SessionOwner.accept} was asked about. */
+  /** Rejects a stream that was passed to {@link SessionOwner.accept}. */
   rejectStream(id: number, code: ErrorCode): void {
     this.streamError(id, code);
   }
 
-  /** A stream that was answered without being registered; frames still in flight for it are ignored. */
+  /** Closes a stream that got its response without being registered. Frames still in flight for it are ignored. */
   answeredAtOnce(id: number, receivedEnd: boolean): void {
     if (!receivedEnd) this.control.resetStream(id, ErrorCode.noError);
     this.streams.closed.add(id, true);
   }
 
-  /** `size` bytes of a stream's body are used up: gives the peer room for more. */
+  /** Marks `size` bytes of a stream's data as consumed, and sends WINDOW_UPDATE when they add up to half the window. */
   consumed(stream: Http2Stream, size: number): void {
     stream.consumedBytes += size;
     if (stream.receivedEnd || stream.closed || stream.consumedBytes < this.#limits.streamWindow / 2) return;
@@ -343,21 +344,21 @@ export class Http2Session {
     this.control.ping(word);
   }
 
-  /** Sends GOAWAY: streams of the peer above `lastStreamId` will not be served. The connection stays open. */
+  /** Sends GOAWAY: the peer's streams above `lastStreamId` will not be served. The connection stays open. */
   goAway(lastStreamId: number, code: ErrorCode, debug: string): void {
     if (this.closing) return;
     this.streams.acceptUpTo = lastStreamId;
     this.control.goAway(lastStreamId, code, debug);
   }
 
-  /** Ends the connection with GOAWAY and this code; running streams are lost. */
+  /** Closes the connection with a GOAWAY that carries `code`. Open streams are aborted. */
   fail(code: ErrorCode, debug: string): void {
     if (this.closing) return;
     this.goAway(this.#isServer ? this.streams.lastOfPeer : 0, code, debug);
     this.finishConnection();
   }
 
-  /** Sends what is written, then closes; running streams are lost. */
+  /** Flushes the output, then closes the connection. Open streams are aborted. */
   finishConnection(): void {
     if (this.closing) return;
     this.closing = true;
@@ -367,7 +368,7 @@ export class Http2Session {
     this.#lingerTimer = this.#clock.setTimer(() => this.connection.destroy(), lingerMs);
   }
 
-  /** Closes at once. */
+  /** Closes the connection immediately. */
   destroy(): void {
     this.closing = true;
     this.#abortStreams();
@@ -375,7 +376,7 @@ export class Http2Session {
     this.connection.destroy();
   }
 
-  /** Enforces the limits that are times; called about once a second. */
+  /** Enforces the timeouts. Called about once a second. */
   checkTimes(nowMs: number): void {
     if (this.closing) return;
     const limits = this.#limits;
@@ -399,11 +400,11 @@ export class Http2Session {
     }
   }
 
-  // ---- For the receiving half ------------------------------------------------------------------------------------
+  // ---- Used by the receiving half --------------------------------------------------------------------------------
 
-  /** Resets a stream for an error of the peer, be it open or not. */
+  /** Handles a stream error (RFC 9113 section 5.4.2): resets the stream, whether it is open or not. */
   streamError(id: number, code: ErrorCode): void {
-    // A refusal is this side's decision.
+    // REFUSED_STREAM is a local decision, so it does not count against the peer.
     if (code !== ErrorCode.refusedStream) this.#receiver.meters.reset(this.now, "too many stream errors");
     this.control.resetStream(id, code);
     const stream = this.streams.open.get(id);
@@ -419,7 +420,7 @@ export class Http2Session {
     if (stream.receivedEnd && stream.sentEnd && !stream.closed) this.remove(stream, false);
   }
 
-  /** The stream is over, and what it has queued is dropped. @param reset - by us. */
+  /** Closes a stream and drops its send queue. @param reset - this endpoint reset it. */
   remove(stream: Http2Stream, reset: boolean): void {
     this.#budget?.remove(stream);
     this.scheduler.drop(stream);

@@ -4,7 +4,7 @@ import { connectionPair } from "../../test/support/memory-connection.ts";
 import { preface } from "../../test/support/raw-http2.ts";
 import { sniffConnection, sniffProtocol } from "./sniff.ts";
 
-test("the protocol is told from the first bytes, as early as they can tell", () => {
+test("the protocol is detected from the fewest possible bytes", () => {
   expect(sniffProtocol(preface)).toBe("http2");
   expect(sniffProtocol(preface.subarray(0, 14))).toBe("http2");
   for (let count = 0; count < 14; count++) expect(sniffProtocol(preface.subarray(0, count))).toBe("more");
@@ -36,7 +36,7 @@ function sniffing(pieceBytes: number) {
   return { clock, near, far, seen };
 }
 
-test("whatever the pieces, the new owner gets every byte once", async () => {
+test("the protocol's handler receives every byte exactly once, however the input is split", async () => {
   const { clock, near, seen } = sniffing(5);
   near.write(preface);
   await clock.settle();
@@ -48,7 +48,7 @@ test("whatever the pieces, the new owner gets every byte once", async () => {
   expect(other.seen).toEqual(["http1 PU"]);
 });
 
-test("a connection that stays undecided is closed", async () => {
+test("a connection whose protocol stays undetermined is closed", async () => {
   const { clock, near, far, seen } = sniffing(100);
   near.write(Buffer.from("PRI"));
   await clock.advanceAsync(19_000);

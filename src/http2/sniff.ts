@@ -1,6 +1,6 @@
 /**
- * One port, two protocols: the first bytes tell HTTP/2 with prior knowledge (its preface `PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n`)
- * from HTTP/1.x. No method of HTTP/1.1 starts with `PRI * HTTP/2`.
+ * Protocol detection for a port that serves both HTTP/1.x and HTTP/2 with prior knowledge, whose connection preface is
+ * `PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n`. No HTTP/1.x request starts with `PRI * HTTP/2`.
  */
 import type { Clock } from "../platform/clock.ts";
 import type { Connection } from "../platform/network.ts";
@@ -10,13 +10,13 @@ import { clientPreface } from "./preface.ts";
 /** A client that sends nothing, or a part of the preface, is dropped after this long. */
 export const sniffTimeoutMs = 20_000;
 
-/** `more`: every byte so far fits the HTTP/2 preface and there are fewer than it takes to be sure. */
+/** `more`: the bytes so far match the HTTP/2 preface, but are too few to decide. */
 export type Protocol = "http2" | "http1" | "more";
 
-/** How many bytes decide: `PRI * ` is no HTTP/1.x request line with a known method, but a custom method could start `PRI`. */
+/** The length of `PRI * HTTP/2.0`. A shorter prefix could start an HTTP/1.x request with a custom method. */
 const decidingBytes = 14;
 
-/** Tells the protocol from the first bytes of a connection. Borrows `bytes`. */
+/** Detects the protocol from the first bytes of a connection. Borrows `bytes`. */
 export function sniffProtocol(bytes: Uint8Array): Protocol {
   const count = Math.min(bytes.length, decidingBytes);
   for (let index = 0; index < count; index++) {
@@ -25,16 +25,16 @@ export function sniffProtocol(bytes: Uint8Array): Protocol {
   return count === decidingBytes ? "http2" : "more";
 }
 
-/** Where a sniffed connection goes; `firstBytes` is an owned copy of all that was read. */
+/** The handler for each protocol. `firstBytes` is an owned copy of everything that was read. */
 export interface SniffedHandlers {
   http2(connection: Connection, firstBytes: Uint8Array): void;
   http1(connection: Connection, firstBytes: Uint8Array): void;
 }
 
 /**
- * Reads from a fresh connection until its protocol is known and hands it over. The new owner sets its own handlers
- * (`setHandlers`) or takes the socket (`detach`) before it returns. A connection that stays undecided for
- * {@link sniffTimeoutMs}, or ends, is closed.
+ * Reads from a new connection until its protocol is known, then passes it to that protocol's handler. The handler must
+ * call `setHandlers` or `detach` before it returns. A connection that ends first, or stays undetermined for {@link
+ * sniffTimeoutMs}, is closed.
  */
 export function sniffConnection(connection: Connection, clock: Clock, handlers: SniffedHandlers): void {
   let read = emptyBytes;

@@ -1,7 +1,7 @@
 /**
- * The open streams of a session by identifier. Identifiers are handed out in sequence and most streams are short, so a
- * direct-mapped table finds them with one comparison; the long-lived ones that are in the way of a newcomer's slot keep
- * it, and the newcomer goes to an ordinary map.
+ * The open streams of a session by identifier. Identifiers are sequential and most streams are short-lived, so a
+ * direct-mapped table finds them with one comparison. If a long-lived stream occupies a new stream's slot, the new
+ * stream goes to an overflow map.
  */
 import type { Http2Stream } from "./stream.ts";
 
@@ -37,7 +37,7 @@ export class StreamTable {
     this.#count--;
   }
 
-  /** A snapshot, safe against changes while it is walked. */
+  /** A snapshot, so the table may change during iteration. */
   all(): Http2Stream[] {
     const streams = [...this.#overflow.values()];
     for (const stream of this.#slots) if (stream !== undefined) streams.push(stream);

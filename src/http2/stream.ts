@@ -1,6 +1,6 @@
 /**
- * One HTTP/2 stream: the state that {@link Http2Session} keeps, and what it tells the layer above, which extends this
- * class, so that a request costs one object. The public fields belong to the session; the layer above reads them.
+ * One HTTP/2 stream: the state that {@link Http2Session} maintains, and its callbacks. The layer above extends this
+ * class, so a request costs one object. The session writes the public fields; the layer above only reads them.
  */
 import type { Address } from "../platform/address.ts";
 import type { TlsIdentity } from "../platform/network.ts";
@@ -13,44 +13,44 @@ import { ErrorCode } from "./error-code.ts";
 export type StreamEnd =
   /** RST_STREAM from the peer. */
   | "reset"
-  /** We reset it (a protocol error of the peer, or on our own account). */
+  /** Reset locally, because of a stream error or on local initiative. */
   | "aborted"
-  /** The connection is gone. */
+  /** The connection closed. */
   | "lost"
-  /** GOAWAY said the peer never looked at it: safe to retry elsewhere. */
+  /** GOAWAY reported that the peer did not process it, so it is safe to retry. */
   | "refused";
 
-/** A peer that grants less than this at a time counts as granting nothing. */
+/** A smaller send window is treated as closed when progress is measured. */
 const usefulWindowBytes = 1024;
 
 export abstract class Http2Stream implements Holder {
   readonly session: Http2Session;
   readonly id: number;
-  /** What the peer lets us send; may be negative after it lowered its initial window. */
+  /** The stream's send window. It may be negative after the peer lowers SETTINGS_INITIAL_WINDOW_SIZE. */
   sendWindow: number;
-  /** Received and not yet given back by WINDOW_UPDATE. Invariant: at most the announced stream window. */
+  /** Bytes received and not yet returned by WINDOW_UPDATE. Invariant: at most the advertised stream window. */
   receivedBytes = 0;
-  /** Of those, consumed: given back when half a window is reached. */
+  /** The consumed part of `receivedBytes`. It is returned when it reaches half the window. */
   consumedBytes = 0;
-  /** The peer finished its side (END_STREAM). */
+  /** END_STREAM was received. */
   receivedEnd: boolean;
-  /** We finished ours. */
+  /** END_STREAM was sent. */
   sentEnd = false;
-  /** Not in the session any more; nothing can be sent. */
+  /** Removed from the session; nothing can be sent. */
   closed = false;
-  /** Pieces that wait for windows or the socket, from `queueHead` on; the first one from `queueOffset` on. */
+  /** Chunks that wait for flow control or the socket, starting at index `queueHead` and byte `queueOffset`. */
   queue: Uint8Array[] | undefined = undefined;
   queueHead = 0;
   queueOffset = 0;
   queuedBytes = 0;
-  /** In the session's list of streams to serve. */
+  /** In the send scheduler's round-robin queue. */
   listed = false;
-  /** What it adds to its connection's backlog. */
+  /** This stream's contribution to the connection's backlog. */
   listedBytes = 0;
   listedHeldBytes = 0;
   /** Memory outside the queue: see {@link Http2Session.hold}. */
   heldBytes = 0;
-  /** Sent from the queue and received, since {@link takeProgress}. */
+  /** Bytes received or sent from the queue since the last {@link takeProgress}. */
   progressBytes = 0;
   #takenBytesSeen = 0;
 
@@ -80,7 +80,7 @@ export abstract class Http2Stream implements Holder {
     this.progressBytes = 0;
     if (this.queuedBytes === 0) return this.receivedEnd || session.holdsWindow ? Infinity : progressBytes;
     if (this.sendWindow < usefulWindowBytes) return progressBytes;
-    // It waits for its turn on the connection, so the connection's progress counts.
+    // The stream is waiting for the connection, so the connection's progress counts.
     return session.output.blocked || session.sendWindow < usefulWindowBytes ? connectionBytes : Infinity;
   }
 
@@ -90,15 +90,15 @@ export abstract class Http2Stream implements Holder {
     this.onAborted("aborted", ErrorCode.internalError);
   }
 
-  /** A further header block: the response (client), or trailers. `list` is valid until this returns. */
+  /** A header block on the open stream: response headers (client) or trailers. `list` is valid until this returns. */
   abstract onHeaders(list: HeaderList, end: boolean): void;
 
-  /** `bytes[start, end)` of the body, borrowed. Call {@link Http2Session.consumed} when it is used up. */
+  /** Stream data in `bytes[start, end)`, borrowed. Call {@link Http2Session.consumed} when it has been processed. */
   abstract onData(bytes: Uint8Array, start: number, end: number, endStream: boolean): void;
 
-  /** The stream is over before both sides finished. Called at most once, last. */
+  /** The stream ended before both sides sent END_STREAM. Called at most once, last. */
   abstract onAborted(end: StreamEnd, code: ErrorCode): void;
 
-  /** All that was queued has been sent: queue more, finish, or do nothing. */
+  /** The send queue is empty. The stream may queue more data or finish. */
   abstract onQueueEmpty(): void;
 }

@@ -1,16 +1,16 @@
 /**
- * The append stream ("msgappv2"): only appends, and each one that follows from the one before leaves out all that the
- * receiver knows.
+ * The codec of the "msgappv2" stream, which carries only MsgApp. An append that continues the previous one omits the
+ * fields that the receiver can infer.
  *
  * ```text
- * 0                                                                     the link lives
- * 1  u64 n   n x (u64 size, raftpb.Entry)   u64 commit                  entries that follow
- * 2  u64 size, raftpb.Message                                           anything else
+ * 0                                                                     link heartbeat
+ * 1  u64 n   n x (u64 size, raftpb.Entry)   u64 commit                  continuing append
+ * 2  u64 size, raftpb.Message                                           any other append
  * ```
  *
- * Counts are big endian. Both sides keep (term, index): a message of kind 2 sets them to its term and its last entry's
- * index (its own index without entries), one of kind 1 adds n to the index. Kind 1 is used when the message begins
- * where the last one ended and nothing about its terms is new.
+ * Integers are big-endian. Both sides track (term, index): kind 2 sets them to the message's term and its last entry's
+ * index (the message's index if it has no entries), and kind 1 adds n to the index. Kind 1 is used when the message's
+ * index equals the tracked index, and its term and log term equal the tracked term.
  *
  * Source: etcd server/etcdserver/api/rafthttp/msgappv2_codec.go.
  */
@@ -36,7 +36,7 @@ export class AppendEncoder implements StreamEncoder {
 
   size(message: Message): number {
     if (isLinkHeartbeat(message)) return 1;
-    if (!this.#follows(message)) return 9 + sizeOfMessage(message);
+    if (!this.#isContinuation(message)) return 9 + sizeOfMessage(message);
     let size = 17;
     for (const entry of message.entries) size += 8 + sizeOfEntry(entry);
     return size;
@@ -47,12 +47,12 @@ export class AppendEncoder implements StreamEncoder {
       target[offset] = Kind.LinkHeartbeat;
       return offset + 1;
     }
-    return this.#follows(message)
+    return this.#isContinuation(message)
       ? this.#writeEntries(message, target, offset)
       : this.#writeMessage(message, target, offset);
   }
 
-  #follows({ index, logTerm, term }: Message): boolean {
+  #isContinuation({ index, logTerm, term }: Message): boolean {
     return this.#index === index && this.#term === logTerm && logTerm === term;
   }
 
@@ -78,7 +78,7 @@ export class AppendEncoder implements StreamEncoder {
   }
 }
 
-/** Where the decoder stands inside a message. */
+/** The field that the decoder expects next. */
 type Awaiting = "kind" | "count" | "entrySize" | "entry" | "commit" | "messageSize" | "message";
 
 export class AppendDecoder implements StreamDecoder {
@@ -88,7 +88,7 @@ export class AppendDecoder implements StreamDecoder {
   #term = 0;
   #index = 0;
   #awaiting: Awaiting = "kind";
-  /** Size of the entry or message that comes next. */
+  /** Size of the next entry or message. */
   #size = 0;
   #entriesLeft = 0;
   #entries: Entry[] = [];
@@ -98,8 +98,8 @@ export class AppendDecoder implements StreamDecoder {
     this.#remoteId = remoteId;
   }
 
-  push(piece: Uint8Array, sink: (message: Message) => void): void {
-    this.#queue.push(piece);
+  push(chunk: Uint8Array, sink: (message: Message) => void): void {
+    this.#queue.push(chunk);
     while (this.#queue.length >= this.#needed()) {
       const message = this.#step();
       if (message !== undefined) sink(message);
@@ -119,7 +119,7 @@ export class AppendDecoder implements StreamDecoder {
     }
   }
 
-  /** Takes one field; returns a message when it was the last one. */
+  /** Decodes one field. Returns the message if that field completes it. */
   #step(): Message | undefined {
     const queue = this.#queue;
     switch (this.#awaiting) {
@@ -136,12 +136,12 @@ export class AppendDecoder implements StreamDecoder {
         this.#awaiting = --this.#entriesLeft > 0 ? "entrySize" : "commit";
         return undefined;
       case "commit":
-        return this.#appendOf(queue.takeCounter());
+        return this.#buildAppend(queue.takeCounter());
       case "messageSize":
         this.#awaitBytes("message");
         return undefined;
       case "message":
-        return this.#wholeMessage(queue.take(this.#size));
+        return this.#decodeFullMessage(queue.take(this.#size));
       default:
         return this.#takeKind(queue.takeByte());
     }
@@ -155,15 +155,15 @@ export class AppendDecoder implements StreamDecoder {
     return undefined;
   }
 
-  #awaitBytes(what: "entry" | "message"): void {
+  #awaitBytes(field: "entry" | "message"): void {
     this.#size = this.#queue.takeCounter();
     if (this.#size > messageBytesMax) throw new SizeLimitError();
-    // Our types are never empty, and an empty take could find no piece.
-    if (this.#size === 0) throw new RaftDecodeError(`empty ${what} in msgappv2 stream`);
-    this.#awaiting = what;
+    // Encoded entries and messages are never empty, and `take(0)` would fail on an empty queue.
+    if (this.#size === 0) throw new RaftDecodeError(`empty ${field} in msgappv2 stream`);
+    this.#awaiting = field;
   }
 
-  #appendOf(commit: number): Message {
+  #buildAppend(commit: number): Message {
     const message = createMessage(MessageType.App, this.#localId);
     message.from = this.#remoteId;
     message.term = this.#term;
@@ -177,7 +177,7 @@ export class AppendDecoder implements StreamDecoder {
     return message;
   }
 
-  #wholeMessage(bytes: Uint8Array): Message {
+  #decodeFullMessage(bytes: Uint8Array): Message {
     const message = decodeMessage(bytes);
     this.#term = message.term;
     this.#index = lastIndexOf(message);

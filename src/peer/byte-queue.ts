@@ -1,31 +1,31 @@
-/** Bytes that arrived and are not decoded yet. Pieces go in as they come; fields come out contiguous. */
+/** A queue of received, undecoded bytes. Chunks are appended as they arrive, and fields are read as contiguous bytes. */
 import { RaftDecodeError } from "../wire/raft/reader.ts";
 
 const TWO_32 = 0x1_0000_0000;
 const HIGH_MAX = 0x1f_ffff;
 
 export class ByteQueue {
-  /** Bytes that can be taken. */
+  /** Number of unread bytes. */
   length = 0;
-  readonly #pieces: Uint8Array[] = [];
-  /** Taken from the first piece already. */
+  readonly #chunks: Uint8Array[] = [];
+  /** Read offset in the first chunk. */
   #offset = 0;
 
-  /** @param piece - owned by the queue from now on; what is taken out may be a view of it. */
-  push(piece: Uint8Array): void {
-    if (piece.length === 0) return;
-    this.#pieces.push(piece);
-    this.length += piece.length;
+  /** @param chunk - the queue takes ownership; results may be views of it. */
+  push(chunk: Uint8Array): void {
+    if (chunk.length === 0) return;
+    this.#chunks.push(chunk);
+    this.length += chunk.length;
   }
 
-  /** The next byte; there must be one. */
+  /** Reads one byte. The queue must not be empty. */
   takeByte(): number {
-    const byte = this.#pieces[0][this.#offset];
+    const byte = this.#chunks[0][this.#offset];
     this.#advance(1);
     return byte;
   }
 
-  /** A big-endian 64-bit count; eight bytes must be there. @throws {RaftDecodeError} above 2^53 - 1. */
+  /** Reads a big-endian u64. Requires eight queued bytes. @throws {RaftDecodeError} above 2^53 - 1. */
   takeCounter(): number {
     const bytes = this.take(8);
     const high = ((bytes[0] << 24) | (bytes[1] << 16) | (bytes[2] << 8) | bytes[3]) >>> 0;
@@ -34,9 +34,9 @@ export class ByteQueue {
     return high * TWO_32 + low;
   }
 
-  /** The next `count` bytes, which must be there: a view when they lie in one piece, else a copy. Owned either way. */
+  /** Reads `count` queued bytes: a view if they are in one chunk, otherwise a copy. The caller owns the result. */
   take(count: number): Uint8Array {
-    const first = this.#pieces[0];
+    const first = this.#chunks[0];
     if (count <= first.length - this.#offset) {
       const view = first.subarray(this.#offset, this.#offset + count);
       this.#advance(count);
@@ -45,9 +45,9 @@ export class ByteQueue {
     const joined = new Uint8Array(count);
     let filled = 0;
     while (filled < count) {
-      const piece = this.#pieces[0];
-      const part = Math.min(count - filled, piece.length - this.#offset);
-      joined.set(piece.subarray(this.#offset, this.#offset + part), filled);
+      const chunk = this.#chunks[0];
+      const part = Math.min(count - filled, chunk.length - this.#offset);
+      joined.set(chunk.subarray(this.#offset, this.#offset + part), filled);
       filled += part;
       this.#advance(part);
     }
@@ -57,13 +57,13 @@ export class ByteQueue {
   #advance(count: number): void {
     this.length -= count;
     this.#offset += count;
-    if (this.#offset < this.#pieces[0].length) return;
-    this.#pieces.shift();
+    if (this.#offset < this.#chunks[0].length) return;
+    this.#chunks.shift();
     this.#offset = 0;
   }
 }
 
-/** Writes a count as eight bytes, big endian; returns the end. */
+/** Writes a big-endian u64 and returns the end offset. */
 export function writeCounter(target: Uint8Array, offset: number, value: number): number {
   const high = Math.floor(value / TWO_32);
   target[offset] = high >>> 24;

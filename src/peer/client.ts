@@ -23,7 +23,7 @@ import { peerUrlOf } from "./url-picker.ts";
 
 /** A peer sent a malformed or unexpected response. */
 export class PeerAnswerError extends Error {
-  override readonly name = "PeerAnswerError";
+  override readonly name = "PeerResponseError";
 }
 
 export interface PeerClientOptions {
@@ -40,7 +40,7 @@ export interface ClusterMembers {
 
 /**
  * All methods take a peer URL and a timeout, and reject with a `NetworkError` when the peer cannot be reached, a
- * {@link PeerAnswerError} when its response is malformed, and the errors that each method documents.
+ * {@link PeerResponseError} when its response is malformed, and the errors that each method documents.
  */
 export class PeerClient {
   readonly #dialer: HttpDialer;
@@ -58,21 +58,21 @@ export class PeerClient {
 
   async members(url: string, timeoutMs: number): Promise<ClusterMembers> {
     const response = await this.#get(url, "/members", timeoutMs);
-    const members = parsed(() => parseMembers(response.body));
-    const clusterId = parsed(() => parseId(response.head.fields.get("x-etcd-cluster-id") ?? ""));
+    const members = parseResponse(() => parseMembers(response.body));
+    const clusterId = parseResponse(() => parseId(response.head.fields.get("x-etcd-cluster-id") ?? ""));
     return { clusterId, members };
   }
 
   /** @returns undefined if the peer lacks this endpoint, as upstream etcd does. */
   async history(url: string, index: number, timeoutMs: number): Promise<HistoryReport | undefined> {
     const { head, body } = await this.#get(url, `${historyPath}?index=${index}`, timeoutMs);
-    return head.status === 404 ? undefined : parsed(() => parseHistory(textOf(body)));
+    return head.status === 404 ? undefined : parseResponse(() => parseHistory(textOf(body)));
   }
 
   async versions(url: string, timeoutMs: number): Promise<MemberVersions> {
-    // The leader asks every four seconds, and a TLS handshake occupies both event loops for milliseconds.
+    // The leader polls every four seconds, and a TLS handshake occupies both event loops for milliseconds.
     const { body } = await this.#get(url, "/version", timeoutMs, { isFrequent: true });
-    return parsed(() => {
+    return parseResponse(() => {
       const fields = asObject(JSON.parse(textOf(body)));
       return {
         server: asString(fields["etcdserver"]),
@@ -115,14 +115,14 @@ export class PeerClient {
     if (status === 412 && text.includes(peerTexts.learnerNotReady)) throw new EtcdError("learnerNotReady");
     if (status === 412 && text.includes(peerTexts.memberNotLearner)) throw new EtcdError("memberNotLearner");
     if (status !== 200) throw new PeerAnswerError(`member promote: unknown error(${text})`);
-    return parsed(() => parseMembers(response.body));
+    return parseResponse(() => parseMembers(response.body));
   }
 
   /** @returns the TTL in seconds. @throws {EtcdError} `leaseNotFound`, `timeoutWaitAppliedIndex`. */
   async renewLease(url: string, leaseId: bigint, timeoutMs: number): Promise<number> {
     const body = LeaseKeepAliveRequest.encode({ ID: leaseId }).finish();
-    const answer = await this.#postLease(url, "/leases", body, timeoutMs);
-    const response = parsed(() => LeaseKeepAliveResponse.decode(answer));
+    const responseBody = await this.#postLease(url, "/leases", body, timeoutMs);
+    const response = parseResponse(() => LeaseKeepAliveResponse.decode(responseBody));
     if (response.ID !== leaseId) throw new PeerAnswerError("lease: renew id mismatch");
     return Number(response.TTL);
   }
@@ -131,9 +131,9 @@ export class PeerClient {
   async leaseTimeToLive(url: string, leaseId: bigint, withKeys: boolean, timeoutMs: number): Promise<LeaseRemaining> {
     const request = { LeaseTimeToLiveRequest: { ID: leaseId, keys: withKeys } };
     const body = LeaseInternalRequest.encode(request).finish();
-    const answer = await this.#postLease(url, "/leases/internal", body, timeoutMs);
-    const decoding = decodeInternalTimeToLive(answer, this.#slicer.meter);
-    const response = await this.#slicer.run("lease keys", decoding).catch(unreadable);
+    const responseBody = await this.#postLease(url, "/leases/internal", body, timeoutMs);
+    const decoding = decodeInternalTimeToLive(responseBody, this.#slicer.meter);
+    const response = await this.#slicer.run("lease keys", decoding).catch(throwMalformed);
     if (response?.ID !== leaseId) throw new PeerAnswerError("lease: TTL id mismatch");
     return {
       ttlSeconds: Number(response.TTL),
@@ -163,7 +163,7 @@ export class PeerClient {
     if (head.status === 400 && text.includes(peerTexts.futureRevision)) throw new EtcdError("futureRevision");
     if (head.status === 412 && text.includes(clusterIdMismatchText)) throw new PeerAnswerError(clusterIdMismatchText);
     if (head.status !== 200) throw new PeerAnswerError(`unknown error: ${text}`);
-    return parsed(() => parseHash(text));
+    return parseResponse(() => parseHash(text));
   }
 
   #get(url: string, path: string, timeoutMs: number, { isFrequent = false } = {}): Promise<HttpResponse> {
@@ -186,7 +186,7 @@ export class PeerClient {
 function parseMembers(body: Uint8Array): ClusterMember[] {
   const list = parseJson(textOf(body));
   if (!Array.isArray(list)) throw new SyntaxError("not a list of members");
-  // Ids are strings of digits by now; parseMember takes them either way.
+  // `parseJson` has turned 64-bit IDs into decimal strings, which `parseMember` also accepts.
   return list.map((item) => parseMember(Buffer.from(JSON.stringify(asObject(item)))));
 }
 
@@ -212,14 +212,14 @@ function textOf(body: Uint8Array): string {
 }
 
 /** A peer's response is untrusted input, so any failure to parse it is an operational error. */
-function parsed<T>(parse: () => T): T {
+function parseResponse<T>(parse: () => T): T {
   try {
     return parse();
   } catch (cause) {
-    return unreadable(cause);
+    return throwMalformed(cause);
   }
 }
 
-function unreadable(cause: unknown): never {
+function throwMalformed(cause: unknown): never {
   throw new PeerAnswerError(`cannot parse the response of a peer: ${(cause as Error).message}`, { cause });
 }

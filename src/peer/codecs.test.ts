@@ -29,10 +29,10 @@ function encode(encoder: StreamEncoder, messages: readonly Message[]): Uint8Arra
   return new Uint8Array(Buffer.concat(parts));
 }
 
-function decode(decoder: StreamDecoder, bytes: Uint8Array, pieceBytes = bytes.length): Message[] {
+function decode(decoder: StreamDecoder, bytes: Uint8Array, chunkBytes = bytes.length): Message[] {
   const messages: Message[] = [];
-  for (let at = 0; at < bytes.length; at += pieceBytes) {
-    decoder.push(new Uint8Array(bytes.subarray(at, at + pieceBytes)), (message) => messages.push(message));
+  for (let at = 0; at < bytes.length; at += chunkBytes) {
+    decoder.push(new Uint8Array(bytes.subarray(at, at + chunkBytes)), (message) => messages.push(message));
   }
   return messages;
 }
@@ -45,7 +45,7 @@ function entry(term: number, index: number, data = new Uint8Array(0)): Entry {
   return { type: EntryType.Normal, term, index, data };
 }
 
-test("the append stream writes what a real etcd wrote when a new leader began", () => {
+test("the append codec matches the bytes that upstream etcd sent after an election", () => {
   const message = append({ term: 4, logTerm: 3, index: 0x71, entries: [entry(4, 0x72)], commit: 0x71 });
   const followUp = append({ term: 4, logTerm: 4, index: 0x72, commit: 0x72 });
   // Recorded from 3.5, which writes an empty snapshot (4a0a...) where 3.6 writes none, and has no field 13.
@@ -57,8 +57,8 @@ test("the append stream writes what a real etcd wrote when a new leader began", 
   const [decoded, next] = decode(new AppendDecoder(local, remote), recorded);
   expect({ ...decoded, snapshot: undefined }).toEqual(message);
   expect(next).toEqual(followUp);
-  const ours = encode(new AppendEncoder(), [linkHeartbeat, message, followUp]);
-  expect(Buffer.from(ours).toString("hex")).toBe(
+  const encoded = encode(new AppendEncoder(), [linkHeartbeat, message, followUp]);
+  expect(Buffer.from(encoded).toString("hex")).toBe(
     Buffer.from(
       hex(
         `00 02 000000000000002e 0803 10dfbd8e8dfc90c8cddf01 18db82a8f085e49e9ec201 2004 2803 3071 3a06 080010041872
@@ -68,12 +68,12 @@ test("the append stream writes what a real etcd wrote when a new leader began", 
   );
 });
 
-test("the message stream reads the recorded heartbeat of the link and writes 3.6's form of it", () => {
+test("the message codec decodes a recorded link heartbeat and encodes it as etcd 3.6 does", () => {
   const recorded = hex("000000000000001e 0808 1000 1800 2000 2800 3000 4000 4a0a12080a022800 10001800 5000 5800");
   const [message] = decode(new MessageDecoder(), recorded);
   expect(isLinkHeartbeat(message)).toBe(true);
-  const ours = Buffer.from(encode(new MessageEncoder(), [linkHeartbeat])).toString("hex");
-  expect(ours).toBe("00000000000000140808100018002000280030004000500058006800");
+  const encoded = Buffer.from(encode(new MessageEncoder(), [linkHeartbeat])).toString("hex");
+  expect(encoded).toBe("00000000000000140808100018002000280030004000500058006800");
 });
 
 const anyBytes = fc.uint8Array({ maxLength: 200 });
@@ -97,7 +97,7 @@ const anyMessage: fc.Arbitrary<Message> = fc
   })
   .map((fields) => ({ ...createMessage(MessageType.App, local), from: remote, ...(fields as Partial<Message>) }));
 
-test("whatever is written to a message stream is read again, in pieces of any size", () => {
+test("messages round-trip through the message codec, however the input is split", () => {
   fc.assert(
     fc.property(fc.array(anyMessage, { maxLength: 6 }), fc.integer({ min: 1, max: 300 }), (messages, piece) => {
       const bytes = encode(new MessageEncoder(), messages);
@@ -106,7 +106,7 @@ test("whatever is written to a message stream is read again, in pieces of any si
   );
 });
 
-/** A leader's appends: mostly one follows from the other, now and then it jumps, probes or sends no entries. */
+/** A leader's appends. Most continue the previous append; some jump to another index, change the term or have no entries. */
 const leaderAppends = fc
   .array(
     fc.record({
@@ -138,7 +138,7 @@ const leaderAppends = fc
     return messages;
   });
 
-test("whatever appends a leader sends, the follower reads the same", () => {
+test("any sequence of appends round-trips through the append codec", () => {
   fc.assert(
     fc.property(leaderAppends, fc.integer({ min: 1, max: 300 }), (messages, piece) => {
       const bytes = encode(new AppendEncoder(), messages);
@@ -147,7 +147,7 @@ test("whatever appends a leader sends, the follower reads the same", () => {
   );
 });
 
-test("an append that follows costs seventeen bytes and its entries", () => {
+test("a continuing append takes 17 bytes plus its entries", () => {
   const encoder = new AppendEncoder();
   encode(encoder, [append({ term: 2, logTerm: 2, index: 9, entries: [entry(2, 10)] })]);
   expect(encoder.size(append({ term: 2, logTerm: 2, index: 10, commit: 10 }))).toBe(17);
@@ -162,7 +162,7 @@ test("decoded messages do not share memory with what the network reuses", () => 
   expect(message.entries[0].data).toEqual(hex("aabb"));
 });
 
-test("garbage is refused: unknown kinds, sizes beyond the limit, messages that make no sense", () => {
+test("unknown kinds, sizes above the limit and malformed messages are rejected", () => {
   const sink = (): void => undefined;
   expect(() => new AppendDecoder(local, remote).push(hex("07"), sink)).toThrow(RaftDecodeError);
   expect(() => new AppendDecoder(local, remote).push(hex("02 0000000100000000"), sink)).toThrow(SizeLimitError);
@@ -173,7 +173,7 @@ test("garbage is refused: unknown kinds, sizes beyond the limit, messages that m
   expect(() => new MessageDecoder().push(hex("0000000000000002 ffff"), sink)).toThrow(RaftDecodeError);
 });
 
-test("any bytes either decode or are refused, never anything else", () => {
+test("arbitrary bytes either decode or fail with a decode or size error", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
       for (const decoder of [new AppendDecoder(local, remote), new MessageDecoder()]) {
@@ -187,7 +187,7 @@ test("any bytes either decode or are refused, never anything else", () => {
   );
 });
 
-test("a snapshot message survives the message codec", () => {
+test("a snapshot message round-trips through the message codec", () => {
   const snapshot = { ...createSnapshot(), data: hex("7b7d") };
   snapshot.metadata.index = 12;
   const message = { ...createMessage(MessageType.Snap, local), from: remote, snapshot };

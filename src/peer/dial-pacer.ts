@@ -25,7 +25,7 @@ interface PendingDial {
 /** The time after an attempt during which further dials wait. */
 interface Interval {
   readonly timer: Timer;
-  /** Emptied whenever an attempt ends, which its timeout guarantees. */
+  /** Emptied whenever an attempt ends, which the dial timeout guarantees. */
   readonly waiting: PendingDial[];
 }
 

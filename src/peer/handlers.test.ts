@@ -84,14 +84,14 @@ afterEach(async () => {
   await listener.close();
 });
 
-interface Answer {
+interface RawResponse {
   readonly status: number;
   readonly headers: http.IncomingHttpHeaders;
   readonly body: string;
 }
 
-/** Asks with Node's own client: ours must not only understand itself. */
-function ask(method: string, path: string, body?: Uint8Array, headers: object = {}): Promise<Answer> {
+/** Sends a request with the Node.js HTTP client, to test against an independent implementation. */
+function httpRequest(method: string, path: string, body?: Uint8Array, headers: object = {}): Promise<RawResponse> {
   return new Promise((resolve, reject) => {
     const request = http.request(
       { port, path, method, headers: { ...headers, "Content-Length": body?.length ?? 0 } },
@@ -106,8 +106,8 @@ function ask(method: string, path: string, body?: Uint8Array, headers: object = 
   });
 }
 
-test("/members lists members as etcd does, ids of 64 bits exact", async () => {
-  const { status, headers, body } = await ask("GET", "/members");
+test("/members lists members as etcd does, with exact 64-bit IDs", async () => {
+  const { status, headers, body } = await httpRequest("GET", "/members");
   expect(status).toBe(200);
   expect(headers["content-type"]).toBe("application/json");
   expect(headers["x-etcd-cluster-id"]).toBe("abc");
@@ -119,23 +119,23 @@ test("/members lists members as etcd does, ids of 64 bits exact", async () => {
 });
 
 test("/version responds without a newline", async () => {
-  expect((await ask("GET", "/version")).body).toBe(
+  expect((await httpRequest("GET", "/version")).body).toBe(
     '{"etcdserver":"3.6.17","etcdcluster":"not_decided","storage":"unknown"}',
   );
   expect(await client.versions(url, timeoutMs)).toEqual(services.versions());
 });
 
-test("only the method that etcd knows is served", async () => {
+test("each endpoint allows only the method that etcd allows", async () => {
   for (const path of ["/members", "/version", "/members/hashkv", "/downgrade/enabled"]) {
-    const { status, headers, body } = await ask("PUT", path);
+    const { status, headers, body } = await httpRequest("PUT", path);
     expect([status, headers["allow"], body]).toEqual([405, "GET", "Method Not Allowed\n"]);
   }
-  expect((await ask("GET", "/members/promote/1")).headers["allow"]).toBe("POST");
-  expect((await ask("GET", "/leases")).status).toBe(405);
-  expect(await ask("GET", "/nowhere")).toMatchObject({ status: 404, body: "404 page not found\n" });
+  expect((await httpRequest("GET", "/members/promote/1")).headers["allow"]).toBe("POST");
+  expect((await httpRequest("GET", "/leases")).status).toBe(405);
+  expect(await httpRequest("GET", "/nowhere")).toMatchObject({ status: 404, body: "404 page not found\n" });
 });
 
-test("promotions respond with the members, or with the text by which the caller knows the reason", async () => {
+test("promotion responds with the members, or with an error text that the client maps to a reason", async () => {
   expect(await client.promoteMember(url, 5n, undefined, timeoutMs)).toEqual(members);
   expect(await client.promoteMember(url, 4n, "secret", timeoutMs)).toEqual(members);
   await expect(client.promoteMember(url, 1n, undefined, timeoutMs)).rejects.toMatchObject({ reason: "memberNotFound" });
@@ -146,22 +146,25 @@ test("promotions respond with the members, or with the text by which the caller 
     reason: "learnerNotReady",
   });
   await expect(client.promoteMember(url, 4n, undefined, timeoutMs)).rejects.toThrow(PeerAnswerError);
-  expect(await ask("POST", "/members/promote/1")).toMatchObject({ status: 404, body: "membership: ID not found\n" });
-  expect(await ask("POST", "/members/promote/2")).toMatchObject({
+  expect(await httpRequest("POST", "/members/promote/1")).toMatchObject({
+    status: 404,
+    body: "membership: ID not found\n",
+  });
+  expect(await httpRequest("POST", "/members/promote/2")).toMatchObject({
     status: 412,
     body: "membership: can only promote a learner member\n",
   });
-  expect(await ask("POST", "/members/promote/abc")).toMatchObject({
+  expect(await httpRequest("POST", "/members/promote/abc")).toMatchObject({
     status: 404,
     body: "member abc not found in cluster\n",
   });
-  expect(await ask("POST", "/members/promote/4")).toMatchObject({
+  expect(await httpRequest("POST", "/members/promote/4")).toMatchObject({
     status: 500,
     body: '{"message":"Internal Server Error"}',
   });
 });
 
-test("leases are renewed and looked up through a peer, or refused with its reason", async () => {
+test("lease renewals and TTL lookups are forwarded to a peer, and its errors are mapped to reasons", async () => {
   expect(await client.renewLease(url, 77n, timeoutMs)).toBe(60);
   await expect(client.renewLease(url, 1n, timeoutMs)).rejects.toMatchObject({ reason: "leaseNotFound" });
   await expect(client.renewLease(url, 2n, timeoutMs)).rejects.toMatchObject({ reason: "timeoutWaitAppliedIndex" });
@@ -172,24 +175,24 @@ test("leases are renewed and looked up through a peer, or refused with its reaso
   await expect(client.leaseTimeToLive(url, 3n, false, timeoutMs)).rejects.toThrow(PeerAnswerError);
 });
 
-test("forwarded lease requests that are none are refused", async () => {
-  expect(await ask("POST", "/leases", Buffer.from([0xff]))).toMatchObject({
+test("malformed and oversized lease requests are rejected", async () => {
+  expect(await httpRequest("POST", "/leases", Buffer.from([0xff]))).toMatchObject({
     status: 400,
     body: "error unmarshalling request\n",
   });
-  const large = await ask("POST", "/leases", Buffer.alloc(leaseRequestBytesMax + 1));
+  const large = await httpRequest("POST", "/leases", Buffer.alloc(leaseRequestBytesMax + 1));
   expect(large).toMatchObject({ status: 413, body: "request body too large\n" });
 });
 
-test("the renewal's bytes are etcd's: no header", async () => {
-  const { body, headers } = await ask("POST", "/leases", Buffer.from([0x08, 0x4d]));
+test("lease responses are encoded as etcd does: no header for a renewal, an empty header for a TTL", async () => {
+  const { body, headers } = await httpRequest("POST", "/leases", Buffer.from([0x08, 0x4d]));
   expect(headers["content-type"]).toBe("application/protobuf");
   expect(Buffer.from(body, "latin1").toString("hex")).toBe("104d183c");
-  const inner = await ask("POST", "/leases/internal", Buffer.from([0x0a, 0x02, 0x08, 0x4d]));
+  const inner = await httpRequest("POST", "/leases/internal", Buffer.from([0x0a, 0x02, 0x08, 0x4d]));
   expect(Buffer.from(inner.body, "latin1").toString("hex")).toBe("0a080a00104d1811203c");
 });
 
-test("hashes are asked with a body in a GET, and refused with the store's text", async () => {
+test("/members/hashkv takes a GET with a body, and reports errors with the MVCC store's text", async () => {
   expect(await client.hashKv(url, 0xabcn, 4, timeoutMs)).toEqual({
     currentRevision: 5,
     hash: 4_000_000_000,
@@ -199,11 +202,11 @@ test("hashes are asked with a body in a GET, and refused with the store's text",
   await expect(client.hashKv(url, 0xabcn, 1, timeoutMs)).rejects.toMatchObject({ reason: "compacted" });
   await expect(client.hashKv(url, 0xabcn, 9, timeoutMs)).rejects.toMatchObject({ reason: "futureRevision" });
   await expect(client.hashKv(url, 0xddn, 4, timeoutMs)).rejects.toThrow("cluster ID mismatch");
-  expect((await ask("GET", "/members/hashkv", Buffer.from('{"revision":4}'))).body).toBe(
+  expect((await httpRequest("GET", "/members/hashkv", Buffer.from('{"revision":4}'))).body).toBe(
     '{"header":{"revision":5},"hash":4000000000,"compact_revision":-1,"hash_revision":4}',
   );
   for (const body of ["{", "[]", "4"]) {
-    expect(await ask("GET", "/members/hashkv", Buffer.from(body))).toMatchObject({
+    expect(await httpRequest("GET", "/members/hashkv", Buffer.from(body))).toMatchObject({
       status: 400,
       body: "error unmarshalling request\n",
     });
@@ -211,7 +214,7 @@ test("hashes are asked with a body in a GET, and refused with the store's text",
 });
 
 test("/downgrade/enabled responds with a bare word", async () => {
-  expect((await ask("GET", "/downgrade/enabled")).body).toBe("true");
+  expect((await httpRequest("GET", "/downgrade/enabled")).body).toBe("true");
   expect(await client.downgradeEnabled(url, timeoutMs)).toBe(true);
 });
 
@@ -219,15 +222,15 @@ test.each([
   ["/members/promote", "/members/promote/"],
   ["//members?a=<1>", "/members?a=<1>"],
   ["/members/../version", "/version"],
-])("%s is sent to %s, as Go's router does", async (path, location) => {
-  const read = await ask("GET", path);
+])("%s is redirected to %s, as Go's router does", async (path, location) => {
+  const read = await httpRequest("GET", path);
   expect([read.status, read.headers.location]).toEqual([307, location]);
   const escaped = location.replace("<", "&lt;").replace(">", "&gt;");
   expect(read.body).toBe(`<a href="${escaped}">Temporary Redirect</a>.\n\n`);
-  expect(await ask("POST", path)).toMatchObject({ status: 307, body: "" });
+  expect(await httpRequest("POST", path)).toMatchObject({ status: 307, body: "" });
 });
 
-test("one connection serves requests one after the other, also when they come ahead", async () => {
+test("pipelined requests on one connection are served in order", async () => {
   const connection = await platform.network.connect(listener.address);
   let text = "";
   const closed = new Promise<void>((resolve) => {
@@ -270,18 +273,18 @@ test("input that is not HTTP gets a 400 and is closed", async () => {
 
 test("a malformed or late response is an error and not a crash", async () => {
   await listener.close();
-  const answers = [
+  const responses = [
     "HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\n{}!",
     "HTTP/1.1 200 OK\r\n\r\nnot json",
     "rubbish\r\n\r\n",
     "",
   ];
   listener = await platform.network.listen({ host: "127.0.0.1", port: 0 }, (connection) => {
-    const answer = answers.shift() ?? "";
+    const result = responses.shift() ?? "";
     connection.setHandlers({
       data() {
-        if (answer === "") return;
-        connection.write(Buffer.from(answer));
+        if (result === "") return;
+        connection.write(Buffer.from(result));
         connection.end();
       },
       end: () => connection.end(),
@@ -298,7 +301,7 @@ test("a malformed or late response is an error and not a crash", async () => {
   await expect(client.members(other, timeoutMs)).rejects.toMatchObject({ code: "ECONNREFUSED" });
 });
 
-test("lease requests to one member go over the same connection, as many as are under way at a time", async () => {
+test("lease requests to one member reuse connections, one per concurrent request", async () => {
   for (let count = 0; count < 3; count++) expect(await client.renewLease(url, 77n, timeoutMs)).toBe(60);
   await expect(client.renewLease(url, 1n, timeoutMs)).rejects.toMatchObject({ reason: "leaseNotFound" });
   await client.leaseTimeToLive(url, 77n, true, timeoutMs);
@@ -310,16 +313,16 @@ test("lease requests to one member go over the same connection, as many as are u
   expect(accepted).toHaveLength(4);
 });
 
-test("a connection that the other side has dropped is not used again", async () => {
+test("a connection that the server has closed is not reused", async () => {
   await client.renewLease(url, 77n, timeoutMs);
   accepted[0].destroy();
-  // The news may still be on its way; then the request fails, and whoever sent it tries again.
-  const answer = await client.renewLease(url, 77n, timeoutMs).catch(() => client.renewLease(url, 77n, timeoutMs));
-  expect(answer).toBe(60);
+  // The client may not have seen the close yet. The request then fails, and the caller retries.
+  const result = await client.renewLease(url, 77n, timeoutMs).catch(() => client.renewLease(url, 77n, timeoutMs));
+  expect(result).toBe(60);
   expect(accepted.length).toBeGreaterThan(1);
 });
 
-test("version checks share a connection, and are repeated when it turns out to be broken", async () => {
+test("version checks reuse a connection, and are retried if it is broken", async () => {
   for (let round = 0; round < 3; round++) await client.versions(url, timeoutMs);
   expect(accepted).toHaveLength(1);
   accepted[0].destroy();

@@ -15,12 +15,12 @@ import { clusterIdMismatchText } from "./peer-headers.ts";
 import { hashRequestBytesMax, leaseRequestBytesMax } from "./limits.ts";
 import { onlyMethod, readWhole, respondError, type PeerServer } from "./server.ts";
 
-/** A lease as its leader knows it. */
+/** A lease's state on the leader. */
 export interface LeaseRemaining {
   /** Whole seconds left. */
   readonly ttlSeconds: number;
   readonly grantedTtlSeconds: number;
-  /** Keys attached; empty when not asked for. */
+  /** The attached keys; empty unless requested. */
   readonly keys: readonly Uint8Array[];
 }
 
@@ -42,7 +42,10 @@ export interface MemberVersions {
   readonly storage: string;
 }
 
-/** What the member does for its peers. Rejections are `EtcdError`s; the reasons that have a status are named. */
+/**
+ * The operations that the member provides to its peers. They reject with `EtcdError`; the reasons that map to an HTTP
+ * status are listed.
+ */
 export interface PeerServices {
   readonly slicer: Slicer;
   readonly clusterId: bigint;
@@ -50,30 +53,30 @@ export interface PeerServices {
   members(): readonly ClusterMember[];
   versions(): MemberVersions;
   /**
-   * Promotes a learner here (only the leader can).
+   * Promotes a learner on this member, which must be the leader.
    *
    * @param token - the caller's auth token.
    * @throws `memberNotFound`, `memberNotLearner`, `learnerNotReady`.
    */
   promoteMember(memberId: bigint, token: string | undefined): Promise<readonly ClusterMember[]>;
   /**
-   * Waits until what was committed is applied (a second at most), then renews.
+   * Waits up to one second for committed entries to be applied, then renews the lease.
    *
    * @returns the TTL in seconds. @throws `leaseNotFound`, `timeoutWaitAppliedIndex`; anything else becomes status 400.
    */
   renewLease(leaseId: bigint): Promise<number>;
   /**
-   * Waits for applied entries in the same way. @throws `leaseNotFound`, `timeoutWaitAppliedIndex`; anything else (no
-   * longer leader) becomes status 500.
+   * Waits for applied entries in the same way. @throws `leaseNotFound`, `timeoutWaitAppliedIndex`; anything else (such
+   * as lost leadership) becomes status 500.
    */
   leaseTimeToLive(leaseId: bigint, withKeys: boolean): Promise<LeaseRemaining>;
-  /** @param revision - 0 is the current one. @throws `compacted`, `futureRevision`. */
+  /** @param revision - 0 means the current revision. @throws `compacted`, `futureRevision`. */
   hashKv(revision: number): Promise<RevisionHash>;
-  /** After a linearizable read. */
+  /** Performs a linearizable read first. */
   downgradeEnabled(): Promise<boolean>;
 }
 
-/** Texts that peers compare; etcd's internal ones, not those that clients see. */
+/** Error texts that peers match on. These are etcd's internal messages, which differ from those that clients see. */
 export const peerTexts = {
   memberNotFound: "membership: ID not found",
   memberNotLearner: "membership: can only promote a learner member",
@@ -88,17 +91,17 @@ export const peerTexts = {
 const json: readonly [string, string] = ["Content-Type", "application/json"];
 
 export function registerHandlers(server: PeerServer, services: PeerServices): void {
-  const pages = new Pages(services);
-  server.route("/version", (exchange) => pages.version(exchange));
-  server.route("/members", (exchange) => pages.members(exchange));
-  server.route("/members/promote/", (exchange) => pages.promote(exchange));
-  server.route("/leases", (exchange) => pages.leases(exchange, renew));
-  server.route("/leases/internal", (exchange) => pages.leases(exchange, timeToLive));
-  server.route("/members/hashkv", (exchange) => pages.hashKv(exchange));
-  server.route("/downgrade/enabled", (exchange) => pages.downgradeEnabled(exchange));
+  const endpoints = new Endpoints(services);
+  server.route("/version", (exchange) => endpoints.version(exchange));
+  server.route("/members", (exchange) => endpoints.members(exchange));
+  server.route("/members/promote/", (exchange) => endpoints.promote(exchange));
+  server.route("/leases", (exchange) => endpoints.leases(exchange, renew));
+  server.route("/leases/internal", (exchange) => endpoints.leases(exchange, timeToLive));
+  server.route("/members/hashkv", (exchange) => endpoints.hashKv(exchange));
+  server.route("/downgrade/enabled", (exchange) => endpoints.downgradeEnabled(exchange));
 }
 
-class Pages {
+class Endpoints {
   readonly #services: PeerServices;
   readonly #clusterField: readonly [string, string];
 
@@ -139,22 +142,22 @@ class Pages {
     );
   }
 
-  /** Reads the body of a forwarded lease request and responds with the result of `ask`. */
-  leases(exchange: Exchange, ask: LeaseQuestion): void {
+  /** Reads the body of a forwarded lease request and responds with the result of `handle`. */
+  leases(exchange: Exchange, handle: LeaseHandler): void {
     if (exchange.method !== "POST") return respondError(exchange, 405, "Method Not Allowed");
     readWhole(exchange, leaseRequestBytesMax, (body, tooLarge) => {
       if (tooLarge) return respondError(exchange, 413, "request body too large");
       if (body === undefined) return respondError(exchange, 400, "error reading body");
-      let answer: Promise<Uint8Array>;
+      let result: Promise<Uint8Array>;
       try {
-        answer = ask(this.#services, body);
+        result = handle(this.#services, body);
       } catch (error) {
         if (reasonOf(error) !== "unmarshalling") throw error;
         return respondError(exchange, 400, "error unmarshalling request");
       }
-      answer.then(
+      result.then(
         (bytes) => exchange.respond(200, [["Content-Type", "application/protobuf"]], bytes),
-        (error: unknown) => leaseError(exchange, error, ask === renew ? 400 : 500),
+        (error: unknown) => leaseError(exchange, error, handle === renew ? 400 : 500),
       );
     });
   }
@@ -197,21 +200,21 @@ class Pages {
   }
 }
 
-/** @throws {EtcdError} `unmarshalling`, synchronously, when the body is not the request. */
-type LeaseQuestion = (services: PeerServices, body: Uint8Array) => Promise<Uint8Array>;
+/** @throws {EtcdError} `unmarshalling`, synchronously, if the body is malformed. */
+type LeaseHandler = (services: PeerServices, body: Uint8Array) => Promise<Uint8Array>;
 
-const renew: LeaseQuestion = (services, body) => {
+const renew: LeaseHandler = (services, body) => {
   const { ID } = decodeRequest((bytes) => LeaseKeepAliveRequest.decode(bytes), body);
   return services
     .renewLease(ID)
     .then((ttl) => LeaseKeepAliveResponse.encode({ header: undefined, ID, TTL: BigInt(ttl) }).finish());
 };
 
-const timeToLive: LeaseQuestion = (services, body) => {
+const timeToLive: LeaseHandler = (services, body) => {
   const { LeaseTimeToLiveRequest: request } = decodeRequest((bytes) => LeaseInternalRequest.decode(bytes), body);
   const ID = request?.ID ?? 0n;
   return services.leaseTimeToLive(ID, request?.keys === true).then((lease) => {
-    // The header is there and empty, as etcd sends it.
+    // etcd sends an empty header.
     const header = { clusterId: 0n, memberId: 0n, revision: 0n, raftTerm: 0n };
     const response = {
       header,
@@ -224,11 +227,11 @@ const timeToLive: LeaseQuestion = (services, body) => {
   });
 };
 
-function leaseError(exchange: Exchange, error: unknown, otherwise: 400 | 500): void {
+function leaseError(exchange: Exchange, error: unknown, fallbackStatus: 400 | 500): void {
   const reason = reasonOf(error);
   if (reason === "timeoutWaitAppliedIndex") respondError(exchange, 408, peerTexts.leaseTimeout);
   else if (reason === "leaseNotFound") respondError(exchange, 404, peerTexts.leaseNotFound);
-  else respondError(exchange, otherwise, peerTexts.notPrimary);
+  else respondError(exchange, fallbackStatus, peerTexts.notPrimary);
 }
 
 function reasonOf(error: unknown): string {
@@ -249,12 +252,12 @@ function requestedRevision(body: Uint8Array): number | undefined {
 
 /** Upstream omits zero values. */
 function hashToJson({ currentRevision, hash, compactRevision, hashRevision }: RevisionHash): string {
-  const some = (name: string, value: number): Record<string, number> => (value === 0 ? {} : { [name]: value });
+  const unlessZero = (name: string, value: number): Record<string, number> => (value === 0 ? {} : { [name]: value });
   return JSON.stringify({
-    header: some("revision", currentRevision),
-    ...some("hash", hash),
-    ...some("compact_revision", compactRevision),
-    ...some("hash_revision", hashRevision),
+    header: unlessZero("revision", currentRevision),
+    ...unlessZero("hash", hash),
+    ...unlessZero("compact_revision", compactRevision),
+    ...unlessZero("hash_revision", hashRevision),
   });
 }
 

@@ -1,6 +1,6 @@
 /**
- * Every limit and period of the peer protocol, with its reason. Those marked "etcd" are etcd's own
- * (server/etcdserver/api/rafthttp); both sides count on them.
+ * The limits and intervals of the peer protocol. Those marked "etcd" match upstream (server/etcdserver/api/rafthttp),
+ * and both sides rely on them.
  */
 import { assert } from "../base/assert.ts";
 import { connectionTimeoutMs } from "../http1/limits.ts";
@@ -13,20 +13,20 @@ import { connectionTimeoutMs } from "../http1/limits.ts";
 export const streamAnswerMs = 10_000;
 /** Maximum interval between link heartbeats on a stream. etcd uses a third of the timeout. */
 export const linkHeartbeatMs = connectionTimeoutMs / 3;
-/** Shortest time between two attempts of one stream to connect. etcd: `DialRetryFrequency`, 10 a second. */
+/** Minimum time between two connection attempts of one stream. etcd: `DialRetryFrequency`, 10 a second. */
 export const redialMs = 100;
 /** Shortest time between two TLS connection attempts to a peer that does not complete them. */
 export const handshakeRetryMs = 1000;
 /** Interval between liveness checks of connections. */
 export const watchPeriodMs = 500;
 
-/** Messages that wait for one stream. etcd: `streamBufSize`. */
+/** Maximum messages queued for one stream. etcd: `streamBufSize`. */
 export const streamQueueMax = 4096;
-/** Bytes of the messages that wait for one stream; etcd has no such limit, and a message may be a megabyte. */
+/** Maximum bytes queued for one stream, since a message may be a megabyte. etcd has no such limit. */
 export const streamQueueBytesMax = 64 << 20;
-/** Most bytes of one write to a stream, so that a slow link still shows progress. */
+/** Maximum size of one write to a stream, so that a slow link still shows progress. */
 export const streamWriteBytesMax = 256 << 10;
-/** Messages that wait for the pipeline. etcd: `pipelineBufSize`. */
+/** Maximum messages queued for the pipeline. etcd: `pipelineBufSize`. */
 export const pipelineQueueMax = 64;
 /** Maximum concurrent requests per pipeline. etcd: `connPerPipeline`. */
 export const pipelineConcurrency = 4;
@@ -35,17 +35,17 @@ export const pipelineReuseBytesMax = 16 << 10;
 /** Timeout of a pipeline request. etcd has none and loses the worker until TCP times out. */
 export const pipelineTimeoutMs = 10_000;
 
-/** One message or entry on a stream or in a pipeline request. etcd: `readBytesLimit`. */
+/** Maximum size of a message or entry on a stream or in a pipeline request. etcd: `readBytesLimit`. */
 export const messageBytesMax = 512 << 20;
-/** The message in front of a snapshot's database. etcd 3.6: `snapshotLimitByte`. */
+/** Maximum size of the Raft message that precedes a snapshot's database. etcd 3.6: `snapshotLimitByte`. */
 export const snapshotMessageBytesMax = 64 << 20;
-/** Piece in which a snapshot's database is read and sent. */
+/** Chunk size for reading and sending a snapshot's database. */
 export const snapshotPieceBytes = 256 << 10;
-/** Received snapshot bytes that wait for the disk before the connection is paused. */
+/** The connection is paused when this many received snapshot bytes are waiting to be written to disk. */
 export const snapshotWaitingBytesMax = 4 << 20;
-/** A snapshot whose receiver takes nothing for this long is given up, and its view of the database released. */
+/** A snapshot transfer is aborted, and its view of the database released, if the receiver reads nothing for this long. */
 export const snapshotStallMs = 60_000;
-/** ... or for this long, if its view is about to make writes fail. */
+/** Replaces {@link snapshotStallMs} if the snapshot's view is about to make writes fail. */
 export const snapshotBlockingStallMs = 1000;
 /**
  * From the last byte of a snapshot to the response, while socket buffers drain and the receiver fsyncs the file: 15 seconds plus
@@ -57,19 +57,22 @@ export function snapshotResponseMs(databaseBytes: number): number {
 
 /** etcd: `proberInterval`; shorter than {@link connectionTimeoutMs}. */
 export const probePeriodMs = 4000;
-/** How often the state of a probe is looked at: while it fails, and otherwise. etcd: `statusErrorInterval`, `statusMonitoringInterval`. */
+/**
+ * How often the probe status is logged, while failing and otherwise. etcd: `statusErrorInterval`,
+ * `statusMonitoringInterval`.
+ */
 export const probeReportFailingMs = 5000;
 export const probeReportMs = 30_000;
-/** Difference of the wall clocks that is worth a warning. etcd. */
+/** Wall clock drift above this is logged as a warning, as in etcd. */
 export const clockDriftMaxMs = 1000;
 
-/** Body of a forwarded lease request. etcd: `maxLeaseHTTPRequestSize`. */
+/** Maximum body of a forwarded lease request. etcd: `maxLeaseHTTPRequestSize`. */
 export const leaseRequestBytesMax = 64 << 10;
 /**
  * Maximum body of a response to a lease request, which may list every key of a lease. etcd: `maxLeaseHTTPResponseSize`.
  */
 export const leaseResponseBytesMax = 100 << 20;
-/** Body of a request for hashes, a few bytes. etcd 3.7: `maxHashKVHTTPRequestSize`; 3.6 has no limit. */
+/** Maximum body of a hash request, normally a few bytes. etcd 3.7: `maxHashKVHTTPRequestSize`; 3.6 has no limit. */
 export const hashRequestBytesMax = 64 << 10;
 /** Maximum body of any other response. */
 export const smallBodyBytesMax = 16 << 20;

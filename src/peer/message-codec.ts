@@ -1,8 +1,9 @@
 /**
- * The general stream, and the front of a snapshot: any message, each with its length.
+ * The codec of the general message stream, also used for the message that precedes a snapshot: length-prefixed Raft
+ * messages.
  *
  * ```text
- * u64 big endian   length
+ * u64 big-endian   length
  * <length> bytes   raftpb.Message
  * ```
  *
@@ -30,8 +31,8 @@ export class MessageDecoder implements StreamDecoder {
   readonly #queue = new ByteQueue();
   #size = -1;
 
-  push(piece: Uint8Array, sink: (message: Message) => void): void {
-    this.#queue.push(piece);
+  push(chunk: Uint8Array, sink: (message: Message) => void): void {
+    this.#queue.push(chunk);
     for (;;) {
       if (this.#size < 0) {
         if (this.#queue.length < 8) return;
@@ -39,7 +40,7 @@ export class MessageDecoder implements StreamDecoder {
         if (this.#size > messageBytesMax) throw new SizeLimitError();
       }
       if (this.#queue.length < this.#size) return;
-      // An empty message is a valid one; there may be no piece to take it from.
+      // An empty message is valid, but `take(0)` would fail on an empty queue.
       const bytes = this.#size === 0 ? noBytes : this.#queue.take(this.#size);
       this.#size = -1;
       sink(decodeMessage(bytes));

@@ -1,4 +1,4 @@
-/** What the peer layer counts. Plain numbers; /metrics reads them when asked, under etcd's names (etcd_network_*). */
+/** The peer transport's metrics: plain numbers that /metrics exports under etcd's names (etcd_network_*). */
 import { exponentialBounds, Histogram } from "../base/histogram.ts";
 
 /** Counters of one peer. */
@@ -19,30 +19,30 @@ export class PeerCounters {
   snapshotReceiveFailures = 0;
   readonly snapshotReceiveSeconds = new Histogram(exponentialBounds(0.1, 2, 10));
   readonly roundTripSeconds = new Histogram(exponentialBounds(0.0001, 2, 16));
-  /** Of the last few probes, oldest first. */
+  /** Round-trip times of the last few probes, oldest first. */
   recentRoundTripsMs: number[] = [];
 }
 
-/** Strangers can announce any id: beyond this many, they share one set of counters. */
+/** An unknown sender can claim any ID, so IDs beyond this number share one set of counters. */
 const peersMax = 1024;
 
-/** Databases that leaders sent, on their way to disk. */
+/** Timings of saving the databases received from a leader. */
 export class ReceivedDatabaseMetrics {
   readonly fsyncSeconds = new Histogram(exponentialBounds(0.001, 2, 14));
-  /** From the first byte to the final name. */
+  /** From the first byte until the file is durable under its final name. */
   readonly saveSeconds = new Histogram(exponentialBounds(0.1, 2, 10));
 }
 
 export class PeerMetrics {
   readonly receivedDatabases = new ReceivedDatabaseMetrics();
   readonly #peers = new Map<bigint, PeerCounters>();
-  readonly #others = new PeerCounters();
+  readonly #overflow = new PeerCounters();
 
-  /** Counters live on after a peer is removed, as in etcd. */
+  /** Counters outlive the removal of their peer, as in etcd. */
   of(peerId: bigint): PeerCounters {
     const known = this.#peers.get(peerId);
     if (known !== undefined) return known;
-    if (this.#peers.size >= peersMax) return this.#others;
+    if (this.#peers.size >= peersMax) return this.#overflow;
     const counters = new PeerCounters();
     this.#peers.set(peerId, counters);
     return counters;

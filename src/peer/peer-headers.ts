@@ -17,7 +17,7 @@ type Field = readonly [string, string];
 export const incompatibleVersionText = "incompatible version";
 export const clusterIdMismatchText = "cluster ID mismatch";
 
-/** Fields of every request to `/raft...`. */
+/** The header fields of every request to `/raft...`. */
 export function introduction(local: LocalMember): Field[] {
   return [
     ["X-Server-From", formatId(local.memberId)],
@@ -47,15 +47,15 @@ function urlsOf(text: string | undefined): string[] {
   return text === undefined || text === "" ? [] : text.split(",").filter((url) => parsePeerUrls([url]) !== undefined);
 }
 
-/** Undefined for text that is no member id. */
+/** Undefined if the text is not a valid member ID. */
 export function tryParseId(text: string | undefined): bigint | undefined {
   return text !== undefined && /^[0-9a-fA-F]{1,16}$/.test(text) ? parseId(text) : undefined;
 }
 
-/** The version before versions were announced. */
+/** The version assumed for a peer that sends no version header. */
 const unannounced: Version = { major: 2, minor: 0, patch: 0 };
 
-/** The version in a field; undefined when the field holds no version. */
+/** Parses a version header. Undefined if it is malformed. */
 export function announcedVersion(text: string | undefined): Version | undefined {
   return text === undefined || text === "" ? unannounced : parseVersion(text);
 }
@@ -65,13 +65,13 @@ export function incompatibility(
   exchange: Exchange,
   local: LocalMember,
   log: Logger,
-  causes: RateLimitedLogger,
+  logLimiter: RateLimitedLogger,
 ): string | undefined {
   const reason = versionProblem(exchange, local);
   const clusterId = exchange.field("x-etcd-cluster-id") ?? "";
   if (reason === undefined && clusterId === formatId(local.clusterId)) return undefined;
   const name = exchange.field("x-server-from") ?? "";
-  if (causes.isNews(`${name} ${reason ?? clusterId}`)) {
+  if (logLimiter.isNews(`${name} ${reason ?? clusterId}`)) {
     const fields = {
       "local-member-id": formatId(local.memberId),
       "local-member-cluster-id": formatId(local.clusterId),

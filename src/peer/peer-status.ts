@@ -1,11 +1,11 @@
-/** Whether a peer can be reached, since when, and who needs to know. Source: etcd rafthttp/peer_status.go. */
+/** Tracks whether a peer is reachable and since when, and reports changes. Source: etcd rafthttp/peer_status.go. */
 import type { Clock } from "../platform/clock.ts";
 import type { Logger } from "../platform/logger.ts";
 import { formatId } from "../membership/member.ts";
 import type { PeerCounters } from "./metrics.ts";
 
 export class PeerStatus {
-  /** Monotonic time since which the peer is active; undefined while it is not. */
+  /** Monotonic time at which the peer became active; undefined while it is inactive. */
   activeSinceMs: number | undefined;
   onActivated: (() => void) | undefined = undefined;
   onDeactivated: (() => void) | undefined = undefined;
@@ -33,7 +33,10 @@ export class PeerStatus {
     this.onActivated?.();
   }
 
-  /** @param action - what failed, as in `dial`; `source` - on which channel. */
+  /**
+   * @param action - the operation that failed, such as `dial`.
+   * @param source - the channel on which it failed.
+   */
   deactivate(action: string, source: string, reason: string): void {
     const error = `failed to ${action} ${formatId(this.#peerId)} on ${source} (${reason})`;
     if (!this.isActive) {

@@ -26,7 +26,7 @@ import { StreamWriter } from "./stream-writer.ts";
 import type { LocalMember, PeerHandlers, SnapshotImage } from "./types.ts";
 import { UrlPicker } from "./url-picker.ts";
 
-/** The two streams that a peer dials and that we dial. */
+/** The two stream types. Each member dials both to each peer. */
 export type StreamKind = "append" | "message";
 
 export interface PeerParts {
@@ -37,7 +37,7 @@ export interface PeerParts {
   readonly log: Logger;
   readonly counters: PeerCounters;
   readonly handlers: PeerHandlers;
-  /** Takes what the streams bring. */
+  /** Called for each message received on a stream. */
   readonly receive: (message: Message) => void;
 }
 
@@ -59,7 +59,7 @@ const streamNames = { append: "stream MsgApp v2", message: "stream Message" } as
 export class Peer {
   readonly status: PeerStatus;
   isPaused = false;
-  /** See {@link PeerTransport.foreignVersion}. */
+  /** See {@link PeerTransport.upstreamVersion}. */
   foreignVersion: Version | undefined = undefined;
   /** In the transport's list of peers to flush. */
   needsFlush = false;
@@ -69,7 +69,7 @@ export class Peer {
   readonly #readers: readonly StreamReader[];
   readonly #pipeline: Pipeline;
   readonly #snapshots: SnapshotSender;
-  readonly #causes: RateLimitedLogger;
+  readonly #logLimiter: RateLimitedLogger;
   #prober: Prober;
 
   constructor(parts: PeerParts) {
@@ -77,23 +77,23 @@ export class Peer {
     log.info("starting remote peer", { "remote-peer-id": formatId(peerId) });
     this.#parts = parts;
     this.#picker = new UrlPicker(parts.urls);
-    this.#causes = new RateLimitedLogger(dialer.clock);
+    this.#logLimiter = new RateLimitedLogger(dialer.clock);
     this.status = new PeerStatus({ peerId, clock: dialer.clock, log, counters });
     this.status.onActivated = () => handlers.becameReachable?.(peerId);
     this.status.onDeactivated = () => handlers.connectionChanged?.(peerId, false);
-    const posting = {
+    const pipelineParts = {
       local,
       peerId,
       dialer,
       log,
-      causes: this.#causes,
+      logLimiter: this.#logLimiter,
       picker: this.#picker,
       status: this.status,
       counters,
       handlers,
     };
-    this.#pipeline = new Pipeline(posting);
-    this.#snapshots = new SnapshotSender(posting);
+    this.#pipeline = new Pipeline(pipelineParts);
+    this.#snapshots = new SnapshotSender(pipelineParts);
     this.#writers = { append: this.#makeWriter("append"), message: this.#makeWriter("message") };
     this.#readers = [this.#makeReader("append"), this.#makeReader("message")];
     this.#prober = new Prober(parts);
@@ -115,7 +115,7 @@ export class Peer {
     };
   }
 
-  /** Queues a message; {@link flush} sends what the streams have. */
+  /** Queues a message. Stream messages are written by {@link flush}. */
   send(message: Message): void {
     if (this.isPaused) return;
     const writer = this.#writerFor(message);
@@ -135,7 +135,7 @@ export class Peer {
     void this.#snapshots.send(message, image);
   }
 
-  /** The way by which the peer will get what we send: see {@link StreamWriter.attach}. */
+  /** The writer to which an incoming stream request is attached: see {@link StreamWriter.attach}. */
   writer(kind: StreamKind): StreamWriter {
     return this.#writers[kind];
   }
@@ -203,20 +203,20 @@ export class Peer {
     });
   }
 
-  #logDropped({ type, from }: Message, way: string): void {
-    if (!this.#causes.isNews(way)) return;
+  #logDropped({ type, from }: Message, channel: string): void {
+    if (!this.#logLimiter.isNews(channel)) return;
     this.#parts.log.warn("dropped internal Raft message since sending buffer is full", {
       "message-type": typeName(type),
       "local-member-id": formatId(this.#parts.local.memberId),
       from: formatId(from),
       "remote-peer-id": formatId(this.#parts.peerId),
-      "remote-peer-name": way,
+      "remote-peer-name": channel,
       "remote-peer-active": this.status.isActive,
     });
   }
 }
 
-/** `MsgApp`, as raft's logs name it. */
+/** The type's name in Raft logs, such as `MsgApp`. */
 export function typeName(type: number): string {
   for (const [name, value] of Object.entries(MessageType)) if (value === type) return `Msg${name}`;
   return String(type);

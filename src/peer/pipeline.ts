@@ -1,6 +1,6 @@
 /**
- * Messages posted one by one, for a peer whose streams are not attached (yet): a few requests at a time, a short queue.
- * Source: etcd rafthttp/pipeline.go.
+ * Sends each message in its own POST request, for a peer whose streams are not attached. Concurrency and queue length
+ * are bounded. Source: etcd rafthttp/pipeline.go.
  */
 import { formatId } from "../membership/member.ts";
 import type { Logger } from "../platform/logger.ts";
@@ -28,7 +28,7 @@ export interface PipelineParts {
   readonly peerId: bigint;
   readonly dialer: HttpDialer;
   readonly log: Logger;
-  readonly causes: RateLimitedLogger;
+  readonly logLimiter: RateLimitedLogger;
   readonly picker: UrlPicker;
   readonly status: PeerStatus;
   readonly counters: PeerCounters;
@@ -38,7 +38,7 @@ export interface PipelineParts {
 export class Pipeline {
   readonly #parts: PipelineParts;
   #queue: Message[] = [];
-  #posting = 0;
+  #activeWorkers = 0;
   #isStopped = false;
 
   constructor(parts: PipelineParts) {
@@ -50,7 +50,7 @@ export class Pipeline {
   push(message: Message): boolean {
     if (this.#queue.length >= pipelineQueueMax) return false;
     this.#queue.push(message);
-    if (this.#posting < pipelineConcurrency) void this.#work();
+    if (this.#activeWorkers < pipelineConcurrency) void this.#work();
     return true;
   }
 
@@ -61,20 +61,20 @@ export class Pipeline {
     this.#parts.log.info("stopped HTTP pipelining with remote peer", this.#fields());
   }
 
-  /** One of the workers: posts until the queue is empty. Never rejects. */
+  /** A worker: posts messages until the queue is empty. Never rejects. */
   async #work(): Promise<void> {
-    this.#posting++;
+    this.#activeWorkers++;
     for (let message = this.#queue.shift(); message !== undefined; message = this.#queue.shift()) {
       const error = await this.#post(encodeMessage(message));
       if (this.#isStopped) break;
       if (error === undefined) this.#parts.status.activate();
       else this.#failed(error);
     }
-    this.#posting--;
+    this.#activeWorkers--;
   }
 
   async #post(body: Uint8Array): Promise<Error | undefined> {
-    const { local, peerId, dialer, log, causes, picker, counters } = this.#parts;
+    const { local, peerId, dialer, log, logLimiter, picker, counters } = this.#parts;
     const url = picker.pick();
     const fields = [["Content-Type", "application/protobuf"], ...introduction(local)] as const;
     const limits = { timeoutMs: pipelineTimeoutMs, bodyBytesMax: smallBodyBytesMax };
@@ -82,7 +82,7 @@ export class Pipeline {
       const isFrequent = body.length <= pipelineReuseBytesMax;
       const request = { method: "POST", base: url, path: "/raft", fields, body, isFrequent } as const;
       const response = await fetchWhole(dialer, request, limits);
-      const problem = postProblem(response, { local, peerId, log, causes, url: `${url.origin}/raft` });
+      const problem = postProblem(response, { local, peerId, log, logLimiter, url: `${url.origin}/raft` });
       if (problem === undefined) counters.sentBytes += body.length;
       else picker.unreachable(url);
       return problem;

@@ -15,10 +15,10 @@ export function removedError(): RemovedError {
   return new RemovedError("the member has been permanently removed from the cluster");
 }
 
-/** Undefined when the peer has taken it. */
+/** The error that the response indicates; undefined if the peer accepted the message. */
 export function postProblem(
   { head, body }: HttpResponse,
-  context: { local: LocalMember; peerId: bigint; log: Logger; causes: RateLimitedLogger; url: string },
+  context: { local: LocalMember; peerId: bigint; log: Logger; logLimiter: RateLimitedLogger; url: string },
 ): Error | undefined {
   if (head.status === 204) return undefined;
   if (head.status === 403) return removedError();
@@ -31,7 +31,7 @@ export function postProblem(
   if (text !== incompatibleVersionText && text !== clusterIdMismatchText) {
     return new Error(`unhandled error ${JSON.stringify(text)} when precondition failed`);
   }
-  if (!context.causes.isNews(`post: ${text}`)) return new Error(text);
+  if (!context.logLimiter.isNews(`post: ${text}`)) return new Error(text);
   if (text === incompatibleVersionText) {
     context.log.error("request sent was ignored by peer", peer);
   } else {

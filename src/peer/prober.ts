@@ -13,7 +13,7 @@ import { clockDriftMaxMs, probePeriodMs, probeReportFailingMs, probeReportMs, sm
 import type { PeerCounters } from "./metrics.ts";
 import { UrlPicker } from "./url-picker.ts";
 
-/** Weight of the newest round trip in the smoothed one. */
+/** Weight of the latest sample in the smoothed round-trip time. */
 const smoothing = 0.125;
 const roundTripperNames = ["ROUND_TRIPPER_SNAPSHOT", "ROUND_TRIPPER_RAFT_MESSAGE"];
 /**
@@ -36,7 +36,7 @@ export class Prober {
   readonly #picker: UrlPicker;
   readonly #clock: Clock;
   readonly #ticker: Timer;
-  #report: Timer;
+  #reportTimer: Timer;
   #exchange: HttpExchange | undefined;
   #isHealthy = false;
   #count = 0;
@@ -50,12 +50,12 @@ export class Prober {
     this.#clock = parts.dialer.clock;
     this.#ticker = this.#clock.setTicker(() => this.#probe(), probePeriodMs);
     // The first report comes soon, so that an error is seen early.
-    this.#report = this.#clock.setTimer(this.#tell, probeReportFailingMs);
+    this.#reportTimer = this.#clock.setTimer(this.#reportStatus, probeReportFailingMs);
   }
 
   stop(): void {
     this.#ticker.cancel();
-    this.#report.cancel();
+    this.#reportTimer.cancel();
     this.#exchange?.cancel();
   }
 
@@ -66,12 +66,12 @@ export class Prober {
     let sentMs = 0;
     let status = "";
     let body = "";
-    const over = (error: string): void => {
+    const finish = (error: string): void => {
       this.#exchange = undefined;
       if (error === "") return;
       this.#isHealthy = false;
       this.#error = error;
-      // An idle connection can break unnoticed, which says nothing about the peer.
+      // An idle connection can break unnoticed, which does not mean that the peer is unreachable.
       if (exchange.isReused && !this.#parts.dialer.isClosed) this.#probe();
       else this.#picker.unreachable(base);
     };
@@ -88,20 +88,20 @@ export class Prober {
           if (body.length < smallBodyBytesMax) body += Buffer.from(view).toString("latin1");
         },
         ended: () => {
-          if (status !== "") over(`got unexpected HTTP status code ${status} from ${base.origin}/raft/probing`);
-          else over(this.#record(body, this.#clock.monotonic() - sentMs));
+          if (status !== "") finish(`got unexpected HTTP status code ${status} from ${base.origin}/raft/probing`);
+          else finish(this.#record(body, this.#clock.monotonic() - sentMs));
         },
-        failed: (error) => over(error.message),
+        failed: (error) => finish(error.message),
       },
     );
     exchange.expireIn(connectionTimeoutMs, "i/o timeout");
     this.#exchange = exchange;
   }
 
-  /** Returns the problem with the response, or an empty string. */
+  /** Records a probe's result. Returns an error message, or "" if the response is valid. */
   #record(body: string, tookMs: number): string {
-    const answer = /"OK":\s*true/.test(body) ? /"Now":\s*"([^"]+)"/.exec(body) : null;
-    const peerMs = answer === null ? Number.NaN : Date.parse(answer[1]);
+    const match = /"OK":\s*true/.test(body) ? /"Now":\s*"([^"]+)"/.exec(body) : null;
+    const peerMs = match === null ? Number.NaN : Date.parse(match[1]);
     if (Number.isNaN(peerMs)) return "invalid probe response";
     this.#isHealthy = true;
     this.#error = "";
@@ -112,9 +112,12 @@ export class Prober {
     return "";
   }
 
-  readonly #tell = (): void => {
+  readonly #reportStatus = (): void => {
     for (const name of roundTripperNames) this.#reportAs(name);
-    this.#report = this.#clock.setTimer(this.#tell, this.#isHealthy ? probeReportMs : probeReportFailingMs);
+    this.#reportTimer = this.#clock.setTimer(
+      this.#reportStatus,
+      this.#isHealthy ? probeReportMs : probeReportFailingMs,
+    );
   };
 
   #reportAs(name: string): void {

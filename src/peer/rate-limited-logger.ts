@@ -3,7 +3,7 @@ import type { Clock } from "../platform/clock.ts";
 
 /** The same cause is logged again after this long. */
 const repeatMs = 60_000;
-/** Causes remembered; beyond that the oldest is forgotten, and at worst logged once more. */
+/** Maximum number of tracked causes. Beyond it the oldest is evicted, and at worst logged again early. */
 const causesMax = 256;
 
 export class RateLimitedLogger {
@@ -14,7 +14,7 @@ export class RateLimitedLogger {
     this.#clock = clock;
   }
 
-  /** True when `cause` is to be logged now. */
+  /** Whether `cause` should be logged now. If so, it is suppressed for the next minute. */
   isNews(cause: string): boolean {
     const nowMs = this.#clock.monotonic();
     const loggedMs = this.#loggedMs.get(cause);

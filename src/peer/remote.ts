@@ -29,17 +29,17 @@ export class Remote {
   readonly #parts: RemoteParts;
   readonly #status: PeerStatus;
   readonly #pipeline: Pipeline;
-  readonly #causes: RateLimitedLogger;
+  readonly #logLimiter: RateLimitedLogger;
 
   constructor(parts: RemoteParts) {
     const { peerId, dialer, log, counters } = parts;
     this.#parts = parts;
-    this.#causes = new RateLimitedLogger(dialer.clock);
+    this.#logLimiter = new RateLimitedLogger(dialer.clock);
     this.#status = new PeerStatus({ peerId, clock: dialer.clock, log, counters });
     this.#status.onDeactivated = () => parts.handlers.connectionChanged?.(peerId, false);
     this.#pipeline = new Pipeline({
       ...parts,
-      causes: this.#causes,
+      logLimiter: this.#logLimiter,
       picker: new UrlPicker(parts.urls),
       status: this.#status,
     });
@@ -53,7 +53,7 @@ export class Remote {
     if (this.#pipeline.push(message)) return;
     const { log, local, peerId, counters } = this.#parts;
     counters.sendFailures++;
-    if (!this.#causes.isNews("full")) return;
+    if (!this.#logLimiter.isNews("full")) return;
     const which = this.#status.isActive ? "internal Raft message" : "Raft message";
     log.warn(`dropped ${which} since sending buffer is full (overloaded network)`, {
       "message-type": typeName(message.type),

@@ -28,23 +28,23 @@ export class PeerServer {
     else this.#paths.set(path, handler);
   }
 
-  /** @param firstBytes - what was read from the connection already; borrowed. */
+  /** @param firstBytes - already read from the connection; borrowed. */
   handleConnection(connection: Connection, firstBytes: Uint8Array = emptyBytes): void {
     if (this.#isClosed || this.#connections.size >= connectionsMax) {
       connection.destroy();
       return;
     }
-    const served = new Http1Connection({
+    const httpConnection = new Http1Connection({
       connection,
       clock: this.#platform.clock,
       handler: (exchange) => this.#route(exchange),
       closed: (self) => this.#connections.delete(self),
     });
-    this.#connections.add(served);
-    if (firstBytes.length > 0) served.receive(firstBytes);
+    this.#connections.add(httpConnection);
+    if (firstBytes.length > 0) httpConnection.receive(firstBytes);
   }
 
-  /** Drops every connection, except those that became streams: they belong to the transport. */
+  /** Closes every connection except the streams, which the transport owns. */
   close(): void {
     this.#isClosed = true;
     for (const connection of this.#connections) connection.destroy();
@@ -70,9 +70,9 @@ function redirect(exchange: Exchange, path: string): void {
     .replaceAll("<", "&lt;")
     .replaceAll(">", "&gt;");
   const isRead = exchange.method === "GET" || exchange.method === "HEAD";
-  const page = isRead ? `<a href="${escaped}">Temporary Redirect</a>.\n\n` : "";
+  const htmlBody = isRead ? `<a href="${escaped}">Temporary Redirect</a>.\n\n` : "";
   const html: HeaderFields = isRead ? [["Content-Type", "text/html; charset=utf-8"]] : [];
-  exchange.respond(307, [["Location", location], ...html], Buffer.from(page));
+  exchange.respond(307, [["Location", location], ...html], Buffer.from(htmlBody));
 }
 
 /** Plain text with a newline, as Go's `http.Error` writes it. */
@@ -94,7 +94,7 @@ export function onlyMethod(exchange: Exchange, method: "GET" | "POST"): boolean 
 /**
  * Reads a whole body of at most `bytesMax` bytes.
  *
- * @param done - undefined when it is larger or the connection broke (no response can be sent then).
+ * @param done - receives undefined if the body is too large, or if the connection broke and no response can be sent.
  */
 export function readWhole(
   exchange: Exchange,

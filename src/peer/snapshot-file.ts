@@ -1,6 +1,6 @@
 /**
- * A database on its way to disk: written as it comes under a temporary name, it gets its own, `<index>.snap.db`, when it
- * is complete and durable. Source: etcd snap/db.go, `SaveDBFrom`.
+ * Saves a received database. It is streamed to a temporary file, which is renamed to `<index>.snap.db` when it is
+ * complete and fsynced. Source: etcd snap/db.go, `SaveDBFrom`.
  */
 import { join } from "node:path";
 import type { FailpointSlots } from "../base/failpoints.ts";
@@ -16,11 +16,11 @@ import type { ReceivedDatabaseMetrics } from "./metrics.ts";
 /** The mode of Go's `os.CreateTemp`; the file is as sensitive as the member's database. */
 const permissions = 0o600;
 
-/** Names tried for the temporary file before giving up. */
+/** Maximum attempts to find an unused name for the temporary file. */
 const nameAttemptsMax = 16;
 
 export class SnapshotFile {
-  /** Bytes taken so far. */
+  /** Bytes appended so far. */
   size = 0;
   readonly #disk: Disk;
   readonly #failpoints: FailpointSlots | undefined;
@@ -38,7 +38,7 @@ export class SnapshotFile {
   #error: Error | undefined;
   #whenIdle: (() => void) | undefined;
 
-  /** @param progress - called when waiting bytes have been written, or a write has failed. */
+  /** @param progress - called when buffered bytes have been written, or a write has failed. */
   constructor(platform: Platform, directory: string, metrics: ReceivedDatabaseMetrics, progress: () => void) {
     this.#clock = platform.clock;
     this.#metrics = metrics;
@@ -53,7 +53,7 @@ export class SnapshotFile {
     this.#file.catch(() => undefined);
   }
 
-  /** More waits for the disk than should: stop the sender until `progress`. */
+  /** Too much is buffered: pause the sender until `progress` is called. */
   get isFull(): boolean {
     return this.#waitingBytes > snapshotWaitingBytesMax;
   }
@@ -63,29 +63,30 @@ export class SnapshotFile {
     return this.#error;
   }
 
-  /** Takes owned bytes. */
-  append(piece: Uint8Array): void {
-    if (piece.length === 0 || this.#error !== undefined) return;
-    this.size += piece.length;
-    this.#waiting.push(piece);
-    this.#waitingBytes += piece.length;
+  /** Takes ownership of the bytes. */
+  append(chunk: Uint8Array): void {
+    if (chunk.length === 0 || this.#error !== undefined) return;
+    this.size += chunk.length;
+    this.#waiting.push(chunk);
+    this.#waitingBytes += chunk.length;
     if (!this.#isWriting) void this.#write();
   }
 
   /**
-   * Makes all of it durable under its final name. An older file of that name wins: it holds the same state.
+   * Makes the file durable under its final name. An existing file of that name is kept, because it holds the same
+   * state.
    *
-   * @param check - throws when it is not a database that can be used.
-   * @throws {DiskError} by rejection, or what `check` threw; nothing is left behind.
+   * @param check - throws if the database is unusable.
+   * @throws {DiskError} by rejection, or the error from `check`. The temporary file is removed.
    */
   async finish(index: number, check: (path: string, index: number) => void | Promise<void>): Promise<void> {
     const file = await this.#file;
     try {
       await this.#idle();
       if (this.#error !== undefined) throw this.#error;
-      const syncedMs = this.#clock.monotonic();
+      const fsyncStartMs = this.#clock.monotonic();
       await file.sync();
-      this.#metrics.fsyncSeconds.observe((this.#clock.monotonic() - syncedMs) / 1000);
+      this.#metrics.fsyncSeconds.observe((this.#clock.monotonic() - fsyncStartMs) / 1000);
       await check(file.path, index);
       await this.#publish(file, join(this.#directory, snapshotDatabaseName(index)));
     } catch (error) {
@@ -94,7 +95,7 @@ export class SnapshotFile {
     }
     const injected = await this.#failpoints?.snapDBDirSyncError?.pass();
     if (injected !== undefined) throw new Error(injected);
-    // Also for one that was there: the process that named it may have ended before this.
+    // Also if the file already existed: the process that renamed it may have crashed before this fsync.
     await this.#disk.syncDirectory(this.#directory);
     this.#metrics.saveSeconds.observe((this.#clock.monotonic() - this.#startedMs) / 1000);
   }
@@ -106,7 +107,7 @@ export class SnapshotFile {
     await this.#failpoints?.snapDBRenameBeforeDirSync?.pass();
   }
 
-  /** Gives up and removes the temporary file. */
+  /** Aborts the transfer and removes the temporary file. */
   async abandon(): Promise<void> {
     this.#waiting = [];
     await this.#idle();
@@ -124,15 +125,15 @@ export class SnapshotFile {
     return new Promise((resolve) => (this.#whenIdle = resolve));
   }
 
-  /** Writes what waits, in order; what comes meanwhile goes in one piece next. Never rejects. */
+  /** Writes the buffered chunks in order. Chunks that arrive meanwhile form the next batch. Never rejects. */
   async #write(): Promise<void> {
     this.#isWriting = true;
     while (this.#waiting.length > 0 && this.#error === undefined) {
-      const pieces = this.#waiting;
+      const chunks = this.#waiting;
       this.#waiting = [];
-      const bytes = pieces.reduce((sum, piece) => sum + piece.length, 0);
+      const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
       try {
-        await (await this.#file).writeMany(pieces, this.#written);
+        await (await this.#file).writeMany(chunks, this.#written);
         this.#written += bytes;
       } catch (error) {
         this.#error = error as Error;
@@ -146,7 +147,7 @@ export class SnapshotFile {
   }
 }
 
-/** `tmp` and digits: etcd removes such names when it starts. */
+/** The name is `tmp` plus digits, a pattern that etcd removes at startup. */
 async function createTemporary({ disk, random }: Platform, directory: string): Promise<DiskFile> {
   for (let attempt = 1; ; attempt++) {
     const path = join(directory, `tmp${random.uint32()}`);

@@ -28,7 +28,7 @@ export interface SnapshotReceiverParts {
   readonly log: Logger;
   readonly localId: bigint;
   readonly directory: string;
-  /** Throws when a received database cannot be used: see {@link PeerTransportOptions}. */
+  /** Throws if a received database is unusable: see {@link PeerTransportOptions}. */
   readonly checkDatabase: (path: string, index: number, senderId: bigint) => void | Promise<void>;
   readonly metrics: PeerMetrics;
   /** If the message is rejected, sends the response and returns false. */
@@ -41,11 +41,11 @@ export class SnapshotReceiver {
   readonly #parts: SnapshotReceiverParts;
   readonly #exchange: Exchange;
   readonly #startedMs: number;
-  readonly #front = new ByteQueue();
-  #frontBytes = -1;
+  readonly #messageQueue = new ByteQueue();
+  #messageBytes = -1;
   #message: Message | undefined;
   #file: SnapshotFile | undefined;
-  #isOver = false;
+  #isFinished = false;
 
   constructor(parts: SnapshotReceiverParts, exchange: Exchange) {
     this.#parts = parts;
@@ -58,36 +58,36 @@ export class SnapshotReceiver {
     this.#exchange.readBody({
       data: (view) => this.#data(view),
       end: () => void this.#end(),
-      failed: (error) => void this.#broken(error),
+      failed: (error) => void this.#connectionFailed(error),
     });
   }
 
   #data(view: Uint8Array): void {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     if (this.#file !== undefined) return this.#append(copyBytes(view));
-    this.#front.push(copyBytes(view));
-    this.#decodeFront();
+    this.#messageQueue.push(copyBytes(view));
+    this.#decodeMessage();
   }
 
-  /** The message in front of the database. */
-  #decodeFront(): void {
-    const front = this.#front;
+  /** Decodes the Raft message that precedes the database. */
+  #decodeMessage(): void {
+    const queue = this.#messageQueue;
     try {
-      if (this.#frontBytes < 0) {
-        if (front.length < 8) return;
-        this.#frontBytes = front.takeCounter();
-        if (this.#frontBytes > snapshotMessageBytesMax) throw new SizeLimitError();
+      if (this.#messageBytes < 0) {
+        if (queue.length < 8) return;
+        this.#messageBytes = queue.takeCounter();
+        if (this.#messageBytes > snapshotMessageBytesMax) throw new SizeLimitError();
       }
-      if (front.length < this.#frontBytes) return;
-      this.#message = decodeMessage(this.#frontBytes === 0 ? new Uint8Array(0) : front.take(this.#frontBytes));
+      if (queue.length < this.#messageBytes) return;
+      this.#message = decodeMessage(this.#messageBytes === 0 ? new Uint8Array(0) : queue.take(this.#messageBytes));
     } catch (error) {
-      return this.#refuseFront((error as Error).message);
+      return this.#rejectMessage((error as Error).message);
     }
-    this.#begin(this.#message, this.#frontBytes);
+    this.#begin(this.#message, this.#messageBytes);
   }
 
-  #refuseFront(reason: string): void {
-    this.#isOver = true;
+  #rejectMessage(reason: string): void {
+    this.#isFinished = true;
     this.#parts.log.warn("failed to decode Raft message", { ...this.#ids(), error: reason });
     this.#counters.receiveFailures++;
     this.#counters.snapshotReceiveFailures++;
@@ -98,7 +98,7 @@ export class SnapshotReceiver {
     const { log, platform, directory, fields, metrics } = this.#parts;
     this.#counters.receivedBytes += messageBytes;
     if (message.type !== MessageType.Snap || message.snapshot === undefined) {
-      this.#isOver = true;
+      this.#isFinished = true;
       log.warn("unexpected Raft message type", { ...this.#ids(), "message-type": message.type });
       this.#counters.snapshotReceiveFailures++;
       return respondError(this.#exchange, 400, "wrong raft message type", fields);
@@ -111,41 +111,41 @@ export class SnapshotReceiver {
       "incoming-snapshot-message-size": humanSize(messageBytes),
     });
     this.#file = new SnapshotFile(platform, directory, metrics.receivedDatabases, () => this.#progress());
-    if (this.#front.length > 0) this.#append(this.#front.take(this.#front.length));
+    if (this.#messageQueue.length > 0) this.#append(this.#messageQueue.take(this.#messageQueue.length));
   }
 
-  #append(piece: Uint8Array): void {
+  #append(chunk: Uint8Array): void {
     const file = this.#file;
     if (file === undefined) return;
-    file.append(piece);
+    file.append(chunk);
     if (file.isFull && !this.#exchange.isPaused) this.#exchange.pause();
   }
 
   #progress(): void {
     const file = this.#file;
-    if (file === undefined || this.#isOver) return;
+    if (file === undefined || this.#isFinished) return;
     if (file.error !== undefined) {
       void file.abandon();
-      return this.#notSaved(file.error);
+      return this.#saveFailed(file.error);
     }
     if (!file.isFull && this.#exchange.isPaused) this.#exchange.resume();
   }
 
   async #end(): Promise<void> {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     const { log, platform, fields, process, checkDatabase } = this.#parts;
     const file = this.#file;
     const message = this.#message;
     if (file === undefined || message === undefined) {
-      return this.#refuseFront(this.#front.length === 0 ? "EOF" : "unexpected EOF");
+      return this.#rejectMessage(this.#messageQueue.length === 0 ? "EOF" : "unexpected EOF");
     }
     try {
       await file.finish(this.#index, (path, index) => checkDatabase(path, index, message.from));
     } catch (error) {
-      return this.#notSaved(error as Error);
+      return this.#saveFailed(error as Error);
     }
-    if (this.#isOver) return; // a disk write failed meanwhile
-    this.#over();
+    if (this.#isFinished) return; // a disk write failed meanwhile
+    this.#markFinished();
     this.#counters.receivedBytes += file.size;
     const tookMs = platform.clock.monotonic() - this.#startedMs;
     const size = { bytes: file.size, size: humanSize(file.size) };
@@ -167,9 +167,9 @@ export class SnapshotReceiver {
     this.#exchange.respond(204, fields);
   }
 
-  #notSaved(error: Error): void {
-    if (this.#isOver) return;
-    this.#over();
+  #saveFailed(error: Error): void {
+    if (this.#isFinished) return;
+    this.#markFinished();
     this.#parts.log.warn("failed to save incoming database snapshot", {
       ...this.#ids(),
       "incoming-snapshot-index": this.#index,
@@ -179,20 +179,20 @@ export class SnapshotReceiver {
     respondError(this.#exchange, 500, `failed to save KV snapshot (${error.message})`, this.#parts.fields);
   }
 
-  /** The sender has gone in the middle. */
-  async #broken(error: Error): Promise<void> {
-    if (this.#isOver) return;
+  /** The sender disconnected during the transfer. */
+  async #connectionFailed(error: Error): Promise<void> {
+    if (this.#isFinished) return;
     const file = this.#file;
     if (file === undefined) {
-      this.#refuseFront(error.message);
+      this.#rejectMessage(error.message);
     } else {
-      this.#notSaved(error);
+      this.#saveFailed(error);
       await file.abandon();
     }
   }
 
-  #over(): void {
-    this.#isOver = true;
+  #markFinished(): void {
+    this.#isFinished = true;
     this.#counters.snapshotsReceiving--;
   }
 

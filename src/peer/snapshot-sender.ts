@@ -1,6 +1,6 @@
 /**
- * Sends a snapshot: the message, then the database, in the body of one request. The database is read piece by piece as
- * the peer takes it, so memory stays the same whatever its size.
+ * Sends a snapshot: the Raft message, then the database, in the body of one request. The database is read in chunks as
+ * the peer accepts them, so memory use is independent of its size.
  *
  *     POST /raft/snapshot   u64 length, raftpb.Message, database to the end of the body
  *
@@ -42,7 +42,7 @@ export class SnapshotSender {
 
   /** Takes ownership of the image and reports the outcome to the Raft core. */
   async send(message: Message, image: SnapshotImage): Promise<void> {
-    const { local, peerId, dialer, log, causes, picker, status, counters, handlers } = this.#parts;
+    const { local, peerId, dialer, log, logLimiter, picker, status, counters, handlers } = this.#parts;
     const url = picker.pick();
     const details = {
       "snapshot-index": message.snapshot?.metadata.index ?? 0,
@@ -61,7 +61,7 @@ export class SnapshotSender {
     const error =
       outcome instanceof Error
         ? outcome
-        : postProblem(outcome, { local, peerId, log, causes, url: `${url.origin}/raft/snapshot` });
+        : postProblem(outcome, { local, peerId, log, logLimiter, url: `${url.origin}/raft/snapshot` });
     image.close(error === undefined);
     if (upload.isAbandoned) return;
     this.lastError = error?.message;
@@ -90,7 +90,7 @@ export class SnapshotSender {
   }
 }
 
-/** One snapshot on its way. */
+/** One snapshot transfer. */
 class Upload {
   /** Never rejects. */
   readonly finished: Promise<HttpResponse | Error>;
@@ -102,9 +102,9 @@ class Upload {
   #settle: (outcome: HttpResponse | Error) => void = () => undefined;
   #drained: (() => void) | undefined;
   #head: ResponseHead | undefined;
-  readonly #answer: Uint8Array[] = [];
-  #answerBytes = 0;
-  #isOver = false;
+  readonly #responseChunks: Uint8Array[] = [];
+  #responseBytes = 0;
+  #isFinished = false;
 
   constructor({ local, dialer }: PipelineParts, base: Url, message: Message, image: SnapshotImage) {
     this.#clock = dialer.clock;
@@ -133,19 +133,19 @@ class Upload {
     this.#exchange.fail(new Error("stopped"));
   }
 
-  /** Writes the body until it is complete, or the peer responds early, or the request is over. Never rejects. */
+  /** Writes the body until it is complete, the peer responds early, or the request ends. Never rejects. */
   async #pump(connection: Connection): Promise<void> {
     try {
       const encoder = new MessageEncoder();
-      const front = new Uint8Array(encoder.size(this.#message));
-      encoder.write(this.#message, front, 0);
-      await this.#write(connection, frame(front));
+      const encodedMessage = new Uint8Array(encoder.size(this.#message));
+      encoder.write(this.#message, encodedMessage, 0);
+      await this.#write(connection, encodeChunk(encodedMessage));
       let buffer = Buffer.allocUnsafeSlow(chunkHeadBytes + snapshotPieceBytes + chunkTailBytes);
       for (let position = 0; position < this.#image.size && this.#isWriting;) {
-        // What still waits belongs to the connection.
+        // The connection still references the previous buffer.
         if (connection.waitingBytes > 0) buffer = Buffer.allocUnsafeSlow(buffer.length);
-        const wanted = Math.min(snapshotPieceBytes, this.#image.size - position);
-        const count = await this.#image.read(buffer.subarray(chunkHeadBytes, chunkHeadBytes + wanted), position);
+        const readBytes = Math.min(snapshotPieceBytes, this.#image.size - position);
+        const count = await this.#image.read(buffer.subarray(chunkHeadBytes, chunkHeadBytes + readBytes), position);
         if (count === 0) throw new Error(`the database image ends at ${position} of ${this.#image.size} bytes`);
         if (!this.#isWriting) return;
         position += count;
@@ -161,7 +161,7 @@ class Upload {
   }
 
   get #isWriting(): boolean {
-    return this.#head === undefined && !this.#isOver;
+    return this.#head === undefined && !this.#isFinished;
   }
 
   async #write(connection: Connection, bytes: Uint8Array): Promise<void> {
@@ -182,26 +182,26 @@ class Upload {
   }
 
   #collect(view: Uint8Array): void {
-    this.#answerBytes += view.length;
-    if (this.#answerBytes > smallBodyBytesMax) this.#exchange.fail(new HttpSyntaxError("response too large"));
-    else this.#answer.push(new Uint8Array(view));
+    this.#responseBytes += view.length;
+    if (this.#responseBytes > smallBodyBytesMax) this.#exchange.fail(new HttpSyntaxError("response too large"));
+    else this.#responseChunks.push(new Uint8Array(view));
   }
 
   #response(): HttpResponse | Error {
     return this.#head === undefined
       ? new HttpSyntaxError("no response")
-      : { head: this.#head, body: Buffer.concat(this.#answer) };
+      : { head: this.#head, body: Buffer.concat(this.#responseChunks) };
   }
 
   #finish(outcome: HttpResponse | Error): void {
-    this.#isOver = true;
+    this.#isFinished = true;
     this.#wake();
     this.#settle(outcome);
   }
 }
 
-/** One chunk around `payload`. */
-function frame(payload: Uint8Array): Uint8Array {
+/** Encodes `payload` as one HTTP chunk. */
+function encodeChunk(payload: Uint8Array): Uint8Array {
   const buffer = new Uint8Array(chunkHeadBytes + payload.length + chunkTailBytes);
   buffer.set(payload, chunkHeadBytes);
   const start = writeChunkHead(payload.length, buffer, chunkHeadBytes);

@@ -65,7 +65,7 @@ function snapshotMessage(index: number, from = idA, to = idB): Message {
   return { ...createMessage(MessageType.Snap, to), from, term: 3, snapshot };
 }
 
-/** A database of `size` bytes that can be told from any other; `stopsAt` makes it shorter than it claims. */
+/** A database image of `size` bytes with position-dependent content. `stopsAt` makes it shorter than its declared size. */
 function imageOf(size: number, stopsAt = size): SnapshotImage & { closed: boolean[] } {
   const closed: boolean[] = [];
   return {
@@ -84,7 +84,7 @@ function byteAt(position: number): number {
   return (position * 31 + (position >>> 8)) & 0xff;
 }
 
-test("a database of several megabytes arrives complete and durable before raft hears of it", async () => {
+test("a database of several megabytes is saved completely before Raft receives the snapshot", async () => {
   const a = await start(idA);
   const b = await start(idB);
   a.peer.transport.addPeer(idB, [b.url]);
@@ -103,25 +103,25 @@ test("a database of several megabytes arrives complete and durable before raft h
   expect(a.peer.transport.metrics.of(idB).snapshotsSent).toBe(1);
 });
 
-test("an image that breaks off leaves nothing behind and is reported as failed", async () => {
+test("a truncated image leaves no file and is reported as failed", async () => {
   const a = await start(idA);
   const b = await start(idB);
   a.peer.transport.addPeer(idB, [b.url]);
   const image = imageOf(3_000_000, 2_000_000);
   a.peer.transport.sendSnapshot(snapshotMessage(5), image);
   await eventually(
-    "it is reported, and the receiver says why",
+    "the failure is reported and the receiver logs it",
     () => a.peer.snapshots.length > 0 && b.peer.has("failed to save incoming database snapshot"),
   );
   expect(a.peer.snapshots).toEqual([{ peerId: idB, ok: false }]);
   expect(a.peer.unreachable).toContain(idB);
   expect(image.closed).toEqual([false]);
-  await eventually("the part is gone", () => readdirSync(b.directory).length === 0);
+  await eventually("the temporary file is removed", () => readdirSync(b.directory).length === 0);
   expect(b.peer.received).toEqual([]);
 });
 
-test("a disk that refuses ends the transfer with 500 and its reason", async () => {
-  const refusing: Disk = Object.assign(Object.create(real.disk) as Disk, {
+test("a disk write error fails the transfer, and the receiver logs it", async () => {
+  const fullDisk: Disk = Object.assign(Object.create(real.disk) as Disk, {
     async openAsync(path: string, ...rest: [never, never]) {
       const file = await real.disk.openAsync(path, ...rest);
       return Object.assign(Object.create(file) as typeof file, {
@@ -132,7 +132,7 @@ test("a disk that refuses ends the transfer with 500 and its reason", async () =
     },
   });
   const a = await start(idA);
-  const b = await start(idB, refusing);
+  const b = await start(idB, fullDisk);
   a.peer.transport.addPeer(idB, [b.url]);
   a.peer.transport.sendSnapshot(snapshotMessage(6), imageOf(1_000_000));
   await eventually("the snapshot is reported", () => a.peer.snapshots.length > 0);
@@ -140,10 +140,10 @@ test("a disk that refuses ends the transfer with 500 and its reason", async () =
   expect(
     b.peer.lines.find((line) => line.message === "failed to save incoming database snapshot")?.fields["error"],
   ).toBe("no space left on device");
-  await eventually("the part is gone", () => readdirSync(b.directory).length === 0);
+  await eventually("the temporary file is removed", () => readdirSync(b.directory).length === 0);
 });
 
-test("a snapshot for a peer that is not there fails at once, its image released", async () => {
+test("a snapshot for an unknown peer fails immediately and releases its image", async () => {
   const a = await start(idA);
   const image = imageOf(10);
   a.peer.transport.sendSnapshot(snapshotMessage(5), image);
@@ -151,7 +151,7 @@ test("a snapshot for a peer that is not there fails at once, its image released"
   expect(a.peer.snapshots).toEqual([{ peerId: idB, ok: false }]);
 });
 
-test("stop() breaks a transfer off and releases its image", async () => {
+test("stop() aborts a transfer and releases its image", async () => {
   const a = await start(idA);
   const silent = net.createServer((socket) => void socket.on("error", () => undefined).resume());
   await new Promise<void>((resolve) => silent.listen(0, "127.0.0.1", resolve));
@@ -166,7 +166,7 @@ test("stop() breaks a transfer off and releases its image", async () => {
   silent.close();
 });
 
-/** Posts to `/raft/snapshot` as a Go client would; `ends` false breaks the body off. */
+/** Posts to `/raft/snapshot` with upstream etcd's headers. `ends: false` aborts the request inside the body. */
 function post(port: number, body: Uint8Array, options: { ends?: boolean; headers?: object; path?: string } = {}) {
   return new Promise<{ status: number; body: string }>((resolve, reject) => {
     const request = http.request(
@@ -189,7 +189,7 @@ function post(port: number, body: Uint8Array, options: { ends?: boolean; headers
       },
     );
     request.on("error", reject);
-    // Broken off once the system has the bytes.
+    // Abort only after the kernel has accepted the bytes.
     request.write(body, () => void (options.ends === false && request.destroy()));
     if (options.ends !== false) request.end();
   });
@@ -202,7 +202,7 @@ function framed(message: Message): Buffer {
   return bytes;
 }
 
-test("bad snapshots are refused with etcd's texts", async () => {
+test("invalid snapshots are rejected with etcd's messages", async () => {
   const { port, peer, directory } = await start(idB);
   const huge = Buffer.alloc(8);
   huge.writeUInt32BE(1, 0);
@@ -239,37 +239,37 @@ test("bad snapshots are refused with etcd's texts", async () => {
   expect(readdirSync(directory).some((name) => name.startsWith("tmp"))).toBe(false);
 });
 
-test("a body that breaks off in the database leaves no file", async () => {
+test("a request that is aborted inside the database leaves no file", async () => {
   const { port, peer, directory } = await start(idB);
   const body = Buffer.concat([framed(snapshotMessage(11)), Buffer.alloc(100_000)]);
   await expect(post(port, body, { ends: false })).rejects.toThrow();
-  await eventually("the receiver says why", () => peer.has("failed to save incoming database snapshot"));
-  await eventually("the part is gone", () => readdirSync(directory).length === 0);
+  await eventually("the receiver logs the failure", () => peer.has("failed to save incoming database snapshot"));
+  await eventually("the temporary file is removed", () => readdirSync(directory).length === 0);
   expect(peer.received).toEqual([]);
 });
 
-test("a database that is there already stays as it is, and its name is durable before raft hears of it", async () => {
-  const heardAtSync: number[] = [];
-  const watched = new Proxy(real.disk, {
+test("an existing database file is kept, and its directory is fsynced before Raft receives the snapshot", async () => {
+  const receivedAtFsync: number[] = [];
+  const observedDisk = new Proxy(real.disk, {
     get(disk, name) {
-      if (name === "syncDirectory") heardAtSync.push(peer.received.length);
+      if (name === "syncDirectory") receivedAtFsync.push(peer.received.length);
       const value: unknown = Reflect.get(disk, name);
       return typeof value === "function" ? (value.bind(disk) as unknown) : value;
     },
   });
-  const { port, peer, directory } = await start(idB, watched);
+  const { port, peer, directory } = await start(idB, observedDisk);
   const first = Buffer.concat([framed(snapshotMessage(12)), Buffer.from("first")]);
   const second = Buffer.concat([framed(snapshotMessage(12)), Buffer.from("second")]);
   expect((await post(port, first)).status).toBe(204);
   expect((await post(port, second)).status).toBe(204);
   expect(readFileSync(join(directory, "000000000000000c.snap.db"), "utf8")).toBe("first");
   expect(peer.received.length).toBe(2);
-  // The process that gave the file its name may have ended before the directory was synced.
-  expect(heardAtSync).toEqual([0, 1]);
+  // The process that renamed the file may have crashed before it fsynced the directory.
+  expect(receivedAtFsync).toEqual([0, 1]);
   expect(existsSync(directory)).toBe(true);
 });
 
-test("posted messages get etcd's answers", async () => {
+test("pipeline requests get etcd's responses", async () => {
   const { port, peer } = await start(idB);
   const encoder = new MessageEncoder();
   const vote = { ...createMessage(MessageType.Vote, idB), from: idA };
@@ -290,7 +290,7 @@ test("posted messages get etcd's answers", async () => {
   });
 });
 
-test("sizes are printed as etcd's logs print them", () => {
+test("sizes are formatted as in etcd's logs", () => {
   expect([0, 9, 10, 999, 1000, 24576, 1_500_000, 9_999_999_999].map(humanSize)).toEqual([
     "0 B",
     "9 B",

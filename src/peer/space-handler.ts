@@ -14,13 +14,13 @@ import { peerUrlOf } from "./url-picker.ts";
 
 const path = "/quorate/space";
 
-/** `wanted`: there are free pages to give back, and nothing forbids it now. */
+/** `wanted`: there are free pages to reclaim, and nothing prevents it now. */
 export type ReclaimState = "none" | "wanted" | "running";
 
 export interface SpaceReport {
-  /** Bytes of the database file. */
+  /** Size of the database file in bytes. */
   readonly size: number;
-  /** Bytes without free pages. */
+  /** Size excluding free pages. */
   readonly inUse: number;
   /** Maximum file size allowed by the quota and the free space on the volume; undefined: no limit is known. */
   readonly limit: number | undefined;
@@ -62,8 +62,8 @@ export interface SpaceQuestion {
  * @returns undefined if the member lacks this endpoint, which means that it runs upstream etcd.
  * @throws by rejection: NetworkError, HttpSyntaxError, or SyntaxError for a malformed response.
  */
-export async function askForSpace(dialer: HttpDialer, question: SpaceQuestion): Promise<SpaceReport | undefined> {
-  const { url, clusterId, method, timeoutMs } = question;
+export async function askForSpace(dialer: HttpDialer, spaceRequest: SpaceQuestion): Promise<SpaceReport | undefined> {
+  const { url, clusterId, method, timeoutMs } = spaceRequest;
   const fields = [["X-Etcd-Cluster-Id", formatId(clusterId)]] as const;
   const request = { method, base: peerUrlOf(url), path, fields };
   const { head, body } = await fetchWhole(dialer, request, { timeoutMs, bodyBytesMax: smallBodyBytesMax });

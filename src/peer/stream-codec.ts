@@ -1,25 +1,25 @@
-/** What the two kinds of streams have in common, and the messages that only the link sees. */
+/** The codec interfaces of the two stream types, and the link heartbeat. */
 import type { Message } from "../wire/raft/types.ts";
 import { createMessage, MessageType, NONE } from "../wire/raft/types.ts";
 
 /** Encodes the messages of one stream, in order; stateful. */
 export interface StreamEncoder {
-  /** Bytes that {@link write} takes for this message, if it is the next one. */
+  /** The encoded size of this message, if it is the next to be written. */
   size(message: Message): number;
-  /** @returns the end; `target` has enough space from `offset` on. */
+  /** @returns the end offset. `target` must have enough space from `offset` on. */
   write(message: Message, target: Uint8Array, offset: number): number;
 }
 
 /** Decodes the messages of one stream; stateful. */
 export interface StreamDecoder {
   /**
-   * @param piece - owned by the decoder from now on; messages hold views of it.
-   * @throws {RaftDecodeError}, {@link SizeLimitError}: the stream is garbage from here on.
+   * @param chunk - the decoder takes ownership; messages hold views of it.
+   * @throws {RaftDecodeError}, {@link SizeLimitError}: the stream cannot be decoded any further.
    */
-  push(piece: Uint8Array, sink: (message: Message) => void): void;
+  push(chunk: Uint8Array, sink: (message: Message) => void): void;
 }
 
-/** A peer announces more than any peer would send. */
+/** A declared size exceeds the limit. */
 export class SizeLimitError extends Error {
   override readonly name = "SizeLimitError";
   constructor() {
@@ -27,7 +27,7 @@ export class SizeLimitError extends Error {
   }
 }
 
-/** The keepalive message of a stream. Raft never sends a message without sender and addressee. */
+/** The keepalive message of a stream. Raft never sends a message without a sender and a recipient. */
 export const linkHeartbeat: Message = createMessage(MessageType.Heartbeat, NONE);
 
 export function isLinkHeartbeat(message: Message): boolean {

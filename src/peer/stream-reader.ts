@@ -2,7 +2,7 @@
  * The receiving half of a stream: this member dials the peer, which sends its messages in an endless response body. A
  * stream that ends is redialed, at most ten times a second, with the peer's next URL after a failure.
  *
- *     GET /raft/stream/message/<own id>  ─►  200, chunked: messages, and a heartbeat of the link at least every 5/3 s
+ *     GET /raft/stream/message/<own id>  ─►  200, chunked: messages, and a link heartbeat at least every 5/3 s
  *
  * Source: etcd rafthttp/stream.go, `streamReader`.
  */
@@ -35,7 +35,7 @@ import type { LocalMember } from "./types.ts";
 import type { UrlPicker } from "./url-picker.ts";
 
 /** Maximum bytes read from an error response. */
-const refusalBytesMax = 1024;
+const errorBodyBytesMax = 1024;
 
 export interface StreamReaderParts {
   readonly local: LocalMember;
@@ -55,13 +55,13 @@ export interface StreamReaderParts {
 }
 
 export class StreamReader {
-  /** Drops what comes; for tests of a cut network. */
+  /** For tests: drops received messages to simulate a partition. */
   isPaused = false;
   /** Why the last dial failed; undefined if it succeeded. */
   dialError: string | undefined;
   readonly #parts: StreamReaderParts;
-  readonly #causes: RateLimitedLogger;
-  readonly #watch: Timer;
+  readonly #logLimiter: RateLimitedLogger;
+  readonly #livenessTicker: Timer;
   readonly #drip = new DripDetector();
   #exchange: HttpExchange | undefined;
   #decoder: StreamDecoder | undefined;
@@ -71,8 +71,8 @@ export class StreamReader {
 
   constructor(parts: StreamReaderParts) {
     this.#parts = parts;
-    this.#causes = new RateLimitedLogger(parts.dialer.clock);
-    this.#watch = parts.dialer.clock.setTicker(this.#checkLife, watchPeriodMs);
+    this.#logLimiter = new RateLimitedLogger(parts.dialer.clock);
+    this.#livenessTicker = parts.dialer.clock.setTicker(this.#checkLiveness, watchPeriodMs);
     parts.log.info("started stream reader with remote peer", this.#fields());
     this.#dial();
   }
@@ -83,7 +83,7 @@ export class StreamReader {
 
   stop(): void {
     this.#isStopped = true;
-    this.#watch.cancel();
+    this.#livenessTicker.cancel();
     this.#redial?.cancel();
     this.#exchange?.cancel();
     this.#exchange = undefined;
@@ -96,8 +96,8 @@ export class StreamReader {
     const url = picker.pick();
     this.#dialedMs = dialer.clock.monotonic();
     this.#drip.reset(this.#dialedMs);
-    let refusal: ResponseHead | undefined;
-    let refusalText = "";
+    let errorHead: ResponseHead | undefined;
+    let errorBody = "";
     this.#exchange = dialer.send(
       {
         method: "GET",
@@ -107,17 +107,17 @@ export class StreamReader {
       },
       {
         head: (head) => {
-          if (head.status === 200 && this.#fits(head)) this.#establish();
-          else refusal = head;
+          if (head.status === 200 && this.#supportsStreams(head)) this.#establish();
+          else errorHead = head;
         },
         data: (view) => {
-          if (refusal === undefined) this.#receive(view);
-          else if (refusalText.length < refusalBytesMax) refusalText += Buffer.from(view).toString("utf8");
+          if (errorHead === undefined) this.#receive(view);
+          else if (errorBody.length < errorBodyBytesMax) errorBody += Buffer.from(view).toString("utf8");
           // An older server may respond with a stream that never ends.
-          if (refusal?.status === 200) this.#exchange?.fail(new NetworkError("EPROTO", "unsupported stream type"));
+          if (errorHead?.status === 200) this.#exchange?.fail(new NetworkError("EPROTO", "unsupported stream type"));
         },
         ended: () => {
-          if (refusal !== undefined) this.#refused(url, refusal, refusalText);
+          if (errorHead !== undefined) this.#rejected(url, errorHead, errorBody);
           else this.#lost(undefined);
         },
         failed: (error) => {
@@ -129,7 +129,7 @@ export class StreamReader {
     );
   }
 
-  #fits(head: ResponseHead): boolean {
+  #supportsStreams(head: ResponseHead): boolean {
     const version = announcedVersion(head.fields.get("x-server-version"));
     return version !== undefined && hasStreams(version, this.#parts.local);
   }
@@ -137,7 +137,7 @@ export class StreamReader {
   #establish(): void {
     this.#decoder = this.#parts.makeDecoder();
     this.dialError = undefined;
-    this.#causes.clear();
+    this.#logLimiter.clear();
     this.#parts.status.activate();
     this.#parts.log.info("established TCP streaming connection with remote peer", this.#fields());
   }
@@ -164,7 +164,7 @@ export class StreamReader {
     return this.#exchange?.lastReceivedMs ?? 0;
   }
 
-  /** A stream that was established has ended: by the peer's will without an error. */
+  /** An established stream has ended. `error` is undefined if the peer closed it cleanly. */
   #lost(error: Error | undefined): void {
     const reason = error?.message ?? "EOF";
     this.#decoder = undefined;
@@ -174,7 +174,7 @@ export class StreamReader {
     this.#dialAgain();
   }
 
-  #refused(url: Url, head: ResponseHead, text: string): void {
+  #rejected(url: Url, head: ResponseHead, text: string): void {
     const { local, peerId, picker } = this.#parts;
     picker.unreachable(url);
     if (head.status === 410) {
@@ -192,13 +192,13 @@ export class StreamReader {
     const { local, peerId, log } = this.#parts;
     const ids = { "remote-peer-id": formatId(peerId), "local-member-id": formatId(local.memberId), error: text };
     if (text === incompatibleVersionText) {
-      if (this.#causes.isNews(text)) {
+      if (this.#logLimiter.isNews(text)) {
         log.warn("request sent was ignored by remote peer due to server version incompatibility", ids);
       }
       return text;
     }
     if (text !== clusterIdMismatchText) return `unhandled error ${JSON.stringify(text)} when precondition failed`;
-    if (this.#causes.isNews(text)) {
+    if (this.#logLimiter.isNews(text)) {
       log.warn("request sent was ignored by remote peer due to cluster ID mismatch", {
         ...ids,
         "remote-peer-cluster-id": head.fields.get("x-etcd-cluster-id") ?? "",
@@ -223,7 +223,7 @@ export class StreamReader {
   }
 
   /** Detects a peer that accepts but never responds, and a stream that has gone silent or never completes a message. */
-  readonly #checkLife = (): void => {
+  readonly #checkLiveness = (): void => {
     const exchange = this.#exchange;
     const nowMs = this.#parts.dialer.clock.monotonic();
     if (exchange === undefined || exchange.isDialing) return this.#drip.reset(nowMs);

@@ -2,7 +2,7 @@
  * The sending half of a stream: the peer has dialed, and this member sends its messages in the response body. There is
  * one writer per peer and stream type. While no connection is attached, messages use other channels.
  *
- *     push* → flush: messages, merged where possible, encoded into one chunk ─► one write per turn
+ *     push* → flush: messages, merged where possible, encoded into one chunk ─► one write per event loop iteration
  *
  * Under backpressure, messages stay in the queue. A full queue drops messages, which Raft tolerates. Source: etcd
  * rafthttp/stream.go, `streamWriter`.
@@ -21,7 +21,7 @@ import type { PeerCounters } from "./metrics.ts";
 import type { PeerStatus } from "./peer-status.ts";
 import { linkHeartbeat, type StreamEncoder } from "./stream-codec.ts";
 
-/** Chunks are encoded one after another into a buffer of this size, which is reused whenever the socket has taken them all. */
+/** Chunks are encoded consecutively into a buffer of this size, which is reused once the socket has accepted all of them. */
 const bufferBytes = 64 << 10;
 
 export interface StreamWriterParts {
@@ -45,8 +45,8 @@ export class StreamWriter {
   #writtenBytes = 0;
   /** Bytes that the kernel had accepted when progress was last observed. */
   #takenBytes = 0;
-  #lastMovedMs = 0;
-  /** The connection has more than enough waiting; `drained` clears it. */
+  #lastProgressMs = 0;
+  /** The connection has signalled backpressure; `drained` clears it. */
   #isBlocked = false;
   #queue: Message[] = [];
   #queueBytes = 0;
@@ -64,9 +64,9 @@ export class StreamWriter {
     return this.#connection !== undefined;
   }
 
-  /** Owns a connection whose response head is written; replaces and closes an earlier one. */
+  /** Takes ownership of a connection whose response headers are written. Closes the previous connection. */
   attach(connection: Connection): void {
-    const hadOne = this.#connection !== undefined;
+    const wasAttached = this.#connection !== undefined;
     this.#close();
     const { clock, log } = this.#parts;
     this.#connection = connection;
@@ -74,34 +74,34 @@ export class StreamWriter {
     this.#isBlocked = false;
     this.#writtenBytes = 0;
     this.#takenBytes = 0;
-    this.#lastMovedMs = clock.monotonic();
+    this.#lastProgressMs = clock.monotonic();
     this.#ticker = clock.setTicker(this.#tick, linkHeartbeatMs);
     connection.setHandlers({
-      data: () => undefined, // the request is over; nothing more is expected
-      end: () => this.#lose(connection, "EOF"),
+      data: () => undefined, // the request is complete, so no further input is expected
+      end: () => this.#connectionLost(connection, "EOF"),
       drained: () => this.#drained(),
-      closed: (error) => this.#lose(connection, error?.message ?? "closed"),
+      closed: (error) => this.#connectionLost(connection, error?.message ?? "closed"),
     });
     this.#parts.status.activate();
-    if (hadOne) log.warn("closed TCP streaming connection with remote peer", this.#fields());
+    if (wasAttached) log.warn("closed TCP streaming connection with remote peer", this.#fields());
     log.info("established TCP streaming connection with remote peer", this.#fields());
   }
 
-  /** Queues a message until {@link flush}; false when the queue is full. Call only while {@link isWorking}. */
+  /** Queues a message until {@link flush}; false when the queue is full. Call only while {@link isAttached}. */
   push(message: Message): boolean {
     const queue = this.#queue;
     const last = queue.length - 1;
-    const joined = last < 0 ? undefined : mergeMessages(queue[last], message);
-    if (joined === undefined && queue.length >= streamQueueMax) return false;
-    const bytes = roughSizeOf(joined ?? message) - (joined === undefined ? 0 : roughSizeOf(queue[last]));
+    const merged = last < 0 ? undefined : mergeMessages(queue[last], message);
+    if (merged === undefined && queue.length >= streamQueueMax) return false;
+    const bytes = roughSizeOf(merged ?? message) - (merged === undefined ? 0 : roughSizeOf(queue[last]));
     if (this.#queueBytes + bytes > streamQueueBytesMax) return false;
     this.#queueBytes += bytes;
-    if (joined === undefined) queue.push(message);
-    else queue[last] = joined;
+    if (merged === undefined) queue.push(message);
+    else queue[last] = merged;
     return true;
   }
 
-  /** Writes what is queued, as far as the connection takes it. */
+  /** Writes queued messages until the connection signals backpressure. */
   flush(): void {
     const connection = this.#connection;
     if (connection === undefined || this.#isBlocked || this.#queue.length === 0) return;
@@ -125,7 +125,10 @@ export class StreamWriter {
     this.#parts.log.info("stopped TCP streaming connection with remote peer", this.#fields());
   }
 
-  /** Encodes messages from `next` on into one chunk and writes it; returns the first message that is left. */
+  /**
+   * Encodes messages from index `next` on into one chunk and writes it. Returns the index of the first unwritten
+   * message.
+   */
   #writeChunk(connection: Connection, queue: readonly Message[], next: number): number {
     if (connection.waitingBytes === 0) this.#bufferUsed = 0;
     const buffer = this.#freeSpace(chunkHeadBytes + this.#encoder.size(queue[next]) + chunkTailBytes);
@@ -145,7 +148,7 @@ export class StreamWriter {
     return next;
   }
 
-  /** At least `size` bytes that the connection does not hold. */
+  /** At least `size` bytes of buffer that the connection does not reference. */
   #freeSpace(size: number): Uint8Array {
     if (size > bufferBytes) return Buffer.allocUnsafeSlow(size);
     if (this.#bufferUsed + size > this.#buffer.length) {
@@ -166,14 +169,14 @@ export class StreamWriter {
     if (connection === undefined) return;
     const nowMs = this.#parts.clock.monotonic();
     const takenBytes = this.#writtenBytes - connection.waitingBytes;
-    if (connection.waitingBytes === 0 || takenBytes > this.#takenBytes) this.#lastMovedMs = nowMs;
+    if (connection.waitingBytes === 0 || takenBytes > this.#takenBytes) this.#lastProgressMs = nowMs;
     this.#takenBytes = takenBytes;
-    if (nowMs - this.#lastMovedMs >= connectionTimeoutMs) return this.#lose(connection, "i/o timeout");
+    if (nowMs - this.#lastProgressMs >= connectionTimeoutMs) return this.#connectionLost(connection, "i/o timeout");
     if (this.#queue.length === 0) this.push(linkHeartbeat);
     this.flush();
   };
 
-  #lose(connection: Connection, reason: string): void {
+  #connectionLost(connection: Connection, reason: string): void {
     if (connection !== this.#connection) return;
     this.#parts.status.deactivate("write", this.#parts.name, reason);
     this.#parts.counters.sendFailures++;
@@ -183,7 +186,7 @@ export class StreamWriter {
     this.#parts.reportUnreachable(this.#parts.peerId);
   }
 
-  /** Ends the body properly, so that the peer sees an end and not a loss. */
+  /** Ends the chunked body cleanly, so that the peer does not report a broken stream. */
   #close(): void {
     this.#ticker?.cancel();
     const connection = this.#connection;
@@ -213,7 +216,7 @@ export class StreamWriter {
   }
 }
 
-/** What a message holds in memory, for the limit of the queue. */
+/** Approximate memory of a message, for the queue limit. */
 function roughSizeOf({ entries, context }: Message): number {
   let size = 64 + context.length;
   for (let index = 0; index < entries.length; index++) size += 32 + entries[index].data.length;

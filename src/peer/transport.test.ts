@@ -46,7 +46,7 @@ async function start(name: string, id: bigint, changes: Partial<LocalMember> = {
   return peer;
 }
 
-/** Two members that know each other, connected. */
+/** Two connected members. */
 async function pair(): Promise<[TestPeer, TestPeer]> {
   const a = await start("a", idA);
   const b = await start("b", idB);
@@ -73,7 +73,7 @@ function appendFrom(from: bigint, to: bigint, first: number, count: number, byte
   return message(MessageType.App, from, to, { logTerm: 3, index: first - 1, entries: entries(first, count, bytes) });
 }
 
-test("messages arrive complete and in order on both streams, whatever the network makes of them", async () => {
+test("messages arrive intact and in order on both streams, however the network splits them", async () => {
   network.pieceBytes = 13;
   const [a, b] = await pair();
   const sent = [
@@ -83,22 +83,22 @@ test("messages arrive complete and in order on both streams, whatever the networ
     message(MessageType.Heartbeat, idA, idB, { commit: 9, context: Uint8Array.of(1, 2, 3) }),
     appendFrom(idA, idB, 13, 0),
   ];
-  for (const one of sent) a.transport.send([one]);
+  for (const each of sent) a.transport.send([each]);
   await clock.settle();
   const isAppend = ({ type }: Message): boolean => type === MessageType.App;
   expect(b.received.filter(isAppend)).toEqual(sent.filter(isAppend));
-  expect(b.received.filter((one) => !isAppend(one))).toEqual(sent.filter((one) => !isAppend(one)));
+  expect(b.received.filter((each) => !isAppend(each))).toEqual(sent.filter((each) => !isAppend(each)));
   expect(a.transport.metrics.of(idB).sentBytes).toBe(b.transport.metrics.of(idA).receivedBytes);
 });
 
-test("appends to one peer in one turn arrive as one", async () => {
+test("consecutive appends in one send are merged", async () => {
   const [a, b] = await pair();
   a.transport.send([appendFrom(idA, idB, 8, 3), appendFrom(idA, idB, 11, 2), appendFrom(idA, idB, 13, 0)]);
   await clock.settle();
   expect(b.received).toEqual([{ ...appendFrom(idA, idB, 8, 0), entries: [...entries(8, 3), ...entries(11, 2)] }]);
 });
 
-test("both sides are active once connected, and idle streams stay so", async () => {
+test("both sides are active once connected, and stay active while idle", async () => {
   const [a, b] = await pair();
   const since = a.transport.activeSince(idB);
   expect(since).toBeTypeOf("number");
@@ -108,20 +108,20 @@ test("both sides are active once connected, and idle streams stay so", async () 
   expect(a.unreachable).toEqual([]);
 });
 
-test("without streams messages are posted, and the streams take over when they are there", async () => {
+test("without streams, messages use the pipeline in both directions", async () => {
   const a = await start("a", idA);
   const b = await start("b", idB);
-  a.transport.addPeer(idB, [urlOf("b")]); // b does not know a yet: a has nobody that dials it
+  a.transport.addPeer(idB, [urlOf("b")]); // b has not added a, so b dials no stream to a
   a.transport.send([message(MessageType.PreVote, idA, idB)]);
   await clock.advanceAsync(100);
   expect(b.received.map(({ type }) => type)).toEqual([MessageType.PreVote]);
   expect(b.has("added new remote peer")).toBe(true);
-  b.transport.send([message(MessageType.PreVoteResp, idB, idA)]); // the remote answers by posting, too
+  b.transport.send([message(MessageType.PreVoteResp, idB, idA)]); // b replies through the pipeline of its remote
   await clock.advanceAsync(100);
   expect(a.received.map(({ type }) => type)).toEqual([MessageType.PreVoteResp]);
 });
 
-test("a cut link is noticed on both sides, and dialed again until it heals", async () => {
+test("both sides detect a partition and redial until it heals", async () => {
   const [a, b] = await pair();
   network.cut("a", "b");
   await clock.advanceAsync(500);
@@ -140,7 +140,7 @@ test("a cut link is noticed on both sides, and dialed again until it heals", asy
   expect(b.received).toEqual([appendFrom(idA, idB, 1, 1)]);
 });
 
-test("a peer that goes silent is given up after five seconds", async () => {
+test("a silent peer times out and is reported unreachable", async () => {
   const [a, b] = await pair();
   network.stallTowards("b");
   await clock.advanceAsync(8000);
@@ -148,7 +148,7 @@ test("a peer that goes silent is given up after five seconds", async () => {
   expect(a.unreachable).toContain(idB);
 });
 
-test("a peer that accepts and serves only seconds later gets each stream once", async () => {
+test("a peer that handles accepted connections seconds later does not cause streams to be redialed", async () => {
   const b = await start("b", idB);
   const accepted: Connection[] = [];
   await network.host("b").listen({ host: "b", port: 2380 }, (connection) => void accepted.push(connection));
@@ -156,7 +156,7 @@ test("a peer that accepts and serves only seconds later gets each stream once", 
   a.transport.addPeer(idB, [urlOf("b")]);
   b.transport.addPeer(idA, [urlOf("a")]);
   await clock.advanceAsync(7000);
-  // In any order, as its event loop pleases.
+  // A starting peer handles its pending connections in any order.
   for (const connection of accepted.toReversed()) b.server.handleConnection(connection);
   b.transport.send([message(MessageType.Prop, idB, idA)]);
   await clock.advanceAsync(50);
@@ -164,7 +164,7 @@ test("a peer that accepts and serves only seconds later gets each stream once", 
   expect(a.has("lost TCP streaming connection with remote peer")).toBe(false);
 });
 
-test("a slow peer costs a bounded queue, is reported, and does not hold up another", async () => {
+test("a slow peer has a bounded queue, is reported unreachable, and does not delay other peers", async () => {
   const [a, b] = await pair();
   const c = await start("c", idC);
   a.transport.addPeer(idC, [urlOf("c")]);
@@ -173,7 +173,7 @@ test("a slow peer costs a bounded queue, is reported, and does not hold up anoth
   network.stallTowards("b");
   const rounds = streamQueueMax + 2000;
   for (let index = 1; index <= rounds; index++) {
-    // None begins where the one before ends: they stay apart.
+    // The appends are not consecutive, so they are not merged.
     a.transport.send([appendFrom(idA, idB, 2 * index, 1, 200), appendFrom(idA, idC, 2 * index, 1, 200)]);
     if (index % 100 === 0) await clock.settle();
   }
@@ -185,7 +185,7 @@ test("a slow peer costs a bounded queue, is reported, and does not hold up anoth
   expect(a.lines.filter((line) => line.message.startsWith("dropped internal Raft message")).length).toBe(1);
 });
 
-test("the pipeline drops what it has no room for, and says so", async () => {
+test("the pipeline drops messages when its queue is full and reports the peer unreachable", async () => {
   const a = await start("a", idA);
   const b = await start("b", idB);
   a.transport.addPeer(idB, [urlOf("b")]);
@@ -196,7 +196,7 @@ test("the pipeline drops what it has no room for, and says so", async () => {
   expect(b.received.length).toBe(count - 5);
 });
 
-test("a removed member is refused with 410 and 403, and told so exactly then", async () => {
+test("a removed member learns of its removal from 410 on streams and 403 on the pipeline", async () => {
   const [a, b] = await pair();
   b.removed.add(idA);
   b.transport.removePeer(idA);
@@ -210,22 +210,22 @@ test("a removed member is refused with 410 and 403, and told so exactly then", a
   expect(b.received).toEqual([]);
 });
 
-test("a message to another member is refused", async () => {
+test("a message addressed to another member is rejected", async () => {
   const [a, b] = await pair();
   const wrong = message(MessageType.Heartbeat, idA, idB);
   a.transport.send([{ ...wrong, to: idB }]);
   await clock.settle();
   expect(b.received.length).toBe(1);
   const stranger = await start("d", 0xdn);
-  stranger.transport.addPeer(idC, [urlOf("b")]); // believes that c lives where b does
+  stranger.transport.addPeer(idC, [urlOf("b")]); // has b's URL as the address of c
   stranger.transport.send([message(MessageType.Vote, 0xdn, idC)]);
   await clock.advanceAsync(100);
   expect(b.received.length).toBe(1);
-  expect(stranger.removedErrors).toBe(0); // 403 would end it, and it was not removed
+  expect(stranger.removedErrors).toBe(0); // 403 would stop it although it was not removed
   expect(b.has("rejected Raft message to mismatch member")).toBe(true);
 });
 
-test("another cluster's member is refused with 412, logged once on each side, and changes nothing", async () => {
+test("a member of another cluster is rejected with 412, which is logged once on each side", async () => {
   const a = await start("a", idA);
   const b = await start("b", idB, { clusterId: 0xc2n });
   a.transport.addPeer(idB, [urlOf("b")]);
@@ -236,10 +236,10 @@ test("another cluster's member is refused with 412, logged once on each side, an
   expect(a.transport.activePeers()).toBe(0);
   expect(b.lines.filter((line) => line.message === "request cluster ID mismatch").length).toBe(1);
   const warning = "request sent was ignored by remote peer due to cluster ID mismatch";
-  expect(a.lines.filter((line) => line.message === warning).length).toBe(2); // one of each stream
+  expect(a.lines.filter((line) => line.message === warning).length).toBe(2); // one per stream
 });
 
-test("a member whose version does not fit is refused", async () => {
+test("a member with an incompatible version is rejected", async () => {
   const a = await start("a", idA, { serverVersion: "2.3.8", minClusterVersion: "2.1.0" });
   const b = await start("b", idB);
   const future = await start("f", 0xfn, { serverVersion: "4.9.0", minClusterVersion: "4.0.0" });
@@ -258,7 +258,7 @@ test("a member whose version does not fit is refused", async () => {
   ]);
 });
 
-test("a peer is found at its second URL, and at a new one", async () => {
+test("a peer is reached at its second URL, and at an updated URL", async () => {
   const a = await start("a", idA);
   const b = await start("b", idB);
   a.transport.addPeer(idB, [urlOf("nowhere"), urlOf("b")]);
@@ -272,7 +272,7 @@ test("a peer is found at its second URL, and at a new one", async () => {
   expect(b.received.length).toBe(1);
 });
 
-test("a member that joined unseen is remembered by its URLs and gets answers", async () => {
+test("an unknown member that dials is added as a remote and receives responses", async () => {
   const a = await start("a", idA);
   const b = await start("b", idB);
   a.transport.addPeer(idB, [urlOf("b")]);
@@ -283,7 +283,7 @@ test("a member that joined unseen is remembered by its URLs and gets answers", a
   expect(a.received.map(({ type }) => type)).toEqual([MessageType.AppResp]);
 });
 
-test("a paused peer neither sends nor hears, and goes on when resumed", async () => {
+test("a paused peer neither sends nor receives until it is resumed", async () => {
   const [a, b] = await pair();
   a.transport.pausePeer(idB);
   a.transport.send([message(MessageType.Heartbeat, idA, idB)]);
@@ -296,7 +296,7 @@ test("a paused peer neither sends nor hears, and goes on when resumed", async ()
   expect(b.received.length).toBe(1);
 });
 
-test("what the member does not take is dropped and counted; a proposal that nobody leads for is called so", async () => {
+test("a message that the member does not accept is dropped and counted; a dropped proposal is not logged as overload", async () => {
   const [a, b] = await pair();
   b.accepts = false;
   a.transport.send([message(MessageType.Prop, idA, idB, { entries: entries(0, 1) })]);
@@ -321,7 +321,7 @@ test("stop() closes every connection and every timer", async () => {
   expect(clock.pendingTimers).toBe(0);
 });
 
-/** Accepts and reads, and says nothing. */
+/** Accepts connections and reads, but never responds. */
 async function listenSilently(name: string): Promise<void> {
   await network.host(name).listen({ host: name, port: 2380 }, (connection) => {
     connection.setHandlers({
@@ -333,7 +333,7 @@ async function listenSilently(name: string): Promise<void> {
   });
 }
 
-test("stop() ends requests that wait for an answer, and nobody hears of them", async () => {
+test("stop() aborts in-flight requests without reporting them", async () => {
   const a = await start("a", idA);
   await listenSilently("b");
   a.transport.addPeer(idB, [urlOf("b")]);
@@ -346,7 +346,7 @@ test("stop() ends requests that wait for an answer, and nobody hears of them", a
   expect(a.unreachable).toEqual([]);
 });
 
-test("a posted message without an answer is given up", async () => {
+test("a pipeline request without a response times out", async () => {
   const a = await start("a", idA);
   await listenSilently("b");
   a.transport.addPeer(idB, [urlOf("b")]);
@@ -358,7 +358,7 @@ test("a posted message without an answer is given up", async () => {
 test.each([
   ["after a minute", false, snapshotStallMs],
   ["within seconds if writes need its pages", true, 0],
-])("a snapshot that its receiver does not take is given up %s, and its image released", async (_, blocks, waitMs) => {
+])("a snapshot that its receiver does not read is aborted %s, and its image is released", async (_, blocks, waitMs) => {
   const a = await start("a", idA);
   await listenSilently("b");
   a.transport.addPeer(idB, [urlOf("b")]);
@@ -381,10 +381,10 @@ test.each([
   await clock.advanceAsync(waitMs / 10 + 5000);
   expect(closed).toEqual([false]);
   expect(a.snapshots).toEqual([{ peerId: idB, ok: false }]);
-  expect(readBytes).toBeLessThan(4 << 20); // what nobody takes is not read either
+  expect(readBytes).toBeLessThan(4 << 20); // backpressure also stops the reads from the image
 });
 
-test("a small snapshot that vanishes in a half-open connection is reported as failed within 20 seconds", async () => {
+test("a small snapshot that is lost in a half-open connection is reported as failed within 20 seconds", async () => {
   const a = await start("a", idA);
   await listenSilently("b");
   a.transport.addPeer(idB, [urlOf("b")]);
@@ -395,7 +395,7 @@ test("a small snapshot that vanishes in a half-open connection is reported as fa
   expect(a.transport.link(idB)?.snapshotError).toContain("timed out");
 });
 
-test("a peer whose TLS handshakes fail is dialed once a second, and immediately when it connects to us", async () => {
+test("a peer whose TLS handshakes fail is dialed once a second, and immediately after it opens a stream", async () => {
   const peerUrls = ["https://b:2380"];
   let isDown = true;
   let failures = 0;
@@ -428,7 +428,7 @@ test("the pipeline reuses its connection", async () => {
   expect([b.received.length, network.connects]).toEqual([10, 1]);
 });
 
-test("through any cuts, what arrives was sent, arrives once, and the link heals", async () => {
+test("across any partitions, messages arrive intact and at most once, and the link recovers", async () => {
   const steps = fc.array(
     fc.oneof(
       fc.record({ kind: fc.constant("send" as const), count: fc.integer({ min: 1, max: 5 }) }),
@@ -464,9 +464,9 @@ test("through any cuts, what arrives was sent, arrives once, and the link heals"
       const arrived = b.received.map(({ commit }) => commit);
       expect(new Set(arrived).size).toBe(arrived.length);
       expect(arrived).toContain(last);
-      for (const one of b.received) {
-        const type = one.commit % 3 === 0 ? MessageType.Heartbeat : MessageType.App;
-        expect(one).toEqual({ ...appendFrom(idA, idB, one.commit, one.commit % 4), type, commit: one.commit });
+      for (const each of b.received) {
+        const type = each.commit % 3 === 0 ? MessageType.Heartbeat : MessageType.App;
+        expect(each).toEqual({ ...appendFrom(idA, idB, each.commit, each.commit % 4), type, commit: each.commit });
       }
       await a.transport.stop();
       await b.transport.stop();
@@ -475,7 +475,7 @@ test("through any cuts, what arrives was sent, arrives once, and the link heals"
   );
 });
 
-test("whatever bytes come to the peer port, it answers or closes, and receives nothing", async () => {
+test("arbitrary input on the peer port delivers no Raft message, and the connection is closed", async () => {
   const head = "HTTP/1.1\r\nHost: b\r\nX-Etcd-Cluster-ID: c1\r\nX-Server-Version: 3.6.0\r\n";
   const requests = fc.oneof(
     fc.uint8Array({ maxLength: 200 }),
@@ -504,14 +504,14 @@ test("whatever bytes come to the peer port, it answers or closes, and receives n
     }),
     { numRuns: 200 },
   );
-  // An empty body is a valid message, but one to nobody.
+  // An empty body is a valid message, but it has no recipient.
   expect(b.received).toEqual([]);
 });
 
 test.each([
   [1, true],
   [1000, false],
-])("a stream message and a snapshot that advance by %d bytes a second are ended: %s", async (rate, isEnded) => {
+])("a stream message and a snapshot that advance by %d bytes a second are aborted: %s", async (rate, isEnded) => {
   const a = await start("a", idA);
   const closed = new Set<Connection>();
   const senders: Connection[] = [];
@@ -540,7 +540,7 @@ test.each([
   expect(closed.size).toBe(isEnded ? 2 : 0);
 });
 
-test("a garbled stream is dropped and dialed again", async () => {
+test("a corrupt stream is closed and redialed", async () => {
   const a = await start("a", idA);
   const platform = network.host("b");
   let dials = 0;
@@ -565,7 +565,7 @@ test("a garbled stream is dropped and dialed again", async () => {
   expect(a.received).toEqual([]);
 });
 
-test("clocks that differ by more than a second are warned of", async () => {
+test("a clock drift of more than a second is logged as a warning", async () => {
   const a = await start("a", idA);
   await network.host("b").listen({ host: "b", port: 2380 }, (connection) => {
     connection.setHandlers({
@@ -586,7 +586,7 @@ test("clocks that differ by more than a second are warned of", async () => {
   expect(a.transport.metrics.of(idB).roundTripSeconds.count).toBe(2);
 });
 
-test("probes reuse their connection, and still notice a peer that accepts no new ones", async () => {
+test("probes reuse their connection, and still detect a peer that rejects new connections", async () => {
   let dials = 0;
   let isRejecting = false;
   const dial: Dial = (_url, address, timeoutMs) => {

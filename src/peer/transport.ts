@@ -1,12 +1,12 @@
 /**
- * etcd's peer protocol: carries raft messages between members, over HTTP/1.1 on the peer URLs.
+ * etcd's peer transport (rafthttp): carries Raft messages between members over HTTP/1.1 on the peer URLs.
  *
- *     send ──► Peer ─┬─ streams that the peer dialed ──►            ◄── streams that we dialed ─┐
+ *     send ──► Peer ─┬─ streams that the peer dialed ──►            ◄── streams dialed locally ─┐
  *                    ├─ POST /raft ────────────────────►  network   ◄── POST /raft ─────────────┼─► receive
  *                    └─ POST /raft/snapshot ───────────►            ◄── POST /raft/snapshot ────┘
  *
- * The receiver dials, so two members have four long-lived connections. Nothing here waits and nothing is queued without
- * limit; Raft retransmits lost messages. Source: etcd server/etcdserver/api/rafthttp.
+ * The receiver of a stream dials it, so two members have four long-lived connections. Sending never blocks and every
+ * queue is bounded; Raft retransmits lost messages. Source: etcd server/etcdserver/api/rafthttp.
  */
 import { assert } from "../base/assert.ts";
 import { formatId } from "../membership/member.ts";
@@ -44,7 +44,7 @@ export class PeerTransport {
   readonly #snapshotDirectory: string;
   readonly #checkDatabase: (path: string, index: number, senderId: bigint) => void | Promise<void>;
   readonly #dialer: HttpDialer;
-  readonly #causes: RateLimitedLogger;
+  readonly #logLimiter: RateLimitedLogger;
   readonly #pacer: DialPacer;
   readonly #peers = new Map<bigint, Peer>();
   readonly #remotes = new Map<bigint, Remote>();
@@ -62,7 +62,7 @@ export class PeerTransport {
     this.#checkDatabase = options.checkDatabase ?? (() => undefined);
     this.#pacer = new DialPacer(options.platform.clock);
     this.#dialer = new HttpDialer({ ...options, dial: options.dial && this.#pacer.pace(options.dial) });
-    this.#causes = new RateLimitedLogger(options.platform.clock);
+    this.#logLimiter = new RateLimitedLogger(options.platform.clock);
     this.#responseFields = [["X-Etcd-Cluster-Id", formatId(options.local.clusterId)]];
   }
 
@@ -74,13 +74,16 @@ export class PeerTransport {
     server.route("/raft/probing", (exchange) => this.#serveProbe(exchange));
   }
 
-  // ---------------------------------------------------------------------------------------------------- who is there
+  // ------------------------------------------------------------------------------------------------------ membership
 
-  /** Dials a member and lets it dial us. Ignored for one that is there. @param urls - valid peer URLs, at least one. */
+  /**
+   * Starts dialing a member and accepts its streams. A no-op for an existing peer. @param urls - valid peer URLs, at
+   * least one.
+   */
   addPeer(peerId: bigint, urls: readonly string[]): void {
-    assert(!this.#isStopped, "the transport runs");
+    assert(!this.#isStopped, "the transport is running");
     assert(peerId !== NONE, "a peer has an id");
-    assert(peerId !== this.#local.memberId, "a member is no peer of its own");
+    assert(peerId !== this.#local.memberId, "a member is not its own peer");
     if (this.#peers.has(peerId)) return;
     this.#remotes.get(peerId)?.stop();
     this.#remotes.delete(peerId);
@@ -108,7 +111,7 @@ export class PeerTransport {
     });
   }
 
-  /** Closes all ways to a member; entries that are applied again at start may remove one that is not there. */
+  /** Closes all connections to a member. It may be unknown, because entries are replayed at startup. */
   removePeer(peerId: bigint): void {
     const peer = this.#peers.get(peerId);
     const fields = {
@@ -128,12 +131,15 @@ export class PeerTransport {
     for (const peerId of this.#peers.keys()) this.removePeer(peerId);
   }
 
-  /** Monotonic time since which the peer can be reached; undefined while it cannot, or is unknown. */
+  /** Monotonic time at which the peer became active; undefined if it is inactive or unknown. */
   activeSince(peerId: bigint): number | undefined {
     return this.#peers.get(peerId)?.status.activeSinceMs;
   }
 
-  /** The version that a peer had when it last connected; undefined for members of this program, and before. */
+  /**
+   * The version that an upstream etcd peer sent when it last connected. Undefined for a quorate peer, and before the
+   * first connection.
+   */
   foreignVersion(peerId: bigint): Version | undefined {
     return this.#peers.get(peerId)?.foreignVersion;
   }
@@ -148,14 +154,14 @@ export class PeerTransport {
     return this.#peers.get(peerId)?.link;
   }
 
-  /** How many peers can be reached. */
+  /** The number of reachable peers. */
   activePeers(): number {
     let count = 0;
     for (const peer of this.#peers.values()) if (peer.status.isActive) count++;
     return count;
   }
 
-  /** For tests: nothing goes to the peer, and what its streams bring is dropped. */
+  /** For tests: drops messages to the peer, and those received on its streams. */
   pausePeer(peerId: bigint): void {
     this.#peers.get(peerId)?.pause(true);
   }
@@ -167,11 +173,11 @@ export class PeerTransport {
   // --------------------------------------------------------------------------------------------------------- sending
 
   /**
-   * Sends what it can; the rest is dropped and reported as unreachable. Pass all messages of a turn in one call, so
-   * that each stream gets one write. Messages to unknown members and to {@link NONE} are ignored. Snapshots go by
-   * {@link sendSnapshot}.
+   * Sends messages. A message that does not fit in its queue is dropped, and its peer is reported unreachable. Pass all
+   * messages of an event loop iteration in one call, so that each stream gets one write. Messages to unknown members
+   * and to {@link NONE} are ignored. Snapshots use {@link sendSnapshot}.
    *
-   * @param messages - and their entries are not changed afterwards.
+   * @param messages - must not be modified afterwards, nor their entries.
    */
   send(messages: readonly Message[]): void {
     for (const message of messages) {
@@ -195,13 +201,13 @@ export class PeerTransport {
   }
 
   /**
-   * Sends a snapshot and its database; ends with `reportSnapshot`.
+   * Sends a snapshot and its database. The outcome is reported through `reportSnapshot`.
    *
    * @param message - of type `Snap`; describes the same state as `image`.
-   * @param image - the transport's from now on; it closes it.
+   * @param image - the transport takes ownership and closes it.
    */
   sendSnapshot(message: Message, image: SnapshotImage): void {
-    assert(message.type === MessageType.Snap, "the message in front of a database is a snapshot");
+    assert(message.type === MessageType.Snap, "the message that precedes a database is a snapshot");
     const peer = this.#peers.get(message.to);
     if (peer === undefined || peer.isPaused) {
       image.close(false);
@@ -249,12 +255,12 @@ export class PeerTransport {
 
   // ------------------------------------------------------------------------------------------------------- receiving
 
-  /** What a stream brought. */
+  /** Handles a message received on a stream. */
   readonly #receive = (message: Message): void => {
-    const refusal = this.#refusal(message);
-    if (refusal !== undefined) {
-      if (this.#causes.isNews(`${refusal} ${message.from}`)) {
-        this.#log.warn("failed to process Raft message", { error: refusal });
+    const rejection = this.#rejectionReason(message);
+    if (rejection !== undefined) {
+      if (this.#logLimiter.isNews(`${rejection} ${message.from}`)) {
+        this.#log.warn("failed to process Raft message", { error: rejection });
       }
       return;
     }
@@ -262,10 +268,10 @@ export class PeerTransport {
     this.metrics.of(message.from).receiveFailures++;
     // There is no leader, or a transfer is in progress. The forwarding member reports the failure to its client.
     if (message.type === MessageType.Prop) {
-      if (!this.#causes.isNews(`proposal ${message.from}`)) return;
+      if (!this.#logLimiter.isNews(`proposal ${message.from}`)) return;
       return this.#log.warn("failed to process Raft message", { error: "raft proposal dropped" });
     }
-    if (!this.#causes.isNews(`full ${message.from}`)) return;
+    if (!this.#logLimiter.isNews(`full ${message.from}`)) return;
     this.#log.warn("dropped internal Raft message since receiving buffer is full (overloaded network)", {
       "message-type": typeName(message.type),
       "local-member-id": formatId(this.#local.memberId),
@@ -276,21 +282,21 @@ export class PeerTransport {
 
   /** Passes a posted message to Raft. If it is rejected, sends the response and returns false. */
   readonly #process = (exchange: Exchange, message: Message, dropped: (reason: string) => void): boolean => {
-    const refusal = this.#isStopped ? "stopped" : this.#refusal(message);
-    if (refusal === removedText) {
-      // 403 makes the sender stop for good: only for this reason.
+    const rejection = this.#isStopped ? "stopped" : this.#rejectionReason(message);
+    if (rejection === removedText) {
+      // 403 makes the sender stop permanently, so it is used only for removed members.
       const fields: HeaderFields = [...this.#responseFields, ["Content-Type", "application/json"]];
-      exchange.respond(403, fields, Buffer.from(JSON.stringify({ message: refusal })));
+      exchange.respond(403, fields, Buffer.from(JSON.stringify({ message: rejection })));
       return false;
     }
-    if (refusal === undefined && this.#handlers.receive(message)) return true;
-    dropped(refusal ?? "dropped");
+    if (rejection === undefined && this.#handlers.receive(message)) return true;
+    dropped(rejection ?? "dropped");
     return false;
   };
 
-  #refusal({ from, to }: Message): string | undefined {
+  #rejectionReason({ from, to }: Message): string | undefined {
     if (this.#handlers.isRemoved(from)) {
-      if (this.#causes.isNews(`removed ${from}`)) {
+      if (this.#logLimiter.isNews(`removed ${from}`)) {
         this.#log.warn("rejected Raft message from removed member", {
           "local-member-id": formatId(this.#local.memberId),
           "removed-member-id": formatId(from),
@@ -299,7 +305,7 @@ export class PeerTransport {
       return removedText;
     }
     if (to === this.#local.memberId) return undefined;
-    if (this.#causes.isNews(`mismatch ${from} ${to}`)) {
+    if (this.#logLimiter.isNews(`mismatch ${from} ${to}`)) {
       this.#log.warn("rejected Raft message to mismatch member", {
         "local-member-id": formatId(this.#local.memberId),
         "mismatch-member-id": formatId(to),
@@ -312,7 +318,7 @@ export class PeerTransport {
 
   #servePipeline(exchange: Exchange): void {
     if (!onlyMethod(exchange, "POST") || !this.#isCompatible(exchange, this.#responseFields)) return;
-    this.#noteSender(exchange);
+    this.#addSenderAsRemote(exchange);
     readWhole(exchange, messageBytesMax, (body) => {
       if (body === undefined) {
         this.#badMessage(exchange, "failed to read Raft message", "error reading raft message");
@@ -337,7 +343,7 @@ export class PeerTransport {
 
   #badMessage(exchange: Exchange, log: string, text: string): void {
     const { from } = peerIdentityOf(exchange);
-    if (this.#causes.isNews(`${log} ${from}`)) {
+    if (this.#logLimiter.isNews(`${log} ${from}`)) {
       this.#log.warn(log, { "local-member-id": formatId(this.#local.memberId), error: text });
     }
     this.metrics.of(from ?? NONE).receiveFailures++;
@@ -346,7 +352,7 @@ export class PeerTransport {
 
   #serveSnapshot(exchange: Exchange): void {
     if (!onlyMethod(exchange, "POST") || !this.#isCompatible(exchange, this.#responseFields)) return;
-    this.#noteSender(exchange);
+    this.#addSenderAsRemote(exchange);
     const receiver = new SnapshotReceiver(
       {
         platform: this.#platform,
@@ -369,7 +375,7 @@ export class PeerTransport {
     exchange.respond(200, fields, Buffer.from(`{"OK":true,"Now":"${now}"}\n`));
   }
 
-  /** A member asks for what we send to it. */
+  /** Handles a peer's request for a stream of this member's messages. */
   #serveStream(exchange: Exchange): void {
     if (!onlyMethod(exchange, "GET")) return;
     const fields: HeaderFields = [["X-Server-Version", this.#local.serverVersion], ...this.#responseFields];
@@ -379,19 +385,19 @@ export class PeerTransport {
     if (kind === undefined) return respondError(exchange, 404, "invalid path", fields);
     const from = tryParseId(fromText);
     if (from === undefined) {
-      this.#refuseStream("failed to parse path into ID", { path: fromText });
+      this.#rejectStream("failed to parse path into ID", { path: fromText });
       return respondError(exchange, 404, "invalid from", fields);
     }
     const sender = { "remote-peer-id-from": formatId(from) };
     if (this.#handlers.isRemoved(from)) {
-      this.#refuseStream("rejected stream from remote peer because it was removed", sender);
+      this.#rejectStream("rejected stream from remote peer because it was removed", sender);
       return respondError(exchange, 410, "removed member", fields);
     }
     const peer = this.#peers.get(from);
     if (peer === undefined) {
       this.addRemote(from, peerIdentityOf(exchange).peerUrls);
       if (this.#remotes.has(from)) this.#handlers.unknownPeerDialed?.(from);
-      this.#refuseStream("failed to find remote peer in cluster", {
+      this.#rejectStream("failed to find remote peer in cluster", {
         ...sender,
         "cluster-id": formatId(this.#local.clusterId),
       });
@@ -399,7 +405,7 @@ export class PeerTransport {
     }
     const to = exchange.field("x-raft-to") ?? "";
     if (to !== formatId(this.#local.memberId)) {
-      this.#refuseStream("ignored streaming request; ID mismatch", { ...sender, "remote-peer-id-header": to });
+      this.#rejectStream("ignored streaming request; ID mismatch", { ...sender, "remote-peer-id-header": to });
       return respondError(exchange, 412, "to field mismatch", fields);
     }
     peer.foreignVersion = foreignVersion(exchange);
@@ -408,21 +414,21 @@ export class PeerTransport {
     this.#handlers.connectionChanged?.(from, true);
   }
 
-  #refuseStream(message: string, fields: Record<string, unknown>): void {
+  #rejectStream(message: string, fields: Record<string, unknown>): void {
     // During shutdown every peer is unknown, which is not worth logging.
-    if (this.#isStopped || !this.#causes.isNews(`${message} ${JSON.stringify(fields)}`)) return;
+    if (this.#isStopped || !this.#logLimiter.isNews(`${message} ${JSON.stringify(fields)}`)) return;
     const localId = formatId(this.#local.memberId);
     this.#log.warn(message, { "local-member-id": localId, "remote-peer-id-stream-handler": localId, ...fields });
   }
 
   #isCompatible(exchange: Exchange, fields: HeaderFields): boolean {
-    const problem = incompatibility(exchange, this.#local, this.#log, this.#causes);
+    const problem = incompatibility(exchange, this.#local, this.#log, this.#logLimiter);
     if (problem === undefined) return true;
     respondError(exchange, 412, problem, fields);
     return false;
   }
 
-  #noteSender(exchange: Exchange): void {
+  #addSenderAsRemote(exchange: Exchange): void {
     const { from, peerUrls } = peerIdentityOf(exchange);
     if (from !== undefined) this.addRemote(from, peerUrls);
   }

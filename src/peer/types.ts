@@ -15,13 +15,13 @@ export interface LocalMember {
   readonly peerUrls: readonly string[];
 }
 
-/** How the transport reaches the member. All are called inside a turn of the event loop and must not throw. */
+/** The transport's callbacks into the member. They are called synchronously and must not throw. */
 export interface PeerHandlers {
   /**
-   * A raft message arrived; it is owned by the receiver. Its sender is not removed and it is addressed to us. A `Snap`
-   * comes when its database lies, durable, in the snapshot directory.
+   * A Raft message arrived; the callee owns it. It is addressed to this member, and its sender has not been removed. A
+   * `Snap` is delivered after its database is durable in the snapshot directory.
    *
-   * @returns false when it was dropped (overloaded, stopping).
+   * @returns false if the message was dropped because the member is overloaded or stopping.
    */
   receive(message: Message): boolean;
   /** A peer has dialed a stream, or has become unreachable. It may have restarted. */
@@ -32,11 +32,11 @@ export interface PeerHandlers {
   unknownPeerDialed?(memberId: bigint): void;
   /** True for a member that was removed from the cluster. */
   isRemoved(memberId: bigint): boolean;
-  /** A message to this peer was lost; the core probes it from now on. */
+  /** A message to this peer was lost. The Raft core switches the peer to probing. */
   reportUnreachable(memberId: bigint): void;
-  /** The end of what {@link PeerTransport.sendSnapshot} began. */
+  /** The outcome of {@link PeerTransport.sendSnapshot}. */
   reportSnapshot(memberId: bigint, ok: boolean): void;
-  /** A peer reports that this member was removed from the cluster: it must stop. May be called again. */
+  /** A peer reports that this member was removed from the cluster and must stop. May be called repeatedly. */
   removedFromCluster(error: Error): void;
 }
 
@@ -44,7 +44,7 @@ export interface PeerTransportOptions {
   readonly platform: Platform;
   readonly local: LocalMember;
   readonly handlers: PeerHandlers;
-  /** Where received databases go: `<data dir>/member/snap`. It exists. */
+  /** The existing directory for received databases: `<data dir>/member/snap`. */
   readonly snapshotDirectory: string;
   /**
    * Validates a received database before Raft sees the snapshot with index `index`. If it throws, the snapshot is
@@ -53,13 +53,13 @@ export interface PeerTransportOptions {
   readonly checkDatabase?: (path: string, index: number, senderId: bigint) => void | Promise<void>;
   /** etcd: one second more than the election timeout. */
   readonly dialTimeoutMs: number;
-  /** Default: plain connections of the platform. */
+  /** Defaults to the platform's plain connections. */
   readonly dial?: Dial | undefined;
 }
 
-/** The database that goes with a snapshot message. The transport closes it exactly once, whatever happens. */
+/** The database that accompanies a snapshot message. The transport closes it exactly once. */
 export interface SnapshotImage {
-  /** Bytes of the whole image. */
+  /** Total size in bytes. */
   readonly size: number;
   /** Fills the start of `target` with bytes from `position` on; resolves to the count, short only at the end. */
   read(target: Uint8Array, position: number): Promise<number>;

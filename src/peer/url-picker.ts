@@ -25,7 +25,7 @@ export class UrlPicker {
     return this.#urls[this.#picked];
   }
 
-  /** `url` did not work; no matter who else found that out already. */
+  /** Reports that `url` failed. Repeated reports of the same failure advance only once. */
   unreachable(url: Url): void {
     if (url === this.#urls[this.#picked]) this.#picked = (this.#picked + 1) % this.#urls.length;
   }

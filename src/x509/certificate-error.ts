@@ -1,4 +1,4 @@
-/** As much of a certificate as people are told of it. */
+/** The fields of a certificate that error messages and logs show. */
 export interface Description {
   readonly subject: { readonly text: string };
   readonly issuer: { readonly text: string };
@@ -6,18 +6,18 @@ export interface Description {
   readonly notAfterMs: number;
 }
 
-/** Why a certificate is not taken; the text is that of Go's crypto/x509, since operators search for it. */
+/** Why a certificate was rejected. Error messages match Go's crypto/x509, because operators search for them. */
 export type Refusal =
-  /** Nobody who signed it is trusted. */
+  /** It does not chain to a trusted root. */
   | "unknownAuthority"
-  /** It, or one of its issuers, is not valid now. */
+  /** It, or one of its issuers, is outside its validity period. */
   | "expired"
   | "other";
 
 export class CertificateError extends Error {
   override readonly name = "CertificateError";
   readonly refusal: Refusal;
-  /** Whose fault it is, where that is known: the certificate's own or that of an issuer. */
+  /** The certificate at fault, if known: the leaf or one of its issuers. */
   readonly certificate: Description | undefined;
 
   constructor(message: string, refusal: Refusal = "other", certificate?: Description) {

@@ -1,9 +1,9 @@
 /**
- * An X.509 certificate (RFC 5280, section 4.1) as Go's crypto/x509 reads it. Own code rather than a library: those there
- * are read more, or less, than Go does, and a certificate that two readers understand differently is a way in.
+ * Parses an X.509 certificate (RFC 5280, section 4.1) as Go's crypto/x509 does. No library is used, because the
+ * available ones accept more or less than Go does, and such parser differentials are a security risk.
  *
  *     SEQUENCE {                                            Certificate
- *       SEQUENCE {                                          what is signed
+ *       SEQUENCE {                                          tbsCertificate
  *         [0] version?  serial number  signature algorithm
  *         issuer  SEQUENCE { not before, not after }  subject
  *         public key  [1] [2] unique identifiers?  [3] extensions?
@@ -25,39 +25,39 @@ import {
 import { type DistinguishedName, parseName } from "./names.ts";
 
 export interface Certificate extends Readonly<Extensions> {
-  /** All of it; like every other field of bytes a view of what was parsed. */
+  /** The complete DER encoding. Like all byte fields, it is a view of the input. */
   readonly raw: Uint8Array;
-  /** What is signed. */
+  /** The DER encoding of tbsCertificate, which the signature covers. */
   readonly signed: Uint8Array;
-  /** 1 to 3. Only the last has extensions. */
+  /** 1 to 3. Only version 3 has extensions. */
   readonly version: number;
   /** In hex, without leading zero bytes. */
   readonly serialNumber: string;
   readonly issuer: DistinguishedName;
   readonly subject: DistinguishedName;
-  /** As written, which is how names are compared. */
+  /** The DER encoding. Names are compared byte for byte. */
   readonly rawIssuer: Uint8Array;
   readonly rawSubject: Uint8Array;
-  /** Milliseconds since 1970, the last one included. */
+  /** The validity period in Unix milliseconds, inclusive. */
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
-  /** Undefined for a kind that Go does not know. */
+  /** Undefined for a key algorithm that Go does not support. */
   readonly publicKey: PublicKey | undefined;
   /** SubjectPublicKeyInfo. */
   readonly rawPublicKey: Uint8Array;
-  /** Undefined for one that Go does not know. */
+  /** Undefined for an algorithm that Go does not support. */
   readonly signatureAlgorithm: SignatureAlgorithm | undefined;
   readonly signature: Uint8Array;
 }
 
-/** @param der - one certificate and nothing behind it. @throws {CertificateError} with Go's text. */
+/** @param der - exactly one certificate, without trailing data. @throws {CertificateError} with Go's message. */
 export function parseCertificate(der: Uint8Array): Certificate {
   const outer = new DerReader(der, "x509: malformed certificate");
   const { content } = outer.element(tag.sequence);
   if (!outer.isEmpty) throw new CertificateError("x509: trailing data");
   const parts = new DerReader(content, "x509: malformed tbs certificate");
-  const signed = parts.element(tag.sequence);
-  const fields = new DerReader(signed.content, "x509: malformed tbs certificate");
+  const tbs = parts.element(tag.sequence);
+  const fields = new DerReader(tbs.content, "x509: malformed tbs certificate");
   const version = versionOf(fields);
   const serialNumber = serialOf(fields);
   const algorithm = fields.element(tag.sequence);
@@ -77,7 +77,7 @@ export function parseCertificate(der: Uint8Array): Certificate {
   return {
     ...extensionsOf(fields, version),
     raw: der,
-    signed: signed.whole,
+    signed: tbs.whole,
     version,
     serialNumber,
     issuer,
@@ -94,9 +94,9 @@ export function parseCertificate(der: Uint8Array): Certificate {
 }
 
 function versionOf(fields: DerReader): number {
-  const written = fields.optional(contextTag(0, "constructed"));
-  if (written === undefined) return 1;
-  const reader = new DerReader(written, "x509: malformed version");
+  const encodedVersion = fields.optional(contextTag(0, "constructed"));
+  if (encodedVersion === undefined) return 1;
+  const reader = new DerReader(encodedVersion, "x509: malformed version");
   const version = reader.int64() + 1n;
   if (!reader.isEmpty || version < 1n) throw reader.error();
   if (version > 3n) throw new CertificateError("x509: invalid version");
@@ -109,7 +109,7 @@ function serialOf(fields: DerReader): string {
   return serialText(serial);
 }
 
-/** @param serial - not negative, big-endian. */
+/** @param serial - non-negative, big-endian. */
 export function serialText(serial: Uint8Array): string {
   const { buffer, byteOffset, byteLength } = serial;
   return Buffer.from(buffer, byteOffset, byteLength)
@@ -127,6 +127,6 @@ function extensionsOf(fields: DerReader, version: number): Extensions {
 
 function signatureOf(parts: DerReader): Uint8Array {
   const { bytes, unusedBits } = parts.bitString();
-  // Signatures are whole bytes; one that is not verifies with no key.
+  // A signature is a whole number of bytes. Otherwise return an empty signature, which never verifies.
   return unusedBits === 0 ? bytes : new Uint8Array();
 }

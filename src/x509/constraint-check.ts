@@ -1,6 +1,6 @@
 /**
- * Whether the names in the certificates of a chain keep to the constraints of the authorities above them. As in Go these hold
- * for every name, whichever is asked for.
+ * Checks the subject alternative names in a chain against the name constraints of the CAs above them (RFC 5280, section
+ * 4.2.1.10). As in Go, every name is checked, not only the requested host.
  */
 import { quote } from "../base/quote.ts";
 import type { Certificate } from "./certificate.ts";
@@ -11,8 +11,8 @@ import { isDomain, lowerCase, type Mailbox, parseMailbox } from "./names.ts";
 /**
  * Checks every certificate of a chain against the constraints of those above it.
  *
- * @param chain - the certificate itself first.
- * @returns what is wrong, in Go's words.
+ * @param chain - leaf first.
+ * @returns Go's error message for the first violation, or undefined.
  */
 export function constraintViolation(chain: readonly Certificate[]): string | undefined {
   for (const [index, { alternativeNames }] of chain.entries()) {
@@ -29,10 +29,10 @@ export function constraintViolation(chain: readonly Certificate[]): string | und
   return undefined;
 }
 
-/** Whether one name may stand below some constraints. */
+/** Checks one name against one CA's constraints. Returns an error message if it violates them. */
 type NameCheck = (permitted: Subtrees, excluded: Subtrees) => string | undefined;
 
-/** @returns a text when there is a name that cannot be compared with constraints at all. */
+/** @returns an error message if a name cannot be matched against constraints at all. */
 function namesToCheck({
   ips,
   hosts,
@@ -52,7 +52,7 @@ function namesToCheck({
     checks.push((permitted, excluded) => {
       const isPermitted = permitted.hosts.length === 0 || findDomain(permitted.hosts, host) !== undefined;
       if (!isPermitted) return notPermitted("DNS name", host);
-      const found = findDomain(excluded.hosts, host) ?? findSibling(excluded.hosts, host);
+      const found = findDomain(excluded.hosts, host) ?? findWildcardOverlap(excluded.hosts, host);
       return found === undefined ? undefined : isExcluded("DNS name", host, found);
     });
   }
@@ -69,8 +69,8 @@ function namesToCheck({
     const mailbox = parseMailbox(text);
     if (mailbox === undefined) return `cannot parse rfc822Name ${quote(text)}`;
     const find = (trees: Subtrees): string | undefined => findMailbox(trees.mailboxes, mailbox);
-    const written = `${mailbox.local}@${lowerCase(mailbox.domain)}`;
-    checks.push(checkOf("email address", written, find, (trees) => trees.mailboxes.length));
+    const canonical = `${mailbox.local}@${lowerCase(mailbox.domain)}`;
+    checks.push(checkOf("email address", canonical, find, (trees) => trees.mailboxes.length));
   }
   return checks;
 }
@@ -96,17 +96,17 @@ function isExcluded(kind: string, name: string, constraint: string): string {
   return `${kind} ${quote(name)} is excluded by constraint ${quote(constraint)}`;
 }
 
-/** `example.com` holds for itself and what is below, `.example.com` for what is below, the empty one for all. */
+/** `example.com` matches itself and its subdomains, `.example.com` only subdomains, and the empty constraint every name. */
 function findDomain(constraints: readonly string[], name: string): string | undefined {
-  const wanted = lowerCase(name);
+  const normalized = lowerCase(name);
   return constraints.find((constraint) => {
     const tree = lowerCase(constraint);
-    return tree === "" || wanted === tree || wanted.endsWith(tree.startsWith(".") ? tree : `.${tree}`);
+    return tree === "" || normalized === tree || normalized.endsWith(tree.startsWith(".") ? tree : `.${tree}`);
   });
 }
 
-/** `*.example.com` could be used for an excluded `secret.example.com`. */
-function findSibling(excluded: readonly string[], name: string): string | undefined {
+/** A wildcard such as `*.example.com` would also cover an excluded `secret.example.com`. */
+function findWildcardOverlap(excluded: readonly string[], name: string): string | undefined {
   if (!name.startsWith("*")) return undefined;
   const parent = parentOf(name);
   return parent === "" ? undefined : excluded.find((constraint) => parentOf(constraint) === parent);
@@ -119,8 +119,8 @@ function parentOf(name: string): string {
 
 function findMailbox(constraints: readonly string[], { local, domain }: Mailbox): string | undefined {
   const exact = constraints.find((constraint) => {
-    const wanted = constraint.includes("@") ? parseMailbox(constraint) : undefined;
-    return wanted?.local === local && lowerCase(wanted.domain) === lowerCase(domain);
+    const normalized = constraint.includes("@") ? parseMailbox(constraint) : undefined;
+    return normalized?.local === local && lowerCase(normalized.domain) === lowerCase(domain);
   });
   const domains = constraints.filter((constraint) => !constraint.includes("@"));
   return exact ?? findDomain(domains, domain);
@@ -128,10 +128,10 @@ function findMailbox(constraints: readonly string[], { local, domain }: Mailbox)
 
 function contains({ address, mask }: Network, ip: Uint8Array): boolean {
   if (address.length !== ip.length) return false;
-  const [tree, wanted] = [withoutMapping(address), withoutMapping(ip)];
-  if (tree.length !== wanted.length) return false;
+  const [tree, normalized] = [withoutMapping(address), withoutMapping(ip)];
+  if (tree.length !== normalized.length) return false;
   const bits = mask.subarray(mask.length - tree.length);
-  return wanted.every((byte, index) => (byte & bits[index]) === (tree[index] & bits[index]));
+  return normalized.every((byte, index) => (byte & bits[index]) === (tree[index] & bits[index]));
 }
 
 function networkText({ address, mask }: Network): string {

@@ -1,10 +1,10 @@
 /**
- * Reads DER (X.690), each element being
+ * A DER (X.690) reader. Each element is
  *
  *     tag (1 byte) | length (1 byte below 128; else 0x80 + count, then count bytes) | content
  *
- * as strictly as Go does (golang.org/x/crypto/cryptobyte): shortest lengths only, no tags of several bytes. What one reads
- * and the other does not would be a way past the other's checks.
+ * It is exactly as strict as Go's (golang.org/x/crypto/cryptobyte): minimal lengths only, and no multi-byte tags. Input
+ * that only one of the two parsers accepts could bypass the other's checks.
  */
 import { CertificateError } from "./certificate-error.ts";
 
@@ -21,7 +21,7 @@ export const tag = {
   set: 0x31,
 } as const;
 
-/** The tag `[number]`. */
+/** The context-specific tag `[number]`. */
 export function contextTag(number: number, form: "constructed" | "primitive"): number {
   return (form === "constructed" ? 0xa0 : 0x80) | number;
 }
@@ -29,29 +29,29 @@ export function contextTag(number: number, form: "constructed" | "primitive"): n
 export interface Element {
   readonly tag: number;
   readonly content: Uint8Array;
-  /** With tag and length. */
+  /** The complete encoding, including tag and length. */
   readonly whole: Uint8Array;
 }
 
-/** Takes elements off the front of some bytes; all results are views of them. */
+/** Reads consecutive elements. All results are views of the input. */
 export class DerReader {
   readonly #bytes: Uint8Array;
-  readonly #malformed: string;
+  readonly #errorMessage: string;
   #offset = 0;
 
-  /** @param malformed - text of the error that is thrown when an element is not what it should be. */
-  constructor(bytes: Uint8Array, malformed: string) {
+  /** @param errorMessage - the message of the error thrown for a malformed or unexpected element. */
+  constructor(bytes: Uint8Array, errorMessage: string) {
     this.#bytes = bytes;
-    this.#malformed = malformed;
+    this.#errorMessage = errorMessage;
   }
 
   get isEmpty(): boolean {
     return this.#offset === this.#bytes.length;
   }
 
-  /** Whether an element with this tag comes next. */
-  peeks(wanted: number): boolean {
-    return !this.isEmpty && this.#bytes[this.#offset] === wanted;
+  /** Whether the next element has this tag. */
+  peeks(expectedTag: number): boolean {
+    return !this.isEmpty && this.#bytes[this.#offset] === expectedTag;
   }
 
   /** @throws {CertificateError} */
@@ -73,23 +73,23 @@ export class DerReader {
     return { tag: bytes[start], content: bytes.subarray(offset, end), whole: bytes.subarray(start, end) };
   }
 
-  /** @throws {CertificateError} when another element comes next, or none. */
-  element(wanted: number): Element {
-    if (!this.peeks(wanted)) throw this.error();
+  /** @throws {CertificateError} if the next element is missing or has another tag. */
+  element(expectedTag: number): Element {
+    if (!this.peeks(expectedTag)) throw this.error();
     return this.any();
   }
 
-  content(wanted: number): Uint8Array {
-    return this.element(wanted).content;
+  content(expectedTag: number): Uint8Array {
+    return this.element(expectedTag).content;
   }
 
-  /** What is inside the next element. @param malformed - as for the constructor; default: the same text. */
-  inside(wanted: number, malformed = this.#malformed): DerReader {
-    return new DerReader(this.content(wanted), malformed);
+  /** A reader for the content of the next element. @param errorMessage - defaults to this reader's. */
+  inside(expectedTag: number, errorMessage = this.#errorMessage): DerReader {
+    return new DerReader(this.content(expectedTag), errorMessage);
   }
 
-  optional(wanted: number): Uint8Array | undefined {
-    return this.peeks(wanted) ? this.content(wanted) : undefined;
+  optional(expectedTag: number): Uint8Array | undefined {
+    return this.peeks(expectedTag) ? this.content(expectedTag) : undefined;
   }
 
   boolean(): boolean {
@@ -98,18 +98,18 @@ export class DerReader {
     return content[0] === 0xff;
   }
 
-  /** @param wanted - for one with a tag of its own. @returns two's complement, as short as can be. */
-  integer(wanted: number = tag.integer): Uint8Array {
-    const content = this.content(wanted);
+  /** @param expectedTag - for an implicitly tagged integer. @returns the minimal two's complement encoding. */
+  integer(expectedTag: number = tag.integer): Uint8Array {
+    const content = this.content(expectedTag);
     const [first, second] = content;
     const isPadded = content.length > 1 && ((first === 0 && second < 0x80) || (first === 0xff && second >= 0x80));
     if (content.length === 0 || isPadded) throw this.error();
     return content;
   }
 
-  /** An integer of at most 64 bits with sign. */
-  int64(wanted?: number): bigint {
-    const bytes = this.integer(wanted);
+  /** A signed integer of at most 64 bits. */
+  int64(expectedTag?: number): bigint {
+    const bytes = this.integer(expectedTag);
     if (bytes.length > 8) throw this.error();
     return BigInt.asIntN(8 * bytes.length, unsigned(bytes));
   }
@@ -134,18 +134,18 @@ export class DerReader {
     return [arc, first - 40 * arc, ...numbers].join(".");
   }
 
-  /** Unused bits at the end are zero. */
+  /** The unused bits at the end must be zero. */
   bitString(): { readonly bytes: Uint8Array; readonly unusedBits: number } {
     const content = this.content(tag.bitString);
     const [unusedBits] = content;
     const bytes = content.subarray(1);
     const last = bytes.at(-1);
-    const isWrong = last === undefined ? unusedBits !== 0 : (last & ((1 << unusedBits) - 1)) !== 0;
-    if (content.length === 0 || unusedBits > 7 || isWrong) throw this.error();
+    const hasBadPadding = last === undefined ? unusedBits !== 0 : (last & ((1 << unusedBits) - 1)) !== 0;
+    if (content.length === 0 || unusedBits > 7 || hasBadPadding) throw this.error();
     return { bytes, unusedBits };
   }
 
-  /** UTCTime or GeneralizedTime, in milliseconds since 1970. */
+  /** UTCTime or GeneralizedTime, in Unix milliseconds. */
   time(): number {
     const isUtcTime = this.peeks(tag.utcTime);
     const text = Buffer.from(this.content(isUtcTime ? tag.utcTime : tag.generalizedTime)).toString("latin1");
@@ -157,17 +157,17 @@ export class DerReader {
     const date = new Date(0);
     date.setUTCFullYear(isUtcTime ? year + (year < 50 ? 2000 : 1900) : year, month - 1, day);
     date.setUTCHours(hour, minute, second);
-    const isReal =
+    const isValidDate =
       date.getUTCMonth() === month - 1 && date.getUTCDate() === day && hour < 24 && minute < 60 && second < 60;
-    if (!isReal) throw this.error();
+    if (!isValidDate) throw this.error();
     return date.getTime() - this.#offsetMs(parts[7]);
   }
 
   error(): CertificateError {
-    return new CertificateError(this.#malformed);
+    return new CertificateError(this.#errorMessage);
   }
 
-  /** @param zone - `Z` or `+0130`; zero is always written `Z`. */
+  /** @param zone - `Z` or an offset such as `+0130`. A zero offset must be written as `Z`. */
   #offsetMs(zone: string): number {
     if (zone === "Z") return 0;
     const [hours, minutes] = [Number(zone.slice(1, 3)), Number(zone.slice(3))];
@@ -176,7 +176,7 @@ export class DerReader {
   }
 }
 
-/** RFC 5280 wants seconds and `Z`; Go takes what it once took. */
+/** RFC 5280 requires seconds and `Z`, but Go is more lenient for compatibility. */
 const utcTime = /^(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)?(Z|[+-]\d{4})$/;
 const generalizedTime = /^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)(Z|[+-]\d{4})$/;
 

@@ -1,6 +1,6 @@
 /**
- * Extensions of a certificate (RFC 5280, section 4.2) as Go reads them. Those that nobody here asks for are read too: one
- * that is malformed makes Go refuse the certificate, and so do we.
+ * Parses certificate extensions (RFC 5280, section 4.2) as Go does. Extensions that quorate does not use are parsed
+ * too, because Go rejects a certificate in which one is malformed.
  */
 import { messageOf } from "../base/errors.ts";
 import { quote } from "../base/quote.ts";
@@ -29,11 +29,11 @@ export interface PolicyMapping {
   readonly subject: string;
 }
 
-/** What the extensions say; a field is undefined when its extension is missing. */
+/** The parsed extensions. A field is undefined or empty if its extension is absent. */
 export interface Extensions {
-  /** An extension that must be understood is not. */
+  /** A critical extension is not recognized. */
   hasUnhandledCritical: boolean;
-  /** Bit 0 is digitalSignature; 0 also stands for no usage at all. */
+  /** Bit 0 is digitalSignature. 0 also means that the extension is absent. */
   keyUsage: number;
   /** Object identifiers. */
   extendedUsages: readonly string[];
@@ -41,10 +41,10 @@ export interface Extensions {
   subjectKeyId: Uint8Array | undefined;
   authorityKeyId: Uint8Array | undefined;
   alternativeNames: AlternativeNames | undefined;
-  /** The extension as it is written, to compare certificates by. */
+  /** The raw extension value, for comparing certificates. */
   alternativeNamesValue: Uint8Array | undefined;
   nameConstraints: NameConstraints | undefined;
-  /** In hex, as everywhere with policies: their identifiers may be longer than others. */
+  /** Policy OIDs as hex-encoded DER content, because their arcs may be too large for `objectIdentifier`. */
   policies: readonly string[];
   policyMappings: readonly PolicyMapping[];
   requireExplicitPolicy: number | undefined;
@@ -54,7 +54,7 @@ export interface Extensions {
 
 const keyUsageBits = 9;
 
-/** Reads one extension's value into the fields. @returns false when nothing in it was understood. */
+/** Parses one extension's value into `fields`. @returns false if the extension counts as unhandled. */
 type Handler = (extension: Extension, fields: Extensions) => boolean | void;
 
 const handlers: Readonly<Record<string, Handler>> = {
@@ -73,12 +73,12 @@ const handlers: Readonly<Record<string, Handler>> = {
   "2.5.29.36": policyConstraints,
   "2.5.29.37": extendedKeyUsage,
   "2.5.29.54"({ value }, fields) {
-    fields.inhibitAnyPolicy = count(new DerReader(value, "x509: invalid inhibit any policy extension").int64());
+    fields.inhibitAnyPolicy = skipCerts(new DerReader(value, "x509: invalid inhibit any policy extension").int64());
   },
   "1.3.6.1.5.5.7.1.1": authorityInfoAccess,
 };
 
-/** @param list - inside of the sequence of extensions. @throws {CertificateError} */
+/** @param list - the content of the Extensions sequence. @throws {CertificateError} */
 export function parseExtensions(list: DerReader): Extensions {
   const fields = noExtensions();
   const extensions = new Map<string, Extension>();
@@ -91,8 +91,8 @@ export function parseExtensions(list: DerReader): Extensions {
   }
   for (const extension of extensions.values()) {
     const handler = Object.hasOwn(handlers, extension.id) ? handlers[extension.id] : undefined;
-    const isUnderstood = handler !== undefined && handler(extension, fields) !== false;
-    if (extension.isCritical && !isUnderstood) fields.hasUnhandledCritical = true;
+    const isHandled = handler !== undefined && handler(extension, fields) !== false;
+    if (extension.isCritical && !isHandled) fields.hasUnhandledCritical = true;
   }
   return fields;
 }
@@ -174,8 +174,8 @@ function subjectAlternativeNames({ value }: Extension, fields: Extensions): bool
         names.hosts.push(text("dNSName"));
         break;
       case contextTag(6, "primitive"): {
-        const written = text("uniformResourceIdentifier");
-        names.uris.push(parseUri(written));
+        const uri = text("uniformResourceIdentifier");
+        names.uris.push(parseUri(uri));
         break;
       }
       case contextTag(7, "primitive"):
@@ -228,9 +228,9 @@ function policies({ value }: Extension, fields: Extensions): void {
   while (!reader.isEmpty) {
     const id = reader.inside(tag.sequence).content(tag.objectIdentifier);
     const hex = Buffer.from(id).toString("hex");
-    // Each number of an identifier ends with a byte below 0x80 and does not begin with 0x80.
-    const isWritten = /^(?:(?!80)(?:[89a-f].)*[0-7].)+$/.test(hex);
-    if (found.has(hex) || !isWritten) throw reader.error();
+    // Each arc of an OID ends with a byte below 0x80 and does not begin with 0x80.
+    const isValidOid = /^(?:(?!80)(?:[89a-f].)*[0-7].)+$/.test(hex);
+    if (found.has(hex) || !isValidOid) throw reader.error();
     found.add(hex);
   }
   fields.policies = [...found];
@@ -250,14 +250,14 @@ function policyMappings({ value }: Extension, fields: Extensions): void {
 function policyConstraints({ value }: Extension, fields: Extensions): void {
   const reader = new DerReader(value, "x509: invalid policy constraints extension").inside(tag.sequence);
   const optional = (number: number): number | undefined => {
-    const wanted = contextTag(number, "primitive");
-    return reader.peeks(wanted) ? count(reader.int64(wanted)) : undefined;
+    const fieldTag = contextTag(number, "primitive");
+    return reader.peeks(fieldTag) ? skipCerts(reader.int64(fieldTag)) : undefined;
   };
   fields.requireExplicitPolicy = optional(0);
   fields.inhibitPolicyMapping = optional(1);
 }
 
-/** Go leaves negative ones aside. */
-function count(value: bigint): number | undefined {
+/** Go ignores negative values. */
+function skipCerts(value: bigint): number | undefined {
   return value < 0n ? undefined : Number(value);
 }

@@ -1,29 +1,29 @@
-/** Whether a certificate is for a host, as Go decides (`VerifyHostname`): alternative names count, the common name does not. */
+/** Hostname verification as in Go's `VerifyHostname`: only subject alternative names count, never the common name. */
 import { equalBytes } from "../base/bytes.ts";
 import type { Certificate } from "./certificate.ts";
 import { CertificateError } from "./certificate-error.ts";
 import { ipText, parseIp, withoutMapping } from "./ip.ts";
 import { lowerCase } from "./names.ts";
 
-/** From so many names on an error gives their number in their place. */
+/** With this many names or more, the error message gives their count instead of listing them. */
 const namesInTextMax = 100;
 
-/** @param host - name or IP, an IPv6 possibly in brackets. */
+/** @param host - a DNS name or an IP address. An IPv6 address may be in brackets. */
 export function isValidFor({ alternativeNames }: Certificate, host: string): boolean {
   if (alternativeNames === undefined) return false;
   const ip = parseIp(withoutBrackets(host));
   if (ip !== undefined) {
     return alternativeNames.ips.some((candidate) => equalBytes(withoutMapping(candidate), withoutMapping(ip)));
   }
-  const wanted = lowerCase(host);
-  const isHostName = isHost(wanted.replace(/\.$/, ""));
+  const lowerHost = lowerCase(host);
+  const isHostName = isHost(lowerHost.replace(/\.$/, ""));
   return alternativeNames.hosts.some((pattern) => {
-    if (isHostName && isPattern(pattern)) return matches(lowerCase(pattern), wanted.replace(/\.$/, ""));
-    return ![wanted, pattern].some((name) => name === "" || name === ".") && lowerCase(pattern) === wanted;
+    if (isHostName && isPattern(pattern)) return matches(lowerCase(pattern), lowerHost.replace(/\.$/, ""));
+    return ![lowerHost, pattern].some((name) => name === "" || name === ".") && lowerCase(pattern) === lowerHost;
   });
 }
 
-/** @throws {CertificateError} when the certificate is not for this host. */
+/** @throws {CertificateError} if the certificate is not valid for this host. */
 export function checkHost(certificate: Certificate, host: string): void {
   if (!isValidFor(certificate, host)) throw new CertificateError(mismatchText(certificate, host));
 }
@@ -48,18 +48,18 @@ function mismatchText({ alternativeNames, subject }: Certificate, host: string):
   return `x509: certificate is valid for ${list}, not ${name}`;
 }
 
-/** A `*` stands for the whole first label and for nothing else. */
+/** A `*` is a wildcard only as the entire leftmost label. */
 function matches(pattern: string, host: string): boolean {
-  const [wanted, given] = [pattern.split("."), host.split(".")];
-  if (wanted.length !== given.length) return false;
-  return wanted.every((label, index) => label === given[index] || (index === 0 && label === "*"));
+  const [patternLabels, hostLabels] = [pattern.split("."), host.split(".")];
+  if (patternLabels.length !== hostLabels.length) return false;
+  return patternLabels.every((label, index) => label === hostLabels[index] || (index === 0 && label === "*"));
 }
 
 function isPattern(name: string): boolean {
   return name.startsWith("*.") ? isHost(name.slice(2)) : isHost(name);
 }
 
-/** With underscores, which are in use though no host name may have them. */
+/** Allows underscores, which are invalid in host names but common in practice. */
 function isHost(name: string): boolean {
   return /^[A-Za-z0-9_][A-Za-z0-9_-]*(?:\.[A-Za-z0-9_][A-Za-z0-9_-]*)*$/.test(name);
 }

@@ -1,6 +1,6 @@
 /**
- * Public keys and signature algorithms in certificates (RFC 3279, 5480, 8410, 4055), as far as Go knows them. What Go
- * cannot parse makes the whole certificate malformed; what it does not know gives undefined, and such a key signs nothing.
+ * The public keys and signature algorithms (RFC 3279, 5480, 8410, 4055) that Go supports. A malformed key makes the
+ * whole certificate malformed. An unsupported algorithm yields undefined, and such a key verifies no signature.
  */
 import { equalBytes } from "../base/bytes.ts";
 import { CertificateError } from "./certificate-error.ts";
@@ -14,7 +14,7 @@ export interface SignatureAlgorithm {
   /** Go's name for it. */
   readonly name: string;
   readonly key: PublicKey["kind"];
-  /** Undefined: the algorithm hashes by itself. */
+  /** Undefined if the algorithm does its own hashing. */
   readonly hash: "md5" | "sha1" | "sha256" | "sha384" | "sha512" | undefined;
   readonly isPss?: boolean;
 }
@@ -45,7 +45,7 @@ const algorithms: Readonly<Record<string, SignatureAlgorithm>> = {
 
 const rsaPss = "1.2.840.113549.1.1.10";
 const mgf1 = "1.2.840.113549.1.1.8";
-/** Hash → the only length of salt with which Go takes it. */
+/** Hash OID → the only salt length that Go accepts with it. */
 const pssHashes: Readonly<Record<string, { readonly hash: "sha256" | "sha384" | "sha512"; readonly salt: bigint }>> = {
   "2.16.840.1.101.3.4.2.1": { hash: "sha256", salt: 32n },
   "2.16.840.1.101.3.4.2.2": { hash: "sha384", salt: 48n },
@@ -82,13 +82,13 @@ const curves: Readonly<Record<string, Curve>> = {
   },
 };
 
-/** An algorithm and what is said about it, whole; undefined when nothing is. */
+/** An algorithm's OID and its DER-encoded parameters, undefined if they are absent. */
 export interface AlgorithmIdentifier {
   readonly id: string;
   readonly parameters: Uint8Array | undefined;
 }
 
-/** @param reader - inside of the sequence. @throws {CertificateError} */
+/** @param reader - the content of the AlgorithmIdentifier sequence. @throws {CertificateError} */
 export function algorithmIdentifier(reader: DerReader): AlgorithmIdentifier {
   const id = reader.objectIdentifier();
   return { id, parameters: reader.isEmpty ? undefined : reader.any().whole };
@@ -123,7 +123,7 @@ export function parsePublicKey(info: Uint8Array): PublicKey | undefined {
   }
 }
 
-/** Undefined for one that Go does not know. */
+/** Undefined for an algorithm that Go does not support. */
 export function signatureAlgorithm({ id, parameters }: AlgorithmIdentifier): SignatureAlgorithm | undefined {
   if (id === rsaPss) return parameters && pssAlgorithm(parameters);
   const algorithm = algorithms[id];
@@ -143,15 +143,15 @@ function rsaKey(bytes: Uint8Array, parameters: Uint8Array | undefined): PublicKe
   return { kind: "RSA", bits: value.toString(2).length, modulus: value, exponent };
 }
 
-/** @throws {CertificateError} unless the key is a point of a curve that Go knows, written in full. */
+/** @throws {CertificateError} unless the key is an uncompressed point on a curve that Go supports. */
 function checkPoint(bytes: Uint8Array, parameters: Uint8Array | undefined): void {
   const id = new DerReader(parameters ?? new Uint8Array(), "x509: invalid ECDSA parameters").objectIdentifier();
   const curve = curves[id] as Curve | undefined;
   if (curve === undefined) throw new CertificateError("x509: unsupported elliptic curve");
   const { size, p, b } = curve;
   const [x, y] = [unsigned(bytes.subarray(1, 1 + size)), unsigned(bytes.subarray(1 + size))];
-  const isWritten = bytes.length === 1 + 2 * size && bytes[0] === 4 && x < p && y < p;
-  if (!isWritten || (y * y - (x * x * x - 3n * x + b)) % p !== 0n) {
+  const isWellFormed = bytes.length === 1 + 2 * size && bytes[0] === 4 && x < p && y < p;
+  if (!isWellFormed || (y * y - (x * x * x - 3n * x + b)) % p !== 0n) {
     throw new CertificateError("x509: invalid ECDSA public key");
   }
 }
@@ -165,7 +165,7 @@ function checkDsaKey(bytes: Uint8Array, parameters: Uint8Array | undefined): voi
   }
 }
 
-/** RSASSA-PSS-params: hash [0], mask [1], length of salt [2], trailer [3]. */
+/** RSASSA-PSS-params: hashAlgorithm [0], maskGenAlgorithm [1], saltLength [2], trailerField [3]. */
 function pssAlgorithm(parameters: Uint8Array): SignatureAlgorithm | undefined {
   try {
     const reader = new DerReader(parameters, "x509: malformed parameters").inside(tag.sequence);
@@ -178,10 +178,13 @@ function pssAlgorithm(parameters: Uint8Array): SignatureAlgorithm | undefined {
     const maskHash = algorithmIdentifier(
       new DerReader(mask.parameters, "x509: malformed parameters").inside(tag.sequence),
     );
-    const known = pssHashes[hash.id] as (typeof pssHashes)[string] | undefined;
-    const isPlain = [hash, maskHash].every(({ parameters: own }) => own === undefined || isNull(own));
-    if (known === undefined || !isPlain || maskHash.id !== hash.id || salt !== known.salt) return undefined;
-    return { name: `${known.hash.toUpperCase()}-RSAPSS`, key: "RSA", hash: known.hash, isPss: true };
+    const supported = pssHashes[hash.id] as (typeof pssHashes)[string] | undefined;
+    const hasNoParameters = [hash, maskHash].every(
+      ({ parameters: hashParameters }) => hashParameters === undefined || isNull(hashParameters),
+    );
+    if (supported === undefined || !hasNoParameters || maskHash.id !== hash.id || salt !== supported.salt)
+      return undefined;
+    return { name: `${supported.hash.toUpperCase()}-RSAPSS`, key: "RSA", hash: supported.hash, isPss: true };
   } catch (error) {
     if (error instanceof CertificateError) return undefined;
     throw error;

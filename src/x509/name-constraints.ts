@@ -1,6 +1,6 @@
 /**
- * The extension with name constraints (RFC 5280, section 4.2.1.10): an authority may sign only for names in some subtrees, or
- * not for names in others. Constraints on directory names are not known: a critical extension with one makes the
+ * The name constraints extension (RFC 5280, section 4.2.1.10): the subtrees of names for which a CA may or may not
+ * issue certificates. directoryName constraints are unsupported, so a critical extension that has one makes the
  * certificate unusable.
  */
 import { quote } from "../base/quote.ts";
@@ -24,7 +24,7 @@ export interface Subtrees {
 export interface NameConstraints {
   readonly permitted: Subtrees;
   readonly excluded: Subtrees;
-  /** There are constraints on kinds of names that are not checked. */
+  /** Some constraints are on name types that are not checked. */
   readonly hasOtherKinds: boolean;
 }
 
@@ -56,10 +56,10 @@ function parseSubtrees(reader: DerReader, foundOtherKind: () => void): Subtrees 
   while (!reader.isEmpty) {
     const { tag: kind, content } = reader.inside(tag.sequence).any();
     const text = Buffer.from(content).toString("latin1");
-    const domain = (what: string): string => {
+    const domain = (nameType: string): string => {
       if (!isAscii(text)) throw new CertificateError(`x509: invalid constraint value: ${quote(text)}`);
       if (isDomain(text, { isConstraint: true })) return text;
-      throw new CertificateError(`x509: failed to parse ${what} constraint ${quote(text)}`);
+      throw new CertificateError(`x509: failed to parse ${nameType} constraint ${quote(text)}`);
     };
     switch (kind) {
       case contextTag(1, "primitive"):

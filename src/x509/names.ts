@@ -1,12 +1,12 @@
-/** Names in certificates: distinguished ones of subjects and issuers, DNS names, mailboxes and URIs. */
+/** Names in certificates: distinguished names, DNS names, mailboxes and URIs. */
 import { CertificateError } from "./certificate-error.ts";
 import { DerReader, tag } from "./der.ts";
 
-/** A subject or issuer, as far as anybody asks. */
+/** The parts of a subject or issuer that quorate uses. */
 export interface DistinguishedName {
-  /** The last one when there are several, as in Go; empty without. */
+  /** The last CN if there are several, as in Go; empty if there is none. */
   readonly commonName: string;
-  /** The first one. */
+  /** The first O; empty if there is none. */
   readonly organization: string;
   /** `CN=server,O=Kubernetes`, the most specific part first. */
   readonly text: string;
@@ -24,7 +24,7 @@ const attributeNames: Readonly<Record<string, string>> = {
   "2.5.4.17": "POSTALCODE",
 };
 
-/** @param name - the whole element. @throws {CertificateError} */
+/** @param name - the complete DER element. @throws {CertificateError} */
 export function parseName(name: Uint8Array): DistinguishedName {
   const reader = new DerReader(name, "x509: invalid RDNSequence").inside(tag.sequence);
   const parts: string[] = [];
@@ -50,7 +50,7 @@ export function parseName(name: Uint8Array): DistinguishedName {
 const stringTag = { utf8: 0x0c, numeric: 0x12, printable: 0x13, t61: 0x14, ia5: 0x16, bmp: 0x1e } as const;
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** The strings of a name, with the characters that each kind may have. `*` and `&` are there though they should not be. */
+/** Decodes an ASN.1 string and validates its character set. As in Go, PrintableString also allows `*` and `&`. */
 function stringOf(stringKind: number, content: Uint8Array): string {
   const latin1 = Buffer.from(content).toString("latin1");
   switch (stringKind) {
@@ -69,7 +69,7 @@ function stringOf(stringKind: number, content: Uint8Array): string {
       try {
         return utf8.decode(content);
       } catch {
-        break; // said below
+        break; // thrown below
       }
     case stringTag.bmp: {
       const text =
@@ -86,7 +86,7 @@ export function isAscii(text: string): boolean {
   return /^[\0-\x7f]*$/.test(text);
 }
 
-/** Go's loose idea of a domain; constraints may begin with a dot. The empty one is fine. */
+/** Go's lenient domain syntax. A constraint may begin with a dot, and the empty string is valid. */
 export function isDomain(text: string, { isConstraint = false } = {}): boolean {
   const domain = isConstraint ? text.replace(/^\.(?=.)/, "") : text;
   return domain === "" || /^[!-\-/-~]+(?:\.[!-\-/-~]+)*$/.test(domain);
@@ -101,14 +101,14 @@ export interface Mailbox {
   readonly domain: string;
 }
 
-/** `local@domain` of RFC 2821, the first part possibly in quotes; undefined for anything else. */
+/** Parses an RFC 2821 mailbox, `local@domain`, whose local part may be quoted. Undefined if it is invalid. */
 export function parseMailbox(text: string): Mailbox | undefined {
   const quoted = /^"((?:[^"\\\0\t\n\r]|\\[^\0\n\r])*)"@(.*)$/s.exec(text);
   const plain = /^((?:\\.|[A-Za-z0-9!#$%&'*+\-/=?^_`{|}~.])+)@(.*)$/s.exec(text);
-  const [, written, domain] = quoted ?? plain ?? [];
-  if (written === undefined || !isAscii(text)) return undefined;
-  const local = written.replace(/\\(.)/gs, "$1");
+  const [, rawLocal, domain] = quoted ?? plain ?? [];
+  if (rawLocal === undefined || !isAscii(text)) return undefined;
+  const local = rawLocal.replace(/\\(.)/gs, "$1");
   if (quoted === null && /^\.|\.$|\.\./.test(local)) return undefined;
-  const isWritten = domain === "" || (isDomain(domain) && !domain.startsWith("."));
-  return isWritten ? { local, domain } : undefined;
+  const isValidDomain = domain === "" || (isDomain(domain) && !domain.startsWith("."));
+  return isValidDomain ? { local, domain } : undefined;
 }

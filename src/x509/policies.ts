@@ -1,10 +1,10 @@
 /**
- * Certificate policies (RFC 5280, section 6.1, as RFC 9618 changes it): a certificate of a chain may demand that all below
- * it have a policy in common with it. Any policy will do for us. Nearly no chain says such a thing, and those that do not
- * are good without a look at their policies.
+ * Certificate policy validation (RFC 5280, section 6.1, as updated by RFC 9618). A certificate may require the rest of
+ * its chain to have a valid policy; quorate accepts any policy. Most chains have no such requirement or mapping, and
+ * skip the algorithm.
  *
- * For each certificate, from the top down, there is a level of nodes: the policies under which it may be used, each below
- * the nodes of the level above that expect it.
+ * The policy graph has one level of nodes per certificate, from the root down. A node is a policy that is valid for
+ * that certificate, and its parents are the nodes of the previous level that expect it.
  */
 import { equalBytes } from "../base/bytes.ts";
 import type { Certificate } from "./certificate.ts";
@@ -14,49 +14,52 @@ const anyPolicy = "551d2000";
 
 interface Node {
   readonly policy: string;
-  /** What a certificate below may call it. */
+  /** expected_policy_set: the policies that satisfy this policy in the next certificate. */
   expected: readonly string[];
   readonly parents: readonly Node[];
 }
 
 type Level = Map<string, Node>;
 
-/** What may still happen on the way down; each counts certificates, and at 0 the rule holds. */
-interface Allowances {
+/**
+ * The RFC's explicit_policy, policy_mapping and inhibit_anyPolicy: certificates remaining until each restriction
+ * applies.
+ */
+interface Counters {
   explicitPolicy: number;
   policyMapping: number;
   anyPolicy: number;
 }
 
-/** @param chain - the certificate itself first, the trusted one last. */
+/** @param chain - leaf first, trust anchor last. */
 export function hasValidPolicies(chain: readonly Certificate[]): boolean {
-  const judged = chain.slice(0, -1).reverse();
-  const makesDemands = judged.some(
+  const path = chain.slice(0, -1).reverse();
+  const needsValidation = path.some(
     (item) => item.requireExplicitPolicy !== undefined || item.policyMappings.length > 0,
   );
-  if (!makesDemands) return true;
-  const unlimited = judged.length + 1;
-  const allowed: Allowances = { explicitPolicy: unlimited, policyMapping: unlimited, anyPolicy: unlimited };
+  if (!needsValidation) return true;
+  const unlimited = path.length + 1;
+  const counters: Counters = { explicitPolicy: unlimited, policyMapping: unlimited, anyPolicy: unlimited };
   let levels: Level[] | undefined = [new Map([[anyPolicy, { policy: anyPolicy, expected: [anyPolicy], parents: [] }]])];
-  for (const [index, certificate] of judged.entries()) {
-    const isLast = index === judged.length - 1;
+  for (const [index, certificate] of path.entries()) {
+    const isLast = index === path.length - 1;
     const isSelfIssued = equalBytes(certificate.rawIssuer, certificate.rawSubject);
     if (certificate.policies.length === 0) levels = undefined;
-    if (levels === undefined && allowed.explicitPolicy === 0) return false;
+    if (levels === undefined && counters.explicitPolicy === 0) return false;
     if (levels !== undefined) {
       levels.push(
-        levelBelow(levels[levels.length - 1], certificate, allowed.anyPolicy > 0 || (!isLast && isSelfIssued)),
+        levelBelow(levels[levels.length - 1], certificate, counters.anyPolicy > 0 || (!isLast && isSelfIssued)),
       );
       prune(levels);
-      if (!isLast && !applyMappings(levels, certificate, allowed.policyMapping > 0)) return false;
+      if (!isLast && !applyMappings(levels, certificate, counters.policyMapping > 0)) return false;
     }
-    if (!isLast) narrow(allowed, certificate, isSelfIssued);
+    if (!isLast) updateCounters(counters, certificate, isSelfIssued);
   }
-  const isExplicit = allowed.explicitPolicy <= 1 || judged[judged.length - 1].requireExplicitPolicy === 0;
+  const isExplicit = counters.explicitPolicy <= 1 || path[path.length - 1].requireExplicitPolicy === 0;
   return !isExplicit || (levels !== undefined && levels[levels.length - 1].size > 0);
 }
 
-function levelBelow(above: Level, { policies }: Certificate, takesAny: boolean): Level {
+function levelBelow(above: Level, { policies }: Certificate, allowsAnyPolicy: boolean): Level {
   const level: Level = new Map();
   const add = (policy: string, parents: readonly Node[]): void => {
     if (parents.length > 0) level.set(policy, { policy, expected: [policy], parents });
@@ -67,7 +70,7 @@ function levelBelow(above: Level, { policies }: Certificate, takesAny: boolean):
     const any = above.get(anyPolicy);
     add(policy, expecting.length > 0 || any === undefined ? expecting : [any]);
   }
-  if (!policies.includes(anyPolicy) || !takesAny) return level;
+  if (!policies.includes(anyPolicy) || !allowsAnyPolicy) return level;
   const missing = new Set(
     [...above.values()].flatMap(({ expected }) => expected).filter((policy) => !level.has(policy)),
   );
@@ -79,7 +82,7 @@ function levelBelow(above: Level, { policies }: Certificate, takesAny: boolean):
   return level;
 }
 
-/** Drops nodes above that lead nowhere; the top one stays. */
+/** Removes nodes without children, except in the top and bottom levels. */
 function prune(levels: readonly Level[]): void {
   for (let depth = levels.length - 2; depth > 0; depth--) {
     const used = new Set([...levels[depth + 1].values()].flatMap(({ parents }) => parents));
@@ -87,7 +90,7 @@ function prune(levels: readonly Level[]): void {
   }
 }
 
-/** An issuer may say that its policy is called something else below. @returns false for a mapping that may not be. */
+/** Applies a certificate's policy mappings. @returns false if one maps to or from anyPolicy. */
 function applyMappings(levels: readonly Level[], { policyMappings }: Certificate, isAllowed: boolean): boolean {
   const level = levels[levels.length - 1];
   if (!isAllowed) {
@@ -105,10 +108,10 @@ function applyMappings(levels: readonly Level[], { policyMappings }: Certificate
   return true;
 }
 
-function narrow(allowed: Allowances, certificate: Certificate, isSelfIssued: boolean): void {
+function updateCounters(counters: Counters, certificate: Certificate, isSelfIssued: boolean): void {
   const step = isSelfIssued ? 0 : 1;
-  const least = (left: number, limit = Infinity): number => Math.min(Math.max(0, left - step), limit);
-  allowed.explicitPolicy = least(allowed.explicitPolicy, certificate.requireExplicitPolicy);
-  allowed.policyMapping = least(allowed.policyMapping, certificate.inhibitPolicyMapping);
-  allowed.anyPolicy = least(allowed.anyPolicy, certificate.inhibitAnyPolicy);
+  const decrement = (remaining: number, limit = Infinity): number => Math.min(Math.max(0, remaining - step), limit);
+  counters.explicitPolicy = decrement(counters.explicitPolicy, certificate.requireExplicitPolicy);
+  counters.policyMapping = decrement(counters.policyMapping, certificate.inhibitPolicyMapping);
+  counters.anyPolicy = decrement(counters.anyPolicy, certificate.inhibitAnyPolicy);
 }

@@ -1,9 +1,9 @@
-/** Certificates among which issuers are looked for. */
+/** A set of certificates, indexed for finding issuers. */
 import { equalBytes } from "../base/bytes.ts";
 import type { Certificate } from "./certificate.ts";
 
 export class CertificatePool {
-  /** By subject as it is written; several may have one. */
+  /** By DER-encoded subject, which several certificates may share. */
   readonly #bySubject = new Map<string, Certificate[]>();
 
   constructor(certificates: readonly Certificate[]) {
@@ -20,17 +20,17 @@ export class CertificatePool {
   }
 
   /**
-   * All who may have signed a certificate, the likely ones first: those whose key identifier is the one asked for, then
-   * those where one side has none, then the others. An identifier is a hint and no condition.
+   * The candidate issuers of a certificate, most likely first: those whose key identifier matches, then those where one
+   * side has none, then the rest. A key identifier is only a hint.
    */
   issuersOf({ rawIssuer, authorityKeyId }: Certificate): Certificate[] {
     const candidates = this.#bySubject.get(keyOf(rawIssuer)) ?? [];
     const rank = ({ subjectKeyId }: Certificate): number => {
-      const [own, wanted] = [subjectKeyId ?? new Uint8Array(), authorityKeyId ?? new Uint8Array()];
-      if (equalBytes(own, wanted)) return 0;
-      return own.length === 0 || wanted.length === 0 ? 1 : 2;
+      const [subjectId, authorityId] = [subjectKeyId ?? new Uint8Array(), authorityKeyId ?? new Uint8Array()];
+      if (equalBytes(subjectId, authorityId)) return 0;
+      return subjectId.length === 0 || authorityId.length === 0 ? 1 : 2;
     };
-    return candidates.toSorted((one, other) => rank(one) - rank(other));
+    return candidates.toSorted((first, other) => rank(first) - rank(other));
   }
 }
 

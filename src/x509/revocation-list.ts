@@ -8,14 +8,17 @@
  *         SEQUENCE OF SEQUENCE { INTEGER, ... } ?  revoked: serial number, date, extensions
  *         ...
  *
- * As in etcd, a listed number counts for certificates of every issuer, and neither the list's signature nor its dates
- * are looked at: who can write the file decides.
+ * As in etcd, a listed serial number applies to certificates of every issuer, and the CRL's signature and dates
+ * are not checked: the file itself is trusted.
  */
 import { serialText } from "./certificate.ts";
 import { DerReader, tag } from "./der.ts";
 import { pemBlocks } from "./pem.ts";
 
-/** @returns as {@link Certificate.serialNumber}. @throws {CertificateError} when the bytes are no revocation list. */
+/**
+ * @returns serial numbers in the format of {@link Certificate.serialNumber}. @throws {CertificateError} if the CRL is
+ * malformed.
+ */
 export function revokedSerials(file: Uint8Array): ReadonlySet<string> {
   const bytes = pemBlocks(file).find(({ type }) => type === "X509 CRL")?.bytes ?? file;
   const fields = new DerReader(bytes, "x509: malformed crl").inside(tag.sequence).inside(tag.sequence);

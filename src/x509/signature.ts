@@ -1,4 +1,4 @@
-/** Whether one certificate may sign for another, and did: Go's `CheckSignatureFrom`. */
+/** Checks that one certificate is allowed to sign another, and did. Equivalent to Go's `CheckSignatureFrom`. */
 import type { Certificate } from "./certificate.ts";
 import type { PublicKey, SignatureAlgorithm } from "./keys.ts";
 
@@ -6,18 +6,18 @@ export interface SignedBytes {
   readonly bytes: Uint8Array;
   readonly signature: Uint8Array;
   readonly algorithm: SignatureAlgorithm;
-  /** Of the signer; SubjectPublicKeyInfo. */
+  /** The signer's SubjectPublicKeyInfo. */
   readonly publicKey: Uint8Array;
 }
 
-/** The mathematics, which is the platform's. */
+/** The cryptographic verification, which the platform provides. */
 export type SignatureCheck = (signed: SignedBytes) => boolean;
 
 const keyUsageCertSign = 1 << 5;
 const rsaBitsMin = 1024;
 const rsaExponentMax = 2n ** 31n - 1n;
 
-/** Go's names of its key types, for its text. */
+/** The names of Go's key types, for its error message. */
 const goTypes: Readonly<Record<PublicKey["kind"], string>> = {
   RSA: "*rsa.PublicKey",
   ECDSA: "*ecdsa.PublicKey",
@@ -26,7 +26,7 @@ const goTypes: Readonly<Record<PublicKey["kind"], string>> = {
   DSA: "*dsa.PublicKey",
 };
 
-/** @returns why not, in Go's words; undefined when all is well. */
+/** @returns Go's error message, or undefined if the signature is valid. */
 export function signatureProblem(
   child: Certificate,
   issuer: Certificate,
@@ -59,7 +59,7 @@ export function signatureProblem(
   return publicKey.kind === "RSA" ? "crypto/rsa: verification error" : `x509: ${publicKey.kind} verification failure`;
 }
 
-/** Why Go verifies nothing with this key; undefined when it does. */
+/** The error with which Go rejects this key; undefined if the key is acceptable. */
 export function keyWeakness(key: PublicKey): string | undefined {
   if (key.kind !== "RSA") return undefined;
   if (key.bits < rsaBitsMin) {

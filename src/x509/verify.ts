@@ -1,10 +1,10 @@
 /**
- * Whether a certificate is to be trusted, by the rules of Go's `Certificate.Verify`: what Go takes is taken, what it
- * refuses is refused, for the same reason and with the same text.
+ * Certificate path validation by the rules of Go's `Certificate.Verify`. It accepts and rejects the same certificates,
+ * with the same error messages.
  *
- * A chain leads from the certificate over those that its owner sent to one that is trusted. That one need not sign itself:
- * an intermediate authority will do, and so will the certificate itself. All issuers that fit are tried, since several may
- * have one name (an old and a new key of one authority). One good chain is enough.
+ * A chain leads from the leaf through the intermediates that the remote end sent to a trust anchor. The anchor need not
+ * be self-signed: it may be an intermediate CA or the leaf itself. All candidate issuers are tried, because several may
+ * share a name (a CA's old and new key). One valid chain is enough.
  */
 import { quote } from "../base/quote.ts";
 import { equalBytes } from "../base/bytes.ts";
@@ -23,40 +23,40 @@ export const usage = { server: "1.3.6.1.5.5.7.3.1", client: "1.3.6.1.5.5.7.3.2",
 export interface VerifyOptions {
   /** Trusted certificates. */
   readonly roots: CertificatePool;
-  /** What came along with the certificate. */
+  /** The certificates that were sent with the leaf. */
   readonly intermediates: CertificatePool;
   readonly nowMs: number;
-  /** What the other end is to us. */
+  /** The remote end's role. */
   readonly usage: typeof usage.server | typeof usage.client;
-  /** Name or IP that the certificate must be for; undefined = whatever. */
+  /** The DNS name or IP address for which the certificate must be valid; undefined skips the check. */
   readonly host?: string | undefined;
   readonly isSigned: SignatureCheck;
 }
 
-/** Looks at signatures in one verification; nobody must keep us busy with certificates that all have one name. */
+/** Maximum signature checks per verification, so that many certificates with the same name cannot exhaust the CPU. */
 const signatureChecksMax = 100;
-/** As many take a millisecond, with keys as large as they may be some more. */
-const signatureChecksAtOnce = 4;
+/** Signature checks per slice: about a millisecond, or a few with the largest keys. */
+const signatureChecksPerSlice = 4;
 const signatureLimitText = "x509: signature check attempts limit reached while verifying certificate chain";
 
 type Chain = readonly Certificate[];
 
-/** @returns the good chains, at least one, the certificate first. @throws {CertificateError} */
+/** @returns the valid chains, at least one, each leaf first. @throws {CertificateError} */
 export function* verify(certificate: Certificate, options: VerifyOptions): Steps<Chain[]> {
-  const problem = problemOf(certificate, "leaf", [], options);
+  const problem = validateCertificate(certificate, "leaf", [], options);
   if (problem !== undefined) throw problem;
   if (options.host !== undefined) checkHost(certificate, options.host);
   const chains = options.roots.has(certificate) ? [[certificate]] : yield* new ChainSearch(options).from(certificate);
-  return goodOnes(chains, options.usage);
+  return filterValidChains(chains, options.usage);
 }
 
-/** Chains that may be used for this. @throws {CertificateError} when none is left. */
-function goodOnes(chains: readonly Chain[], wanted: string): Chain[] {
+/** Keeps the chains that satisfy policies, key usage and name constraints. @throws {CertificateError} if none does. */
+function filterValidChains(chains: readonly Chain[], requiredUsage: string): Chain[] {
   let [badPolicies, badUsages] = [0, 0];
   let violation: string | undefined;
-  const good = chains.filter((chain) => {
+  const valid = chains.filter((chain) => {
     if (!hasValidPolicies(chain)) badPolicies++;
-    else if (!allowsUsage(chain, wanted)) badUsages++;
+    else if (!allowsUsage(chain, requiredUsage)) badUsages++;
     else {
       const found = constraintViolation(chain);
       violation ??= found;
@@ -64,7 +64,7 @@ function goodOnes(chains: readonly Chain[], wanted: string): Chain[] {
     }
     return false;
   });
-  if (good.length > 0) return good;
+  if (valid.length > 0) return valid;
   if (violation !== undefined) {
     const text = "x509: a root or intermediate certificate is not authorized to sign for this name";
     throw new CertificateError(`${text}: ${violation}`);
@@ -77,20 +77,20 @@ function goodOnes(chains: readonly Chain[], wanted: string): Chain[] {
   throw new CertificateError(`x509: no valid chains built: ${details.join(", ")}`);
 }
 
-/** Each certificate of the chain that names usages names this one, or any. */
-function allowsUsage(chain: Chain, wanted: string): boolean {
+/** Every certificate that lists extended key usages must list this usage or anyExtendedKeyUsage. */
+function allowsUsage(chain: Chain, requiredUsage: string): boolean {
   return chain.every(
     ({ extendedUsages }) =>
-      extendedUsages.length === 0 || extendedUsages.includes(wanted) || extendedUsages.includes(usage.any),
+      extendedUsages.length === 0 || extendedUsages.includes(requiredUsage) || extendedUsages.includes(usage.any),
   );
 }
 
-type Place = "leaf" | "intermediate" | "root";
+type ChainPosition = "leaf" | "intermediate" | "root";
 
-/** What is wrong with a certificate by itself, or on top of the chain below it. */
-function problemOf(
+/** Validates a certificate on its own and as the issuer of the chain `below` it. */
+function validateCertificate(
   certificate: Certificate,
-  place: Place,
+  place: ChainPosition,
   below: Chain,
   { nowMs }: Pick<VerifyOptions, "nowMs">,
 ): CertificateError | undefined {
@@ -117,7 +117,7 @@ export function timeText(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d+Z$/, "Z");
 }
 
-/** Why an issuer that fits by name was not taken. */
+/** Why a candidate issuer was rejected. */
 interface Hint {
   readonly reason: string;
   readonly issuer: Certificate;
@@ -138,13 +138,13 @@ class ChainSearch {
     return found;
   }
 
-  /** All ways from a chain's end to a trusted certificate; an error when there is none. */
+  /** All paths from the end of a chain to a trust anchor, or an error if there is none. */
   *#extend(chain: Chain): Steps<Chain[] | CertificateError> {
     const { roots, intermediates } = this.#options;
     const child = chain[chain.length - 1];
     const found: Chain[] = [];
     let hint: Hint | undefined;
-    // As in Go the last issuer that was looked at decides on the text.
+    // As in Go, the last issuer that was checked determines the error.
     let error: CertificateError | undefined;
     const candidates = [
       ...roots.issuersOf(child).map((issuer) => ({ issuer, place: "root" }) as const),
@@ -155,28 +155,28 @@ class ChainSearch {
         error = new CertificateError(signatureLimitText);
         break;
       }
-      if (this.#signatureChecks % signatureChecksAtOnce === 0) yield undefined;
-      if (issuer.publicKey === undefined || isAmong(issuer, chain)) continue;
+      if (this.#signatureChecks % signatureChecksPerSlice === 0) yield undefined;
+      if (issuer.publicKey === undefined || isInChain(issuer, chain)) continue;
       const reason = signatureProblem(child, issuer, this.#options.isSigned);
       if (reason !== undefined) {
         hint ??= { reason, issuer };
         continue;
       }
-      error = problemOf(issuer, place, chain, this.#options);
+      error = validateCertificate(issuer, place, chain, this.#options);
       if (error !== undefined) {
         hint ??= { reason: error.message, issuer };
         continue;
       }
-      const longer = place === "root" ? [[...chain, issuer]] : yield* this.#extend([...chain, issuer]);
-      if (longer instanceof CertificateError) error = longer;
-      else found.push(...longer);
+      const extended = place === "root" ? [[...chain, issuer]] : yield* this.#extend([...chain, issuer]);
+      if (extended instanceof CertificateError) error = extended;
+      else found.push(...extended);
     }
     return found.length > 0 ? found : (error ?? unknownAuthority(hint));
   }
 }
 
-/** The same subject, key and names: a chain that came here again would go round. */
-function isAmong(certificate: Certificate, chain: Chain): boolean {
+/** Detects a loop: the chain already has a certificate with the same subject, key and alternative names. */
+function isInChain(certificate: Certificate, chain: Chain): boolean {
   const names = certificate.alternativeNamesValue;
   for (const other of chain) {
     if (!equalBytes(certificate.rawSubject, other.rawSubject)) continue;

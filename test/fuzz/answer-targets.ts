@@ -1,4 +1,4 @@
-/** Fuzz targets of what others answer us or show us: servers to our client, peers to our questions, tokens, discovery. */
+/** Fuzz targets for input from remote servers: gRPC and peer responses, tokens, and discovery records. */
 import { createHmac, createSecretKey } from "node:crypto";
 import { ClientError } from "../../src/client/client-error.ts";
 import { methods } from "../../src/client/methods.ts";
@@ -27,7 +27,7 @@ import { ManualClock } from "../support/manual-clock.ts";
 import { connectionPair } from "../support/memory-connection.ts";
 import { frame, message, settings } from "../support/raw-http2.ts";
 import { VirtualMachine } from "../support/virtual-machine.ts";
-import { forPeople, kinds, picked, text, withPick, type FuzzTarget } from "./target.ts";
+import { isUserFacingError, isInstanceOf, picked, text, withPick, type FuzzTarget } from "./target.ts";
 
 const silent = createStderrLogger("fatal", () => undefined);
 const key = text("some key");
@@ -43,7 +43,7 @@ const responses = [
   methods.status.response,
 ];
 
-/** What the client library makes of messages. */
+/** The client library's response decoders. */
 const clientMessages: FuzzTarget = {
   name: "client-messages",
   corpus: () => [
@@ -66,8 +66,8 @@ const clientMessages: FuzzTarget = {
     const [codec, bytes] = picked<{ decode(bytes: Uint8Array): unknown }>(responses, input);
     codec.decode(bytes);
   },
-  // The reader's are of the language's classes; the client makes a ClientError of each.
-  refuses: (error) => forPeople(error) || error instanceof RangeError,
+  // The protobuf reader throws built-in error classes, which the client wraps in ClientError.
+  isExpectedError: (error) => isUserFacingError(error) || error instanceof RangeError,
 };
 
 function block(encoder: HpackEncoder, pairs: readonly HeaderPair[]): Uint8Array {
@@ -75,7 +75,7 @@ function block(encoder: HpackEncoder, pairs: readonly HeaderPair[]): Uint8Array 
   return target.slice(0, encoder.encode(pairs, target, 0));
 }
 
-/** The words of a server to a client with one call of each kind under way; both must end when the connection does. */
+/** Server frames for a client with one unary and one streaming call. Both calls must end when the connection closes. */
 const grpcClient: FuzzTarget = {
   name: "grpc-client",
   corpus() {
@@ -94,12 +94,12 @@ const grpcClient: FuzzTarget = {
       frame(FrameType.headers, 5, 1, block(encoder, good)),
       frame(FrameType.headers, 5, 3, block(encoder, bad)),
     ]);
-    const away = Buffer.concat([
+    const goingAway = Buffer.concat([
       settings(),
       frame(FrameType.goAway, 0, 0, new Uint8Array(12)),
       frame(6, 0, 0, header8),
     ]);
-    return [both, away];
+    return [both, goingAway];
   },
   async run(input) {
     const clock = new ManualClock();
@@ -124,17 +124,17 @@ const grpcClient: FuzzTarget = {
       if (outcome instanceof Error && !(outcome instanceof GrpcError)) throw outcome;
     }
   },
-  refuses: kinds(ClientError),
+  isExpectedError: isInstanceOf(ClientError),
 };
 const header8 = new Uint8Array(8);
 
-const answer = (body: string | Uint8Array, fields = ""): Uint8Array =>
+const httpResponse = (body: string | Uint8Array, fields = ""): Uint8Array =>
   Buffer.concat([
     text(`HTTP/1.1 200 OK\r\nX-Etcd-Cluster-Id: 7e27652122e8b2ae\r\n${fields}Content-Length: ${body.length}\r\n\r\n`),
     Buffer.from(body),
   ]);
 const url = "http://10.0.0.1:2380";
-const questions: readonly ((client: PeerClient) => Promise<unknown>)[] = [
+const peerRequests: readonly ((client: PeerClient) => Promise<unknown>)[] = [
   (client) => client.members(url, 1_000),
   (client) => client.versions(url, 1_000),
   (client) => client.hashKv(url, 1n, 5, 1_000),
@@ -143,19 +143,19 @@ const questions: readonly ((client: PeerClient) => Promise<unknown>)[] = [
   (client) => client.downgradeEnabled(url, 1_000),
 ];
 
-/** What a peer answers to our questions over HTTP. */
-const peerAnswers: FuzzTarget = {
+/** A peer's HTTP responses to `PeerClient` requests. */
+const peerResponses: FuzzTarget = {
   name: "peer-answers",
   corpus: () => [
     withPick(
       0,
-      answer('[{"id":10501334649042878790,"peerURLs":["http://a:1"],"name":"a","clientURLs":["http://a:2"]}]'),
+      httpResponse('[{"id":10501334649042878790,"peerURLs":["http://a:1"],"name":"a","clientURLs":["http://a:2"]}]'),
     ),
-    withPick(1, answer('{"etcdserver":"3.6.17","etcdcluster":"3.6.0","storage":"3.6.0"}')),
-    withPick(2, answer('{"header":{"revision":7},"hash":123,"compact_revision":2,"hash_revision":5}')),
+    withPick(1, httpResponse('{"etcdserver":"3.6.17","etcdcluster":"3.6.0","storage":"3.6.0"}')),
+    withPick(2, httpResponse('{"header":{"revision":7},"hash":123,"compact_revision":2,"hash_revision":5}')),
     withPick(
       3,
-      answer(
+      httpResponse(
         LeaseInternalResponse.encode(
           LeaseInternalResponse.fromPartial({
             LeaseTimeToLiveResponse: { ID: 7n, TTL: 3n, grantedTTL: 9n, keys: [key] },
@@ -163,17 +163,17 @@ const peerAnswers: FuzzTarget = {
         ).finish(),
       ),
     ),
-    withPick(4, answer('[{"id":7,"isLearner":false,"peerURLs":[]}]')),
-    withPick(5, answer("true")),
+    withPick(4, httpResponse('[{"id":7,"isLearner":false,"peerURLs":[]}]')),
+    withPick(5, httpResponse("true")),
   ],
   async run(input) {
-    const [ask, bytes] = picked(questions, input);
+    const [sendRequest, bytes] = picked(peerRequests, input);
     const clock = new ManualClock();
     const [near, far] = connectionPair(clock);
     const platform = { ...new VirtualMachine(1).boot(), clock };
-    const asked = ask(new PeerClient({ platform, dialTimeoutMs: 1_000, dial: () => Promise.resolve(near) }));
+    const pending = sendRequest(new PeerClient({ platform, dialTimeoutMs: 1_000, dial: () => Promise.resolve(near) }));
     let failure: unknown = "none";
-    const over = asked.then(
+    const finished = pending.then(
       () => (failure = undefined),
       (error: unknown) => (failure = error),
     );
@@ -182,11 +182,11 @@ const peerAnswers: FuzzTarget = {
     far.write(bytes);
     far.end();
     await clock.advanceAsync(2_000);
-    if (failure === "none") throw new TypeError("the question outlives its time");
-    await over;
+    if (failure === "none") throw new TypeError("the request outlives its timeout");
+    await finished;
     if (failure !== undefined) throw failure;
   },
-  refuses: kinds(PeerAnswerError, EtcdError, HttpSyntaxError, NetworkError),
+  isExpectedError: isInstanceOf(PeerAnswerError, EtcdError, HttpSyntaxError, NetworkError),
 };
 
 const secret = "a secret";
@@ -195,7 +195,7 @@ const part = (bytes: Uint8Array | string): string => Buffer.from(bytes).toString
 const signed = (content: string): string =>
   `${content}.${createHmac("sha256", secret).update(content).digest("base64url")}`;
 
-/** A token as it comes, claims that somebody signed, or a head that somebody signed. */
+/** The input is a whole token, or claims or a JOSE header that are then signed correctly. */
 const jwt: FuzzTarget = {
   name: "jwt",
   corpus: () => [
@@ -214,21 +214,21 @@ const jwt: FuzzTarget = {
     const tokens = new JwtTokens({ method, ...keys, ttlMs: 60_000, now: () => nowMs, refused: () => undefined });
     const kind = (input[0] ?? 0) % 3;
     const bytes = input.subarray(1);
-    const made = [
+    const candidates = [
       Buffer.from(bytes).toString("latin1"),
       signed(`${part('{"alg":"HS256"}')}.${part(bytes)}`),
       signed(`${part(bytes)}.${part('{"exp":1001,"revision":7,"username":"u"}')}`),
     ];
-    const caller = tokens.identify(made[kind]);
+    const caller = tokens.identify(candidates[kind]);
     if (caller === undefined) throw new EtcdError("invalidAuthToken");
     if (typeof caller.username !== "string" || !Number.isSafeInteger(caller.revision) || caller.revision < 0) {
-      throw new TypeError("a caller that cannot be");
+      throw new TypeError("the token yields an invalid caller");
     }
   },
-  refuses: kinds(EtcdError),
+  isExpectedError: isInstanceOf(EtcdError),
 };
 
-/** Members' addresses: in the registry, in flags, and in DNS records, one a line as `host port`. */
+/** Member addresses: from the discovery registry, from flags, and from SRV records, one `host port` per line. */
 const discovery: FuzzTarget = {
   name: "discovery",
   corpus: () => [
@@ -257,7 +257,7 @@ const discovery: FuzzTarget = {
       advertised: ["http://10.0.0.1:2380"],
     });
   },
-  refuses: forPeople,
+  isExpectedError: isUserFacingError,
 };
 
-export const answerTargets: readonly FuzzTarget[] = [clientMessages, grpcClient, peerAnswers, jwt, discovery];
+export const answerTargets: readonly FuzzTarget[] = [clientMessages, grpcClient, peerResponses, jwt, discovery];

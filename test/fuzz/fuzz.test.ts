@@ -1,4 +1,4 @@
-/** Every input that once failed, and a short run of each fuzzer from a fixed seed. */
+/** Replays the saved regression inputs, and runs each fuzz target briefly from a fixed seed. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -6,39 +6,39 @@ import { failureOf, fuzz, FuzzFailure } from "./fuzz.ts";
 import type { FuzzTarget } from "./target.ts";
 import { fuzzTargets } from "./targets.ts";
 
-const kept = join(import.meta.dirname, "../fixtures/fuzz");
+const regressions = join(import.meta.dirname, "../fixtures/fuzz");
 
-test.each(fuzzTargets)("$name: what once failed does not fail any more", async (target) => {
-  const folder = join(kept, target.name);
+test.each(fuzzTargets)("$name: the saved regression inputs pass", async (target) => {
+  const folder = join(regressions, target.name);
   for (const name of existsSync(folder) ? readdirSync(folder) : []) {
     const outcome = await failureOf(target, readFileSync(join(folder, name)));
-    expect([undefined, "refused"], `${target.name}/${name}`).toContain(outcome);
+    expect([undefined, "rejected"], `${target.name}/${name}`).toContain(outcome);
   }
 });
 
 test.each(fuzzTargets.filter(({ name }) => name !== "http2"))(
-  "$name: takes its corpus, and some of what is made of it",
+  "$name: accepts its corpus and some mutations of it",
   async (target) => {
     const corpus = await target.corpus();
     for (const input of corpus) expect(await failureOf(target, input)).toBeUndefined();
     const count = target.bytesMax === undefined ? 1_000 : 60;
-    const { inputs, taken } = await fuzz(target, { seed: 1, isOver: (done) => done >= count });
+    const { inputs, accepted } = await fuzz(target, { seed: 1, shouldStop: (done) => done >= count });
     expect(inputs).toBe(count);
-    expect(taken).toBeGreaterThan(corpus.length);
+    expect(accepted).toBeGreaterThan(corpus.length);
   },
 );
 
-test("a failure is found, made small, and named by its seed", async () => {
+test("a failure is found, minimized, and reported with its seed", async () => {
   const target: FuzzTarget = {
     name: "planted",
     corpus: () => [Buffer.from("a long input with a flaw: <!> somewhere in it, and more behind")],
     run(input) {
       if (Buffer.from(input).includes("<") && Buffer.from(input).includes("?")) throw new TypeError("planted");
-      if (input.length % 2 === 0) throw new SyntaxError("refused");
+      if (input.length % 2 === 0) throw new SyntaxError("rejected");
     },
-    refuses: (error) => error instanceof SyntaxError,
+    isExpectedError: (error) => error instanceof SyntaxError,
   };
-  const run = fuzz(target, { seed: 7, isOver: (inputs) => inputs >= 200_000 });
+  const run = fuzz(target, { seed: 7, shouldStop: (inputs) => inputs >= 200_000 });
   const failure = await run.then(
     () => undefined,
     (error: unknown) => error,

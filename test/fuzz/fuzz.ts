@@ -1,25 +1,25 @@
-/** One target under fuzz: inputs from a seed, one after the other; a failure is made small and told with its seed. */
+/** Runs one fuzz target on inputs generated from a seed. A failing input is minimized and reported with its seed. */
 import { createHash } from "node:crypto";
 import { minimised, mutated, generator } from "./random.ts";
 import type { FuzzTarget } from "./target.ts";
 
 const bytesMaxDefault = 4096;
 /**
- * An input that takes more of the processor's time is a failure: a peer could keep a member busy with it. Time on the clock
- * says nothing on a machine that does other things, too.
+ * An input that takes more CPU time than this is a failure, because a peer could keep a member busy with it. Wall-clock
+ * time is unreliable on a loaded machine.
  */
 export const inputMsMax = 2_000;
 
-/** Milliseconds that this process has had of the processor. */
-export function spentMs(): number {
+/** The CPU time of this process in milliseconds. */
+export function cpuTimeMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1000;
 }
 
 export interface FuzzOutcome {
   readonly inputs: number;
-  /** Taken, not refused. */
-  readonly taken: number;
+  /** Inputs that were accepted rather than rejected. */
+  readonly accepted: number;
 }
 
 export class FuzzFailure extends Error {
@@ -33,9 +33,9 @@ export class FuzzFailure extends Error {
 
 export interface FuzzOptions {
   readonly seed: number;
-  /** Asked before each input. */
-  readonly isOver: (inputs: number) => boolean;
-  /** Told before each input, which may hang. */
+  /** Called before each input; true ends the run. */
+  readonly shouldStop: (inputs: number) => boolean;
+  /** Called before each input, so that a watchdog can identify one that hangs. */
   readonly onInput?: (seed: number, input: Uint8Array) => void;
 }
 
@@ -44,30 +44,30 @@ export async function fuzz(target: FuzzTarget, options: FuzzOptions): Promise<Fu
   const corpus = await target.corpus();
   const bytesMax = target.bytesMax ?? bytesMaxDefault;
   let inputs = 0;
-  let taken = 0;
-  for (; !options.isOver(inputs); inputs++) {
+  let accepted = 0;
+  for (; !options.shouldStop(inputs); inputs++) {
     const seed = options.seed + inputs;
-    // Its own generator for each input: a seed names one of them, whatever came before.
+    // One generator per input, so that a seed reproduces its input independently of earlier inputs.
     const random = generator(seed);
     const input = inputs < corpus.length ? corpus[inputs] : mutated(random, corpus, bytesMax);
     options.onInput?.(seed, input);
     const error = await failureOf(target, input);
-    if (error === undefined) taken++;
-    else if (error !== "refused") throw await failure(target, input, seed, error);
+    if (error === undefined) accepted++;
+    else if (error !== "rejected") throw await failure(target, input, seed, error);
   }
-  return { inputs, taken };
+  return { inputs, accepted };
 }
 
-/** What running the input gives: undefined when it is taken, "refused", or the error that should not have come. */
+/** Runs one input. Returns undefined if it is accepted, "rejected" for an expected error, or the unexpected error. */
 export async function failureOf(target: FuzzTarget, input: Uint8Array): Promise<unknown> {
-  const before = spentMs();
+  const before = cpuTimeMs();
   let outcome: unknown;
   try {
     await target.run(new Uint8Array(input));
   } catch (error) {
-    outcome = target.refuses(error) ? "refused" : error;
+    outcome = target.isExpectedError(error) ? "rejected" : error;
   }
-  const tookMs = spentMs() - before;
+  const tookMs = cpuTimeMs() - before;
   if (tookMs > inputMsMax) return new Error(`it took ${Math.round(tookMs)} ms, at most ${inputMsMax} are allowed`);
   return outcome;
 }
@@ -82,7 +82,7 @@ async function failure(target: FuzzTarget, input: Uint8Array, seed: number, caus
   return new FuzzFailure(`${target.name}, seed ${seed}: ${text}`, small, { cause });
 }
 
-/** Name of the file that keeps an input as a regression. */
+/** The file name for a saved regression input. */
 export function inputName(input: Uint8Array): string {
   return createHash("sha256").update(input).digest("hex").slice(0, 16);
 }

@@ -1,11 +1,10 @@
 /**
- * Fuzzing of the server side of HTTP/2 and gRPC: a seeded mixture of proper requests, frames with wrong fields, mutated
- * and random bytes, in random pieces, against a server connection in memory. What must hold whatever comes:
+ * Fuzzes the server side of HTTP/2 and gRPC over an in-memory connection, with a seeded mixture of valid requests,
+ * invalid frames, and mutated or random bytes, split at random. Invariants for every input:
  *
- * - nothing is thrown (a bug of ours would be), and the connection ends or goes on, never hangs: after the last byte a
- *   connection that still lives answers a proper request;
- * - no call, timer or connection is left behind once the client is gone;
- * - what waits for the client stays below the limits.
+ * - nothing is thrown, and the connection either closes or stays usable;
+ * - no call, timer or connection remains after the client disconnects;
+ * - the output queued for the client stays below the limits.
  */
 import { FrameType } from "../../src/http2/frame.ts";
 import { generator, type Random, randomBytes } from "./random.ts";
@@ -13,15 +12,15 @@ import { RawPeer, frame, message, preface, settings, uint32 } from "../support/r
 
 const paths = ["/t.S/Echo", "/t.S/Hang", "/t.S/Big", "/t.S/Chat", "/t.S/None", "/x/y"];
 
-/** One thing the client says, proper or not. */
-function utterance(peer: RawPeer, random: Random, next: { id: number }, tame: boolean): Uint8Array {
-  const id = tame || random(4) > 0 ? Math.max(1, next.id - 2) : random(next.id + 4);
-  if (tame && next.id === 1) return openStream(peer, random, next, 4);
-  switch (random(tame ? 7 : 14)) {
+/** One client frame. It is valid if `wellBehaved` is set. */
+function nextFrame(peer: RawPeer, random: Random, next: { id: number }, wellBehaved: boolean): Uint8Array {
+  const id = wellBehaved || random(4) > 0 ? Math.max(1, next.id - 2) : random(next.id + 4);
+  if (wellBehaved && next.id === 1) return openStream(peer, random, next, 4);
+  switch (random(wellBehaved ? 7 : 14)) {
     case 0:
     case 1:
     case 2:
-      return openStream(peer, random, next, tame || random(8) > 0 ? 4 : random(256));
+      return openStream(peer, random, next, wellBehaved || random(8) > 0 ? 4 : random(256));
     case 3:
     case 4:
       return frame(FrameType.data, random(2), id, message(randomBytes(random, 300)));
@@ -59,32 +58,32 @@ function mutate(bytes: Uint8Array, random: Random): Uint8Array {
   return random(3) === 0 ? copy.subarray(0, random(copy.length)) : copy;
 }
 
-/** What one run did, to see that the fuzzer reaches both the living and the dead. */
+/** The result of one run, to check that the fuzzer produces both surviving and closed connections. */
 export interface FuzzOutcome {
   readonly alive: boolean;
   readonly calls: number;
 }
 
-/** One connection's life from a seed. Throws when one of the rules above is broken. */
+/** Runs one connection from a seed. Throws if an invariant is violated. */
 export async function fuzzConnection(seed: number): Promise<FuzzOutcome> {
   const random = generator(seed);
   const peer = new RawPeer({ maxReceiveBytes: 5000, maxHeldBytes: 4_000_000 });
   peer.near.pieceBytes = 1 + random(random(2) === 0 ? 20 : 5000);
   const next = { id: 1 };
   await peer.say(random(30) === 0 ? randomBytes(random, 60) : preface, settings());
-  const tame = random(2) === 0;
+  const wellBehaved = random(2) === 0;
   const steps = 1 + random(40);
   for (let step = 0; step < steps && !peer.far.destroyed; step++) {
     if (random(20) === 0) peer.far.stalled = !peer.far.stalled;
-    const said = utterance(peer, random, next, tame);
-    await peer.say(tame ? said : mutate(said, random));
+    const clientFrame = nextFrame(peer, random, next, wellBehaved);
+    await peer.say(wellBehaved ? clientFrame : mutate(clientFrame, random));
     if (random(10) === 0) await peer.clock.advanceAsync(random(3000));
-    if (peer.far.waitingBytes > 8_000_000) throw new Error(`seed ${seed}: ${peer.far.waitingBytes} bytes wait`);
+    if (peer.far.waitingBytes > 8_000_000) throw new Error(`seed ${seed}: ${peer.far.waitingBytes} bytes are queued`);
   }
   peer.far.flow();
   await peer.clock.advanceAsync(5000);
   const alive = peer.server.connectionCount > 0;
-  // Long enough for every limit of time: a connection stuck in half a frame is dropped.
+  // Long enough for every timeout, so a connection that is stuck inside a frame is closed.
   await peer.clock.advanceAsync(130_000);
   peer.near.destroy();
   await peer.clock.settle();

@@ -1,9 +1,9 @@
-/** Chance and mutations of fuzzers: the same for the same seed, everywhere. */
+/** Randomness and input mutations for the fuzzers. A seed gives the same results on every platform. */
 
-/** @returns a whole number in [0, below). */
+/** @returns an integer in [0, below). */
 export type Random = (below: number) => number;
 
-/** Mulberry32: small, and the same everywhere. */
+/** The Mulberry32 generator. */
 export function generator(seed: number): Random {
   let state = seed >>> 0;
   return (below) => {
@@ -14,12 +14,12 @@ export function generator(seed: number): Random {
   };
 }
 
-export function randomBytes(random: Random, most: number): Uint8Array {
-  return Uint8Array.from({ length: random(most + 1) }, () => random(256));
+export function randomBytes(random: Random, lengthMax: number): Uint8Array {
+  return Uint8Array.from({ length: random(lengthMax + 1) }, () => random(256));
 }
 
-/** Bytes that formats stumble over: ends of ranges, long varints, structure of JSON and YAML. */
-const troublesome: readonly (readonly number[])[] = [
+/** Byte sequences that often break parsers: boundary values, long varints, and JSON and YAML syntax. */
+const edgeCases: readonly (readonly number[])[] = [
   [0],
   [0xff],
   [0x7f],
@@ -40,7 +40,7 @@ const troublesome: readonly (readonly number[])[] = [
   [...Buffer.from("\n")],
 ];
 
-/** An input made of one of the corpus, sometimes of two, changed in a few places; now and then of nothing but chance. */
+/** A corpus input, sometimes spliced with another, with a few mutations. Occasionally it is entirely random. */
 export function mutated(random: Random, corpus: readonly Uint8Array[], bytesMax: number): Uint8Array {
   if (corpus.length === 0 || random(50) === 0) return randomBytes(random, Math.min(bytesMax, 400));
   let bytes: Uint8Array = new Uint8Array(corpus[random(corpus.length)]);
@@ -49,11 +49,11 @@ export function mutated(random: Random, corpus: readonly Uint8Array[], bytesMax:
     const at = random(bytes.length + 1);
     bytes = Buffer.concat([bytes.subarray(0, at), other.subarray(random(other.length + 1))]);
   }
-  for (let changes = 1 + random(random(4) === 0 ? 20 : 4); changes > 0; changes--) bytes = changed(random, bytes);
+  for (let changes = 1 + random(random(4) === 0 ? 20 : 4); changes > 0; changes--) bytes = mutateOnce(random, bytes);
   return bytes.subarray(0, bytesMax);
 }
 
-function changed(random: Random, bytes: Uint8Array): Uint8Array {
+function mutateOnce(random: Random, bytes: Uint8Array): Uint8Array {
   const at = random(bytes.length + 1);
   const end = Math.min(bytes.length, at + 1 + random(16));
   const before = bytes.subarray(0, at);
@@ -63,7 +63,7 @@ function changed(random: Random, bytes: Uint8Array): Uint8Array {
     case 1:
       return Buffer.concat([before, bytes.subarray(at, end), bytes.subarray(at)]);
     case 2:
-      return Buffer.concat([before, Uint8Array.from(troublesome[random(troublesome.length)]), bytes.subarray(at)]);
+      return Buffer.concat([before, Uint8Array.from(edgeCases[random(edgeCases.length)]), bytes.subarray(at)]);
     case 3:
       return Buffer.concat([before, randomBytes(random, 8), bytes.subarray(end)]);
     case 4:
@@ -71,16 +71,16 @@ function changed(random: Random, bytes: Uint8Array): Uint8Array {
     default: {
       if (at === bytes.length) return bytes;
       const copy = new Uint8Array(bytes);
-      const way = random(4);
-      if (way < 2) copy[at] ^= 1 << random(8);
-      else if (way === 2) copy[at] = random(256);
-      else copy.set(troublesome[random(8)].slice(0, copy.length - at), at);
+      const mutation = random(4);
+      if (mutation < 2) copy[at] ^= 1 << random(8);
+      else if (mutation === 2) copy[at] = random(256);
+      else copy.set(edgeCases[random(8)].slice(0, copy.length - at), at);
       return copy;
     }
   }
 }
 
-/** The smallest input found that still fails: parts are left out, then bytes made zero, while it does. */
+/** Minimizes a failing input: removes parts, then zeroes bytes, as long as it still fails. */
 export async function minimised(
   input: Uint8Array,
   fails: (input: Uint8Array) => Promise<boolean>,

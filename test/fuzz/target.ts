@@ -1,27 +1,27 @@
-/** What a fuzz target is, and what targets share. */
+/** The fuzz target interface and helpers for targets. */
 import { InvariantError } from "../../src/base/assert.ts";
 
 export interface FuzzTarget {
   readonly name: string;
-  /** Good inputs, to be changed. */
+  /** Valid inputs to mutate. */
   corpus(): Promise<Uint8Array[]> | Uint8Array[];
-  /** @throws what {@link refuses} knows, or a bug. */
+  /** @throws an error that {@link isExpectedError} accepts. Any other error is a bug. */
   run(input: Uint8Array): void | Promise<void>;
-  refuses(error: unknown): boolean;
+  isExpectedError(error: unknown): boolean;
   readonly bytesMax?: number;
 }
 
-export const kinds =
+export const isInstanceOf =
   (...classes: (abstract new (...args: never[]) => Error)[]) =>
   (error: unknown): boolean =>
     classes.some((type) => error instanceof type);
 
-/** Texts for people, of many classes; what the language throws by itself, and assertions, are none of them. */
-export const forPeople = (error: unknown): boolean =>
+/** Any error with a user-facing message: all except TypeError, RangeError and failed assertions. */
+export const isUserFacingError = (error: unknown): boolean =>
   error instanceof Error &&
   !(error instanceof TypeError || error instanceof RangeError || error instanceof InvariantError);
 
-/** The first byte picks one of several; the rest is its input. */
+/** The first byte selects one of `choices`, and the rest is its input. */
 export function picked<T>(choices: readonly T[], input: Uint8Array): [T, Uint8Array] {
   return [choices[(input[0] ?? 0) % choices.length], input.subarray(1)];
 }

@@ -1,6 +1,6 @@
 /**
- * What is fuzzed: everything that reads bytes of others. Each target takes an input, and either makes something of it or
- * refuses it with an error of a kind that belongs there; any other error is a bug.
+ * The fuzz targets: every parser of untrusted input. A target either accepts an input or rejects it with an expected
+ * error type. Any other error is a bug.
  */
 import { CorruptionError } from "../../src/base/corruption.ts";
 import { runAtOnce, WorkMeter } from "../../src/base/steps.ts";
@@ -60,7 +60,7 @@ import { decodeRequest, WireError } from "../../src/wire/wire-error.ts";
 import { VirtualMachine } from "../support/virtual-machine.ts";
 import { answerTargets } from "./answer-targets.ts";
 import { fuzzConnection } from "./http2-fuzzer.ts";
-import { forPeople, type FuzzTarget, kinds, picked, text, withPick } from "./target.ts";
+import { isUserFacingError, type FuzzTarget, isInstanceOf, picked, text, withPick } from "./target.ts";
 
 const silent = createStderrLogger("fatal", () => undefined);
 
@@ -82,14 +82,14 @@ const hpack: FuzzTarget = {
   },
   run(input) {
     const decoder = new HpackDecoder({ maxListSize: 16_384 });
-    // Two blocks, the first of the length that the first byte says: what it leaves in the table the second uses.
+    // Two blocks, split at the length in the first byte, so that the second uses the dynamic table of the first.
     const split = Math.min(1 + (input[0] ?? 0), input.length);
     decoder.decode(input, Math.min(1, split), split);
     decoder.decode(input, split, input.length);
     const names = decoder.fields.slice(0, decoder.count).map(({ name }) => name.length);
-    if (names.some((length) => length > 16_384)) throw new TypeError("a name is longer than the list may be");
+    if (names.some((length) => length > 16_384)) throw new TypeError("a name exceeds the header list limit");
   },
-  refuses: kinds(ConnectionError),
+  isExpectedError: isInstanceOf(ConnectionError),
 };
 
 const someBytes = text("some bytes");
@@ -119,7 +119,7 @@ const txn = TxnRequest.encode(
 ).finish();
 const header = { id: 4_294_967_298n, username: "al", authRevision: 3n };
 
-/** Decoders that have an encoder: what one makes of an input, the other writes so that it comes out the same again. */
+/** Decoders and, where one exists, the encoder. Re-encoding a decoded input must be idempotent. */
 const hotCodecs: readonly (readonly [(bytes: Uint8Array) => unknown, ((value: never) => Uint8Array) | undefined])[] = [
   [decodeRangeRequest, encodeRangeRequest],
   [decodePutRequest, encodePutRequest],
@@ -151,9 +151,9 @@ const hot: FuzzTarget = {
     if (encode === undefined) return;
     const once = encode(value as never);
     const twice = encode(decode(once) as never);
-    if (!Buffer.from(once).equals(twice)) throw new TypeError("encoding what was decoded does not come to rest");
+    if (!Buffer.from(once).equals(twice)) throw new TypeError("re-encoding a decoded input is not idempotent");
   },
-  refuses: kinds(WireError, EtcdError),
+  isExpectedError: isInstanceOf(WireError, EtcdError),
 };
 
 const generated = [WatchRequest, TxnRequest, LeaseGrantRequest, MemberAddRequest, AuthUserAddRequest, SnapshotResponse];
@@ -179,7 +179,7 @@ const gen: FuzzTarget = {
     const decode = codec.decode.bind(codec) as (bytes: Uint8Array) => unknown;
     decodeRequest(decode, bytes);
   },
-  refuses: kinds(EtcdError),
+  isExpectedError: isInstanceOf(EtcdError),
 };
 
 const entry = { type: EntryType.Normal, term: 2, index: 8, data: someBytes };
@@ -222,7 +222,7 @@ const raft: FuzzTarget = {
     const [decode, bytes] = picked<(bytes: Uint8Array) => unknown>(raftDecoders, input);
     decode(bytes);
   },
-  refuses: kinds(RaftDecodeError),
+  isExpectedError: isInstanceOf(RaftDecodeError),
 };
 
 function encoded(encoder: StreamEncoder, messages: readonly (typeof append)[]): Uint8Array {
@@ -250,7 +250,7 @@ const peerStream: FuzzTarget = {
     for (let at = 0; at < bytes.length; at += 7)
       decoder.push(new Uint8Array(bytes.subarray(at, at + 7)), () => undefined);
   },
-  refuses: kinds(RaftDecodeError, SizeLimitError),
+  isExpectedError: isInstanceOf(RaftDecodeError, SizeLimitError),
 };
 
 const peerHead: FuzzTarget = {
@@ -273,7 +273,7 @@ const peerHead: FuzzTarget = {
       }
     }
   },
-  refuses: kinds(HttpSyntaxError),
+  isExpectedError: isInstanceOf(HttpSyntaxError),
 };
 
 /** A disk with one file. */
@@ -300,7 +300,7 @@ const wal: FuzzTarget = {
   run(input) {
     readWal(diskWith(`/d/${segmentName(0, 0).name}`, input), "/d", { index: 0, term: 0 });
   },
-  refuses: kinds(CorruptionError, DiskError),
+  isExpectedError: isInstanceOf(CorruptionError, DiskError),
   bytesMax: 8192,
 };
 
@@ -308,10 +308,10 @@ const snap: FuzzTarget = {
   name: "snap",
   corpus: () => [encodeSnapshotFile(snapshot)],
   run: (input) => void readSnapshotFile(diskWith("/d/x.snap", input), "/d/x.snap"),
-  refuses: kinds(CorruptionError),
+  isExpectedError: isInstanceOf(CorruptionError),
 };
 
-/** A small database of all kinds of pages: branches, leaves, an overflow, an inline bucket, a free list. */
+/** A small database with every page type: branch, leaf, overflow, inline bucket and freelist. */
 async function smallDatabase(storeFreelist: boolean): Promise<Uint8Array> {
   const { scheduler, disk } = (() => {
     const machine = new VirtualMachine(1);
@@ -354,10 +354,10 @@ const pages: FuzzTarget = {
     } finally {
       db.close();
     }
-    // For writing all of it is looked at before anything is taken into use.
+    // Opening for writing validates the whole file first.
     BoltDb.open(disk, "/d/db", {}).close();
   },
-  refuses: kinds(CorruptionError),
+  isExpectedError: isInstanceOf(CorruptionError),
   bytesMax: 64 * 1024,
 };
 
@@ -380,10 +380,10 @@ const snapshotFile: FuzzTarget = {
         (error: unknown) => error,
       );
       const error = await machine.scheduler.run(outcome);
-      if (error !== undefined && !forPeople(error)) throw error;
+      if (error !== undefined && !isUserFacingError(error)) throw error;
     }
   },
-  refuses: () => false,
+  isExpectedError: () => false,
   bytesMax: 64 * 1024,
 };
 
@@ -424,7 +424,7 @@ const json: FuzzTarget = {
     splitter.end();
     for (const value of values) messageToJsonText(type, runAtOnce(jsonToMessage(type, value, new WorkMeter())));
   },
-  refuses: kinds(JsonSyntaxError, JsonValueError),
+  isExpectedError: isInstanceOf(JsonSyntaxError, JsonValueError),
 };
 
 const flags: FuzzTarget = {
@@ -443,7 +443,7 @@ const flags: FuzzTarget = {
     const readFile = (): string => "name: x\n";
     resolveSettings(parseArguments(args), { environment: {}, log: silent, readFile });
   },
-  refuses: forPeople,
+  isExpectedError: isUserFacingError,
   bytesMax: 4096,
 };
 
@@ -462,18 +462,18 @@ const yaml: FuzzTarget = {
     const readFile = (): string => Buffer.from(input).toString("utf8");
     resolveSettings(parseArguments(["--config-file=/x.yaml"]), { environment: {}, log: silent, readFile });
   },
-  refuses: forPeople,
+  isExpectedError: isUserFacingError,
   bytesMax: 4096,
 };
 
-/** A life of a connection, drawn from the number that the first bytes are. */
+/** One fuzzed connection, seeded with the input's first four bytes. */
 const http2: FuzzTarget = {
   name: "http2",
   corpus: () => [],
   async run(input) {
     await fuzzConnection(Buffer.concat([input, new Uint8Array(4)]).readUInt32LE(0));
   },
-  refuses: () => false,
+  isExpectedError: () => false,
   bytesMax: 4,
 };
 

@@ -1,4 +1,4 @@
-/** docs/security.md names a test for every attack: here the names are looked up, so that the tables cannot rot. */
+/** docs/security.md names a test for every attack. This checks that those tests exist, so the tables cannot go stale. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 const root = join(import.meta.dirname, "..", "..");
 const text = readFileSync(join(root, "docs", "security.md"), "utf8");
 
-/** Rows of the tables below a heading, without their head. */
+/** The table rows under a heading, without the header row. */
 function rowsBelow(heading: string): string[] {
   const section = text.split(/^## /m).find((part) => part.startsWith(heading)) ?? "";
   return section
@@ -17,16 +17,16 @@ function rowsBelow(heading: string): string[] {
 
 const named = [...text.matchAll(/`([\w./-]+\.test\.ts) › ([^`]+)`/g)].map(([, file, title]) => [file, title] as const);
 
-test("tests are named, a lot of them", () => {
+test("the document names more than 50 tests", () => {
   expect(named.length).toBeGreaterThan(50);
 });
 
-test.each(named)("%s › %s is there", (file, title) => {
+test.each(named)("%s › %s exists", (file, title) => {
   expect(readFileSync(join(root, file), "utf8")).toContain(title);
 });
 
 test.each(["Published advisories of etcd", "What was tried"])(
-  "every row of “%s” names a test, or says why there is none",
+  "every row of “%s” names a test or is marked as not applicable",
   (heading) => {
     const rows = rowsBelow(heading);
     expect(rows.length).toBeGreaterThan(15);

@@ -1,4 +1,4 @@
-/** What a member shows to the machine and to the network when nobody asked it to show anything. */
+/** What a member exposes to the host and the network by default. */
 import { spawnSync } from "node:child_process";
 import { chmodSync, mkdirSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
@@ -21,7 +21,7 @@ afterEach(async () => {
   removeFolder(folder);
 });
 
-/** A program that starts ours with another umask. */
+/** Writes a wrapper script that starts `etcd` with the given umask. */
 function withUmask(umask: string): string {
   const path = join(folder, `etcd-${umask}`);
   writeFileSync(path, `#!/bin/sh\numask ${umask}\nexec "${program("etcd")}" "$@"\n`);
@@ -57,7 +57,7 @@ describe("files", () => {
       expect([path, mode]).toEqual([path, statSync(path).isDirectory() ? "700" : "600"]);
   });
 
-  test("a backup that etcdctl and etcdutl write is 0600", async () => {
+  test("the files that etcdctl snapshot save and etcdutl snapshot restore write are private", async () => {
     server = await ServerProcess.start({ dataDir: join(folder, "data") });
     const saved = join(folder, "backup.db");
     const sh = `umask 000; exec "${program("etcdctl")}" --endpoints=${server.endpoint} snapshot save "${saved}"`;
@@ -71,7 +71,7 @@ describe("files", () => {
     }
   });
 
-  test("a data directory that others can look into is told of", async () => {
+  test("a data directory that other users can read causes a warning", async () => {
     const dataDir = join(folder, "data");
     mkdirSync(dataDir);
     chmodSync(dataDir, 0o755);
@@ -81,10 +81,10 @@ describe("files", () => {
     expect(warning).toContain(`${dataDir}\\" exist, but the permission is ${mode}`);
   });
 
-  test("a key for tokens that every user can read is told of, and is used", async () => {
+  test("a world-readable JWT private key causes a warning but is used", async () => {
     const key = join(folder, "key.pem");
-    const made = runToEnd("openssl", ["genpkey", "-algorithm", "ed25519", "-out", key]);
-    expect(made.code).toBe(0);
+    const generated = runToEnd("openssl", ["genpkey", "-algorithm", "ed25519", "-out", key]);
+    expect(generated.code).toBe(0);
     chmodSync(key, 0o644);
     const args = [`--auth-token=jwt,priv-key=${key},sign-method=EdDSA`];
     server = await ServerProcess.start({ dataDir: join(folder, "data"), args });
@@ -110,8 +110,8 @@ function statusOf(url: string, host?: string): Promise<{ status: number; body: s
   });
 }
 
-describe("pages", () => {
-  test("profiles are not there, on no port, and cannot be switched on by mistake", async () => {
+describe("HTTP endpoints", () => {
+  test("profiling endpoints are disabled by default on every port", async () => {
     const [metrics] = await freePorts(1);
     const metricsUrl = `http://127.0.0.1:${metrics}`;
     server = await ServerProcess.start({
@@ -126,13 +126,13 @@ describe("pages", () => {
         expect([path, (await statusOf(base + path)).status]).toEqual([path, 404]);
       }
     }
-    // Variables and keys' pages are for the client port alone.
+    // /debug/vars and the gateway are served only on the client port.
     for (const base of [metricsUrl, server.peerUrl]) {
       for (const path of ["/debug/vars", "/v3/kv/range"]) expect((await statusOf(base + path)).status).toBe(404);
     }
   });
 
-  test("DNS rebinding: a page of another site that reaches the member by a name of its own is refused (CVE-2018-5702)", async () => {
+  test("DNS rebinding: a request whose Host is not in --host-whitelist is rejected (CVE-2018-5702)", async () => {
     server = await ServerProcess.start({
       dataDir: join(folder, "data"),
       args: ["--host-whitelist=127.0.0.1,etcd.example"],
@@ -141,17 +141,17 @@ describe("pages", () => {
       expect((await statusOf(server.endpoint + path, "evil.example:2379")).status).toBe(421);
       expect((await statusOf(server.endpoint + path, "etcd.example:2379")).status).not.toBe(421);
     }
-    const refused = await fetch(`${server.endpoint}/v3/kv/put`, {
+    const allowed = await fetch(`${server.endpoint}/v3/kv/put`, {
       method: "POST",
       body: '{"key":"YQ==","value":"YQ=="}',
     });
-    expect(refused.status).toBe(200);
+    expect(allowed.status).toBe(200);
     const { status, body } = await statusOf(`${server.endpoint}/v3/kv/range`, "evil.example");
     expect({ status, hint: body.includes("CVE-2018-5702") }).toEqual({ status: 421, hint: true });
   });
 });
 
-test("clients that only connect do not use up the files that the log needs", async () => {
+test("idle client connections cannot exhaust the file descriptors that the WAL needs", async () => {
   const limit = 400;
   const path = join(folder, "etcd-few-files");
   writeFileSync(path, `#!/bin/sh\nulimit -n ${limit}\nexec "${program("etcd")}" "$@"\n`);
@@ -159,7 +159,7 @@ test("clients that only connect do not use up the files that the log needs", asy
   server = await ServerProcess.start({ command: path, dataDir: join(folder, "data"), args: ["--snapshot-count=20"] });
   const { connect } = await import("node:net");
   const sockets: ReturnType<typeof connect>[] = [];
-  const refused = new Set<unknown>();
+  const rejected = new Set<unknown>();
   await withClient(server.endpoint, async (client) => {
     await put(client, "a", "first");
     const { port } = new URL(server?.endpoint ?? "");
@@ -167,18 +167,18 @@ test("clients that only connect do not use up the files that the log needs", asy
       Array.from({ length: limit }, () => {
         const socket = connect(Number(port), "127.0.0.1");
         sockets.push(socket);
-        socket.on("error", () => refused.add(socket));
-        socket.on("close", () => refused.add(socket));
+        socket.on("error", () => rejected.add(socket));
+        socket.on("close", () => rejected.add(socket));
         return new Promise((resolve) => {
           socket.once("connect", resolve);
           socket.once("error", resolve);
         });
       }),
     );
-    // New snapshots and log segments are opened meanwhile.
+    // New snapshots and WAL segments are opened meanwhile.
     for (let n = 0; n < 100; n++) await put(client, "a", `${n}`);
-    await expect.poll(() => refused.size, { timeout: 60_000 }).toBeGreaterThan(limit - 210);
-    expect(refused.size).toBeLessThan(limit - 100);
+    await expect.poll(() => rejected.size, { timeout: 60_000 }).toBeGreaterThan(limit - 210);
+    expect(rejected.size).toBeLessThan(limit - 100);
     expect(server?.lines.filter((line) => line.includes("too many connections of clients"))).toHaveLength(1);
   });
   for (const socket of sockets) socket.destroy();

@@ -1,6 +1,6 @@
 /**
- * Floods and bombs of HTTP/2 against a running member, with the limits it has by default. Each is said over a real socket as
- * fast as it is taken. Afterwards the member serves others, has not grown much, and has logged no error.
+ * HTTP/2 floods and bombs against a running member with default limits. Each is sent over a real socket as fast as the
+ * member reads. Afterwards the member must serve other clients, have grown little, and have logged no error.
  */
 import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
@@ -19,7 +19,7 @@ import { frame, goAwayCode, parseFrames, preface, requestFields, settings, uint3
 const END_STREAM = 1;
 const END_HEADERS = 4;
 
-/** Most that a member may grow by in one test; each attack below would make a member without limits hold more, or answer nobody. */
+/** Maximum RSS growth per test. Without limits, each attack below would exceed it or make the member unresponsive. */
 const growthMegabytesMax = 900;
 
 let folder: string;
@@ -60,7 +60,7 @@ function residentMegabytes(): number {
   return Number(kilobytes) / 1024;
 }
 
-/** Header blocks of one connection: names and values come by index once they were said. */
+/** Encodes the header blocks of one connection. Repeated fields are sent as HPACK indexes. */
 class Requests {
   readonly #encoder = new HpackEncoder();
 
@@ -75,77 +75,81 @@ class Requests {
 }
 
 interface Outcome {
-  /** The member closed before everything was said. */
-  readonly isCutOff: boolean;
-  /** Of the GOAWAY; undefined when a reset of the connection overtook it, as it may while the flood is still coming. */
+  /** The member closed the connection before everything was sent. */
+  readonly isDisconnected: boolean;
+  /** The GOAWAY error code. Undefined if a TCP reset overtook the frame, which can happen while the flood continues. */
   readonly code: number | undefined;
 }
 
-function expectCutOff({ isCutOff, code = ErrorCode.enhanceYourCalm }: Outcome): void {
-  expect({ isCutOff, code }).toEqual({ isCutOff: true, code: ErrorCode.enhanceYourCalm });
+function expectDisconnected({ isDisconnected, code = ErrorCode.enhanceYourCalm }: Outcome): void {
+  expect({ isDisconnected, code }).toEqual({ isDisconnected: true, code: ErrorCode.enhanceYourCalm });
 }
 
-/** Says `piece(n)` again and again until the member closes, at most `countMax` times. */
-function flood(countMax: number, piece: (n: number) => Uint8Array): Promise<Outcome> {
+/** Sends `makeFrames(n)` repeatedly until the member closes the connection, at most `countMax` times. */
+function flood(countMax: number, makeFrames: (n: number) => Uint8Array): Promise<Outcome> {
   return new Promise((resolve) => {
-    const heard: Buffer[] = [];
+    const received: Buffer[] = [];
     let count = 0;
     let closing: NodeJS.Timeout | undefined;
-    let isOver = false;
+    let isClosed = false;
     let isEnded = false;
     const socket = connect(server.port, "127.0.0.1", () => {
       socket.write(Buffer.concat([preface, settings()]));
-      more();
+      writeMore();
     });
     sockets.push(socket);
-    const more = (): void => {
-      while (!isOver && count < countMax) {
+    const writeMore = (): void => {
+      while (!isClosed && count < countMax) {
         const parts: Uint8Array[] = [];
-        for (let n = 0; n < 500 && count < countMax; n++) parts.push(piece(count++));
-        if (!socket.write(Buffer.concat(parts))) return void socket.once("drain", more);
+        for (let n = 0; n < 500 && count < countMax; n++) parts.push(makeFrames(count++));
+        if (!socket.write(Buffer.concat(parts))) return void socket.once("drain", writeMore);
       }
-      // What is said last may be what is one too much: time to hear of it.
+      // The last frame may be the one that exceeds the limit, so wait for the member's reaction.
       if (count >= countMax) closing = setTimeout(() => socket.end(() => (isEnded = true)), 2000);
     };
-    socket.on("data", (bytes: Buffer) => heard.push(bytes));
-    socket.on("error", () => undefined); // a reset is a way of closing, too
+    socket.on("data", (bytes: Buffer) => received.push(bytes));
+    socket.on("error", () => undefined); // a TCP reset also counts as closing
     socket.on("close", () => {
-      isOver = true;
+      isClosed = true;
       clearTimeout(closing);
-      resolve({ isCutOff: count < countMax || !isEnded, code: goAwayCode(parseFrames(Buffer.concat(heard))) });
+      resolve({ isDisconnected: count < countMax || !isEnded, code: goAwayCode(parseFrames(Buffer.concat(received))) });
     });
   });
 }
 
 const reset = (id: number): Uint8Array => frame(FrameType.resetStream, 0, id, uint32(ErrorCode.cancel));
 
-test("rapid reset: streams opened and reset at once (CVE-2023-44487)", { timeout: 4 * patienceMs }, async () => {
-  const peer = new Requests();
-  const others = withClient(server.endpoint, async (client) => {
-    for (let n = 0; n < 50; n++) await put(client, "b", `${n}`);
-  });
-  const outcome = await flood(50_000, (n) => Buffer.concat([peer.headers(2 * n + 1), reset(2 * n + 1)]));
-  await others;
-  expect(outcome).toEqual({ isCutOff: false, code: undefined });
-});
+test(
+  "rapid reset: streams that are opened and immediately reset (CVE-2023-44487)",
+  { timeout: 4 * patienceMs },
+  async () => {
+    const peer = new Requests();
+    const others = withClient(server.endpoint, async (client) => {
+      for (let n = 0; n < 50; n++) await put(client, "b", `${n}`);
+    });
+    const outcome = await flood(50_000, (n) => Buffer.concat([peer.headers(2 * n + 1), reset(2 * n + 1)]));
+    await others;
+    expect(outcome).toEqual({ isDisconnected: false, code: undefined });
+  },
+);
 
-describe("cut off with ENHANCE_YOUR_CALM", () => {
-  test("made you reset: streams that the member is made to reset itself (CVE-2025-8671)", async () => {
+describe("disconnected with ENHANCE_YOUR_CALM", () => {
+  test("MadeYouReset: streams that the client provokes the member to reset (CVE-2025-8671)", async () => {
     const peer = new Requests();
     const zero = (id: number): Uint8Array => frame(FrameType.windowUpdate, 0, id, uint32(0));
     const outcome = await flood(200_000, (n) => Buffer.concat([peer.headers(2 * n + 1), zero(2 * n + 1)]));
-    expectCutOff(outcome);
+    expectDisconnected(outcome);
   });
 
   test.each([
     ["bytes", new Uint8Array(16_000)],
     ["nothing", new Uint8Array(0)],
-  ])("CONTINUATION frames without end, of %s (CVE-2023-45288)", async (_what, payload) => {
+  ])("endless CONTINUATION frames that carry %s (CVE-2023-45288)", async (_what, payload) => {
     const peer = new Requests();
     const outcome = await flood(100_000, (n) =>
       n === 0 ? peer.headers(1, "/etcdserverpb.KV/Put", 0) : frame(FrameType.continuation, 0, 1, payload),
     );
-    expectCutOff(outcome);
+    expectDisconnected(outcome);
   });
 
   test.each<[string, (n: number) => Uint8Array]>([
@@ -155,8 +159,8 @@ describe("cut off with ENHANCE_YOUR_CALM", () => {
     ["unknown frames", () => frame(0x77, 0, 0, new Uint8Array(100))],
     ["GOAWAY", () => frame(FrameType.goAway, 0, 0, new Uint8Array(16_000))],
     ["WINDOW_UPDATE", () => frame(FrameType.windowUpdate, 0, 0, uint32(1))],
-  ])("a flood of %s", async (_what, piece) => {
-    expectCutOff(await flood(500_000, piece));
+  ])("a flood of %s", async (_what, makeFrames) => {
+    expectDisconnected(await flood(500_000, makeFrames));
   });
 
   test.each<[string, number, Uint8Array]>([
@@ -165,10 +169,10 @@ describe("cut off with ENHANCE_YOUR_CALM", () => {
   ])("a flood of DATA frames that are %s (CVE-2019-9518)", async (_what, flags, payload) => {
     const peer = new Requests();
     const outcome = await flood(500_000, (n) => (n === 0 ? peer.headers(1) : frame(FrameType.data, flags, 1, payload)));
-    expectCutOff(outcome);
+    expectDisconnected(outcome);
   });
 
-  test("an HPACK bomb: 2 KiB in the table, named sixteen thousand times by each stream", async () => {
+  test("an HPACK bomb: a 2 KiB table entry that each stream references 16,000 times", async () => {
     const peer = new Requests();
     // The encoder indexes no field above half of the table's size.
     const big: HeaderPair = ["x-bomb", "b".repeat(2000)];
@@ -178,11 +182,11 @@ describe("cut off with ENHANCE_YOUR_CALM", () => {
     const outcome = await flood(20_000, (n) =>
       n === 0 ? first : frame(FrameType.headers, END_HEADERS | END_STREAM, 2 * n + 1, bomb),
     );
-    expectCutOff(outcome);
+    expectDisconnected(outcome);
   });
 });
 
-test("one header of a megabyte never enters memory as a whole", async () => {
+test("a header field of one megabyte is never buffered completely", async () => {
   const value = Buffer.alloc(1 << 20, 0x61);
   // A literal without indexing, name "a", and a length in four bytes.
   const length = value.length - 127;
@@ -190,29 +194,33 @@ test("one header of a megabyte never enters memory as a whole", async () => {
     Uint8Array.of(0x00, 1, 0x61, 127, (length & 127) | 128, ((length >> 7) & 127) | 128, length >> 14),
     value,
   ]);
-  const pieces: Uint8Array[] = [];
+  const headerFrames: Uint8Array[] = [];
   for (let at = 0; at < block.length; at += 16_384) {
     const part = block.subarray(at, at + 16_384);
     const isLast = at + 16_384 >= block.length;
-    pieces.push(frame(at === 0 ? FrameType.headers : FrameType.continuation, isLast ? END_HEADERS : 0, 1, part));
+    headerFrames.push(frame(at === 0 ? FrameType.headers : FrameType.continuation, isLast ? END_HEADERS : 0, 1, part));
   }
-  expectCutOff(await flood(pieces.length, (n) => pieces[n]));
+  expectDisconnected(await flood(headerFrames.length, (n) => headerFrames[n]));
 });
 
-test("a decompression bomb is inflated to the size of a request, and refused", async () => {
+test("a decompression bomb is inflated only to the request size limit, then rejected", async () => {
   const peer = new Requests();
-  const packed = gzipSync(new Uint8Array(14 * 1024 * 1024));
-  const bomb = Buffer.concat([Uint8Array.of(1), uint32(packed.length), packed]);
-  const said = Buffer.concat([
+  const compressed = gzipSync(new Uint8Array(14 * 1024 * 1024));
+  const bomb = Buffer.concat([Uint8Array.of(1), uint32(compressed.length), compressed]);
+  const requestBytes = Buffer.concat([
     opening,
     peer.headers(1, "/etcdserverpb.KV/Put", END_HEADERS, ["grpc-encoding", "gzip"]),
     frame(FrameType.data, END_STREAM, 1, bomb),
     peer.headers(3),
     frame(FrameType.data, END_STREAM, 3, bomb),
   ]);
-  const heard = await sayAndListen(server.port, said, (frames) => hasEnded(frames, 1) && hasEnded(frames, 3));
+  const received = await sayAndListen(
+    server.port,
+    requestBytes,
+    (frames) => hasEnded(frames, 1) && hasEnded(frames, 3),
+  );
   const decoder = new HpackDecoder({ maxListSize: 65_536 });
-  const statuses = heard
+  const statuses = received
     .filter(({ type }) => type === FrameType.headers)
     .map(({ id, payload }) => {
       const { fields, count } = decoder.decode(payload, 0, payload.length);
@@ -224,26 +232,30 @@ test("a decompression bomb is inflated to the size of a request, and refused", a
   ]);
 });
 
-test("a window that shrinks and grows for ten thousand streams, 2700 times a frame", async () => {
+test("2700 window size changes per SETTINGS frame with 10,000 open streams do not stall the member", async () => {
   const peer = new Requests();
   const changes = settings(...Array.from({ length: 2700 }, (_, n) => [4, n % 2 === 0 ? 0 : 70_000] as const));
   const streams = 10_000;
-  const began = performance.now();
+  const startMs = performance.now();
   const others = withClient(server.endpoint, async (client) => {
     for (let n = 0; n < 200; n++) await put(client, "b", `${n}`);
   });
   await flood(streams + 90, (n) => (n < streams ? peer.headers(2 * n + 1) : changes));
   await others;
-  // 2700 changes × 90 frames × 10 000 streams are minutes of work; counted once a frame they are nothing.
-  expect(performance.now() - began).toBeLessThan(patienceMs);
+  // Applying 2700 changes × 90 frames × 10,000 streams would take minutes. Applying one net change per frame is fast.
+  expect(performance.now() - startMs).toBeLessThan(patienceMs);
 });
 
-test("half a million streams that never say what they want", { timeout: 4 * patienceMs }, async () => {
-  const peer = new Requests();
-  await flood(500_000, (n) => peer.headers(2 * n + 1));
-});
+test(
+  "half a million streams that never send a request message use bounded memory",
+  { timeout: 4 * patienceMs },
+  async () => {
+    const peer = new Requests();
+    await flood(500_000, (n) => peer.headers(2 * n + 1));
+  },
+);
 
-test("requests of two megabytes on every stream, none of them complete", { timeout: 4 * patienceMs }, async () => {
+test("incomplete requests of two megabytes on every stream are evicted", { timeout: 4 * patienceMs }, async () => {
   const peer = new Requests();
   const part = new Uint8Array(16_384);
   const start = Buffer.concat([Uint8Array.of(0), uint32(2_000_000), part.subarray(5)]);
@@ -251,17 +263,17 @@ test("requests of two megabytes on every stream, none of them complete", { timeo
     Buffer.concat([peer.headers(2 * n + 1), frame(FrameType.data, 0, 2 * n + 1, start)]),
   );
   expect(server.lines.filter((line) => line.includes('"reason":"memory"'))).not.toEqual([]);
-  expect(outcome).toEqual({ isCutOff: false, code: undefined });
+  expect(outcome).toEqual({ isDisconnected: false, code: undefined });
 });
 
-test("many clients that ask and never read", { timeout: 4 * patienceMs }, async () => {
+test("many clients that send requests and never read use bounded memory", { timeout: 4 * patienceMs }, async () => {
   await withClient(server.endpoint, (client) => put(client, "large", Buffer.alloc(400_000, 1)));
   const range = { path: "/etcdserverpb.KV/Range", body: Uint8Array.of(10, 5, ...Buffer.from("large")) };
-  const asked = calls(...Array.from({ length: 300 }, (_, n) => ({ id: 2 * n + 1, ...range })));
+  const rangeRequests = calls(...Array.from({ length: 300 }, (_, n) => ({ id: 2 * n + 1, ...range })));
   for (let n = 0; n < 30; n++) {
     const socket = connect(server.port, "127.0.0.1", () => {
       socket.pause();
-      socket.write(Buffer.concat([opening, asked]));
+      socket.write(Buffer.concat([opening, rangeRequests]));
     });
     socket.on("error", () => undefined);
     sockets.push(socket);

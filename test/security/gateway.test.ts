@@ -1,4 +1,4 @@
-/** The JSON gateway and its WebSockets against bodies, depths, frames and heads that have no measure, over real sockets. */
+/** Tests the JSON gateway and its WebSockets with unbounded bodies, nesting, frames and headers, over real sockets. */
 import { readFileSync } from "node:fs";
 import { request } from "node:http";
 import { connect } from "node:net";
@@ -37,49 +37,49 @@ function residentMegabytes(): number {
   return Number(kilobytes) / 1024;
 }
 
-/** Posts `first`, then `more` until the member has enough or `bytesMax` are sent. */
+/** Posts `first`, then repeats `more` until the member closes the connection or `bytesMax` bytes are sent. */
 function post(path: string, first: string, more: Buffer, bytesMax: number): Promise<{ status: number; body: string }> {
   return new Promise((resolve) => {
     let status = 0;
     let body = "";
     let sentBytes = 0;
-    let isOver = false;
+    let isClosed = false;
     const sent = request(`${server.endpoint}${path}`, { method: "POST", agent: false });
-    const on = (): void => {
-      while (!isOver && sentBytes < bytesMax) {
+    const writeMore = (): void => {
+      while (!isClosed && sentBytes < bytesMax) {
         sentBytes += more.length;
-        if (!sent.write(more)) return void sent.once("drain", on);
+        if (!sent.write(more)) return void sent.once("drain", writeMore);
       }
-      if (!isOver) sent.end();
+      if (!isClosed) sent.end();
     };
     sent.on("response", (response) => {
       status = response.statusCode ?? 0;
       response.on("data", (part: Buffer) => (body += part.toString()));
       response.on("end", () => sent.destroy());
     });
-    sent.on("error", () => undefined); // closed while we were still writing
+    sent.on("error", () => undefined); // the member may close the connection during a write
     sent.on("close", () => {
-      isOver = true;
+      isClosed = true;
       resolve({ status, body });
     });
     sent.write(first);
-    on();
+    writeMore();
   });
 }
 
 test.each([
-  ["a key without end", "/v3/kv/put", '{"key":"', Buffer.alloc(1 << 20, "A")],
-  ["white space without end", "/v3/kv/put", "{", Buffer.alloc(1 << 20, " ")],
+  ["an endless key", "/v3/kv/put", '{"key":"', Buffer.alloc(1 << 20, "A")],
+  ["endless white space", "/v3/kv/put", "{", Buffer.alloc(1 << 20, " ")],
   [
-    "operations without end",
+    "an endless list of operations",
     "/v3/kv/txn",
     '{"success":[',
     Buffer.from('{"requestPut":{"key":"YQ=="}},'.repeat(10_000)),
   ],
-  ["members that nobody knows", "/v3/kv/range", "{", Buffer.from('"x":1,'.repeat(100_000))],
-])("%s is refused, half a gigabyte of it is not kept", async (_what, path, first, more) => {
+  ["an endless list of unknown fields", "/v3/kv/range", "{", Buffer.from('"x":1,'.repeat(100_000))],
+])("%s is rejected without buffering half a gigabyte", async (_what, path, first, more) => {
   const { status } = await post(path, first, more, 512 << 20);
-  // A reset of the connection may overtake the answer.
+  // A TCP reset may overtake the response.
   expect([0, 400, 413, 429]).toContain(status);
 });
 
@@ -87,32 +87,32 @@ test.each([
   ["arrays", "["],
   ["objects", '{"compare":'],
   ["transactions", '{"success":[{"requestTxn":'],
-])("%s a hundred thousand deep are refused, without a crash", async (_what, opening) => {
+])("%s nested 100,000 deep are rejected without a crash", async (_what, opening) => {
   const { status } = await post("/v3/kv/txn", opening.repeat(100_000), Buffer.from(" "), 1);
   expect([0, 400]).toContain(status); // as above
 });
 
-/** What is heard until the member closes, or until `isEnough`. */
-function say(first: string | Uint8Array, then?: Uint8Array): Promise<string> {
+/** Sends `first`, and `then` after the response headers. Returns everything received until the member closes. */
+function sendRaw(first: string | Uint8Array, then?: Uint8Array): Promise<string> {
   return new Promise((resolve) => {
     const socket = connect(server.port, "127.0.0.1", () => socket.write(first));
-    let heard = "";
-    let isSaid = then === undefined;
+    let received = "";
+    let isSent = then === undefined;
     socket.on("data", (part: Buffer) => {
-      heard += part.toString("latin1");
-      if (!isSaid && heard.includes("\r\n\r\n")) {
-        isSaid = true;
+      received += part.toString("latin1");
+      if (!isSent && received.includes("\r\n\r\n")) {
+        isSent = true;
         socket.write(then!);
       }
     });
     socket.on("error", () => undefined);
-    socket.on("close", () => resolve(heard));
+    socket.on("close", () => resolve(received));
   });
 }
 
-test("a head of two megabytes is refused", async () => {
-  const heard = await say(`GET /version HTTP/1.1\r\nHost: x\r\nX-Big: ${"x".repeat(2 << 20)}\r\n\r\n`);
-  expect(heard === "" || heard.startsWith("HTTP/1.1 431")).toBe(true);
+test("request headers of two megabytes are rejected", async () => {
+  const received = await sendRaw(`GET /version HTTP/1.1\r\nHost: x\r\nX-Big: ${"x".repeat(2 << 20)}\r\n\r\n`);
+  expect(received === "" || received.startsWith("HTTP/1.1 431")).toBe(true);
 });
 
 const upgrade =
@@ -122,14 +122,14 @@ const upgrade =
 test.each([
   ["a frame of 2^62 bytes", Uint8Array.of(0x81, 0xff, 0x40, 0, 0, 0, 0, 0, 0, 0, 1, 2, 3, 4)],
   ["a frame without a mask", Uint8Array.of(0x81, 2, 0x7b, 0x7d)],
-  ["a frame of an unknown kind", Uint8Array.of(0x83, 0x80, 1, 2, 3, 4)],
+  ["a frame with an unknown opcode", Uint8Array.of(0x83, 0x80, 1, 2, 3, 4)],
 ])("a WebSocket with %s is closed", async (_what, frame) => {
-  expect(await say(upgrade, frame)).toMatch(/^HTTP\/1\.1 101 /);
+  expect(await sendRaw(upgrade, frame)).toMatch(/^HTTP\/1\.1 101 /);
 });
 
-test("pieces of a WebSocket message without end are not kept", async () => {
-  const piece = Buffer.concat([Uint8Array.of(0x00, 0xfe, 0xff, 0xff, 0, 0, 0, 0), Buffer.alloc(0xffff, 0x20)]);
+test("endless fragments of a WebSocket message are not buffered", async () => {
+  const fragment = Buffer.concat([Uint8Array.of(0x00, 0xfe, 0xff, 0xff, 0, 0, 0, 0), Buffer.alloc(0xffff, 0x20)]);
   const start = Buffer.concat([Uint8Array.of(0x01, 0x81, 0, 0, 0, 0), Buffer.from("{")]);
-  const heard = await say(upgrade, Buffer.concat([start, ...Array.from({ length: 4000 }, () => piece)]));
-  expect(heard).toMatch(/^HTTP\/1\.1 101 /);
+  const received = await sendRaw(upgrade, Buffer.concat([start, ...Array.from({ length: 4000 }, () => fragment)]));
+  expect(received).toMatch(/^HTTP\/1\.1 101 /);
 });

@@ -1,6 +1,6 @@
 /**
- * Pages over HTTP/2 under the limits that calls have: many requests share a connection there, and none of them may make us
- * hold more than the connection's share. In process, on a clock of its own.
+ * HTTP handlers over HTTP/2 are subject to the same limits as gRPC calls: many requests share a connection, and their
+ * memory is bounded. Runs in-process on a manual clock.
  */
 import { expect, test } from "vitest";
 import { ErrorCode } from "../../src/http2/error-code.ts";
@@ -16,8 +16,8 @@ import { frame, goAwayCode, RawPeer, resetCodes, uint32 } from "../support/raw-h
 const END_STREAM = 1;
 const END_HEADERS = 4;
 
-/** A connection to a server with pages: the gateway below `/v3/`, and `/silent`, which never answers. */
-class PagePeer extends RawPeer {
+/** A connection to a server with HTTP handlers: the gateway under `/v3/`, and `/silent`, which never responds. */
+class HttpPeer extends RawPeer {
   constructor(options: Partial<GrpcServerOptions> = {}) {
     super(options);
     const { clock, server } = this;
@@ -42,8 +42,8 @@ class PagePeer extends RawPeer {
   }
 }
 
-test("HTTP requests that are reset at once leave nothing behind and keep their connection (CVE-2023-44487)", async () => {
-  const peer = new PagePeer();
+test("HTTP requests that are reset immediately leak nothing and keep their connection (CVE-2023-44487)", async () => {
+  const peer = new HttpPeer();
   await peer.open();
   for (let id = 1; id < 14_000; id += 2) {
     const cancel = frame(FrameType.resetStream, 0, id, uint32(ErrorCode.cancel));
@@ -53,21 +53,21 @@ test("HTTP requests that are reset at once leave nothing behind and keep their c
   expect(peer.server.budget.bytes).toBe(0);
 });
 
-test("HTTP requests count among the streams that a client may have open", async () => {
-  const peer = new PagePeer({ maxConcurrentStreams: 2 });
-  const heard = await peer.open(...[1, 3, 5].map((id) => peer.request(id, "/silent")));
-  expect([1, 3, 5].map((id) => resetCodes(heard, id))).toEqual([[], [], [ErrorCode.refusedStream]]);
+test("HTTP requests count towards the limit on concurrent streams", async () => {
+  const peer = new HttpPeer({ maxConcurrentStreams: 2 });
+  const received = await peer.open(...[1, 3, 5].map((id) => peer.request(id, "/silent")));
+  expect([1, 3, 5].map((id) => resetCodes(received, id))).toEqual([[], [], [ErrorCode.refusedStream]]);
 });
 
-test("a head above the limit resets its stream, and no handler sees it", async () => {
-  const peer = new PagePeer();
+test("a header list above the limit resets its stream before any handler runs", async () => {
+  const peer = new HttpPeer();
   const more = Array.from({ length: 200 }, (): HeaderPair => ["n", "x".repeat(1900)]);
-  const heard = await peer.open(peer.request(1, "/silent", END_HEADERS, more));
-  expect(resetCodes(heard, 1)).toEqual([ErrorCode.frameSizeError]);
+  const received = await peer.open(peer.request(1, "/silent", END_HEADERS, more));
+  expect(resetCodes(received, 1)).toEqual([ErrorCode.frameSizeError]);
 });
 
-test("bodies that are never complete: the stalled ones are evicted, and new requests are served", async () => {
-  const peer = new PagePeer({ maxReceiveBytes: 2 << 20, maxHeldBytes: 8 << 20 });
+test("stalled requests with incomplete bodies are evicted, and new requests are served", async () => {
+  const peer = new HttpPeer({ maxReceiveBytes: 2 << 20, maxHeldBytes: 8 << 20 });
   await peer.open();
   const chunk = frame(FrameType.data, 0, 0, Buffer.alloc(16_384, '"'.charCodeAt(0)));
   const opening = Buffer.from('{"key":"');
@@ -82,30 +82,33 @@ test("bodies that are never complete: the stalled ones are evicted, and new requ
   };
   for (const id of [1, 3, 5]) expect(await send(id)).toEqual([]);
   await peer.clock.advanceAsync(1200);
-  const heard = peer.heard();
-  expect([1, 3, 5].flatMap((id) => resetCodes(heard, id))).toEqual([ErrorCode.internalError, ErrorCode.internalError]);
+  const received = peer.heard();
+  expect([1, 3, 5].flatMap((id) => resetCodes(received, id))).toEqual([
+    ErrorCode.internalError,
+    ErrorCode.internalError,
+  ]);
   expect(await send(7)).toEqual([]);
 });
 
-test("heads that are kept count: requests with large ones and no end are evicted", async () => {
-  const peer = new PagePeer({ maxHeldBytes: 8 << 20 });
+test("retained headers are charged: incomplete requests with large headers are evicted", async () => {
+  const peer = new HttpPeer({ maxHeldBytes: 8 << 20 });
   await peer.open();
-  // In the client's table once, named again for a byte each: 240 KiB of fields in a request of some 60 bytes.
+  // The field is indexed once and then referenced with one byte, so a request of about 60 bytes has 113 KiB of fields.
   const more = Array.from({ length: 60 }, (): HeaderPair => ["n", "x".repeat(1900)]);
   for (let id = 1; id < 400; id += 2) await peer.say(peer.request(id, "/silent", END_HEADERS, more));
   expect(peer.server.budget.bytes).toBeLessThanOrEqual(12 << 20);
   expect(peer.server.budget.evictions.memory).toBeGreaterThan(80);
 });
 
-test("a body longer than a request may be is refused before it is complete", async () => {
-  const peer = new PagePeer({ maxReceiveBytes: 1000 });
+test("a body above the request size limit is rejected before it is complete", async () => {
+  const peer = new HttpPeer({ maxReceiveBytes: 1000 });
   const body = frame(FrameType.data, 0, 1, Buffer.from(`{"key":"${"a".repeat(3000)}`));
-  const heard = await peer.open(peer.request(1, "/v3/kv/range"), body);
-  expect(heard.find(({ type, id }) => type === FrameType.headers && id === 1)).toBeDefined();
-  const data = heard.filter(({ type, id }) => type === FrameType.data && id === 1);
+  const received = await peer.open(peer.request(1, "/v3/kv/range"), body);
+  expect(received.find(({ type, id }) => type === FrameType.headers && id === 1)).toBeDefined();
+  const data = received.filter(({ type, id }) => type === FrameType.data && id === 1);
   expect(Buffer.concat(data.map(({ payload }) => payload)).toString()).toContain("larger than max");
   expect(data.at(-1)?.flags).toBe(END_STREAM);
-  // The rest of it has a second to come, then the stream is gone.
+  // The rest of the body has one second to arrive, then the stream is reset.
   await peer.clock.advanceAsync(1001);
   expect(resetCodes(peer.heard(), 1)).toEqual([ErrorCode.noError]);
 });
@@ -118,7 +121,7 @@ test("without TLS, HTTP/2 requests for handlers are rejected as grpc-go rejects 
     [":path", "/version"],
     [":authority", "member"],
   ]);
-  const heard = await peer.open(frame(FrameType.headers, END_HEADERS | END_STREAM, 1, block));
-  // 415, and a gRPC status behind it.
-  expect(Buffer.from(heard.find(({ id }) => id === 1)?.payload ?? []).toString("latin1")).toContain("415");
+  const received = await peer.open(frame(FrameType.headers, END_HEADERS | END_STREAM, 1, block));
+  // HTTP status 415, followed by a gRPC status.
+  expect(Buffer.from(received.find(({ id }) => id === 1)?.payload ?? []).toString("latin1")).toContain("415");
 });

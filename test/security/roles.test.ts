@@ -1,8 +1,8 @@
 /**
- * Ways around users and roles, tried over real sockets: by gRPC and by the JSON gateway, which have different doors to the
- * same handlers. `src/server/services/permissions.test.ts` tries more of them, one layer below.
+ * Attempts to bypass authorization over real sockets, through gRPC and through the JSON gateway, which are separate
+ * entry points to the same handlers. `src/server/services/permissions.test.ts` has more cases, one layer below.
  *
- * ann may read and write `ann/…`, write `drop`, and read the one key `single`. The rest is root's.
+ * The user ann may read and write `ann/…`, write `drop`, and read the key `single`. Only root may access other keys.
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import type { Client } from "../../src/client/tools/client.ts";
@@ -88,7 +88,7 @@ async function post(path: string, body: object, authorization?: string): Promise
   return JSON.parse(await firstLine(response)) as object;
 }
 
-/** Streams go on for ever: their first message is enough. */
+/** Reads only the first message, because streams do not end. */
 async function firstLine(response: Response): Promise<string> {
   let text = "";
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
@@ -101,7 +101,7 @@ async function firstLine(response: Response): Promise<string> {
   return text.split("\n")[0];
 }
 
-async function nothingChanged(): Promise<void> {
+async function expectNothingChanged(): Promise<void> {
   const now = await admin.call(methods.range, { key: bytes("secret") }, options);
   expect(Number(now.header?.revision)).toBe(revision);
   expect(await get(admin, "secret")).toBe("for root");
@@ -114,7 +114,7 @@ const requestRange = (key: string, more: object = {}): object => ({ requestRange
 const nested = (op: object, depth: number): object =>
   depth === 0 ? op : { requestTxn: { success: [nested(op, depth - 1)] } };
 
-describe("transactions, by the gateway", () => {
+describe("transactions through the gateway", () => {
   test.each<[string, object]>([
     ["a put inside a nested transaction (CVE-2026-33343)", { success: [nested(requestPut("secret"), 1)] }],
     ["the same, ten deep", { success: [nested(requestPut("secret"), 10)] }],
@@ -124,24 +124,24 @@ describe("transactions, by the gateway", () => {
       "a compare inside a nested transaction",
       { success: [{ requestTxn: { compare: [{ key: base64("secret"), target: "VALUE", value: base64("a") }] } }] },
     ],
-    ["a guess at a value by compares", { compare: [{ key: base64("secret"), target: "VALUE", value: base64("a") }] }],
+    ["a compare that guesses a value", { compare: [{ key: base64("secret"), target: "VALUE", value: base64("a") }] }],
     [
       "a delete inside a nested transaction",
       { success: [nested({ requestDeleteRange: { key: base64("secret") } }, 1)] },
     ],
-    ["the former value of a put (CVE-2026-44283)", { success: [requestPut("drop", { prevKv: true })] }],
-    ["the former value of a nested put", { success: [nested(requestPut("drop", { prevKv: true }), 3)] }],
-    ["the former value of a delete", { success: [{ requestDeleteRange: { key: base64("drop"), prevKv: true } }] }],
-    ["a lease with keys of others (CVE-2026-44283)", { success: [requestPut("ann/1", { lease })] }],
-    ["a lease with keys of others, nested", { success: [nested(requestPut("ann/1", { lease }), 2)] }],
-    ["a range that begins within what is permitted", { success: [requestRange("ann/", { rangeEnd: base64("z") })] }],
+    ["the previous value of a put (CVE-2026-44283)", { success: [requestPut("drop", { prevKv: true })] }],
+    ["the previous value of a nested put", { success: [nested(requestPut("drop", { prevKv: true }), 3)] }],
+    ["the previous value of a delete", { success: [{ requestDeleteRange: { key: base64("drop"), prevKv: true } }] }],
+    ["a lease with other users' keys (CVE-2026-44283)", { success: [requestPut("ann/1", { lease })] }],
+    ["a lease with other users' keys, nested", { success: [nested(requestPut("ann/1", { lease }), 2)] }],
+    ["a range that only begins in the permitted range", { success: [requestRange("ann/", { rangeEnd: base64("z") })] }],
     ["a range to the end of the keys", { success: [requestRange("single", { rangeEnd: "AA==" })] }],
-  ])("%s is refused", async (_what, txn) => {
+  ])("%s is rejected", async (_what, txn) => {
     expect(await post("kv/txn", txn, annToken)).toMatchObject({ message: denied, code: 7 });
-    await nothingChanged();
+    await expectNothingChanged();
   });
 
-  test("a transaction of more operations than allowed is refused, nested ones counted together", async () => {
+  test("a transaction with too many operations is rejected, counting nested operations too", async () => {
     const many = (count: number): object[] => Array.from({ length: count }, () => requestPut("ann/1"));
     const tooMany = { message: "etcdserver: too many operations in txn request", code: 3 };
     expect(await post("kv/txn", { success: many(129) }, annToken)).toMatchObject(tooMany);
@@ -149,26 +149,26 @@ describe("transactions, by the gateway", () => {
       tooMany,
     );
     expect(await post("kv/txn", { success: [nested(requestPut("ann/1"), 600)] }, annToken)).toMatchObject({ code: 3 });
-    await nothingChanged();
+    await expectNothingChanged();
   });
 });
 
-describe("the same holes, by gRPC", () => {
+describe("the same attacks through gRPC", () => {
   test.each<[string, object]>([
     ["nested put", { success: [{ requestTxn: { success: [{ requestPut: { key: bytes("secret") } }] } }] }],
-    ["former value", { success: [{ requestPut: { key: bytes("drop"), prevKv: true } }] }],
+    ["previous value", { success: [{ requestPut: { key: bytes("drop"), prevKv: true } }] }],
     ["lease", { success: [{ requestPut: { key: bytes("ann/1"), lease: BigInt(lease) } }] }],
     ["nested range", { failure: [{ requestTxn: { failure: [{ requestRange: { key: bytes("secret") } }] } }] }],
-  ])("%s in a transaction is refused", async (_what, txn) => {
+  ])("%s in a transaction is rejected", async (_what, txn) => {
     await expect(ann.call(methods.txn, TxnRequest.fromPartial(txn), options)).rejects.toThrow(denied);
-    await nothingChanged();
+    await expectNothingChanged();
   });
 });
 
 describe("watches", () => {
   test.each([
-    ["from the one permitted key to the end of all (GHSA-xg4h-6gfc-h4m8)", "single", "AA=="],
-    ["from the one permitted key on", "single", base64("single3")],
+    ["from the permitted key to the end of the keyspace (GHSA-xg4h-6gfc-h4m8)", "single", "AA=="],
+    ["a range that starts at the permitted key", "single", base64("single3")],
     ["everything", "", "AA=="],
     ["another key", "secret", ""],
   ])("%s: cancelled before the first event", async (_what, key, rangeEnd) => {
@@ -186,14 +186,14 @@ describe("watches", () => {
     });
   });
 
-  test("the one permitted key is watched", async () => {
+  test("a watch on the permitted key is created", async () => {
     const create = { create_request: { key: base64("single"), start_revision: "1" } };
     expect(await post("watch", create, annToken)).toMatchObject({ result: { created: true } });
   });
 });
 
 describe("leases", () => {
-  test("the keys of a lease are for who may read them, as is the list of leases (PR 15814)", async () => {
+  test("listing leases or the keys of a lease requires permission to read those keys (PR 15814)", async () => {
     const keys = { ID: lease, keys: true };
     expect(await post("lease/timetolive", keys, annToken)).toMatchObject({ message: denied });
     expect(await post("kv/lease/timetolive", keys, annToken)).toMatchObject({ message: denied });
@@ -203,18 +203,18 @@ describe("leases", () => {
     expect(await post("lease/leases", {})).toMatchObject({ message: noUser });
   });
 
-  test("revoking or renewing a lease with keys of others is refused", async () => {
+  test("revoking or renewing a lease that has other users' keys is rejected", async () => {
     for (const path of ["lease/revoke", "kv/lease/revoke"]) {
       expect(await post(path, { ID: lease }, annToken)).toMatchObject({ message: denied });
       expect(await post(path, { ID: lease })).toMatchObject({ message: noUser });
     }
     expect(await post("lease/keepalive", { ID: lease }, annToken)).toMatchObject({ error: { message: denied } });
-    await nothingChanged();
+    await expectNothingChanged();
   });
 });
 
-describe("calls that nobody signed for (CVE-2026-33413)", () => {
-  const forRoot: [string, object][] = [
+describe("unauthenticated calls (CVE-2026-33413)", () => {
+  const rootOnly: [string, object][] = [
     ["maintenance/defragment", {}],
     ["maintenance/hash", {}],
     ["maintenance/hashkv", {}],
@@ -239,14 +239,14 @@ describe("calls that nobody signed for (CVE-2026-33413)", () => {
     ["auth/role/grant", { name: "ann", perm: { permType: "READWRITE", key: "AA==", range_end: "AA==" } }],
   ];
 
-  test.each(forRoot)("%s %j is root's", async (path, body) => {
+  test.each(rootOnly)("%s %j requires root", async (path, body) => {
     expect(await post(path, body)).toMatchObject({ message: noUser });
     expect(await post(path, body, "forged.1")).toMatchObject({ message: "etcdserver: invalid auth token", code: 16 });
     expect(await post(path, body, annToken)).toMatchObject({ message: denied });
-    await nothingChanged();
+    await expectNothingChanged();
   });
 
-  test("a snapshot, which holds everything, is root's", async () => {
+  test("a snapshot requires root", async () => {
     expect(await post("maintenance/snapshot", {})).toMatchObject({ error: { message: noUser } });
     expect(await post("maintenance/snapshot", {}, annToken)).toMatchObject({ error: { message: denied } });
     expect(await post("maintenance/snapshot", {}, await token("root"))).toHaveProperty("result");
@@ -257,21 +257,21 @@ describe("calls that nobody signed for (CVE-2026-33413)", () => {
     ["maintenance/alarm", { action: "GET" }],
     ["cluster/member/list", {}],
     ["lease/grant", { TTL: "60" }],
-  ])("%s is for anybody known, and for nobody else", async (path, body) => {
+  ])("%s requires any authenticated user", async (path, body) => {
     expect(await post(path, body)).toMatchObject({ message: noUser });
     expect(await post(path, body, annToken)).toHaveProperty("header");
   });
 
-  test("a lock or an election without credentials leaves nothing behind", async () => {
+  test("a lock or an election without permission writes nothing", async () => {
     expect(await post("lock/lock", { name: base64("ann/lock") })).toMatchObject({ message: noUser });
     expect(await post("lock/lock", { name: base64("secret") }, annToken)).toMatchObject({ message: denied });
     expect(await post("election/campaign", { name: base64("secret"), value: "eA==" }, annToken)).toMatchObject({
       message: denied,
     });
-    await nothingChanged();
+    await expectNothingChanged();
   });
 
-  test("what the gateway must not pass on as metadata of its own does not make anybody root", async () => {
+  test("forged metadata headers sent to the gateway do not grant root access", async () => {
     const response = await fetch(`${server.endpoint}/v3/kv/range`, {
       method: "POST",
       headers: { "grpc-metadata-token": annToken, "grpc-metadata-authorization": "root", username: "root" },
@@ -286,11 +286,11 @@ describe("calls that nobody signed for (CVE-2026-33413)", () => {
     "/etcdserverpb.KV/Range/",
     "/etcdserverpb.kv/range",
     "/./etcdserverpb.KV/Range",
-  ])("a path that is nearly one, %s, reaches no handler and no rule for it (CVE-2026-33186)", async (path) => {
+  ])("the non-canonical path %s reaches no handler (CVE-2026-33186)", async (path) => {
     const body = Uint8Array.of(10, 6, ...Buffer.from("secret"));
-    const said = Buffer.concat([opening, calls({ id: 1, path, body })]);
-    const heard = await sayAndListen(server.port, said, (frames) => frames.some(({ id }) => id === 1));
-    expect(heard.filter(({ type, id }) => type === FrameType.data && id === 1)).toEqual([]);
-    expect(Buffer.concat(heard.map(({ payload }) => payload)).toString("latin1")).not.toContain("for root");
+    const requestBytes = Buffer.concat([opening, calls({ id: 1, path, body })]);
+    const received = await sayAndListen(server.port, requestBytes, (frames) => frames.some(({ id }) => id === 1));
+    expect(received.filter(({ type, id }) => type === FrameType.data && id === 1)).toEqual([]);
+    expect(Buffer.concat(received.map(({ payload }) => payload)).toString("latin1")).not.toContain("for root");
   });
 });

@@ -1,6 +1,7 @@
 /**
- * Passwords, their hashes, tokens, keys and stored values do not leave a member by its log, its pages, its errors or, in
- * the clear, its disk. Everything is done that makes a member talk: debug level, and thresholds at which every request is slow.
+ * Passwords, their hashes, tokens, private keys and stored values must not leak through a member's log, HTTP endpoints
+ * or errors, nor passwords through its disk. Logging is as verbose as possible: debug level, and thresholds that make
+ * every request slow.
  */
 import { generateKeyPairSync } from "node:crypto";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
@@ -35,12 +36,12 @@ function filesBelow(path: string): string[] {
   });
 }
 
-/** As it is, and as JSON and base64 carry it. */
-function forms(secret: string): string[] {
+/** The secret in plain, base64 and URL-encoded form. */
+function encodings(secret: string): string[] {
   return [secret, Buffer.from(secret).toString("base64").replace(/=+$/, ""), encodeURIComponent(secret)];
 }
 
-async function page(path: string): Promise<string> {
+async function fetchText(path: string): Promise<string> {
   return (await fetch(`${server.endpoint}${path}`)).text();
 }
 
@@ -50,9 +51,9 @@ async function post(path: string, body: object, token?: string): Promise<Record<
   return (await response.json()) as Record<string, string>;
 }
 
-/** Does everything that passwords and tokens are good for, the wrong way too. @returns what must stay secret, and what was said. */
-async function useSecrets(): Promise<{ tokens: string[]; said: string[] }> {
-  const said: string[] = [];
+/** Uses passwords and tokens in every way, including incorrectly. @returns the issued tokens and the error outputs. */
+async function useSecrets(): Promise<{ tokens: string[]; errorOutputs: string[] }> {
+  const errorOutputs: string[] = [];
   const tokens: string[] = [];
   const root = { user: "root", password: passwords.root };
   await withClient(server.endpoint, async (client) => {
@@ -62,7 +63,7 @@ async function useSecrets(): Promise<{ tokens: string[]; said: string[] }> {
     await put(client, "before", storedValue);
     await client.call(methods.authEnable, {}, options);
     const wrong = client.call(methods.authenticate, { name: "ann", password: wrongPassword }, options);
-    said.push(await wrong.then(() => "", String));
+    errorOutputs.push(await wrong.then(() => "", String));
     for (const password of [passwords.user, passwords.user]) {
       tokens.push((await client.call(methods.authenticate, { name: "ann", password }, options)).token);
     }
@@ -79,18 +80,18 @@ async function useSecrets(): Promise<{ tokens: string[]; said: string[] }> {
     },
     root,
   );
-  const answer = await post("/v3/auth/authenticate", { name: "root", password: passwords.root });
-  tokens.push(answer["token"]);
-  said.push(JSON.stringify(await post("/v3/auth/authenticate", { name: "root", password: wrongPassword })));
-  said.push(JSON.stringify(await post("/v3/kv/range", { key: "YQ==" }, `${answer["token"]}x`)));
-  said.push(JSON.stringify(await post("/v3/kv/range", { key: "YQ==" }, tokens[0])));
-  await post("/v3/kv/put", { key: "YQ==", value: Buffer.from(storedValue).toString("base64") }, answer["token"]);
+  const login = await post("/v3/auth/authenticate", { name: "root", password: passwords.root });
+  tokens.push(login["token"]);
+  errorOutputs.push(JSON.stringify(await post("/v3/auth/authenticate", { name: "root", password: wrongPassword })));
+  errorOutputs.push(JSON.stringify(await post("/v3/kv/range", { key: "YQ==" }, `${login["token"]}x`)));
+  errorOutputs.push(JSON.stringify(await post("/v3/kv/range", { key: "YQ==" }, tokens[0])));
+  await post("/v3/kv/put", { key: "YQ==", value: Buffer.from(storedValue).toString("base64") }, login["token"]);
   const args = [`--endpoints=${server.endpoint}`, `--user=ann:${wrongPassword}`, "get", "a"];
-  said.push(runToEnd(program("etcdctl"), args).stderr);
-  return { tokens, said };
+  errorOutputs.push(runToEnd(program("etcdctl"), args).stderr);
+  return { tokens, errorOutputs };
 }
 
-test.each(["simple", "jwt"] as const)("with %s tokens", { timeout: 120_000 }, async (kind) => {
+test.each(["simple", "jwt"] as const)("no secret leaks with %s tokens", { timeout: 120_000 }, async (kind) => {
   const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const key = privateKey.export({ type: "pkcs8", format: "pem" }) as string;
   writeFileSync(join(folder, "key.pem"), key, { mode: 0o600 });
@@ -107,28 +108,30 @@ test.each(["simple", "jwt"] as const)("with %s tokens", { timeout: 120_000 }, as
       `--auth-token=${kind === "jwt" ? jwt : "simple"}`,
     ],
   });
-  const { tokens, said } = await useSecrets();
-  const pages = await Promise.all(["/metrics", "/debug/vars", "/health", "/version"].map((path) => page(path)));
+  const { tokens, errorOutputs } = await useSecrets();
+  const endpointBodies = await Promise.all(
+    ["/metrics", "/debug/vars", "/health", "/version"].map((path) => fetchText(path)),
+  );
   await server.stop();
 
-  const talk = [...server.lines, ...pages, ...said].join("\n");
+  const allOutput = [...server.lines, ...endpointBodies, ...errorOutputs].join("\n");
   expect(server.lines.filter((line) => line.includes("Authenticate")).length).toBeGreaterThan(0);
   expect(tokens.length).toBe(3);
   for (const secret of [...Object.values(passwords), wrongPassword, storedValue]) {
-    for (const form of forms(secret)) expect(talk).not.toContain(form);
+    for (const form of encodings(secret)) expect(allOutput).not.toContain(form);
   }
   for (const token of tokens) {
-    // The whole token, and the part that makes it one.
-    expect(talk).not.toContain(token);
-    expect(talk).not.toContain(kind === "jwt" ? token.split(".")[2] : token.split(".")[0]);
+    // The whole token, and its secret part.
+    expect(allOutput).not.toContain(token);
+    expect(allOutput).not.toContain(kind === "jwt" ? token.split(".")[2] : token.split(".")[0]);
   }
-  for (const line of key.split("\n").filter((part) => part.length > 20)) expect(talk).not.toContain(line);
-  expect(talk).not.toMatch(/\$2[aby]?\$\d\d\$/);
+  for (const line of key.split("\n").filter((part) => part.length > 20)) expect(allOutput).not.toContain(line);
+  expect(allOutput).not.toMatch(/\$2[aby]?\$\d\d\$/);
 
   const onDisk = filesBelow(join(folder, "data")).map((path) => readFileSync(path));
   for (const secret of [...Object.values(passwords), wrongPassword]) {
-    for (const form of forms(secret)) expect(onDisk.some((content) => content.includes(form))).toBe(false);
+    for (const form of encodings(secret)) expect(onDisk.some((content) => content.includes(form))).toBe(false);
   }
-  // The search finds what is there.
+  // Positive control: the search finds a value that is on disk.
   expect(onDisk.some((content) => content.includes(storedValue))).toBe(true);
 });

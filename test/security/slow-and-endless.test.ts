@@ -1,4 +1,4 @@
-/** Clients that are slow on purpose, bodies without end, and floods of logins, against running members over real sockets. */
+/** Deliberately slow clients, endless bodies and login floods against running members, over real sockets. */
 import { connect } from "node:net";
 import { request } from "node:http";
 import { readFileSync } from "node:fs";
@@ -26,8 +26,8 @@ describe("the peer port", () => {
     removeFolder(folder);
   });
 
-  /** Posts chunks until the member has enough. */
-  function postForEver(
+  /** Posts chunks until the member closes the connection. */
+  function postEndlessly(
     path: string,
     method: string,
   ): Promise<{ status: number; sentBytes: number; isClosed: boolean }> {
@@ -41,22 +41,22 @@ describe("the peer port", () => {
         agent: false,
         headers: { "transfer-encoding": "chunked" },
       });
-      const more = (): void => {
+      const writeMore = (): void => {
         while (!isOver) {
           sentBytes += chunk.length;
-          if (!sent.write(chunk)) return void sent.once("drain", more);
+          if (!sent.write(chunk)) return void sent.once("drain", writeMore);
         }
       };
       sent.on("response", (response) => {
         status = response.statusCode ?? 0;
         response.resume();
       });
-      sent.on("error", () => undefined); // closed while we were still writing
+      sent.on("error", () => undefined); // the member may close the connection during a write
       sent.on("close", () => {
         isOver = true;
         resolve({ status, sentBytes, isClosed: true });
       });
-      more();
+      writeMore();
     });
   }
 
@@ -64,18 +64,18 @@ describe("the peer port", () => {
     ["POST", "/leases"],
     ["POST", "/leases/internal"],
     ["GET", "/members/hashkv"],
-  ])("%s %s: a body without end is refused after 64 KiB (PR 22132)", async (method, path) => {
-    const { status, sentBytes, isClosed } = await postForEver(path, method);
+  ])("%s %s: an endless body is rejected after 64 KiB (PR 22132)", async (method, path) => {
+    const { status, sentBytes, isClosed } = await postEndlessly(path, method);
     expect(isClosed).toBe(true);
-    // A reset of the connection may overtake the answer.
+    // A TCP reset may overtake the response.
     expect([413, 0]).toContain(status);
     expect(sentBytes).toBeLessThan(16 << 20);
     await withClient(server.endpoint, (client) => put(client, "a", "served"));
   });
 
-  test("a raft message or snapshot without end, of somebody who is no member, is refused before it is read", async () => {
+  test("an endless Raft message or snapshot from a non-member is rejected before it is read", async () => {
     for (const path of ["/raft", "/raft/snapshot", "/raft/probing"]) {
-      const { sentBytes } = await postForEver(path, "POST");
+      const { sentBytes } = await postEndlessly(path, "POST");
       expect(sentBytes).toBeLessThan(64 << 20);
     }
     const kilobytes = /VmHWM:\s+(\d+) kB/.exec(readFileSync(`/proc/${server.pid}/status`, "utf8"))?.[1];
@@ -83,11 +83,11 @@ describe("the peer port", () => {
   });
 
   test(
-    "a client that says nothing, or stops within a head, is closed",
+    "a client that sends nothing, or stops inside the request headers, is disconnected",
     async () => {
       const port = Number(new URL(server.peerUrl).port);
-      const closed = ["", "GET /version HTTP/1.1\r\nHost: x\r\n"].map((said) => {
-        const socket = connect(port, "127.0.0.1", () => socket.write(said));
+      const closed = ["", "GET /version HTTP/1.1\r\nHost: x\r\n"].map((partialRequest) => {
+        const socket = connect(port, "127.0.0.1", () => socket.write(partialRequest));
         socket.on("error", () => undefined);
         return new Promise((resolve) => socket.on("close", resolve));
       });
@@ -97,17 +97,17 @@ describe("the peer port", () => {
   );
 });
 
-test("a head for the peer port that drips for ever is cut off (in virtual time)", async () => {
+test("request headers that arrive one byte per second on the peer port time out (in virtual time)", async () => {
   const clock = new ManualClock();
   const [near, far] = connectionPair(clock);
   let isClosed = false;
-  const served = new Http1Connection({
+  const httpConnection = new Http1Connection({
     connection: far,
     clock,
     handler: () => undefined,
     closed: () => (isClosed = true),
   });
-  served.receive(Buffer.from("GET /version HTTP/1.1\r\nX: "));
+  httpConnection.receive(Buffer.from("GET /version HTTP/1.1\r\nX: "));
   for (let second = 0; second < 60 && !isClosed; second++) {
     near.write(Buffer.from("x"));
     await clock.advanceAsync(1000);
@@ -136,35 +136,35 @@ describe("passwords", () => {
 
   test("an unknown user takes as long as a wrong password", async () => {
     await withClient(server.endpoint, async (client) => {
-      const took = async (name: string): Promise<number> => {
-        const began = performance.now();
+      const timeLogin = async (name: string): Promise<number> => {
+        const startMs = performance.now();
         await expect(client.call(methods.authenticate, { name, password: "guess" }, options)).rejects.toThrow(
           "etcdserver: authentication failed, invalid user ID or password",
         );
-        return performance.now() - began;
+        return performance.now() - startMs;
       };
       const known: number[] = [];
       const unknown: number[] = [];
       for (let n = 0; n < 9; n++) {
-        known.push(await took("root"));
-        unknown.push(await took(`nobody${n}`));
+        known.push(await timeLogin("root"));
+        unknown.push(await timeLogin(`nobody${n}`));
       }
-      const median = (of: number[]): number => of.sort((a, b) => a - b)[4];
+      const median = (samples: number[]): number => samples.sort((a, b) => a - b)[4];
       expect(median(unknown)).toBeGreaterThan(median(known) / 3);
     });
   });
 
-  test("a flood of logins waits in a line of limited length, and holds up nobody else", async () => {
+  test("a flood of logins has a bounded queue and does not block other clients", async () => {
     const attacker = connectClient(server.endpoint);
     const owner = connectClient(server.endpoint, { user: "root", password: "root" });
     await put(owner, "a", "before");
-    let answered = 0;
+    let rejectedCount = 0;
     const texts = new Map<string, number>();
     for (let n = 0; n < 3000; n++) {
       void attacker.call(methods.authenticate, { name: "root", password: `guess${n}` }, options).then(
         () => undefined,
         (error: unknown) => {
-          answered++;
+          rejectedCount++;
           const text = (error as Error).message;
           texts.set(text, (texts.get(text) ?? 0) + 1);
         },
@@ -173,13 +173,13 @@ describe("passwords", () => {
     await expect
       .poll(() => texts.get("etcdserver: too many requests") ?? 0, { timeout: patienceMs })
       .toBeGreaterThan(1000);
-    // The line is full; hashing all of it takes many seconds.
+    // The queue is full, and hashing all of it takes many seconds.
     let puts = 0;
     while (puts < 100) {
       await put(owner, "a", `${puts}`);
       puts++;
     }
-    expect(answered).toBeLessThan(3000);
+    expect(rejectedCount).toBeLessThan(3000);
     attacker.close();
     owner.close();
   });

@@ -1,6 +1,6 @@
 /**
- * Ways around certificates, tried against a running member: revoked ones at each listener, the common name by way of the
- * gateway, handshakes that never end.
+ * Attempts to bypass certificate authentication on a running member: revoked certificates at each listener, the common
+ * name through the gateway, and handshakes that never finish.
  */
 import { readFileSync } from "node:fs";
 import { connect as connectHttp2 } from "node:http2";
@@ -12,13 +12,13 @@ import { CertificateAuthority, certificatesMissing, type Pair } from "../support
 import { freePorts, patienceMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { preface, settings } from "../support/raw-http2.ts";
 
-const title = `ways around certificates${certificatesMissing === undefined ? "" : ` (skipped: ${certificatesMissing})`}`;
+const title = `certificate bypass attempts${certificatesMissing === undefined ? "" : ` (skipped: ${certificatesMissing})`}`;
 
 describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 3 * patienceMs }, () => {
   let folder: string;
   let authority: CertificateAuthority;
   let good: Pair;
-  let named: Pair;
+  let rootNamed: Pair;
   let revoked: Pair;
   let server: ServerProcess;
   let grpcPort: number;
@@ -30,9 +30,9 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 3 * patienc
     folder = temporaryFolder();
     authority = new CertificateAuthority(folder);
     const names = ["DNS:localhost", "IP:127.0.0.1"];
-    const own = authority.sign("server", { usage: ["serverAuth", "clientAuth"], names });
+    const serverPair = authority.sign("server", { usage: ["serverAuth", "clientAuth"], names });
     good = authority.sign("ann");
-    named = authority.sign("root");
+    rootNamed = authority.sign("root");
     revoked = authority.sign("revoked");
     const crl = authority.revoke(revoked);
     let peerPort: number;
@@ -45,8 +45,8 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 3 * patienc
         `--advertise-client-urls=https://127.0.0.1:${grpcPort}`,
         `--listen-client-http-urls=https://127.0.0.1:${httpPort}`,
         `--listen-metrics-urls=https://127.0.0.1:${metricsPort}`,
-        `--cert-file=${own.cert}`,
-        `--key-file=${own.key}`,
+        `--cert-file=${serverPair.cert}`,
+        `--key-file=${serverPair.key}`,
         `--trusted-ca-file=${authority.cert}`,
         "--client-cert-auth",
         `--client-crl-file=${crl}`,
@@ -63,36 +63,36 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 3 * patienc
   const identity = (pair: Pair | undefined): object =>
     pair === undefined ? {} : { cert: readFileSync(pair.cert), key: readFileSync(pair.key) };
 
-  /** What the port answers to the beginning of HTTP/2; nothing when it closes. */
-  function greet(port: number, pair: Pair | undefined): Promise<number> {
+  /** Sends the HTTP/2 preface and returns the number of bytes received: 0 if the member closes the connection. */
+  function sendPreface(port: number, pair: Pair | undefined): Promise<number> {
     return new Promise((resolve) => {
       const ca = readFileSync(authority.cert);
       const socket = connectTls({ host: "127.0.0.1", port, ca, ALPNProtocols: ["h2"], ...identity(pair) }, () => {
         socket.write(Buffer.concat([preface, settings()]));
       });
-      let heard = 0;
+      let receivedBytes = 0;
       socket.on("data", (bytes: Buffer) => {
-        heard += bytes.length;
+        receivedBytes += bytes.length;
         socket.destroy();
       });
       socket.on("error", () => undefined);
-      socket.on("close", () => resolve(heard));
+      socket.on("close", () => resolve(receivedBytes));
     });
   }
 
-  interface Answer {
+  interface HttpsResponse {
     readonly status: number;
     readonly body: string;
   }
 
-  /** Undefined when the connection is closed instead. */
-  function ask(
+  /** Resolves to undefined if the connection is closed without a response. */
+  function httpsRequest(
     port: number,
     pair: Pair | undefined,
     path: string,
     body?: object,
     headers: object = {},
-  ): Promise<Answer | undefined> {
+  ): Promise<HttpsResponse | undefined> {
     return new Promise((resolve) => {
       const ca = readFileSync(authority.cert);
       const method = body === undefined ? "GET" : "POST";
@@ -110,15 +110,15 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 3 * patienc
     });
   }
 
-  test("a revoked certificate opens neither the gRPC listener nor the HTTP one beside it nor metrics (GHSA-3wh4-j44w-pg92)", async () => {
-    expect(await greet(grpcPort, good)).toBeGreaterThan(0);
-    expect(await ask(httpPort, good, "/version")).toMatchObject({ status: 200 });
-    expect(await ask(metricsPort, good, "/health")).toMatchObject({ status: 200 });
+  test("a revoked certificate is rejected by the gRPC, HTTP and metrics listeners (GHSA-3wh4-j44w-pg92)", async () => {
+    expect(await sendPreface(grpcPort, good)).toBeGreaterThan(0);
+    expect(await httpsRequest(httpPort, good, "/version")).toMatchObject({ status: 200 });
+    expect(await httpsRequest(metricsPort, good, "/health")).toMatchObject({ status: 200 });
     for (const pair of [revoked, undefined]) {
-      expect(await greet(grpcPort, pair)).toBe(0);
-      expect(await ask(httpPort, pair, "/version")).toBeUndefined();
-      expect(await ask(httpPort, pair, "/v3/kv/range", { key: "YQ==" })).toBeUndefined();
-      expect(await ask(metricsPort, pair, "/health")).toBeUndefined();
+      expect(await sendPreface(grpcPort, pair)).toBe(0);
+      expect(await httpsRequest(httpPort, pair, "/version")).toBeUndefined();
+      expect(await httpsRequest(httpPort, pair, "/v3/kv/range", { key: "YQ==" })).toBeUndefined();
+      expect(await httpsRequest(metricsPort, pair, "/health")).toBeUndefined();
     }
     expect(await server.waitForLine("rejected connection")).toBe(true);
   });
@@ -135,23 +135,23 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 3 * patienc
     }).finally(() => session.destroy());
   }
 
-  test("a certificate named root makes nobody root by the gateway (CVE-2018-16886)", async () => {
-    const change = (path: string, body: object): Promise<Answer | undefined> =>
-      ask(httpPort, good, `/v3/${path}`, body);
+  test("a certificate with the common name root does not authenticate through the gateway (CVE-2018-16886)", async () => {
+    const change = (path: string, body: object): Promise<HttpsResponse | undefined> =>
+      httpsRequest(httpPort, good, `/v3/${path}`, body);
     for (const name of ["root", "ann"]) await change("auth/user/add", { name, password: name });
     await change("auth/user/grant", { user: "root", role: "root" });
     await change("kv/put", { key: "YQ==", value: "c2VjcmV0" });
     expect(await change("auth/enable", {})).toMatchObject({ status: 200 });
     for (const headers of [{}, { "grpc-metadata-grpcgateway-accept": "" }, { authorization: "" }]) {
-      const answer = await ask(httpPort, named, "/v3/kv/range", { key: "YQ==" }, headers);
-      expect(answer?.status).not.toBe(200);
-      expect(answer?.body).not.toContain("c2VjcmV0");
-      expect((await ask(httpPort, named, "/v3/auth/disable", {}, headers))?.status).not.toBe(200);
-      expect(await statusOverHttp2(httpPort, named, "/v3/auth/disable", headers)).toBe(400);
+      const result = await httpsRequest(httpPort, rootNamed, "/v3/kv/range", { key: "YQ==" }, headers);
+      expect(result?.status).not.toBe(200);
+      expect(result?.body).not.toContain("c2VjcmV0");
+      expect((await httpsRequest(httpPort, rootNamed, "/v3/auth/disable", {}, headers))?.status).not.toBe(200);
+      expect(await statusOverHttp2(httpPort, rootNamed, "/v3/auth/disable", headers)).toBe(400);
     }
   });
 
-  test("a handshake that never ends, silent or dripping, is cut off at every listener (GHSA-6vch-q96h-7gc3)", async () => {
+  test("a silent or slow TLS handshake times out at every listener (GHSA-6vch-q96h-7gc3)", async () => {
     const drip = (port: number, first: Uint8Array): Promise<void> =>
       new Promise((resolve) => {
         const socket = connectPlain(port, "127.0.0.1");
@@ -164,13 +164,13 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 3 * patienc
           resolve();
         });
       });
-    // A handshake record of 512 bytes, a ClientHello, of which one byte comes now and then.
+    // The start of a 512-byte ClientHello record, whose remainder is sent one byte at a time.
     const hello = Uint8Array.of(22, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3);
-    const began = performance.now();
+    const startMs = performance.now();
     await Promise.all(
       [grpcPort, httpPort, metricsPort].flatMap((port) => [drip(port, new Uint8Array(0)), drip(port, hello)]),
     );
-    expect(performance.now() - began).toBeLessThan(patienceMs);
+    expect(performance.now() - startMs).toBeLessThan(patienceMs);
     expect(await server.waitForLine('"error":"i/o timeout"')).toBe(true);
   });
 });

@@ -12,13 +12,13 @@ export class MemoryConnection implements Connection {
   readonly local: Address = { host: "127.0.0.1", port: 2 };
   tls: TlsIdentity | undefined = undefined;
   other!: MemoryConnection;
-  /** Everything this end wrote, when nobody reads the other end by handlers. */
+  /** The bytes written by this end, if the other end has no handlers. */
   readonly written: Uint8Array[] = [];
-  /** A peer that does not read: what is written waits. */
+  /** Simulates a peer that does not read: writes stay buffered. */
   stalled = false;
   destroyed = false;
   ended = false;
-  /** Cuts deliveries into pieces of at most this size. */
+  /** Splits deliveries into chunks of at most this size. */
   pieceBytes = Number.POSITIVE_INFINITY;
   readonly #clock: Clock;
   #handlers: ConnectionHandlers | undefined;
@@ -49,7 +49,7 @@ export class MemoryConnection implements Connection {
     return false;
   }
 
-  /** Lets a stalled connection flow again. */
+  /** Resumes delivery on a stalled connection. */
   flow(): void {
     this.stalled = false;
     this.#schedule();
@@ -85,7 +85,7 @@ export class MemoryConnection implements Connection {
     return new ConnectionStream(this);
   }
 
-  /** Everything this end wrote so far, as one array. */
+  /** Returns and clears {@link written}, as one array. */
   takeWritten(): Uint8Array {
     const bytes = Buffer.concat(this.written);
     this.written.length = 0;
@@ -111,7 +111,7 @@ export class MemoryConnection implements Connection {
     if (this.stalled) return;
     const waiting = this.#waiting;
     this.#waiting = [];
-    // Copied before the owner may use its buffers again, as the kernel would.
+    // Copy before the writer may reuse its buffers, as the kernel does.
     const copies = waiting.map((bytes) => new Uint8Array(bytes));
     this.#waitingBytes -= copies.reduce((sum, bytes) => sum + bytes.length, 0);
     for (const bytes of copies) this.other.#receive(bytes, this);
@@ -128,9 +128,9 @@ export class MemoryConnection implements Connection {
       return;
     }
     for (let offset = 0; offset < bytes.length && !this.destroyed; offset += from.pieceBytes) {
-      const piece = bytes.slice(offset, Math.min(bytes.length, offset + from.pieceBytes));
-      this.#handlers.data(piece);
-      piece.fill(0xee); // borrowed: whoever kept it without a copy finds rubbish
+      const chunk = bytes.slice(offset, Math.min(bytes.length, offset + from.pieceBytes));
+      this.#handlers.data(chunk);
+      chunk.fill(0xee); // the chunk is borrowed, so overwrite it to expose a handler that keeps it
     }
   }
 }

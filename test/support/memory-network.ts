@@ -1,4 +1,4 @@
-/** A network without sockets, on a clock that the test moves: named hosts, links that can be cut or stalled. */
+/** An in-memory network on a manual clock, with named hosts and links that can be cut or stalled. */
 import type { Address } from "../../src/platform/address.ts";
 import { NetworkError, type Connection, type Listener, type Network } from "../../src/platform/network.ts";
 import type { ManualClock } from "./manual-clock.ts";
@@ -11,7 +11,7 @@ interface Link {
 }
 
 export class MemoryNetwork {
-  /** Deliveries are cut into pieces of at most this size. */
+  /** Splits deliveries into chunks of at most this size. */
   pieceBytes = Number.POSITIVE_INFINITY;
   readonly #clock: ManualClock;
   readonly #listeners = new Map<string, (connection: Connection) => void>();
@@ -23,7 +23,7 @@ export class MemoryNetwork {
     this.#clock = clock;
   }
 
-  /** The network as one host sees it; a host is known by its name in addresses. */
+  /** The network as one host sees it. Addresses refer to hosts by name. */
   host(name: string): Network {
     return {
       listen: (address, onConnection) => this.#listen(address, onConnection),
@@ -43,7 +43,7 @@ export class MemoryNetwork {
     this.#refused.clear();
   }
 
-  /** Nothing is delivered to `to` any more on the connections that are open now, and nobody is told. */
+  /** Silently stops delivery to `to` on the connections that are currently open. */
   stallTowards(to: string): void {
     for (const link of this.#links) {
       if (link.to === to) link.ends[0].stalled = true;

@@ -1,4 +1,4 @@
-/** A peer made of raw frames, to say to a server what no proper client would. */
+/** A raw HTTP/2 client for sending frames that no conforming client would send. */
 import { GrpcServer, type GrpcServerOptions } from "../../src/grpc/server.ts";
 import { FrameType, readUint31, readUint32, writeFrameHeader, writeUint32 } from "../../src/http2/frame.ts";
 import { HpackEncoder, type HeaderPair } from "../../src/http2/hpack-encoder.ts";
@@ -80,7 +80,7 @@ export class RawPeer {
   readonly far: MemoryConnection;
   readonly encoder = new HpackEncoder();
 
-  /** A server with `/t.S/Echo` and `/t.S/Hang`, and a connection to it that has said nothing yet. */
+  /** Creates a server with the test methods under `/t.S/`, and a connection to it on which nothing has been sent. */
   constructor(options: Partial<GrpcServerOptions> = {}) {
     this.server = new GrpcServer({ clock: this.clock, ...options });
     this.server.unary("/t.S/Echo", (call, request) => call.respond(new Uint8Array(request)));
@@ -91,7 +91,7 @@ export class RawPeer {
     this.server.handleConnection(this.far);
   }
 
-  /** Preface and SETTINGS, then the frames; returns what the server said. */
+  /** Sends the preface, SETTINGS and `frames`. Returns the frames that the server sent. */
   async open(...frames: readonly Uint8Array[]): Promise<Frame[]> {
     return this.say(preface, settings(), ...frames);
   }
@@ -102,7 +102,7 @@ export class RawPeer {
     return this.heard();
   }
 
-  /** What the server sent since the last look. */
+  /** The frames that the server has sent since the previous call. */
   heard(): Frame[] {
     return parseFrames(this.far.takeWritten());
   }
