@@ -1,22 +1,20 @@
 /**
  * One call on the server. The HTTP/2 stream, the gRPC state and the handler's API are a single object, so a request
- * costs one allocation. This class has what unary and streaming calls share; subclasses decide how to handle a message.
+ * costs one allocation. This class sends the response and ends the call. `request-messages.ts` decodes the request, and
+ * the unary and streaming subclasses decide how to handle each message.
  */
-import { copyBytes, partOf } from "../base/bytes.ts";
-import type { Steps } from "../base/steps.ts";
 import type { Holder } from "../http2/client-budget.ts";
 import { ErrorCode } from "../http2/error-code.ts";
 import type { HeaderField } from "../http2/header-field.ts";
 import { frameHeaderSize } from "../http2/frame.ts";
 import { Http2Stream, type StreamEnd } from "../http2/stream.ts";
 import type { Address } from "../platform/address.ts";
-import { gunzip, gzip } from "../platform/gzip.ts";
-import { slicerOf } from "../platform/slicer.ts";
-import { Code, EtcdError } from "../wire/errors.ts";
-import { normalizeRequest, widthOf } from "../wire/wide-request.ts";
+import { gzip } from "../platform/gzip.ts";
+import { Code } from "../wire/errors.ts";
 import type { HandledCall, MethodStats } from "./calls.ts";
 import type { Deadline } from "./deadline-queue.ts";
-import { MessageReader, type MessageSink, prefixSize, writePrefix } from "./message-reader.ts";
+import { type MessageReader, prefixSize, writePrefix } from "./message-reader.ts";
+import { type ReceivingCall, receiveData, receiveHalfClose, receiveMessage } from "./request-messages.ts";
 import type { ServerConnection } from "./server-connection.ts";
 import { encodeMessage, evictedMessage } from "./status.ts";
 
@@ -24,9 +22,6 @@ import { encodeMessage, evictedMessage } from "./status.ts";
 const headerReserveBytes = 256;
 /** Larger responses are sent uncompressed, because compressing them would block the event loop. */
 const compressedBytesMax = 64 * 1024;
-/** Work units for decoding and dispatching a message, and for setting up its decompression. */
-const messageUnits = 2;
-const gunzipUnits = 16;
 const deadlineMessage = "context deadline exceeded";
 
 /** The call's parameters, from the request headers. */
@@ -43,7 +38,7 @@ export interface CallStart {
   readonly deadlineMs: number;
 }
 
-export abstract class ServerCall extends Http2Stream implements Deadline, MessageSink, HandledCall {
+export abstract class ServerCall extends Http2Stream implements Deadline, ReceivingCall, HandledCall {
   readonly connection: ServerConnection;
   readonly method: MethodStats;
   requestBytes = 0;
@@ -59,13 +54,12 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   readonly #startedMs: number;
   readonly #metadata: readonly HeaderField[];
   readonly #subtype: string;
-  readonly #isGzip: boolean;
-  /** Reassembles messages that do not exactly fill one DATA frame. Created on demand. */
-  #reader: MessageReader | undefined = undefined;
-  #partialBytes = 0;
+  readonly isGzip: boolean;
+  reader: MessageReader | undefined = undefined;
+  partialBytes = 0;
   #headersSent = false;
   /** The call has succeeded, failed or been cancelled. */
-  protected over = false;
+  isSettled = false;
   /** Bytes of an announced message that the handler has not produced yet. */
   protected missingBytes = 0;
   #isReleased = false;
@@ -86,7 +80,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     this.#startedMs = start.connection.session.now;
     this.#metadata = start.metadata;
     this.#subtype = start.subtype;
-    this.#isGzip = start.isGzip;
+    this.isGzip = start.isGzip;
     this.deadlineMs = start.deadlineMs;
   }
 
@@ -127,7 +121,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   }
 
   fail(code: number, message: string): void {
-    if (this.over) return;
+    if (this.isSettled) return;
     this.#markSettled(code, message);
     this.#sendStatusWhenDrained(code, message);
   }
@@ -135,148 +129,16 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   // ---- Receiving -------------------------------------------------------------------------------------------------
 
   onData(bytes: Uint8Array, start: number, end: number, endStream: boolean): void {
-    this.session.consumed(this, end - start);
-    if (!this.over) {
-      const length = end - start - prefixSize;
-      // Fast path: the frame holds exactly one uncompressed message.
-      if (this.#reader === undefined && length >= 0 && isWholeMessage(bytes, start, length)) {
-        if (length > this.connection.maxReceiveBytes) this.messageTooLarge(length);
-        else this.receiveMessage(partOf(bytes, start + prefixSize, length), 0);
-      } else if (end > start) {
-        this.#collect(bytes, start, end);
-      }
-    }
-    if (endStream && !this.over) this.#halfClosed();
-  }
-
-  #collect(bytes: Uint8Array, start: number, end: number): void {
-    this.#reader ??= new MessageReader(this.connection.maxReceiveBytes);
-    const reader = this.#reader;
-    const position = reader.push(bytes, start, end, this);
-    // A frame may hold thousands of messages, so the remainder is deferred as a whole.
-    if (position < end && !this.over)
-      this.session.input.defer(this.#collectLater(reader, copyBytes(bytes.subarray(position, end))));
-    this.#afterCollecting(reader);
-  }
-
-  *#collectLater(reader: MessageReader, bytes: Uint8Array): Steps<void> {
-    let rest: Steps<void> | undefined;
-    const oneAtATime: MessageSink = {
-      receiveMessage: (message, flag) => {
-        rest = this.#receive(message, flag);
-        return false;
-      },
-      messageTooLarge: (length) => this.messageTooLarge(length),
-    };
-    for (let position = 0; position < bytes.length && !this.over; rest = undefined) {
-      position = reader.push(bytes, position, bytes.length, oneAtATime);
-      if (rest !== undefined) yield* rest;
-      if (this.session.input.endsStep()) yield;
-    }
-    this.#afterCollecting(reader);
-  }
-
-  #afterCollecting(reader: MessageReader): void {
-    this.#holdPartial(this.over ? 0 : reader.heldBytes);
-  }
-
-  /** Accounts for the memory of an incomplete message. */
-  #holdPartial(size: number): void {
-    const change = size - this.#partialBytes;
-    this.#partialBytes = size;
-    if (this.over) this.#reader = undefined;
-    this.hold(change);
+    receiveData(this, bytes, start, end, endStream);
   }
 
   onHeaders(): void {
     // gRPC ignores request trailers; they only half-close the stream.
-    if (!this.over) this.#halfClosed();
-  }
-
-  #halfClosed(): void {
-    const { input } = this.session;
-    if (input.hasDeferred) input.defer(this.#endLater());
-    else this.#endOfRequests();
-  }
-
-  *#endLater(): Steps<void> {
-    if (slicerOf(this.connection.clock).meter.spend()) yield;
-    if (!this.over) this.#endOfRequests();
-  }
-
-  #endOfRequests(): void {
-    if (this.#reader?.partial === true) this.endedInsideMessage();
-    else this.endedByClient();
+    if (!this.isSettled) receiveHalfClose(this);
   }
 
   receiveMessage(message: Uint8Array, flag: number): boolean {
-    if (this.over) return false;
-    const { input } = this.session;
-    if (input.mustWait) {
-      input.defer(this.#receiveLater(copyBytes(message), flag));
-    } else {
-      const rest = this.#receive(message, flag);
-      if (rest !== undefined) input.defer(rest);
-    }
-    return !this.over && !input.mustWait;
-  }
-
-  *#receiveLater(message: Uint8Array, flag: number): Steps<void> {
-    const rest = this.over ? undefined : this.#receive(message, flag);
-    if (rest !== undefined) yield* rest;
-  }
-
-  /** Passes a message to the handler. @returns the remaining work if the message is wide. */
-  #receive(message: Uint8Array, flag: number): Steps<void> | undefined {
-    const plain = flag === 0 ? message : this.#decompress(message, flag);
-    if (plain === undefined) return undefined;
-    this.requestBytes = plain.length;
-    this.receivedMessages++;
-    this.totalReceivedBytes += plain.length;
-    this.connection.countReceived(plain.length);
-    const { requestType } = this.method;
-    const width = requestType === undefined ? 0 : widthOf(requestType, plain);
-    if (requestType !== undefined && width === Infinity) {
-      return this.#deliverNormalized(
-        normalizeRequest(requestType, copyBytes(plain), slicerOf(this.connection.clock).meter),
-      );
-    }
-    this.session.input.spend(messageUnits + (width >>> 3));
-    this.takeMessage(plain);
-    return undefined;
-  }
-
-  *#deliverNormalized(normalizing: Steps<Uint8Array>): Steps<void> {
-    try {
-      const message = yield* normalizing;
-      if (!this.over) this.takeMessage(message);
-    } catch (error) {
-      if (!(error instanceof EtcdError)) throw error;
-      this.fail(error.code, error.message);
-    }
-  }
-
-  /** Decompresses a message. On an error, fails the call and returns undefined. */
-  #decompress(message: Uint8Array, flag: number): Uint8Array | undefined {
-    if (flag !== 1) {
-      this.fail(Code.Internal, `grpc: received unexpected payload format ${flag}`);
-      return undefined;
-    }
-    if (!this.#isGzip) {
-      this.fail(Code.Internal, "grpc: compressed flag set with identity or empty encoding");
-      return undefined;
-    }
-    const limit = this.connection.maxReceiveBytes;
-    const plain = gunzip(message, limit);
-    this.session.input.spend(gunzipUnits + ((plain instanceof Uint8Array ? plain.length : limit) >>> 10));
-    if (plain instanceof Uint8Array) return plain;
-    if (plain.fault === "too-large") {
-      this.fail(Code.ResourceExhausted, `grpc: received message after decompression larger than max ${limit}`);
-    } else {
-      const what = plain.fault === "head" ? "decompress the message" : "read decompressed data";
-      this.fail(Code.Internal, `grpc: failed to ${what}: ${plain.reason}`);
-    }
-    return undefined;
+    return receiveMessage(this, message, flag);
   }
 
   messageTooLarge(length: number): void {
@@ -284,15 +146,14 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     this.fail(Code.ResourceExhausted, `grpc: received message larger than max (${length} vs. ${limit})`);
   }
 
-  protected abstract takeMessage(message: Uint8Array): void;
-  /** The client half-closed the stream at a message boundary. */
-  protected abstract endedByClient(): void;
-  /** The client half-closed the stream inside a message. */
-  protected abstract endedInsideMessage(): void;
+  abstract handleMessage(message: Uint8Array): void;
+  abstract handleHalfClose(): void;
+  abstract handleTruncatedMessage(): void;
+
   /** The call was cancelled before it settled: `cancelled` is set and nothing can be sent. */
-  protected abstract cutOff(): void;
+  protected abstract onInterrupted(): void;
   /** Called last, however the call ended. */
-  protected abstract ended(): void;
+  protected abstract onEnded(): void;
 
   // ---- Sending ---------------------------------------------------------------------------------------------------
 
@@ -301,8 +162,8 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     if (this.#headersSent) return;
     this.#headersSent = true;
     const { blocks } = this.connection;
-    const isUsual = this.#subtype === "" && !this.#isGzip;
-    const block = isUsual ? blocks.headers() : blocks.otherHeaders(this.#subtype, this.#isGzip);
+    const isUsual = this.#subtype === "" && !this.isGzip;
+    const block = isUsual ? blocks.headers() : blocks.otherHeaders(this.#subtype, this.isGzip);
     this.session.sendHeaders(this.id, block, 0, block.length, false);
   }
 
@@ -332,7 +193,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
 
   /** Whether a message of this size should be sent with {@link queueCompressed}. */
   protected compresses(size: number): boolean {
-    return this.#isGzip && size > 0 && size <= compressedBytesMax;
+    return this.isGzip && size > 0 && size <= compressedBytesMax;
   }
 
   /** Compresses and queues a message, which is borrowed. */
@@ -352,7 +213,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   }
 
   /** Fails the call and returns true if the message exceeds the send limit. */
-  protected refuseTooLarge(size: number): boolean {
+  protected rejectTooLarge(size: number): boolean {
     const limit = this.connection.maxSendBytes;
     if (size <= limit) return false;
     this.fail(Code.ResourceExhausted, `grpc: trying to send message larger than max (${size} vs. ${limit})`);
@@ -366,7 +227,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   }
 
   #markSettled(code: number, message: string): void {
-    this.over = true;
+    this.isSettled = true;
     const { onHandled, clock } = this.connection;
     const { handlingSeconds } = this.method;
     if (onHandled === undefined && handlingSeconds === undefined) return;
@@ -417,7 +278,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
 
   /** The deadline passed. */
   expire(): void {
-    const wasInterrupted = !this.over;
+    const wasInterrupted = !this.isSettled;
     this.cancelled = true;
     if (wasInterrupted) this.#markSettled(Code.DeadlineExceeded, deadlineMessage);
     if (this.queuedBytes > 0 || this.missingBytes > 0) {
@@ -432,7 +293,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   /** Trailers need no window, so they can follow an incomplete message. grpc-go then reports `Internal`. */
   override terminate(): void {
     if (this.#isReleased) return;
-    const wasInterrupted = !this.over;
+    const wasInterrupted = !this.isSettled;
     this.cancelled = true;
     if (wasInterrupted) this.#markSettled(Code.Unavailable, evictedMessage);
     this.session.scheduler.drop(this);
@@ -441,7 +302,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
   }
 
   onAborted(_end: StreamEnd, _code: ErrorCode): void {
-    const wasInterrupted = !this.over;
+    const wasInterrupted = !this.isSettled;
     this.cancelled = true;
     if (wasInterrupted) this.#markSettled(Code.Canceled, "context canceled");
     this.#release(Code.Canceled, wasInterrupted);
@@ -455,17 +316,10 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Messag
     if (this.#isReleased) return;
     this.#isReleased = true;
     this.connection.deadlines.remove(this);
-    this.#reader = undefined;
+    this.reader = undefined;
     this.method.handled[code] = (this.method.handled[code] ?? 0) + 1;
     if (this.isSending) this.connection.onSent?.(this, this.connection.clock.monotonic() - this.#startedMs);
-    if (wasInterrupted) this.cutOff();
-    this.ended();
+    if (wasInterrupted) this.onInterrupted();
+    this.onEnded();
   }
-}
-
-function isWholeMessage(bytes: Uint8Array, start: number, length: number): boolean {
-  return (
-    bytes[start] === 0 &&
-    ((bytes[start + 1] << 24) | (bytes[start + 2] << 16) | (bytes[start + 3] << 8) | bytes[start + 4]) === length
-  );
 }

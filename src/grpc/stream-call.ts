@@ -59,7 +59,7 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
   }
 
   send(message: Uint8Array): boolean {
-    if (this.over || this.refuseTooLarge(message.length)) return true;
+    if (this.isSettled || this.rejectTooLarge(message.length)) return true;
     this.countSent(message.length);
     if (this.compresses(message.length)) {
       this.queueCompressed(message);
@@ -77,7 +77,7 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
   }
 
   sendParts(parts: readonly Uint8Array[], size: number): boolean {
-    if (this.over || this.refuseTooLarge(size)) return true;
+    if (this.isSettled || this.rejectTooLarge(size)) return true;
     if (this.compresses(size)) return this.send(Buffer.concat(parts, size));
     this.countSent(size);
     if (this.beginMessage(size)) {
@@ -94,14 +94,14 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
   }
 
   beginPieces(size: number): void {
-    if (this.over || this.refuseTooLarge(size)) return;
+    if (this.isSettled || this.rejectTooLarge(size)) return;
     this.countSent(size);
     this.queuePrefix(size);
     this.missingBytes = size;
   }
 
   sendPiece(chunk: Uint8Array): boolean {
-    if (this.over) return true;
+    if (this.isSettled) return true;
     assert(chunk.length <= this.missingBytes, "chunks do not exceed the announced size");
     this.missingBytes -= chunk.length;
     this.session.enqueue(this, chunk);
@@ -110,7 +110,7 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
 
   sendShared(message: SharedMessage): boolean {
     const { frame, size } = message;
-    if (this.over || this.refuseTooLarge(size)) return true;
+    if (this.isSettled || this.rejectTooLarge(size)) return true;
     if (this.compresses(size)) return this.send(message.message);
     this.countSent(size);
     const { session } = this;
@@ -132,9 +132,9 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
 
   /** Queues the next message of the producer. */
   #produce(): void {
-    const message = this.over ? undefined : this.#producer?.();
+    const message = this.isSettled ? undefined : this.#producer?.();
     if (message === undefined) this.#producer = undefined;
-    if (message === undefined || this.over || this.refuseTooLarge(message.length)) return;
+    if (message === undefined || this.isSettled || this.rejectTooLarge(message.length)) return;
     this.countSent(message.length);
     if (this.compresses(message.length)) {
       this.queueCompressed(message);
@@ -151,7 +151,7 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
   }
 
   end(): void {
-    if (!this.over) this.settleOk();
+    if (!this.isSettled) this.settleOk();
   }
 
   onQueueEmpty(): void {
@@ -166,20 +166,20 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
     this.#messageCallback?.(message);
   }
 
-  protected endedByClient(): void {
+  handleHalfClose(): void {
     this.#halfClosed = true;
     this.#halfCloseCallback?.();
   }
 
-  protected endedInsideMessage(): void {
+  handleTruncatedMessage(): void {
     this.fail(Code.Internal, "unexpected EOF");
   }
 
-  protected cutOff(): void {
+  protected onInterrupted(): void {
     // Streaming calls report cancellation through `onClose`.
   }
 
-  protected ended(): void {
+  protected onEnded(): void {
     this.#ended = true;
     this.#callClose();
   }
@@ -204,7 +204,7 @@ export class BidiServerCall extends StreamingCall {
     this.#handler(this);
   }
 
-  protected takeMessage(message: Uint8Array): void {
+  handleMessage(message: Uint8Array): void {
     this.method.messagesReceived++;
     this.deliver(message);
   }
@@ -220,7 +220,7 @@ export class ServerStreamServerCall extends StreamingCall {
     this.#handler = handler;
   }
 
-  protected takeMessage(message: Uint8Array): void {
+  handleMessage(message: Uint8Array): void {
     if (this.#request !== undefined) {
       this.fail(
         Code.Internal,
@@ -233,15 +233,15 @@ export class ServerStreamServerCall extends StreamingCall {
     this.hold(message.length);
   }
 
-  protected override endedByClient(): void {
+  override handleHalfClose(): void {
     if (this.#request === undefined) {
       this.fail(Code.Internal, "cardinality violation: received no request message from non-client-streaming RPC");
       return;
     }
-    super.endedByClient();
+    super.handleHalfClose();
     const request = this.#request;
     this.#request = emptyBytes;
     this.hold(-request.length);
-    if (!this.over) this.#handler(this, request);
+    if (!this.isSettled) this.#handler(this, request);
   }
 }

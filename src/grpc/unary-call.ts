@@ -49,7 +49,7 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
   }
 
   respond(message: Uint8Array): void {
-    if (this.over || this.refuseTooLarge(message.length)) return;
+    if (this.isSettled || this.rejectTooLarge(message.length)) return;
     if (this.compresses(message.length)) {
       this.queueCompressed(message);
     } else if (this.beginMessage(message.length)) {
@@ -64,7 +64,7 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
   }
 
   respondWith(size: number, write: (target: Uint8Array, offset: number) => number): void {
-    if (this.over || this.refuseTooLarge(size)) return;
+    if (this.isSettled || this.rejectTooLarge(size)) return;
     if (this.compresses(size)) {
       const message = new Uint8Array(size);
       assert(write(message, 0) === size, "the encoded response has the declared size");
@@ -85,7 +85,7 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
   }
 
   respondChunked(size: number, next: PieceReader, done: () => void): void {
-    if (this.over || this.refuseTooLarge(size)) {
+    if (this.isSettled || this.rejectTooLarge(size)) {
       done();
       return;
     }
@@ -133,7 +133,7 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
     else this.finishPending();
   }
 
-  protected takeMessage(message: Uint8Array): void {
+  handleMessage(message: Uint8Array): void {
     if (this.#requested) return; // like grpc-go, ignore a second request
     this.#requested = true;
     this.method.started++;
@@ -141,21 +141,21 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
     this.#handler(this, message);
   }
 
-  protected endedByClient(): void {
+  handleHalfClose(): void {
     if (!this.#requested) this.fail(Code.Unknown, "EOF");
   }
 
-  protected endedInsideMessage(): void {
+  handleTruncatedMessage(): void {
     if (!this.#requested) this.fail(Code.Unknown, "unexpected EOF");
   }
 
-  protected cutOff(): void {
+  protected onInterrupted(): void {
     const callback = this.#cancelCallback;
     this.#cancelCallback = undefined;
     callback?.();
   }
 
-  protected ended(): void {
+  protected onEnded(): void {
     const source = this.#source;
     this.#source = undefined;
     source?.done();
