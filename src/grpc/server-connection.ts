@@ -257,7 +257,7 @@ export class ServerConnection implements SessionOwner {
   #reject(id: number, end: boolean, httpStatus: HttpStatus, subtype: string, code: number, message: string): void {
     const block = this.blocks.trailersOnly(httpStatus, subtype, code, encodeMessage(message));
     this.session.sendHeaders(id, block, 0, block.length, true);
-    this.session.answeredAtOnce(id, end);
+    this.session.closeUnregistered(id, end);
   }
 
   // ---- Connection lifecycle --------------------------------------------------------------------------------------
@@ -312,7 +312,7 @@ export class ServerConnection implements SessionOwner {
   /** Enforces timeouts and keepalive. Called once a second. */
   check(nowMs: number): void {
     const { session } = this;
-    session.checkTimes(nowMs);
+    session.checkTimeouts(nowMs);
     if (session.lastReceivedMs >= this.#pingSentMs) this.#pingSentMs = 0;
     if (this.#pingSentMs > 0) {
       if (nowMs - this.#pingSentMs >= this.#shared.keepaliveTimeoutMs) session.destroy();

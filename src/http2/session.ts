@@ -2,10 +2,9 @@
  * One HTTP/2 connection, server or client side (RFC 9113): its streams, send-side flow control and shutdown. It is
  * independent of gRPC.
  *
- * Receiving: `frame-reader.ts` splits chunks into frames and `frame-receiver.ts` applies them. Sending: frames are
- * written directly to the {@link Output}. A stream that cannot send immediately queues its data, and the {@link
- * SendScheduler} serves those streams round-robin. `session-streams.ts` tracks stream states, and `control-frames.ts`
- * writes the frames that are not flow-controlled.
+ * Receiving: `frame-reader.ts` splits chunks into frames and `frame-receiver.ts` applies them. Sending: the base class
+ * {@link FrameWriter} encodes frames. A stream that cannot send immediately queues its data, and the
+ * {@link SendScheduler} serves those streams round-robin. `session-streams.ts` tracks stream states.
  *
  * Errors: a {@link ConnectionError} thrown while a frame is handled closes the connection with GOAWAY, and a stream
  * error resets its stream. Limits are in `limits.ts`.
@@ -18,26 +17,16 @@ import { emptyBytes } from "../base/bytes.ts";
 import { slicerOf } from "../platform/slicer.ts";
 import type { ClientBudget } from "./client-budget.ts";
 import { ConnectionHolder } from "./connection-holder.ts";
-import { ControlFrames } from "./control-frames.ts";
 import { ConnectionError, ErrorCode } from "./error-code.ts";
-import {
-  Flag,
-  FrameType,
-  defaultWindowSize,
-  frameHeaderSize,
-  streamIdOffset,
-  writeFrameHeader,
-  writeUint32,
-} from "./frame.ts";
 import { FrameReader } from "./frame-reader.ts";
 import { FrameReceiver } from "./frame-receiver.ts";
+import { FrameWriter } from "./frame-writer.ts";
 import { Input } from "./input.ts";
 import type { Http2Limits } from "./limits.ts";
-import { Output } from "./output.ts";
-import { PeerSettings } from "./peer-settings.ts";
 import { SendScheduler } from "./send-scheduler.ts";
 import type { SessionOptions, SessionOwner } from "./session-owner.ts";
 import { SessionStreams } from "./session-streams.ts";
+import { SessionTimeouts } from "./session-timeouts.ts";
 import type { Http2Stream } from "./stream.ts";
 
 /** After GOAWAY and FIN, the socket is destroyed if the peer does not close it within this time. */
@@ -45,18 +34,11 @@ const lingerMs = 1000;
 /** A lost connection with more streams aborts them in slices. */
 const abortedImmediatelyMax = 16;
 
-export class Http2Session {
+export class Http2Session extends FrameWriter {
   readonly connection: Connection;
   readonly input: Input;
-  readonly output: Output;
   /** Monotonic time of the chunk being handled: one clock call per chunk, not per request. */
   now: number;
-  /** SETTINGS of the peer. */
-  readonly peer = new PeerSettings();
-  /** Number of HEADERS and DATA frames sent, for the keepalive policy and the WINDOW_UPDATE allowance. */
-  framesSent = 0;
-  /** The connection's send window. */
-  sendWindow = defaultWindowSize;
   /** When bytes last arrived, on the monotonic clock. */
   lastReceivedMs: number;
   /** The connection is closing or closed, and input is ignored. */
@@ -64,7 +46,6 @@ export class Http2Session {
 
   // Shared with the receiving half and the scheduler.
   readonly streams: SessionStreams;
-  readonly control: ControlFrames;
   readonly scheduler: SendScheduler;
 
   readonly #owner: SessionOwner;
@@ -75,19 +56,16 @@ export class Http2Session {
   readonly #reader: FrameReader;
   readonly #budget: ClientBudget | undefined;
   readonly #holder: ConnectionHolder;
-  readonly #openedMs: number;
+  readonly #timeouts: SessionTimeouts;
   #closed = false;
   #lingerTimer: Timer | undefined;
-  /** The bytes that the socket has accepted, and when that number last changed. */
-  #takenBytes = 0;
-  #takenAtMs: number;
 
   constructor(connection: Connection, options: SessionOptions) {
+    super(connection, options);
     const { limits, clock, owner } = options;
     const isServer = options.role === "server";
     this.connection = connection;
     this.input = new Input(connection, clock, options.inputBudget, (chunk) => this.#read(chunk));
-    this.output = new Output(connection, options.pool, options.flushQueue, () => this.#chargeOutput());
     this.#owner = owner;
     this.#clock = clock;
     this.#limits = limits;
@@ -96,10 +74,8 @@ export class Http2Session {
     this.#isServer = isServer;
     this.now = clock.monotonic();
     this.lastReceivedMs = this.now;
-    this.#openedMs = this.now;
-    this.#takenAtMs = this.now;
+    this.#timeouts = new SessionTimeouts(limits, this.now);
     this.streams = new SessionStreams({ isServer });
-    this.control = new ControlFrames(this.output, limits, () => this.destroy());
     this.scheduler = new SendScheduler(this, clock, options.sharedSending);
     this.#receiver = new FrameReceiver(this, owner, limits, isServer);
     this.#reader = new FrameReader(this.#receiver, { expectsPreface: isServer });
@@ -164,7 +140,7 @@ export class Http2Session {
     }
   }
 
-  // ---- Sending ---------------------------------------------------------------------------------------------------
+  // ---- Streams ---------------------------------------------------------------------------------------------------
 
   /** Adds a new stream to the open streams. */
   register(stream: Http2Stream): void {
@@ -180,81 +156,6 @@ export class Http2Session {
   /** False when a client has used up its stream identifiers. */
   get canOpen(): boolean {
     return !this.closing && this.streams.hasIds;
-  }
-
-  /**
-   * Whether `size` bytes can be sent immediately in one DATA frame, with {@link beginData}. Otherwise the caller must
-   * queue them.
-   */
-  canSendNow(stream: Http2Stream, size: number): boolean {
-    return (
-      stream.queuedBytes === 0 &&
-      size <= stream.sendWindow &&
-      size <= this.sendWindow &&
-      size <= this.peer.maxFrameSize &&
-      !this.output.blocked
-    );
-  }
-
-  /**
-   * Writes the header of a DATA frame and reserves its `size` bytes. The caller writes them at
-   * `output.bytes[output.position]` and advances the position by exactly `size`.
-   */
-  beginData(stream: Http2Stream, size: number, endStream: boolean): void {
-    const { output } = this;
-    output.reserve(frameHeaderSize + size);
-    stream.sendWindow -= size;
-    this.sendWindow -= size;
-    this.framesSent++;
-    const flags = endStream ? Flag.endStream : Flag.none;
-    output.position = writeFrameHeader(output.bytes, output.position, size, FrameType.data, flags, stream.id);
-    if (endStream) stream.sentEnd = true;
-  }
-
-  /**
-   * Sends a copy of a complete DATA frame that is shared between streams, with this stream's identifier. {@link
-   * canSendNow} must allow it.
-   */
-  sendFrame(stream: Http2Stream, frame: Uint8Array): void {
-    const { output } = this;
-    const size = frame.length - frameHeaderSize;
-    output.reserve(frame.length);
-    stream.sendWindow -= size;
-    this.sendWindow -= size;
-    this.framesSent++;
-    const { bytes, position } = output;
-    bytes.set(frame, position);
-    writeUint32(bytes, position + streamIdOffset, stream.id);
-    output.position = position + frame.length;
-  }
-
-  /** Sends an encoded header block, `block[start, end)`, in one HEADERS frame and CONTINUATION frames as needed. */
-  sendHeaders(id: number, block: Uint8Array, start: number, end: number, endStream: boolean): void {
-    const { output } = this;
-    const first = Math.min(end - start, this.peer.maxFrameSize);
-    this.control.reserve(frameHeaderSize + first);
-    this.framesSent++;
-    const last = first === end - start;
-    const flags = (endStream ? Flag.endStream : 0) | (last ? Flag.endHeaders : 0);
-    let position = writeFrameHeader(output.bytes, output.position, first, FrameType.headers, flags, id);
-    const { bytes } = output;
-    for (let index = start; index < start + first; index++) bytes[position++] = block[index]!;
-    output.position = position;
-    for (let offset = start + first; offset < end; offset += this.peer.maxFrameSize) {
-      const part = block.subarray(offset, Math.min(end, offset + this.peer.maxFrameSize));
-      this.control.reserve(frameHeaderSize + part.length);
-      const partFlags = offset + part.length === end ? Flag.endHeaders : Flag.none;
-      output.position = writeFrameHeader(
-        output.bytes,
-        output.position,
-        part.length,
-        FrameType.continuation,
-        partFlags,
-        id,
-      );
-      output.bytes.set(part, output.position);
-      output.position += part.length;
-    }
   }
 
   /** Queues a chunk of a stream's data and takes ownership of it. Call {@link pumpStream} after the last chunk. */
@@ -286,7 +187,7 @@ export class Http2Session {
     this.#budget?.update(stream);
   }
 
-  #chargeOutput(): void {
+  protected chargeOutput(): void {
     if (!this.closing) this.#budget?.update(this.#holder);
   }
 
@@ -325,7 +226,7 @@ export class Http2Session {
   }
 
   /** Closes a stream that got its response without being registered. Frames still in flight for it are ignored. */
-  answeredAtOnce(id: number, receivedEnd: boolean): void {
+  closeUnregistered(id: number, receivedEnd: boolean): void {
     if (!receivedEnd) this.control.resetStream(id, ErrorCode.noError);
     this.streams.closed.add(id, true);
   }
@@ -338,6 +239,8 @@ export class Http2Session {
     stream.receivedBytes -= stream.consumedBytes;
     stream.consumedBytes = 0;
   }
+
+  // ---- The connection --------------------------------------------------------------------------------------------
 
   /** Sends a PING whose payload starts with `word`. */
   ping(word: number): void {
@@ -377,27 +280,12 @@ export class Http2Session {
   }
 
   /** Enforces the timeouts. Called about once a second. */
-  checkTimes(nowMs: number): void {
+  checkTimeouts(nowMs: number): void {
     if (this.closing) return;
-    const limits = this.#limits;
-    if (!this.#receiver.settingsSeen && nowMs - this.#openedMs > limits.prefaceTimeoutMs) {
-      this.fail(ErrorCode.settingsTimeout, "no connection preface");
-      return;
-    }
-    const { unfinishedSinceMs: frameMs = nowMs } = this.#reader;
-    const { unfinishedSinceMs: blockMs = nowMs } = this.#receiver;
-    if (nowMs - Math.min(frameMs, blockMs) > limits.frameTimeoutMs) {
-      this.fail(ErrorCode.enhanceYourCalm, "frame not completed in time");
-      return;
-    }
-    this.#chargeOutput();
-    const taken = this.output.takenBytes;
-    if (this.output.waitingBytes === 0 || taken !== this.#takenBytes) {
-      this.#takenBytes = taken;
-      this.#takenAtMs = nowMs;
-    } else if (nowMs - this.#takenAtMs > limits.stallTimeoutMs) {
-      this.destroy();
-    }
+    const error = this.#timeouts.checkInput(nowMs, this.#reader, this.#receiver);
+    if (error !== undefined) return this.fail(error.code, error.message);
+    this.chargeOutput();
+    if (this.#timeouts.isOutputStalled(nowMs, this.output)) this.destroy();
   }
 
   // ---- Used by the receiving half --------------------------------------------------------------------------------
@@ -458,7 +346,7 @@ export class Http2Session {
 
   #drained(): void {
     this.output.drained();
-    this.#chargeOutput();
+    this.chargeOutput();
     this.scheduler.run();
   }
 
