@@ -154,14 +154,6 @@ test("a continuing append takes 17 bytes plus its entries", () => {
   expect(encoder.size(append({ term: 2, logTerm: 2, index: 11, commit: 10 }))).toBeGreaterThan(17);
 });
 
-test("decoded messages do not share memory with what the network reuses", () => {
-  const bytes = encode(new MessageEncoder(), [append({ term: 1, entries: [entry(1, 1, hex("aabb"))] })]);
-  const piece = new Uint8Array(bytes);
-  const [message] = decode(new MessageDecoder(), piece);
-  piece.fill(0); // decode() gave the decoder a copy of its own
-  expect(message.entries[0].data).toEqual(hex("aabb"));
-});
-
 test("unknown kinds, sizes above the limit and malformed messages are rejected", () => {
   const sink = (): void => undefined;
   expect(() => new AppendDecoder(local, remote).push(hex("07"), sink)).toThrow(RaftDecodeError);

@@ -188,7 +188,9 @@ describe("watches", () => {
 
   test("a watch on the permitted key is created", async () => {
     const create = { create_request: { key: base64("single"), start_revision: "1" } };
-    expect(await post("watch", create, annToken)).toMatchObject({ result: { created: true } });
+    const response = await post("watch", create, annToken);
+    expect(response).toMatchObject({ result: { created: true } });
+    expect(response).not.toHaveProperty("result.canceled");
   });
 });
 

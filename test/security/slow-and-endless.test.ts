@@ -27,10 +27,7 @@ describe("the peer port", () => {
   });
 
   /** Posts chunks until the member closes the connection. */
-  function postEndlessly(
-    path: string,
-    method: string,
-  ): Promise<{ status: number; sentBytes: number; isClosed: boolean }> {
+  function postEndlessly(path: string, method: string): Promise<{ status: number; sentBytes: number }> {
     return new Promise((resolve) => {
       let status = 0;
       let sentBytes = 0;
@@ -54,7 +51,7 @@ describe("the peer port", () => {
       sent.on("error", () => undefined); // the member may close the connection during a write
       sent.on("close", () => {
         isOver = true;
-        resolve({ status, sentBytes, isClosed: true });
+        resolve({ status, sentBytes });
       });
       writeMore();
     });
@@ -65,8 +62,7 @@ describe("the peer port", () => {
     ["POST", "/leases/internal"],
     ["GET", "/members/hashkv"],
   ])("%s %s: an endless body is rejected after 64 KiB (PR 22132)", async (method, path) => {
-    const { status, sentBytes, isClosed } = await postEndlessly(path, method);
-    expect(isClosed).toBe(true);
+    const { status, sentBytes } = await postEndlessly(path, method);
     // A TCP reset may overtake the response.
     expect([413, 0]).toContain(status);
     expect(sentBytes).toBeLessThan(16 << 20);
