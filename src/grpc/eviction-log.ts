@@ -1,4 +1,4 @@
-/** Logs evictions. One stalled process can cause thousands at once, so most are only counted. */
+/** Logs evictions. One stalled process can cause thousands in a burst, so most are only counted. */
 import { formatDuration } from "../base/duration.ts";
 import type { EvictionListener, EvictionReason } from "../http2/client-budget.ts";
 import { addressText } from "../platform/address.ts";

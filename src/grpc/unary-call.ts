@@ -13,7 +13,7 @@ const chunkBytes = 64 * 1024;
 interface ChunkSource {
   readonly next: PieceReader;
   readonly done: () => void;
-  left: number;
+  remainingBytes: number;
   isWaiting: boolean;
 }
 
@@ -90,7 +90,7 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
       return;
     }
     this.queuePrefix(size);
-    this.#source = { next, done, left: size, isWaiting: false };
+    this.#source = { next, done, remainingBytes: size, isWaiting: false };
     if (this.#pull()) this.#completeResponse(size);
   }
 
@@ -106,19 +106,19 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
    */
   #pull(): boolean {
     const source = this.#source;
-    if (source === undefined || source.left === 0 || source.isWaiting) return true;
+    if (source === undefined || source.remainingBytes === 0 || source.isWaiting) return true;
     const resume = (): void => this.#resume(source);
     // A large value is loaded only now, so the connection may have filled since the read was admitted.
     if (this.heldBytes < chunkBytes && this.waitForConnection(resume)) return (source.isWaiting = true);
-    const chunk = source.next(Math.min(chunkBytes, source.left), resume);
+    const chunk = source.next(Math.min(chunkBytes, source.remainingBytes), resume);
     if (chunk === "later") return (source.isWaiting = true);
-    if (chunk === undefined || chunk.length === 0 || chunk.length > source.left) {
+    if (chunk === undefined || chunk.length === 0 || chunk.length > source.remainingBytes) {
       // The length prefix is already sent, so reset the stream to make the client discard the partial message.
       this.session.resetStream(this, ErrorCode.internalError);
       this.onAborted("aborted", ErrorCode.internalError);
       return false;
     }
-    source.left -= chunk.length;
+    source.remainingBytes -= chunk.length;
     this.session.enqueue(this, chunk);
     return true;
   }
@@ -129,7 +129,7 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
   }
 
   onQueueEmpty(): void {
-    if (this.#source !== undefined && this.#source.left > 0) this.#pull();
+    if (this.#source !== undefined && this.#source.remainingBytes > 0) this.#pull();
     else this.finishPending();
   }
 

@@ -11,9 +11,9 @@ import type { Http2Session } from "./session.ts";
 /** The callbacks of a session. */
 export interface SessionOwner {
   /**
-   * The peer opened a stream; `end` is its END_STREAM flag. The owner must register a stream object ({@link
-   * Http2Session.register}), reject the stream ({@link Http2Session.rejectStream}) or respond immediately ({@link
-   * Http2Session.closeUnregistered}). `list` is valid until this returns.
+   * The peer opened a stream; `end` is its END_STREAM flag. The owner must register a stream object
+   * ({@link Http2Session.register}), reject the stream ({@link Http2Session.rejectStream}) or respond immediately
+   * ({@link Http2Session.closeUnregistered}). `list` is valid until this returns.
    */
   accept(session: Http2Session, id: number, list: HeaderList, end: boolean): void;
   /** A PING arrived. Its acknowledgement is already written. */

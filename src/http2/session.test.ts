@@ -418,8 +418,8 @@ test("a client that does not read costs bounded memory: new streams are refused,
   for (let id = 1; id < 100; id += 2)
     await peer.say(peer.headers(id, "/t.S/Big"), frame(data, 1, id, message(new Uint8Array(0))));
   expect(peer.far.waitingBytes).toBeLessThan(2_000_000);
-  const refused = peer.server.methods.find(({ method }) => method === "Big")!;
-  expect(refused.started).toBeLessThan(10);
+  const bigStats = peer.server.methods.find(({ method }) => method === "Big")!;
+  expect(bigStats.started).toBeLessThan(10);
   await peer.clock.advanceAsync(40_000);
   expect(peer.server.connectionCount).toBe(0);
 });

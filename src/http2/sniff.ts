@@ -33,8 +33,8 @@ export interface SniffedHandlers {
 
 /**
  * Reads from a new connection until its protocol is known, then passes it to that protocol's handler. The handler must
- * call `setHandlers` or `detach` before it returns. A connection that ends first, or stays undetermined for {@link
- * sniffTimeoutMs}, is closed.
+ * call `setHandlers` or `detach` before it returns. A connection that ends first, or stays undetermined for
+ * {@link sniffTimeoutMs}, is closed.
  */
 export function sniffConnection(connection: Connection, clock: Clock, handlers: SniffedHandlers): void {
   let read = emptyBytes;

@@ -99,9 +99,9 @@ const anyMessage: fc.Arbitrary<Message> = fc
 
 test("messages round-trip through the message codec, however the input is split", () => {
   fc.assert(
-    fc.property(fc.array(anyMessage, { maxLength: 6 }), fc.integer({ min: 1, max: 300 }), (messages, piece) => {
+    fc.property(fc.array(anyMessage, { maxLength: 6 }), fc.integer({ min: 1, max: 300 }), (messages, chunkSize) => {
       const bytes = encode(new MessageEncoder(), messages);
-      expect(decode(new MessageDecoder(), bytes, piece)).toEqual(messages);
+      expect(decode(new MessageDecoder(), bytes, chunkSize)).toEqual(messages);
     }),
   );
 });
@@ -140,9 +140,9 @@ const leaderAppends = fc
 
 test("any sequence of appends round-trips through the append codec", () => {
   fc.assert(
-    fc.property(leaderAppends, fc.integer({ min: 1, max: 300 }), (messages, piece) => {
+    fc.property(leaderAppends, fc.integer({ min: 1, max: 300 }), (messages, chunkSize) => {
       const bytes = encode(new AppendEncoder(), messages);
-      expect(decode(new AppendDecoder(local, remote), bytes, piece)).toEqual(messages);
+      expect(decode(new AppendDecoder(local, remote), bytes, chunkSize)).toEqual(messages);
     }),
   );
 });

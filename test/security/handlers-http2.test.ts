@@ -73,8 +73,8 @@ test("stalled requests with incomplete bodies are evicted, and new requests are 
   const opening = Buffer.from('{"key":"');
   /** Three megabytes of a JSON value that does not end. */
   const send = async (id: number): Promise<number[]> => {
-    const refused = resetCodes(await peer.say(peer.request(id, "/v3/kv/range")), id);
-    if (refused.length > 0) return refused;
+    const resets = resetCodes(await peer.say(peer.request(id, "/v3/kv/range")), id);
+    if (resets.length > 0) return resets;
     const part = Buffer.from(chunk);
     part.fill(0x61, 9);
     part.writeUInt32BE(id, 5);
